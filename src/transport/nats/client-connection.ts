@@ -3,10 +3,10 @@
  * the process, so it behaves like the default one unless the options carry a socket. Only this file and
  * `client-socket.ts` use internals of the package, and they are why `package.json` allows only its patch releases.
  */
+import type { Socket } from 'node:net'
 import type { Authenticator, NatsConnection } from 'nats'
 import { NatsConnectionImpl, setTransportFactory } from 'nats/lib/src/nats-base-client.js'
 import { nodeResolveHost } from 'nats/lib/src/node_transport.js'
-import { assert } from '../../base/index.ts'
 import { ClientSocket, type SocketOptions } from './client-socket.ts'
 import type { OpenSocket } from './open-socket.ts'
 
@@ -24,8 +24,8 @@ export interface ClientOptions {
 
 export interface Client {
   readonly connection: NatsConnection
-  /** Sends and receives messages without going through the client. */
-  readonly socket: ClientSocket
+  /** For counting received bytes and dropping the connection. Messages go through `connection`. */
+  readonly socket: Socket
 }
 
 /** Authenticates with the server. The resulting connection does not reconnect. */
@@ -45,11 +45,7 @@ export async function connectClient(opened: OpenSocket, options: ClientOptions):
   }
   setTransportFactory({ factory: () => new ClientSocket(), dnsResolveFn: nodeResolveHost })
   try {
-    const connection = await NatsConnectionImpl.connect(ours)
-    const { transport, parser } = (connection as NatsConnectionImpl).protocol
-    assert(transport instanceof ClientSocket, 'the NATS client must use the supplied socket')
-    transport.bypassClient(parser)
-    return { connection, socket: transport }
+    return { connection: await NatsConnectionImpl.connect(ours), socket: opened.socket }
   } catch (error) {
     opened.socket.destroy()
     throw error

@@ -111,7 +111,7 @@ export class NatsWire implements Wire {
   }
 
   get bytesRead(): number {
-    return this.#client?.socket.socket?.bytesRead ?? 0
+    return this.#client?.socket.bytesRead ?? 0
   }
 
   /** Reconnects to this server, or to any other if it does not respond. */
@@ -119,7 +119,7 @@ export class NatsWire implements Wire {
     if (this.#client !== undefined && this.#broker === hostPort(server)) return
     this.#wanted = server
     this.#searching.abort()
-    this.#client?.socket.disconnect()
+    this.#client?.socket.destroy()
     this.#setOpen(false)
   }
 
@@ -129,8 +129,7 @@ export class NatsWire implements Wire {
 
   publish(subject: string, bytes: Uint8Array): boolean {
     const client = this.#client
-    if (!this.#isOpen || client === undefined) return false
-    if (bytes.length <= this.#payloadBytesMax) return client.socket.publish(subject, bytes)
+    if (!this.#isOpen || client === undefined || client.socket.destroyed) return false
     try {
       // Copy, because the client retains the buffer until it writes.
       client.connection.publish(subject, Buffer.from(bytes))
@@ -355,13 +354,12 @@ export class NatsWire implements Wire {
         })
       }
     }
-    const subscription = client.connection.subscribe(subject, {
+    client.connection.subscribe(subject, {
       callback: (error, message) => {
         if (error === null) crashOnError(message.data)
         else this.#onSubscriptionRefused(client, subject, error)
       },
     })
-    client.socket.subscribe(subscription.getID(), crashOnError)
   }
 
   #onSubscriptionRefused(client: Client, subject: string, error: NatsError): void {

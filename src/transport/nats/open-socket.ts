@@ -24,7 +24,6 @@ export interface OpenSocket {
   readonly isGreetingDoubtful: boolean
 }
 
-const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024)
 /** An INFO line has a few hundred bytes, or more if it lists cluster members. */
 const GREETING_BYTES_MAX = 64 * 1024
 
@@ -41,7 +40,7 @@ export async function openSocket(
   // Read the files for each connection, because certificates may be rotated.
   const options = await readTlsOptions(tls ?? {})
   signal.throwIfAborted()
-  const sockets = [connectPlain(server, random)]
+  const sockets = [connect({ host: server.host, port: server.port, noDelay: true, lookup: lookupIn(random) })]
   const giveUp = (): void => {
     for (const socket of sockets) socket.destroy()
   }
@@ -70,24 +69,6 @@ export async function openSocket(
   } finally {
     signal.removeEventListener('abort', giveUp)
   }
-}
-
-/**
- * All reads share one buffer and copy their data out. By default, Node allocates and then shrinks 64 KiB per read,
- * which costs more than the copy.
- */
-function connectPlain({ host, port }: BrokerServer, random: Random | undefined): Socket {
-  const onread = {
-    buffer: READ_BUFFER,
-    callback: (count: number, buffer: Uint8Array): boolean => {
-      const bytes = Buffer.allocUnsafe(count)
-      bytes.set(buffer.subarray(0, count))
-      socket.emit('data', bytes)
-      return true
-    },
-  }
-  const socket: Socket = connect({ host, port, noDelay: true, lookup: lookupIn(random), onread })
-  return socket
 }
 
 /** The name to verify the certificate against. SNI permits host names but not IP addresses. */
