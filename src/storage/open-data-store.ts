@@ -39,7 +39,7 @@ export type DataEngine =
   | {
       readonly kind: 'rocksdb'
       readonly directory: string
-      /** Where the `rocksdb` package is resolved from, if not from here. */
+      /** Where the RocksDB binding is resolved from, if not from here. */
       readonly moduleDirectory?: string
     }
   | { readonly kind: 'memory'; readonly disk: MemoryDisk }

@@ -23,11 +23,15 @@ await db.close()
 
 test('a Deno program reads and writes over NATS, and exits after closing its client', { skip }, async () => {
   await withCluster({ broker: ANY_BROKER, shards: 2 }, async (cluster) => {
-    const { stdout } = await promisify(execFile)(DENO, ['eval', '--no-lock', '--cached-only', PROGRAM, cluster.broker.url], {
-      cwd: ROOT,
-      env: { ...process.env, DENO_NO_UPDATE_CHECK: '1' },
-      timeout: 60_000,
-    })
+    const { stdout } = await promisify(execFile)(
+      DENO,
+      ['eval', '--no-lock', '--cached-only', PROGRAM, cluster.broker.url],
+      {
+        cwd: ROOT,
+        env: { ...process.env, DENO_NO_UPDATE_CHECK: '1' },
+        timeout: 60_000,
+      },
+    )
     assert.deepEqual(JSON.parse(stdout), { scanned: 50, large: 900_000 })
     assert.equal((await cluster.http('s1', { method: 'GET', path: '/kv/deno/49' })).body.toString(), 'value 49')
   })

@@ -63,6 +63,22 @@ test('a directory of engine format 1 opens whole, also after it was raised', asy
   }
 })
 
+test('a directory that 0.2.0 wrote with the rocksdb package opens intact with rocksdb-native', async (t) => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-rocksdb-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  unpack('rocksdb-5', directory)
+  const expected: Record<string, string> = { ...KEYS, yam: 'value of yam', é: 'value of é' }
+  for (const value of ['first', 'second']) {
+    const store = await openStore(directory, { shards: 3, engine: 'rocksdb' })
+    const found: Record<string, string> = {}
+    for await (const { key, value } of store.scan()) found[Buffer.from(key).toString()] = Buffer.from(value).toString()
+    await store.put('mango', value)
+    await store.close()
+    assert.deepEqual(found, expected)
+    expected.mango = value
+  }
+})
+
 function markOf(directory: string): unknown {
   return (JSON.parse(readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as { format: unknown }).format
 }

@@ -1,5 +1,5 @@
 /**
- * An image build step that runs before `npm prune`. Moves the optional packages needed by `observability.tracing.otlp`
+ * An image build step that runs before `npm prune`. Moves the optional packages for OTLP tracing and RocksDB
  * from devDependencies to dependencies in ./package.json, so that pruning keeps them.
  */
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -170,7 +170,7 @@ const transport = z.strictObject({
 const storage = z.strictObject({
   engine: setting(
     choice('classic-level', 'rocksdb', 'memory'),
-    'storage engine: `classic-level` (LevelDB), `rocksdb` (requires that npm package, which is tested at startup) or `memory` (not durable)',
+    'storage engine: `classic-level` (LevelDB), `rocksdb` (requires the npm package `rocksdb-native`) or `memory` (not durable)',
     { default: 'classic-level' },
   ),
   segmentBytes: setting(size(4 * KiB, GiB), 'size of a log segment', { default: DEFAULTS.storage.segmentBytes }),

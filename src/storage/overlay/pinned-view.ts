@@ -13,7 +13,7 @@ export class PinnedView implements PinnedData {
   /** The unflushed writes, in ascending order. */
   readonly #slice: OverlaySlice
   readonly #closed: () => void
-  /** Serialises reads, because the RocksDB adapter has one cursor per snapshot. */
+  /** Serialises reads, because the legacy RocksDB adapter has one cursor per snapshot. */
   #turn: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | undefined
 

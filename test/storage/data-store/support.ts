@@ -7,7 +7,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
-import { loadRocks, openRocksKvStore } from '../../../src/storage/engines/rocks/index.ts'
+import { openRocksKvStore } from '../../../src/storage/engines/rocks/index.ts'
 import {
   type DataEngine,
   type DataStore,
@@ -18,7 +18,8 @@ import {
 import type { KvStore } from '../../../src/storage/kv-store.ts'
 import { testClock } from './clock.ts'
 
-export const rocksModuleDirectory = process.env.FLOTILLA_ROCKSDB_DIR
+/** A directory outside the repository in which only the legacy `rocksdb` package is installed. */
+export const legacyRocksDirectory = process.env.FLOTILLA_ROCKSDB_DIR
 
 /** One engine as the suites see it: places to put data, and how to open them. */
 export interface EngineUnderTest {
@@ -42,17 +43,14 @@ export function temporaryDirectory(): string {
   return directory
 }
 
-export function rocksEngine(directory: string): DataEngine {
-  return rocksModuleDirectory === undefined
-    ? { kind: 'rocksdb', directory }
-    : { kind: 'rocksdb', directory, moduleDirectory: rocksModuleDirectory }
+export function legacyRocksEngine(directory: string): DataEngine {
+  return { kind: 'rocksdb', directory, moduleDirectory: legacyRocksDirectory ?? directory }
 }
 
-const whyNoRocks = await loadRocks(rocksModuleDirectory).then(
-  () => undefined,
-  (error: unknown) => (error instanceof DataStoreError ? error.message : String(error)),
-)
-if (whyNoRocks !== undefined) console.log(`rocksdb is not tested: ${whyNoRocks}`)
+export const whyNoLegacyRocks =
+  legacyRocksDirectory !== undefined && process.versions.node.startsWith('20.')
+    ? undefined
+    : 'requires Node 20 and the rocksdb package in FLOTILLA_ROCKSDB_DIR'
 
 export const engines: readonly EngineUnderTest[] = [
   { name: 'memory', missing: undefined, place: () => ({ kind: 'memory', disk: new MemoryDisk() }) },
@@ -62,7 +60,8 @@ export const engines: readonly EngineUnderTest[] = [
     // Small buffers, so that tests meet table files and compactions.
     place: () => ({ kind: 'classic-level', directory: temporaryDirectory(), writeBufferBytes: 256 * 1024 }),
   },
-  { name: 'rocksdb', missing: whyNoRocks, place: () => rocksEngine(temporaryDirectory()) },
+  { name: 'rocksdb', missing: undefined, place: () => ({ kind: 'rocksdb', directory: temporaryDirectory() }) },
+  { name: 'legacy rocksdb', missing: whyNoLegacyRocks, place: () => legacyRocksEngine(temporaryDirectory()) },
 ]
 
 export async function openKv(engine: DataEngine): Promise<KvStore> {

@@ -399,4 +399,28 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     after: 'return new KvMachine(shard, 0, state.clockMs, state.holds)',
     breaks: 'revisions of a key only grow',
   },
+  {
+    id: 'skip the sync of the RocksDB log',
+    area: 'data store',
+    file: 'src/storage/engines/rocks/wal-syncer.ts',
+    before: 'await this.#current?.file.datasync()',
+    after: '',
+    breaks: 'every engine batch is durable when its write resolves',
+  },
+  {
+    id: 'ignore a rotation of the RocksDB log',
+    area: 'data store',
+    file: 'src/storage/engines/rocks/wal-syncer.ts',
+    before: 'wal.number !== this.#current?.number',
+    after: 'this.#current === undefined',
+    breaks: 'the file that received the batch is synced',
+  },
+  {
+    id: 'write to RocksDB after a failed sync',
+    area: 'data store',
+    file: 'src/storage/engines/rocks/rocks-kv-store.ts',
+    before: 'this.#lastWrite.then(',
+    after: 'this.#lastWrite.catch(() => {}).then(',
+    breaks: 'no batch follows one that may be lost',
+  },
 ]

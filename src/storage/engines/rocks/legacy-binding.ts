@@ -1,14 +1,15 @@
 /**
- * Loads the optional `rocksdb` package. It aborts the process on an incompatible Node version, so a child process first
- * probes it with a temporary database.
+ * Loads the discontinued `rocksdb` package. It aborts the process after Node 20, so later versions are rejected. On
+ * Node 20, a child process first probes it with a temporary database.
  */
 import { spawn } from 'node:child_process'
 import { promises as fs } from 'node:fs'
-import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { DataStoreError } from '../../data-store.ts'
+import type { DataStoreError } from '../../data-store.ts'
+import { bindingUnavailable } from './binding.ts'
+
+const NODE_MAJOR_MAX = 20
 
 type Callback<T> = (error: Error | null | undefined, result: T) => void
 
@@ -57,18 +58,9 @@ database.open({}, (error) => {
 })
 `
 
-/** Rejects with ENGINE_UNAVAILABLE and a hint if the package is missing or fails the probe. */
-export async function loadRocks(moduleDirectory: string | undefined): Promise<RocksFactory> {
-  const base = moduleDirectory === undefined ? import.meta.url : pathToFileURL(`${path.resolve(moduleDirectory)}/`)
-  const require = createRequire(base)
-  let file: string
-  try {
-    file = require.resolve('rocksdb')
-  } catch (error) {
-    const text =
-      "the engine 'rocksdb' needs the npm package rocksdb 5.2.1, which is not installed; run: npm install rocksdb@5.2.1"
-    throw new DataStoreError('ENGINE_UNAVAILABLE', text, { cause: error })
-  }
+/** Rejects with ENGINE_UNAVAILABLE and a hint if the package at `file` cannot run here. */
+export async function loadLegacyBinding(require: NodeJS.Require, file: string): Promise<RocksFactory> {
+  if (Number.parseInt(process.versions.node, 10) > NODE_MAJOR_MAX) throw unavailable('does not work')
   await probe(file)
   const factory: unknown = require(file)
   if (typeof factory !== 'function') throw unavailable('exports no function')
@@ -101,8 +93,5 @@ function runChild(args: readonly string[]): Promise<{ output: string; ending: st
 }
 
 function unavailable(what: string): DataStoreError {
-  const text =
-    `the engine 'rocksdb' does not work here: the npm package rocksdb ${what} on Node ${process.versions.node}; ` +
-    'use the engine classic-level, or Node 20 for rocksdb 5.2.1'
-  return new DataStoreError('ENGINE_UNAVAILABLE', text)
+  return bindingUnavailable(`the package rocksdb ${what} on Node ${process.versions.node}`)
 }

@@ -1,6 +1,6 @@
 /**
- * The `KvStore` adapter for the optional `rocksdb` package. Only one thread can open the directory, so Raft snapshots
- * run inline. The package has no explicit snapshots, so unbounded iterators stand in for them.
+ * The `KvStore` adapter for the discontinued `rocksdb` package, for existing installations on Node 20. The package has
+ * no explicit snapshots, so unbounded iterators stand in for them.
  */
 
 import { assert } from '../../../base/index.ts'
@@ -16,16 +16,12 @@ import type {
 } from '../../kv-store.ts'
 import { LINK_RANGE } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
-import { loadRocks, type RocksBatch, type RocksDatabase, type RocksIterator } from './legacy-binding.ts'
+import type { RocksBatch, RocksDatabase, RocksFactory, RocksIterator } from './legacy-binding.ts'
 
 const CACHE_BYTES = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024
 
-/**
- * Rejects with ENGINE_UNAVAILABLE when the package is missing or does not survive its probe, STORE_LOCKED, or IO_ERROR.
- */
-export async function openRocksKvStore(directory: string, moduleDirectory: string | undefined): Promise<KvStore> {
-  const factory = await loadRocks(moduleDirectory)
+export async function openLegacyKvStore(factory: RocksFactory, directory: string): Promise<KvStore> {
   const database = factory(directory)
   const options = {
     createIfMissing: true,
@@ -34,10 +30,10 @@ export async function openRocksKvStore(directory: string, moduleDirectory: strin
     writeBufferSize: WRITE_BUFFER_BYTES,
   }
   await called<void>('open the database', (done) => database.open(options, done))
-  return new RocksKvStore(database)
+  return new LegacyKvStore(database)
 }
 
-class RocksKvStore implements KvStore {
+class LegacyKvStore implements KvStore {
   readonly #database: RocksDatabase
   readonly getSync = undefined
 

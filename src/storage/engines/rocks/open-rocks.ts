@@ -1,0 +1,50 @@
+/** Selects the RocksDB binding: `rocksdb-native` if it is installed, otherwise the discontinued `rocksdb` package. */
+import { createRequire } from 'node:module'
+import path from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { KvStore } from '../../kv-store.ts'
+import { bindingUnavailable, GUARD_COLUMN_FAMILY, type RocksConstructor } from './binding.ts'
+import { loadLegacyBinding } from './legacy-binding.ts'
+import { openLegacyKvStore } from './legacy-kv-store.ts'
+import { RocksKvStore } from './rocks-kv-store.ts'
+
+/**
+ * Resolves the packages from `moduleDirectory`, if given. Rejects with ENGINE_UNAVAILABLE, STORE_LOCKED, DAMAGED,
+ * DISK_FULL or IO_ERROR.
+ */
+export async function openRocksKvStore(directory: string, moduleDirectory: string | undefined): Promise<KvStore> {
+  const base = moduleDirectory === undefined ? import.meta.url : pathToFileURL(`${path.resolve(moduleDirectory)}/`)
+  const require = createRequire(base)
+  const native = resolve(require, 'rocksdb-native')
+  if (native !== undefined) return await RocksKvStore.open(load(require, native), directory)
+  const legacy = resolve(require, 'rocksdb')
+  if (legacy === undefined) throw bindingUnavailable('the package rocksdb-native is not installed')
+  try {
+    return await openLegacyKvStore(await loadLegacyBinding(require, legacy), directory)
+  } catch (error) {
+    if (!String(error).includes(GUARD_COLUMN_FAMILY)) throw error
+    throw bindingUnavailable(`the package rocksdb cannot read ${directory}, which rocksdb-native has written`, error)
+  }
+}
+
+function resolve(require: NodeJS.Require, name: string): string | undefined {
+  try {
+    return require.resolve(name)
+  } catch {
+    // The package is not installed.
+    return undefined
+  }
+}
+
+function load(require: NodeJS.Require, file: string): RocksConstructor {
+  let binding: RocksConstructor
+  try {
+    binding = require(file)
+  } catch (error) {
+    const [reason] = String(error).split('\n')
+    throw bindingUnavailable(`rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`, error)
+  }
+  if (typeof binding.prototype?.currentWalFile !== 'function')
+    throw bindingUnavailable('the installed version of rocksdb-native is not supported')
+  return binding
+}
