@@ -226,11 +226,11 @@ const NO_SERVERS = { pids: [], metricsUrls: [] }
 async function runIn(running: RunningSystem, data: DataSet, options: ComparisonOptions): Promise<void> {
   const warm = options.workloads.filter(({ isCold }) => !isCold)
   const runIns = new Map<string, Workload>()
-  // One per access method and per kind of transaction, because they use different code paths.
+  // One per access method, per kind of transaction and for scans, because they use different code paths.
   for (const workload of warm) {
     const place = workload.transaction?.place
     const lanes = place === undefined ? RUN_IN_LANES : workload.lanes
-    const kind = `${workload.access} ${place}`
+    const kind = `${workload.access} ${place} ${workload.ycsb?.read === 'scan'}`
     // Use the first of each kind. Hot-key workloads are too slow to warm anything up.
     if (!runIns.has(kind)) runIns.set(kind, { ...workload, lanes, readRatio: 0.5 })
   }
