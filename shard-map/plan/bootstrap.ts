@@ -45,8 +45,9 @@ export interface BootstrapPlan {
 
 /**
  * Plans `shards` data shards with ids from 2. Each has `replicas` voters, or one per store if there are fewer stores.
- * Replicas are spread over zones, then hosts, then stores. The first replica of a shard campaigns first, and is
- * assigned round-robin.
+ * Replicas are spread over zones, then hosts, then stores. The first replica of a shard campaigns first, and the
+ * stores take that role in turn. With at least twice as many stores as replicas, shards share a few sets of stores
+ * (copysets), so that each store has few peers.
  *
  * @example
  * const { change } = planBootstrap({ stores, replicas: 3, shards: 16 })
@@ -87,13 +88,11 @@ class ReplicaChooser {
   }
 
   choose(shard: number, replicas: number): readonly StoreInfo[] {
+    const order = preferenceOrder(this.#stores, shard, replicas)
     const chosen: StoreInfo[] = []
     while (chosen.length < Math.min(replicas, this.#stores.length)) {
-      // The rotation selects the first replica, and only breaks ties for the others.
-      const turn = shard % this.#stores.length
-      const candidates = [...this.#stores.slice(turn), ...this.#stores.slice(0, turn)].filter(
-        (store) => !chosen.includes(store),
-      )
+      // The order selects the first replica, and only breaks ties for the others.
+      const candidates = order.filter((store) => !chosen.includes(store))
       const best =
         chosen.length === 0 ? candidates[0] : candidates.reduce((a, b) => (this.#isBetter(b, a, chosen) ? b : a))
       chosen.push(best as StoreInfo)
@@ -113,6 +112,32 @@ class ReplicaChooser {
     if (hosts !== 0) return hosts < 0
     return this.#replicasOf(a) < this.#replicasOf(b)
   }
+}
+
+/**
+ * Puts the shard's copyset first: the next `replicas` stores on a ring. Raft messages are batched per peer, so fewer
+ * peers mean fewer frames per write. A smaller cluster has no room for two disjoint copysets.
+ */
+function preferenceOrder(stores: readonly StoreInfo[], shard: number, replicas: number): StoreInfo[] {
+  if (stores.length < 2 * replicas) return rotate(stores, shard)
+  // Shorter ids come first, so that s10 follows s9.
+  const ring = rotate(
+    [...stores].sort((a, b) => a.id.length - b.id.length),
+    shard * replicas,
+  )
+  // Copysets start at every `stride`th store. The stores in between lead on later laps.
+  const stride = greatestCommonDivisor(stores.length, replicas)
+  const lap = Math.floor((shard * stride) / stores.length)
+  return [...rotate(ring.slice(0, replicas), lap % stride), ...ring.slice(replicas)]
+}
+
+function rotate(stores: readonly StoreInfo[], by: number): StoreInfo[] {
+  const start = by % stores.length
+  return [...stores.slice(start), ...stores.slice(0, start)]
+}
+
+function greatestCommonDivisor(a: number, b: number): number {
+  return b === 0 ? a : greatestCommonDivisor(b, a % b)
 }
 
 /** Counts the chosen stores with the same value for a label. A missing label matches nothing. */
