@@ -34,7 +34,17 @@ function importFile(t: TestContext, keys: readonly string[], valueBytes: number)
 }
 
 test('one range of a backup spans stores that each hold only some of its shards', async (t) => {
-  const { flotilla } = await startCluster(t, { stores: 4, shards: 8 })
+  const { cluster, flotilla } = await startCluster(t, { stores: 4, shards: 2 })
+  for (const scheduler of ['balance-replicas', 'balance-leaders'])
+    await flotilla('s1', 'scheduler', 'pause', scheduler, '3600')
+  // The leader of the first shard must have no replica of the second.
+  const [first, second] = await cluster.dataShards()
+  const holders = second?.replicas.map(({ store }) => store) ?? []
+  if (holders.includes(first?.leader ?? '')) {
+    const body = JSON.stringify({ from: first?.leader, to: cluster.ids.find((id) => !holders.includes(id)) })
+    const move = { method: 'POST', path: `/admin/shards/${second?.id}/move?wait=1m`, body }
+    assert.equal((await cluster.http('s1', { ...move, headers: { 'Content-Type': 'application/json' } })).status, 200)
+  }
   const keys = Array.from({ length: 90 }, (_, i) => `${String.fromCharCode(33 + i)}key`)
   await flotilla('s1', 'import', importFile(t, keys, 100))
   const { backup } = JSON.parse(await flotilla('s2', 'backup', temporaryFolder(t)))
