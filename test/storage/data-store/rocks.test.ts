@@ -46,6 +46,14 @@ test('a missing or truncated file fails the open with DAMAGED', async () => {
   }
 })
 
+test('an inverted range has size 0', async (t) => {
+  const kv = await openRocksKvStore(temporaryDirectory(), undefined)
+  t.after(() => kv.close())
+  await put(kv, KEYS)
+  await kv.settle()
+  assert.equal(await kv.approximateBytes({ start: 'k9', end: 'k1' }), 0)
+})
+
 test('other I/O errors are not reported as corruption', async () => {
   const directory = temporaryDirectory()
   fs.mkdirSync(path.join(directory, 'LOCK'))

@@ -78,6 +78,8 @@ export class RocksKvStore implements KvStore {
   }
 
   approximateBytes(range: EngineRange): Promise<number> {
+    // RocksDB's estimate underflows for an inverted range.
+    if (range.end <= range.start) return Promise.resolve(0)
     return attempt('estimate a size', () => this.#database.approximateSize(range.start, range.end))
   }
 
