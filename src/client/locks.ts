@@ -1,15 +1,16 @@
 import { type Clock, SuspendAwareClock, type Timer, utf8Decode } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalid } from './arguments.ts'
+import { invalid, toKey } from './arguments.ts'
 import { HeldLock } from './held-lock.ts'
 import { decodeLock, encodeLock } from './lock-value.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
 import type { Bytes, Client, Lock, LockOptions, RequestOptions } from './types.ts'
+import { WaitLines } from './waiting/wait-line.ts'
 
 /**
  * Lease-based locks, built on the public client API. A lock is a key created with `ifAbsent` and a TTL that its holder
  * renews. The revision of that write is the fencing token. The value contains a unique id, by which the client
- * recognises its own write after a lost response.
+ * recognises its own write after a lost response. `WaitLines` orders the callers that have to wait.
  */
 export interface LocksOptions {
   readonly clock: Clock
@@ -22,9 +23,6 @@ export interface LocksOptions {
 /** Bounds the delay until a lost lock's signal aborts. */
 const POLL_MS = 100
 const WAIT_MS_DEFAULT = 10_000
-/** Backoff between polls of a lock that another client holds. */
-const PAUSE_MS_MIN = 20
-const PAUSE_MS_MAX = 500
 const SHOWN_CHARS_MAX = 100
 
 interface Acquisition {
@@ -33,8 +31,6 @@ interface Acquisition {
   readonly request: RequestOptions
   /** The unique id stored in the lock's value. */
   readonly id: string
-  readonly untilMs: number
-  pauseMs: number
   /** Whether a write with an unknown outcome may have created the key, or may still do so. */
   isPending: boolean
 }
@@ -42,7 +38,7 @@ interface Acquisition {
 export class Locks {
   readonly #client: Client
   readonly #clock: Clock
-  readonly #awaited: Pick<Clock, 'after'>
+  readonly #lines: WaitLines
   readonly #name: string
   readonly #passed: SuspendAwareClock
   readonly #held = new Set<HeldLock>()
@@ -52,7 +48,7 @@ export class Locks {
   constructor(client: Client, { clock, awaited, name }: LocksOptions) {
     this.#client = client
     this.#clock = clock
-    this.#awaited = awaited
+    this.#lines = new WaitLines(client, { clock, awaited, name })
     this.#name = name
     this.#passed = new SuspendAwareClock(clock)
   }
@@ -62,22 +58,22 @@ export class Locks {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
       throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
+    toKey(key)
     const { ttl: _, wait = WAIT_MS_DEFAULT, holder: __, ...request } = options
     const acquisition: Acquisition = {
       key,
       options,
       request,
       id: `${this.#name}/${++this.#count}`,
-      untilMs: this.#clock.nowMs() + wait,
-      pauseMs: PAUSE_MS_MIN,
       isPending: false,
     }
     try {
-      for (;;) {
-        const lock = await this.#attempt(acquisition)
-        if (!(lock instanceof FlotillaError)) return lock
-        await this.#pause(acquisition, lock)
-      }
+      const lock = wait === 0 ? undefined : await this.#wait(acquisition, wait)
+      if (lock !== undefined) return lock
+      // The last attempt ignores the line, so that a dead waiter cannot make a free lock appear to be held.
+      const last = await this.#attempt(acquisition, true)
+      if (last instanceof FlotillaError) throw last
+      return last
     } catch (error) {
       if (acquisition.isPending) void this.#abandon(acquisition)
       throw error
@@ -89,25 +85,32 @@ export class Locks {
     for (const lock of [...this.#held]) lock.end('the client is closed')
   }
 
-  /** Returns the lock, or a transient error after which the caller should retry. */
-  async #attempt(acquisition: Acquisition): Promise<Lock | FlotillaError> {
+  #wait(acquisition: Acquisition, waitMs: number): Promise<Lock | undefined> {
+    const { key, request } = acquisition
+    return this.#lines.wait(
+      { base: key, end: '\x01', wakes: (_, { type }) => type === 'delete' },
+      {
+        request,
+        waitMs,
+        attempt: async (isLikelyFree) => {
+          const lock = await this.#attempt(acquisition, isLikelyFree)
+          return lock instanceof FlotillaError ? undefined : lock
+        },
+      },
+    )
+  }
+
+  /** Returns the lock, or an error that names its holder. A poll reads first, which is cheaper than a failed write. */
+  async #attempt(acquisition: Acquisition, isLikelyFree: boolean): Promise<Lock | FlotillaError> {
     const { key, request, id } = acquisition
-    try {
-      for (;;) {
-        const made = await this.#write(acquisition)
-        if (made !== undefined) return made
-        // Poll with reads, which are cheaper than conditional writes.
-        let entry = await this.#client.getEntry(key, request)
-        while (entry !== undefined && decodeLock(entry.value)?.id !== id) {
-          await this.#pause(acquisition, heldError(key, entry.value, entry.revision))
-          entry = await this.#client.getEntry(key, request)
-        }
-        const found = entry && (await this.#extend(acquisition, entry.revision))
-        if (found !== undefined) return found
-      }
-    } catch (error) {
-      if (error instanceof FlotillaError && error.code !== 'PRECONDITION_FAILED' && isTransient(error)) return error
-      throw error
+    for (let writes = isLikelyFree; ; writes = true) {
+      const made = writes ? await this.#write(acquisition) : undefined
+      if (made !== undefined) return made
+      const entry = await this.#client.getEntry(key, request)
+      if (entry === undefined) continue
+      if (decodeLock(entry.value)?.id !== id) return heldError(key, entry.value, entry.revision)
+      const found = await this.#extend(acquisition, entry.revision)
+      if (found !== undefined) return found
     }
   }
 
@@ -168,29 +171,6 @@ export class Locks {
     })
   }
 
-  /** Backs off, or rejects with `cause` if the wait time is used up. */
-  #pause(acquisition: Acquisition, cause: FlotillaError): Promise<void> {
-    const leftMs = acquisition.untilMs - this.#clock.nowMs()
-    const { signal } = acquisition.options
-    return new Promise((resolve, reject) => {
-      if (leftMs <= 0) {
-        reject(cause)
-        return
-      }
-      const abort = (): void => {
-        timer.cancel()
-        reject(abortedError())
-      }
-      const timer = this.#awaited.after(Math.min(acquisition.pauseMs, leftMs), () => {
-        signal?.removeEventListener('abort', abort)
-        resolve()
-      })
-      acquisition.pauseMs = Math.min(PAUSE_MS_MAX, 2 * acquisition.pauseMs)
-      if (signal?.aborted === true) abort()
-      else signal?.addEventListener('abort', abort, { once: true })
-    })
-  }
-
   /**
    * Deletes the key if an abandoned call created it, so that other clients need not wait for its TTL. Never rejects.
    */
@@ -205,23 +185,10 @@ export class Locks {
   }
 }
 
-function isTransient({ code, retryable, outcome }: FlotillaError): boolean {
-  return code !== 'ABORTED' && code !== 'CLOSED' && (retryable || outcome === 'unknown')
-}
-
 function heldError(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
   const who = decodeLock(value)?.holder?.slice(0, SHOWN_CHARS_MAX) ?? 'another client'
   const message = `the lock ${shown(key)} is held by ${who}`
   return new FlotillaError({ code: 'PRECONDITION_FAILED', message, outcome: 'none', retryable: true, revision })
-}
-
-function abortedError(): FlotillaError {
-  return new FlotillaError({
-    code: 'ABORTED',
-    message: 'the wait for the lock was aborted',
-    outcome: 'none',
-    retryable: true,
-  })
 }
 
 function shown(key: Bytes): string {

@@ -401,8 +401,8 @@ export interface Client extends AsyncDisposable {
    */
   txn(request: TxnRequest, options?: TxnOptions): Promise<TxnResult>
   /**
-   * Acquires the lock stored under `key`. Rejects with PRECONDITION_FAILED if another client holds it for longer than
-   * `wait`. `signal` and `timeout` apply only to the acquisition.
+   * Acquires the lock stored under `key`. Waiters are served in arrival order. Rejects with PRECONDITION_FAILED if it is
+   * still held after `wait`. `signal` and `timeout` apply only to the acquisition.
    * @example
    * await using lock = await db.lock('locks/report', { ttl: 10 })
    * await buildReport({ signal: lock.signal })

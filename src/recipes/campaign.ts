@@ -5,17 +5,22 @@ import {
   type Lock,
   type LockOptions,
   type RequestOptions,
+  throwIfAborted,
 } from '../client/index.ts'
+import { onAbort } from '../http/index.ts'
 
 /** Leader election. The leader holds a lock, and so has its lease guarantee and its fencing token. */
 
-/** `holder` is the name that `leaderOf` returns. `signal` stops waiting for an election. */
+/** `holder` is the name that `leaderOf` returns. Aborting `signal` withdraws the candidate, or resigns. */
 export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout'>
 
 /**
  * Runs `lead` each time this process is elected, and settles with the first result or error that it produces while
  * still the leader. `lead` should stop promptly when `term.signal` aborts; the process then campaigns again. Waits
  * indefinitely if the cluster is unreachable.
+ *
+ * If `options.signal` aborts, a waiting candidate rejects with ABORTED. A leader resigns immediately, which aborts
+ * `term.signal`, and the call settles as `lead` does.
  * @example
  * await campaign(db, 'leader/mailer', { ttl: 10, holder: 'worker 1' }, (term) => sendMail(term.signal))
  */
@@ -27,12 +32,19 @@ export async function campaign<T>(
 ): Promise<T> {
   for (;;) {
     const term = await client.lock(key, { ...options, wait: Number.POSITIVE_INFINITY })
+    let hasResigned = false
+    const unsubscribe = onAbort(options.signal, () => {
+      hasResigned = term.isHeld
+      void term.release()
+    })
     try {
+      throwIfAborted(options.signal)
       const result = await lead(term)
-      if (term.isHeld) return result
+      if (term.isHeld || hasResigned) return result
     } catch (error) {
-      if (term.isHeld) throw error
+      if (term.isHeld || hasResigned) throw error
     } finally {
+      unsubscribe()
       await term.release()
     }
   }

@@ -71,7 +71,7 @@ export class Counter {
 }
 
 /** An older gateway rejects the operation as invalid. If an argument really is invalid, the fallback reports it too. */
-function isUnsupported({ code, reason }: FlotillaError): boolean {
+export function isUnsupported({ code, reason }: FlotillaError): boolean {
   return code === 'INVALID_ARGUMENT' || reason === 'upgrade-required' || reason === 'format-pending'
 }
 

@@ -1,5 +1,6 @@
 /** The entry point `flotilla/recipes`: coordination primitives that work with any client. */
 export { type CampaignOptions, campaign, leaderOf } from './campaign.ts'
 export { Counter } from './counter.ts'
-export { type Item, Queue } from './queue.ts'
+export { Queue } from './queue/queue.ts'
+export type { DeadLetter, DelayOptions, Item, QueueCounts, QueueOptions } from './queue/types.ts'
 export { Semaphore, type SemaphoreOptions } from './semaphore.ts'

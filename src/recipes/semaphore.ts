@@ -1,5 +1,6 @@
+import { present } from '../base/index.ts'
 import type { Client, Lock, LockOptions } from '../client/index.ts'
-import { FlotillaError } from '../protocol/error-api/index.ts'
+import { requestOf, tryLock, waitLinesOf, world } from './coordination.ts'
 
 /**
  * All users must agree on `permits`. An increase takes effect for each user that adopts it, and a decrease only once
@@ -13,8 +14,6 @@ export interface SemaphoreOptions {
 }
 
 const PERMITS_MAX = 1_000
-/** How long to wait for one permit before trying all of them again. */
-const WAIT_MS = 500
 
 /**
  * A distributed semaphore, implemented as one lock per permit under a common prefix.
@@ -25,7 +24,6 @@ export class Semaphore {
   readonly #client: Client
   readonly #prefix: string
   readonly #options: SemaphoreOptions
-  #next = 0
 
   constructor(client: Client, prefix: string, options: SemaphoreOptions) {
     const { permits } = options
@@ -36,30 +34,33 @@ export class Semaphore {
     this.#options = options
   }
 
-  /** Waits until a permit is free or `signal` aborts. */
+  /** Waits until a permit is free or `signal` aborts. Waiters are served in arrival order. */
   async acquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock> {
-    for (;;) {
-      const lock = (await this.tryAcquire(options)) ?? (await this.#try(this.#next++, { ...options, wait: WAIT_MS }))
-      if (lock !== undefined) return lock
-    }
+    const permit = await waitLinesOf(this.#client).wait(
+      // The colon follows the digits.
+      { base: `${this.#prefix}/`, end: ':', wakes: (_, { type }) => type === 'delete' },
+      {
+        request: requestOf({ ...options, ttl: this.#options.ttl }),
+        waitMs: Number.POSITIVE_INFINITY,
+        attempt: () => this.tryAcquire(options),
+      },
+    )
+    return present(permit, 'the result of an unlimited wait')
   }
 
-  /** Returns a free permit, or undefined without waiting. */
+  /** Returns a free permit, even if others are waiting, or undefined. */
   async tryAcquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock | undefined> {
-    for (let tried = 0; tried < this.#options.permits; tried++) {
-      const lock = await this.#try(this.#next++, { ...options, wait: 0 })
-      if (lock !== undefined) return lock
-    }
-    return undefined
-  }
-
-  async #try(permit: number, options: Omit<LockOptions, 'ttl'>): Promise<Lock | undefined> {
     const { permits, ttl } = this.#options
-    try {
-      return await this.#client.lock(`${this.#prefix}/${permit % permits}`, { ...options, ttl })
-    } catch (error) {
-      if (error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED') return undefined
-      throw error
+    const request = requestOf({ ...options, ttl })
+    const keys = Array.from({ length: permits }, (_, permit) => `${this.#prefix}/${permit}`)
+    for (;;) {
+      const holders = await this.#client.getMany(keys, request)
+      const free = keys.filter((_, permit) => holders[permit] === undefined)
+      if (free.length === 0) return undefined
+      // A random choice keeps concurrent callers apart.
+      const key = present(free[world.random.below(free.length)], 'a free permit')
+      const lock = await tryLock(this.#client, key, { ...options, ttl })
+      if (lock !== undefined) return lock
     }
   }
 }

@@ -3,7 +3,7 @@
  * drops responses, and expires keys as early as allowed.
  */
 import { type Clock, type SeededRandom, utf8Encode } from '../../src/base/index.ts'
-import type { Client } from '../../src/client/index.ts'
+import type { Bytes, Client } from '../../src/client/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 
 interface Planned {
@@ -20,6 +20,8 @@ interface Stored {
 
 /** The fastest allowed rate of the cluster's clock. */
 const CLUSTER_RATE = 1.05
+
+const textOf = (key: Bytes): string => Buffer.from(key).toString()
 
 export class LockWorld {
   readonly random: SeededRandom
@@ -62,16 +64,17 @@ export class LockWorld {
     this.nowMs = untilMs
   }
 
-  find(key: string): Stored | undefined {
+  find(bytes: Bytes): Stored | undefined {
+    const key = textOf(bytes)
     const stored = this.keys.get(key)
     if (stored === undefined || this.nowMs < stored.dueMs) return stored
     this.keys.delete(key)
     return undefined
   }
 
-  store(key: string, value: Uint8Array, ttl: number): number {
+  store(key: Bytes, value: Uint8Array, ttl: number): number {
     const revision = ++this.#revision
-    this.keys.set(key, { value, revision, dueMs: this.nowMs + (ttl * 1000) / CLUSTER_RATE })
+    this.keys.set(textOf(key), { value, revision, dueMs: this.nowMs + (ttl * 1000) / CLUSTER_RATE })
     return revision
   }
 }
@@ -125,28 +128,39 @@ export class LockMachine {
   }
 
   readonly client = {
-    put: (key: string, value: string, { ttl = 1e9 }: { ttl?: number }) =>
+    put: (key: Bytes, value: string, { ttl = 1e9, ifAbsent }: { ttl?: number; ifAbsent?: boolean }) =>
       this.#ask(true, () => {
         const there = this.#world.find(key)
-        if (there !== undefined) throw refused(there.revision)
+        if (ifAbsent && there !== undefined) throw refused(there.revision)
         return { revision: this.#world.store(key, utf8Encode(value), ttl) }
       }),
-    touch: (key: string, { ttl, ifRevision }: { ttl: number; ifRevision?: number }) =>
+    touch: (key: Bytes, { ttl, ifRevision }: { ttl: number; ifRevision?: number }) =>
       this.#ask(true, () => {
         const there = this.#world.find(key)
         if (there === undefined) return false
         if (ifRevision !== undefined && there.revision !== ifRevision) throw refused(there.revision)
-        this.#world.keys.set(key, { ...there, dueMs: this.#world.nowMs + (ttl * 1000) / CLUSTER_RATE })
+        this.#world.keys.set(textOf(key), { ...there, dueMs: this.#world.nowMs + (ttl * 1000) / CLUSTER_RATE })
         return true
       }),
     getEntry: (key: string) => this.#ask(false, () => this.#world.find(key)),
-    del: (key: string, { ifRevision }: { ifRevision?: number }) =>
+    del: (key: Bytes, { ifRevision }: { ifRevision?: number }) =>
       this.#ask(true, () => {
         const there = this.#world.find(key)
         if (ifRevision !== undefined && there?.revision !== ifRevision) throw refused(there?.revision ?? null)
-        return this.#world.keys.delete(key)
+        return this.#world.keys.delete(textOf(key))
       }),
+    keys: ({ start, end }: { start: Bytes; end: Bytes }) => this.#descendingKeys(textOf(start), textOf(end)),
+    // Without watches, waiters have to poll.
+    watch: () => {
+      throw silence(false)
+    },
   } as unknown as Client
+
+  async *#descendingKeys(start: string, end: string): AsyncGenerator<Uint8Array> {
+    const isListed = (key: string): boolean => key >= start && key < end && this.#world.find(key) !== undefined
+    const keys = await this.#ask(false, () => [...this.#world.keys.keys()].filter(isListed))
+    yield* keys.sort().reverse().map(utf8Encode)
+  }
 
   #whenAwake(run: () => void): void {
     if (this.isAwake) run()

@@ -81,12 +81,13 @@ test('an acquisition with a lost response is adopted, or cleaned up if abandoned
   world.plan(900, () => {
     world.lossPerMille = 0
   })
-  const lock = await take(world, one)
+  // Without a wait, the write is the first request.
+  const lock = await take(world, one, { wait: 0 })
   assert.equal(lock.token, world.keys.get('key')?.revision)
   assert.equal(lock.isHeld, true)
   world.lossPerMille = 1_000
   world.keys.clear()
-  await assert.rejects(take(world, one, { wait: 500 }), { code: 'TIMEOUT' })
+  await assert.rejects(take(world, one, { wait: 0 }), { code: 'TIMEOUT' })
   world.lossPerMille = 0
   await world.advance(TTL * 1000)
   assert.equal(world.find('key'), undefined)
@@ -161,7 +162,8 @@ test('mutual exclusion holds under random faults', async () => {
       const told = having.filter(([{ machine }, { signal }]) => !signal.aborted && machine.awakeForMs > LOOK_MS)
       assert(told.length <= 1, `seed ${seed}: ${told.length} were not told at ${world.nowMs}`)
     }
-    for (let i = 0; i < 60; i++) {
+    // Paused waiters hold up the line, so some seeds need longer for enough handoffs.
+    for (let i = 0; i < 60 || (taken <= 5 && i < 240); i++) {
       const victim = random.pick(all)?.machine
       if (victim?.isAwake === true && random.chance(250))
         victim[random.chance(500) ? 'sleep' : 'stop'](random.below(9_000))

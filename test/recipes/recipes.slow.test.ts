@@ -5,6 +5,7 @@ import { type Client, type Cluster, connect, createCluster, FlotillaError, type 
 import { Counter, campaign, leaderOf, Queue, Semaphore } from '../../src/recipes/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startStore } from '../server/running-store.ts'
+import { countRequests } from './count-requests.ts'
 
 const WAIT_MS = 20_000
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -73,11 +74,13 @@ test('an election has one leader, and a new one after it loses its lock', async 
     const last = await poll(`term ${count}`, WAIT_MS, () => terms[count - 1])
     assert.equal(await leaderOf(db, 'leader'), last.who)
     // Revoke the lock. Its holder notices at the next renewal.
-    await db.del('leader')
+    if (count < 3) await db.del('leader')
   }
+  await poll('the second term ends', WAIT_MS, () => terms[1]?.term.isHeld === false)
   stop.abort()
-  await db.del('leader')
-  for (const end of await ended) assert.equal(end.status === 'rejected' ? end.reason.code : end.value, 'ABORTED')
+  assert.equal(terms[2]?.term.isHeld, false)
+  const results = (await ended).map((end) => (end.status === 'rejected' ? end.reason.code : end.value))
+  assert.deepEqual(results.sort(), ['ABORTED', terms[2]?.who])
   assert.equal(await campaign(db, 'leader', { ttl: 2 }, async () => 'done'), 'done')
   await assert.rejects(
     campaign(db, 'leader', { ttl: 2 }, async () => {
@@ -149,14 +152,11 @@ test('an item is released immediately if reading or deleting it fails', async ()
   const silent = async (): Promise<never> => {
     throw new FlotillaError({ code: 'TIMEOUT', message: 'nobody answers', outcome: 'unknown', retryable: true })
   }
-  const without = (name: 'get' | 'del'): Client => ({
-    ...({ scan: db.scan.bind(db), get: db.get.bind(db), del: db.del.bind(db), lock: db.lock.bind(db) } as Client),
-    [name]: silent,
-  })
+  const without = (name: 'getMany' | 'batch'): Client => ({ ...countRequests(db).client, [name]: silent })
   const queue = new Queue(db, 'letters')
   await queue.push('letter')
-  await assert.rejects(new Queue(without('get'), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
-  const item = (await new Queue(without('del'), 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
+  await assert.rejects(new Queue(without('getMany'), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
+  const item = (await new Queue(without('batch'), 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
   await assert.rejects(item.done(), { code: 'TIMEOUT' })
   assert.equal(text((await queue.take({ ttl: 600 }))?.value), 'letter')
 })

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { compileCopy } from './compiled-copy.ts'
 import { ROOT } from './places.ts'
 
@@ -39,6 +40,11 @@ export class EarlierBuild {
   /** Returns Node's arguments for a command of this build. */
   cli(...args: readonly string[]): string[] {
     return [this.#starter, ...args]
+  }
+
+  /** Imports a compiled module of this build, such as `src/index.js`. */
+  import<Module>(file: string): Promise<Module> {
+    return import(pathToFileURL(path.join(this.#starter, '../..', file)).href)
   }
 
   remove(): void {

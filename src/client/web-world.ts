@@ -1,0 +1,33 @@
+/** Time and randomness from web-standard APIs. */
+import type { Timer } from '../base/index.ts'
+import { webTimers } from '../http/index.ts'
+import type { ClientWorld } from './transactions.ts'
+
+export function webWorld(): ClientWorld {
+  return {
+    clock: {
+      nowMs: webTimers.nowMs,
+      wallMs: () => Date.now(),
+      after: inBackground,
+      soon: (run) => void webTimers.after(0, run),
+    },
+    awaited: webTimers,
+    random: { below: (bound) => (crypto.getRandomValues(new Uint32Array(1))[0] ?? 0) % bound },
+    name: randomName(),
+  }
+}
+
+/** A held lock must not keep a Node process alive. Browsers return a number, which has no `unref`. */
+function inBackground(delayMs: number, run: () => void): Timer {
+  // biome-ignore lint/style/noRestrictedGlobals: this is a clock adapter for web-standard runtimes.
+  const timeout = setTimeout(run, delayMs)
+  timeout.unref?.()
+  return { cancel: () => clearTimeout(timeout) }
+}
+
+/** Avoids `randomUUID`, which browsers provide only to secure origins. */
+export function randomName(): string {
+  return btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(9))))
+    .replaceAll('+', 'x')
+    .replaceAll('/', 'y')
+}
