@@ -20,3 +20,4 @@ export type {
   RpcLogPort,
 } from './ports/history-port.ts'
 export type { SettingsPlan, SettingsPort, SettingsView } from './ports/settings-port.ts'
+export { describeSnapshots } from './routes/diagnostics/open-snapshots.ts'

@@ -1,4 +1,4 @@
-import { type Gateway, startGateway } from '../gateway/index.ts'
+import { describeSnapshots, type Gateway, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
@@ -152,6 +152,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   })
   const network = () => node.store.options.transport.selector?.report()
   diagnostics.add('network', async () => network())
+  diagnostics.add('snapshots', async () => describeSnapshots(node.store.views.list()))
   const opened = await startGateway({
     ...gatewayOptions,
     router: node.router,

@@ -1,6 +1,7 @@
 /** Browser test steps for the data view: value formats, conditional edits and hostile keys. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { connect } from '../../src/index.ts'
 import { picture, type Viewer } from '../support/browser.ts'
 import type { Story } from './story.ts'
 
@@ -45,6 +46,43 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await dialog.getByText('if the key does not exist').waitFor()
     await dialog.getByRole('button', { name: 'Create' }).click()
     await dialog.getByRole('button', { name: 'Close' }).last().click()
+  })
+
+  step('browses prefixes with counts and previews, and lists open snapshots', async ({ page }) => {
+    await using db = await connect(`http://${cluster().address('s1')}`)
+    const many = Array.from({ length: 1_500 }, (_, i) => `tree/big/${i}`)
+    await Promise.all([...many, 'tree/leaf', 'tree/zoë:1', 'tree/zoë:2'].map((key) => db.put(key, `<i>${key}</i>`)))
+    const snapshot = await db.snapshot({ prefix: 'tree/' })
+    await visit(viewer(), 'data?prefix=tree%2F')
+    await page.getByText('1,503 keys').waitFor()
+    const prefixes = page.getByRole('group', { name: 'Nested prefixes' }).getByRole('button')
+    assert.deepEqual(await prefixes.allTextContents(), ['big/ 1,500 keys', 'zoë: 2 keys'])
+    await page.getByRole('table', { name: 'Open snapshots' }).getByText('tree0').waitFor()
+    await picture(viewer(), 'prefixes')
+    await prefixes.last().click()
+    await page.locator('.preview').getByText('<i>tree/zoë:2</i>').waitFor()
+    await Promise.all([db.put('tree/zoë:2', Uint8Array.of(0xff, 0)), snapshot.close()])
+    await page.locator('.preview').getByText('binary, 2 B').waitFor()
+    await page.getByText('No snapshots are open.').waitFor()
+    await page.getByRole('button', { name: 'tree/', exact: true }).click()
+    await page.getByText('1,503 keys').waitFor()
+    await db.deleteRange({ prefix: 'tree/' })
+  })
+
+  step('clears the latency figure when the load ends', async ({ page }) => {
+    let requests = 0
+    let isLoaded = true
+    await page.route('**/metrics', (route) => {
+      if (isLoaded) requests += 100
+      const bucket = (le: string) =>
+        `flotilla_http_request_duration_seconds_bucket{le="${le}",route="/txn"} ${requests}\n`
+      return route.fulfill({ body: bucket('0.01') + bucket('+Inf') })
+    })
+    await visit(viewer(), '')
+    await page.getByText(/^p50 5(\.0+)? ms, at this gateway/).waitFor()
+    isLoaded = false
+    await page.getByText('no recent requests at this gateway').waitFor()
+    await page.unroute('**/metrics')
   })
 
   step('shows live changes on request', async ({ page }) => {

@@ -1,7 +1,7 @@
 /** Derives recent request latency from the difference between two scrapes of the gateway's cumulative histograms. */
 
 const SERIES = /^flotilla_http_request_duration_seconds_bucket\{(.*)\} ([0-9.e+-]+)/gm
-const DATA_ROUTES = /route="\/(?:kv|kv64|batch)\b/
+const DATA_ROUTES = /route="\/(?:kv|kv64|batch|txn|machines)\b/
 
 /** Maps ascending upper bounds, in seconds, to cumulative counts. */
 export type Histogram = ReadonlyMap<number, number>

@@ -1,7 +1,5 @@
-/** The data browser: a paginated key list and the selected key's value. */
-import { type Client, whole } from '../api/client.ts'
-import { type Old, readData } from '../api/reads.ts'
-import type { Entry } from '../api/shapes.ts'
+/** The data browser: prefixes, a paginated key list, the selected key's value and the open snapshots. */
+
 import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
@@ -9,22 +7,14 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { act } from '../parts/action.ts'
 import { LiveChanges } from '../parts/changes.ts'
 import { createAction } from '../parts/key-actions.ts'
+import { type KeyPage, KeyPages } from '../parts/key-pages.ts'
 import { documentBytes, keyText, percentBytes, percentText, utf8Bytes } from '../parts/keys.ts'
+import { OpenSnapshotList } from '../parts/open-snapshots.ts'
 import { button, card, heading, oldNotice, shown, textOf } from '../parts/pieces.ts'
+import { PrefixBrowser } from '../parts/prefix-browser.ts'
 import { ValuePanel } from '../parts/value-panel.ts'
 
 const PAGE_KEYS = 50
-
-interface KeyPage {
-  readonly items: readonly Entry[]
-  readonly next: string | null
-  readonly old: Old | undefined
-}
-
-async function loadPage(client: Client, path: string): Promise<KeyPage> {
-  const { answer, old } = await readData(client, path)
-  return { ...(await whole(answer.json() as Promise<Omit<KeyPage, 'old'>>)), old }
-}
 
 export function openData(context: Context, route: Route): Page {
   return new DataPage(context, route)
@@ -42,16 +32,21 @@ class DataPage implements Page {
   #cursors: readonly (string | undefined)[] = [undefined]
   #panel: ValuePanel | undefined
   readonly #changes
+  readonly #snapshots
+  #prefixes: PrefixBrowser
 
   constructor(context: Context, route: Route) {
     this.#context = context
     this.#changes = new LiveChanges(context, () => void this.refresh())
     this.#prefix = route.query.get('prefix') ?? ''
     this.#shownPrefix = this.#prefix
+    this.#snapshots = new OpenSnapshotList(context)
+    this.#prefixes = this.#browse()
+    const pages = new KeyPages(context.client)
     this.#keys = new Loaded(
       context,
       () => this.#path(),
-      () => loadPage(context.client, this.#path()),
+      () => pages.load(this.#path()),
     )
     const key = percentBytes(route.query.get('key') ?? '')
     if (key !== undefined && key.length > 0) this.#panel = this.#panelOf(key)
@@ -59,22 +54,29 @@ class DataPage implements Page {
 
   close(): void {
     this.#changes.close()
+    this.#prefixes.close()
   }
 
   async refresh(): Promise<void> {
-    await Promise.all([this.#keys.load(), this.#panel?.refresh()])
+    await Promise.all([this.#keys.load(), this.#panel?.refresh(), this.#snapshots.refresh()])
   }
 
   #path(): string {
     const cursor = this.#cursors.at(-1)
     const parts = [
       `limit=${PAGE_KEYS}`,
-      'keys_only=true',
       this.#isReversed && 'reverse=true',
       this.#shownPrefix !== '' && `prefix=${percentText(utf8Bytes(this.#shownPrefix))}`,
       cursor !== undefined && `cursor=${encodeURIComponent(cursor)}`,
     ]
     return `kv?${parts.filter(Boolean).join('&')}`
+  }
+
+  #browse(): PrefixBrowser {
+    return new PrefixBrowser(this.#context, this.#shownPrefix, (prefix) => {
+      this.#prefix = prefix
+      this.#search()
+    })
   }
 
   #panelOf(key: Uint8Array<ArrayBuffer>): ValuePanel {
@@ -88,6 +90,8 @@ class DataPage implements Page {
 
   #search(): void {
     this.#shownPrefix = this.#prefix
+    this.#prefixes.close()
+    this.#prefixes = this.#browse()
     this.#changes.turnTo(this.#prefix)
     this.#turnTo([undefined])
   }
@@ -118,6 +122,7 @@ class DataPage implements Page {
           )
         }),
       ),
+      this.#prefixes.render(),
       h(
         'div.split',
         card(
@@ -129,6 +134,7 @@ class DataPage implements Page {
           : card(undefined, this.#panel.render()),
       ),
       this.#changes.render(),
+      this.#snapshots.render(),
     ]
   }
 
@@ -186,6 +192,7 @@ class DataPage implements Page {
                   'button',
                   { type: 'button', 'aria-pressed': String(name === chosen), onclick: () => this.#select(key) },
                   h('code', keyText(key)),
+                  h('span.muted.preview', item.preview),
                   h('span.muted', `rev ${item.revision}`),
                 ),
               )

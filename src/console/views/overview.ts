@@ -69,10 +69,13 @@ class Overview implements Page {
   async #measure(): Promise<void> {
     const page = await this.#context.client.text('metrics').catch(() => undefined)
     const histogram = page === undefined ? undefined : requestHistogram(page)
-    this.#isMeasured = histogram !== undefined
-    if (histogram === undefined) return
-    const recent = since(this.#histogram, histogram)
-    this.#histogram = histogram
+    this.#isMeasured = page !== undefined
+    this.#quantiles = undefined
+    // The first scrape covers the gateway's whole uptime, so it is only a baseline.
+    const before = this.#histogram
+    this.#histogram = page === undefined ? undefined : (histogram ?? new Map())
+    if (before === undefined || histogram === undefined) return
+    const recent = since(before, histogram)
     const p50 = quantile(recent, 0.5)
     const p99 = quantile(recent, 0.99)
     if (p50 === undefined || p99 === undefined) return
@@ -91,6 +94,7 @@ class Overview implements Page {
         card(
           'Stores',
           shown(this.#stores, (stores) => this.#storeRows(stores)),
+          h('p.muted', 'The counts include the placement group.'),
         ),
         card(
           h('span', 'Operators ', h('a.more', { href: link('operators') }, 'all')),
@@ -135,7 +139,7 @@ class Overview implements Page {
         latency === undefined ? '–' : seconds(latency.p99),
         latency === undefined
           ? this.#isMeasured
-            ? 'no request at this gateway yet'
+            ? 'no recent requests at this gateway'
             : 'not measured here'
           : `p50 ${seconds(latency.p50)}, at this gateway`,
         curve(readings.of('p99'), this.#nowMs, 'Latency'),
@@ -190,7 +194,7 @@ function sentence(status: Status): VirtualNode {
       status.next !== null && h('p.next', withCommands(status.next)),
       h(
         'p.muted',
-        `${status.stores.up} of ${plural(status.stores.total, 'store')} up · ${plural(shards.total, 'shard')} · `,
+        `${status.stores.up} of ${plural(status.stores.total, 'store')} up · ${plural(shards.total, 'data shard')} and the placement group · `,
         operators.running !== null && `${plural(operators.running, 'operator')} running · `,
         ...(placement.leader === null
           ? ['no placement driver']

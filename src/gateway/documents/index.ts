@@ -30,6 +30,7 @@ export type SchedulerDocument = Given<typeof cluster.scheduler>
 export type DecisionDocument = Given<typeof cluster.explanation>['decisions'][number]
 export type EventDocument = Given<typeof diagnostics.event>
 export type SlowRequestDocument = Given<typeof diagnostics.slowRequest>
+export type OpenSnapshotsDocument = Given<typeof diagnostics.openSnapshots>
 export type HistoryDocument = Given<typeof diagnostics.history>
 export type MissingStoreDocument = Given<typeof diagnostics.missing>[number]
 export type CallDocument = Given<typeof diagnostics.call>

@@ -18,6 +18,7 @@ import { consoleRoutes } from './console/console.ts'
 import { debugRoutes } from './diagnostics/debug.ts'
 import { eventRoutes } from './diagnostics/events.ts'
 import { historyRoutes } from './diagnostics/history.ts'
+import { openSnapshotRoutes } from './diagnostics/open-snapshots.ts'
 import { processRoutes } from './diagnostics/process.ts'
 import { rpcLogRoutes } from './diagnostics/rpc-log.ts'
 import { slowRoutes } from './diagnostics/slow.ts'
@@ -49,6 +50,7 @@ export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: L
     ...debugRoutes(options),
     ...eventRoutes(options),
     ...slowRoutes(options),
+    ...openSnapshotRoutes(options),
     ...historyRoutes(options),
     ...rpcLogRoutes(options),
     ...consoleRoutes(),

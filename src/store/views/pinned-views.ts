@@ -91,6 +91,14 @@ export class PinnedViews {
     return this.#views.size
   }
 
+  /** Describes the readable views for operators. It omits their ids, which give access to the data. */
+  list(): { readonly spans: readonly KeySpan[]; readonly ageMs: number; readonly idleMs: number }[] {
+    const nowMs = this.#options.clock.nowMs()
+    return [...this.#views.values()]
+      .filter(({ isSound }) => isSound)
+      .map(({ spans, takenMs, usedMs }) => ({ spans, ageMs: nowMs - takenMs, idleMs: nowMs - usedMs }))
+  }
+
   get #isCrowded(): boolean {
     return this.#views.size >= UNCHARGED_VIEWS
   }

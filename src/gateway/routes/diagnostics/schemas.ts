@@ -68,6 +68,21 @@ export const slowRequest = z
 
 export const slowRequests = z.object({ requests: z.array(slowRequest), missing }).meta({ id: 'SlowRequests' })
 
+export const openSnapshots = z
+  .object({
+    snapshots: z.array(
+      z.object({
+        store: z.string(),
+        start: z.string().describe("The lowest key of this store's part, percent-encoded and cut to 100 bytes"),
+        end: z.string().nullable().describe('Its exclusive upper bound in the same form, or null if it has none'),
+        ageSeconds: z.number(),
+        idleSeconds: z.number().describe('Time since the last read or renewal'),
+      }),
+    ),
+    missing,
+  })
+  .meta({ id: 'OpenSnapshots' })
+
 export const history = z
   .object({
     from: z.string().describe('Start of the first step, ISO 8601'),

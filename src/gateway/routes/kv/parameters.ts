@@ -5,7 +5,6 @@ import { LIMITS } from '../../../base/index.ts'
 import type { ParameterDefinition, ResponseDefinition } from '../../openapi/route-definition.ts'
 
 export const JSON_TYPE = 'application/json'
-export const MSGPACK_TYPE = 'application/vnd.msgpack'
 
 export const consistency: ParameterDefinition = {
   in: 'query',
