@@ -6,6 +6,7 @@ import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { OperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
+import { addPrimitives } from './primitives/index.ts'
 import {
   DEFAULT_ENDPOINTS,
   decimal,
@@ -103,6 +104,7 @@ export async function runProgram(words: readonly string[], context: ProgramConte
     exitCode = await compareCommand(options, context.clock, context.print, judgeRest)
   })
   addBulk(program, (options) => bulkCommand(options, context.print))
+  addPrimitives(program, context.print)
   addOverload(program, async (flags) => {
     exitCode = await overloadCommand(parseOverloadFlags(flags), context.clock, context.print)
   })

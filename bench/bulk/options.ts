@@ -45,7 +45,7 @@ export function addBulk(program: Command, action: (options: BulkOptions) => Prom
     )
 }
 
-function subset<Name extends string>(flag: string, list: string, names: readonly Name[]): Name[] {
+export function subset<Name extends string>(flag: string, list: string, names: readonly Name[]): Name[] {
   const chosen = list.split(',')
   const unknown = chosen.find((name) => !names.includes(name as Name))
   if (unknown !== undefined) throw new UsageError(`${flag} must list some of ${names.join(', ')}, but has "${unknown}"`)

@@ -38,6 +38,8 @@ export interface FlotillaShape {
   readonly shards?: number
   /** The delay added to each log sync of the last store. */
   readonly slowSyncMs?: number
+  /** Paths of modules that export state machines. */
+  readonly machines?: readonly string[]
 }
 
 export interface RunningFlotilla extends RunningSystem {
@@ -158,11 +160,12 @@ interface StoreSettings {
 function configuration(
   { store, directory, brokerUrl, gatewayPort }: StoreSettings,
   stores: readonly string[],
-  { shards, splitsByLoad = true }: FlotillaShape,
+  { shards, machines, splitsByLoad = true }: FlotillaShape,
 ): string {
   const settings = {
     cluster: { id: 'bench', bootstrap: { stores, replicas: REPLICAS, shards } },
     placement: splitsByLoad ? undefined : { split: { opsPerSecond: UNREACHABLE_OPS_PER_SECOND } },
+    machines,
     store: { id: store, dir: directory },
     transport: { servers: [brokerUrl], embedded: false },
     gateway: { listen: `127.0.0.1:${gatewayPort}` },

@@ -90,13 +90,16 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'http-node',
     ],
   },
-  bench: { uses: ['src', 'base', 'storage', 'broker', 'transport', 'observe', 'subprocess'], types: ['raft'] },
+  bench: {
+    uses: ['src', 'recipes', 'base', 'storage', 'broker', 'transport', 'observe', 'subprocess'],
+    types: ['raft'],
+  },
 }
 
 /** The components that may import each npm package. */
 export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   nats: ['transport', 'bench', 'tools'], // bench: the JetStream comparison; tools: migration from JetStream
-  ioredis: ['tools'],
+  ioredis: ['tools', 'bench'],
   '@msgpack/msgpack': ['machine', 'transport', 'gateway'], // machine and protocol: documents; transport: frames; gateway: request bodies
   'classic-level': ['storage', 'tools'], // tools: the migration ledger
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter

@@ -57,6 +57,30 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'bulk',
+    description: 'start local clusters and measure loading, backup, restore, replica fill and range deletion',
+    options: [
+      ['--keys <n>', 'number of keys'],
+      ['--engine <name>', "Flotilla's engine"],
+      ['--systems <list>', 'systems to measure'],
+      ['--parts <list>', 'parts to measure'],
+      ['--formats <list>', "Flotilla's backup formats"],
+      ['--rate <n>', 'foreground requests per second'],
+      ['--dir <path>', 'directory for temporary data'],
+    ],
+  },
+  {
+    name: 'primitives',
+    description: 'measure counters, lock handoff, queues and state machines under contention, beside etcd and Redis',
+    options: [
+      ['--systems <list>', 'systems to measure'],
+      ['--workloads <list>', 'workloads to run'],
+      ['--callers <n>', 'concurrent callers'],
+      ['--seconds <n>', 'duration of each warm-up and each measurement'],
+      ['--dir <path>', 'directory for temporary data'],
+    ],
+  },
+  {
     name: 'overload',
     description: 'start a local cluster, measure its peak throughput, and overload it',
     options: [
