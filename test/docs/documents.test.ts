@@ -3,7 +3,7 @@
  * load, and the tour's commands run against a cluster with only the addresses replaced.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
@@ -34,6 +34,7 @@ const textOf = (name: string): string => readFileSync(path.join(ROOT, name), 'ut
 const PROGRAM = path.join(ROOT, 'dist/tools/flotilla.js')
 /** Third-party packages that the examples import. */
 const BESIDE = ['classic-level', 'keyv', 'unstorage', 'zod']
+const PYTHON = process.env.PYTHON_BIN ?? 'python3'
 const STORES = ['s1', 's2', 's3']
 const READY_MS_MAX = 60_000
 const run = promisify(execFile)
@@ -110,13 +111,30 @@ describe('example programs', () => {
       const file = path.join(directory, name)
       writeFileSync(file, withAddresses(script))
       const loader = name.endsWith('.ts') ? ['--import', import.meta.resolve('tsx')] : []
-      const { stdout, stderr } = await run(process.execPath, [...loader, file], { cwd: directory, timeout: 60_000 })
+      // Mock timers are experimental in Node 20 and 22.
+      const flags = script.includes('mock.timers') ? ['--disable-warning=ExperimentalWarning'] : loader
+      const { stdout, stderr } = await run(process.execPath, [...flags, file], { cwd: directory, timeout: 60_000 })
       const promised = promisedOutput(script)
       assert.ok(promised.length > 0, 'it promises nothing')
       assert.equal(stderr, '')
       assert.deepEqual(stdout.trimEnd().split('\n'), promised)
     })
   }
+})
+
+describe('Python examples', {
+  skip: spawnSync(PYTHON, ['--version']).status !== 0 && 'python3 is not installed',
+}, () => {
+  it('print the documented output', async () => {
+    const scripts = codeBlocks(textOf('docs/guides/python.md'), 'python')
+    assert.equal(scripts.length, 2)
+    const options = { timeout: 60_000, env: { ...process.env, no_proxy: '127.0.0.1' } }
+    for (const script of scripts) {
+      const { stdout } = await run(PYTHON, ['-c', withAddresses(script)], options)
+      const promised = Array.from(script.matchAll(/print\(.*\) {2}# (.*)$/gm), ([, line]) => line)
+      assert.deepEqual(stdout.trimEnd().split('\n'), promised)
+    }
+  })
 })
 
 describe('example configurations', () => {
