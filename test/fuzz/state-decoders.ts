@@ -33,6 +33,7 @@ import { encodeState } from '../../src/machine/kv/machine-state.ts'
 import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
 import { decodeTransactionRecord, encodeTransactionRecord } from '../../src/machine/kv/txn/transaction-record.ts'
 import { decodeIntent, encodeIntent } from '../../src/machine/kv/txn/write-intent.ts'
+import type { KvCommand } from '../../src/machine/kv/types.ts'
 import { decodePlacementCommand, encodePlacementCommand } from '../../src/machine/placement/command.ts'
 import type { Entry } from '../../src/raft/index.ts'
 import { readStamps, writeStamps } from '../../src/server/identity/stamps.ts'
@@ -170,6 +171,12 @@ const HOLD = newLockSet(
   ],
 )
 
+function withReceipt(decision: KvCommand): KvCommand | undefined {
+  if (decision.kind !== 'decide' || decision.commit === undefined) return undefined
+  const receipts = [{ key: 'order', fingerprint: 7, askedMs: 9, outcome: Uint8Array.of(1, 2) }]
+  return { ...decision, commit: { ...decision.commit, once: undefined, receipts } }
+}
+
 export const STATE_DECODERS: readonly Decoder[] = [
   {
     name: 'stamps',
@@ -198,6 +205,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
       'src/machine/kv/txn/transaction-codec.ts#readTransaction',
       'src/machine/kv/txn/two-phase-commands.ts#decodePrepare',
       'src/machine/kv/txn/two-phase-commands.ts#decodeDecide',
+      'src/machine/kv/idempotency/receipts.ts#readReceipts',
       'src/machine/kv/txn/two-phase-commands.ts#decodeFinish',
       'src/machine/kv/txn/two-phase-commands.ts#readParts',
       'src/machine/kv/txn/lock-codec.ts#readAttempt',
@@ -209,6 +217,12 @@ export const STATE_DECODERS: readonly Decoder[] = [
     },
     seeds: [
       ...fc.sample(command, { seed: 5, numRuns: 40 }).map(encodeKvCommand),
+      ...fc
+        .sample(
+          command.map(withReceipt).filter((each) => each !== undefined),
+          { seed: 5, numRuns: 4 },
+        )
+        .map(encodeKvCommand),
       encodeKvCommand({
         kind: 'operations',
         rangeEpoch: 1,

@@ -17,7 +17,7 @@ export const DECODERS: readonly Decoder[] = [
   ...TEXT_DECODERS,
 ]
 
-/** Exports that are named like decoders but parse no external input. */
+/** Exports that are named like decoders but parse no external input, or are tested elsewhere. */
 const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/machine/byte-reader.ts#ByteReader': 'the tool of decoders; each of its readers is in the table',
   'src/protocol/decoded.ts#decoded': 'makes the result of a decoder',
@@ -27,6 +27,13 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/testing/workloads/list-transactions.ts#readList': 'asks a cluster for a list',
   'src/testing/workloads/padded-values.ts#decodeValue': 'reads what the simulation has written',
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
+  'src/console/parts/key-pages.ts#readKeyPage': 'requests a page from a gateway',
+  'src/executor/timed-reader.ts#TimedReader': 'measures the time that reads take',
+  'src/server/config/object-layer.ts#readObjectLayer': 'takes an object from the embedding application',
+  'src/gateway/openapi/validated-body.ts#readDocument': 'passes the body to the document decoders',
+  'src/chunks/binary-block.ts#readBlock': 'is asynchronous; see backup-blocks.slow.test.ts',
+  'src/chunks/binary-block.ts#decodeBlock': 'is asynchronous; see backup-blocks.slow.test.ts',
+  'src/chunks/gzip-member.ts#readMember': 'is asynchronous; see backup-blocks.slow.test.ts',
   'src/base/bytes.ts#utf8Decode': 'answers any bytes with text or undefined; all that hold text go through it',
   'src/server/runtime/read-text-file.ts#readTextFile': 'hands what it reads to decodeTextFile',
   'src/storage/engines/read-all.ts#readAll': 'collects the pages of an engine',

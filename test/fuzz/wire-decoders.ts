@@ -5,6 +5,7 @@
 import fc from 'fast-check'
 import { parseConnectOptions } from '../../src/broker/connect-options.ts'
 import { ProtocolParser } from '../../src/broker/parser.ts'
+import { decodeOutcome, encodeOutcome } from '../../src/protocol/execute-codec.ts'
 import {
   decodeChanges,
   decodeMembership,
@@ -181,6 +182,7 @@ const IN_REPLIES = [
   'src/protocol/item-codec.ts#readLifetimes',
   'src/protocol/view-codec.ts#readPinned',
   'src/protocol/view-codec.ts#readViewItems',
+  'src/protocol/view-codec.ts#readViewChunk',
 ]
 
 export const WIRE_DECODERS: readonly Decoder[] = [
@@ -212,6 +214,35 @@ export const WIRE_DECODERS: readonly Decoder[] = [
       return !values.failed && values.atEnd
     },
     seeds: [Uint8Array.of(0x90), Uint8Array.of(0x93, 0x05, 0xa2, 0x61, 0x62, 0xc4, 0x01, 0x07)],
+  },
+  {
+    name: 'machine command',
+    covers: ['src/protocol/execute-codec.ts#readExecute'],
+    decode: (bytes) => decodeRequest(bytes).ok,
+    seeds: [undefined, { key: 'order', fingerprint: 7, askedMs: 9 }].map((once) =>
+      encodeRequest({
+        kind: 'execute',
+        shard: 2,
+        rangeEpoch: 1,
+        machine: 'stock',
+        key: 'a/b',
+        command: '{}',
+        namespaceBytes: 2,
+        prefixes: ['a'],
+        timeoutMs: 100,
+        once,
+      }),
+    ),
+  },
+  {
+    name: 'machine outcome',
+    covers: ['src/protocol/execute-codec.ts#readOutcome', 'src/protocol/execute-codec.ts#decodeOutcome'],
+    decode: (bytes) => decodeOutcome(bytes) !== undefined,
+    seeds: [
+      encodeOutcome({ kind: 'result', json: '{"left":1}' }),
+      encodeOutcome({ kind: 'failure', code: 'COMMAND_REJECTED', message: 'sold out' }),
+      encodeOutcome({ kind: 'late', clockMs: 5 }),
+    ],
   },
   {
     name: 'changes',

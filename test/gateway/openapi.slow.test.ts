@@ -59,6 +59,7 @@ test('/openapi.json describes every route, and only routes', async (t) => {
     folder: 'app',
     module: 'frame.js',
     id: 'AAAA',
+    name: 'stock',
   }
   for (const line of described) {
     const [method = '', template = ''] = line.split(' ')

@@ -17,9 +17,11 @@ const root = mkdtempSync(path.join(tmpdir(), 'flotilla-packages-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 const newDirectory = (): string => mkdtempSync(path.join(root, 'level-'))
 
-async function queryQuads(backend: ConstructorParameters<typeof Quadstore>[0]['backend']): Promise<unknown> {
+async function queryQuads(level: object): Promise<unknown> {
   const dataFactory = new DataFactory()
   const node = (name: string) => dataFactory.namedNode(`urn:example:${name}`)
+  // The types of abstract-level's subclasses are incompatible with their base under `exactOptionalPropertyTypes`.
+  const backend = level as ConstructorParameters<typeof Quadstore>[0]['backend']
   const store = new Quadstore({ backend, dataFactory })
   await store.open()
   // Six indexes make this a batch of 12,000 operations.

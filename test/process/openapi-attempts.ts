@@ -1,5 +1,7 @@
 /** A valid and an invalid request for each route of a live four-store cluster, for `openapi-live.test.ts`. */
 import assert from 'node:assert/strict'
+import { encodeBlock } from '../../src/chunks/binary-block.ts'
+import { RecordPacker } from '../../src/chunks/records.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 
 export interface Attempt {
@@ -9,7 +11,7 @@ export interface Attempt {
   readonly code?: string
   /** Overrides the route's method. */
   readonly method?: string
-  /** Text, or a document. */
+  /** Text, bytes or a document. */
   readonly body?: string | object
   readonly headers?: Readonly<Record<string, string>>
 }
@@ -46,6 +48,10 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   assert.ok(follower !== undefined && without !== undefined)
   const opened = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
   const snapshot = JSON.parse(opened.body.toString('utf8')) as { id: string }
+  const readable = await cluster.http('s1', { method: 'POST', path: '/snapshots', body: '{}' })
+  const chunks = `/snapshots/${JSON.parse(readable.body.toString('utf8')).id}`
+  const records = new RecordPacker()
+  records.add('ingested', Uint8Array.of(1), 1, undefined)
   // Create a finished operator to query.
   const taken = await cluster.http('s1', { method: 'POST', path: '/admin/snapshot?wait=20s', body: '{}' })
   const operator = JSON.parse(taken.body.toString('utf8')) as { id: string }
@@ -68,6 +74,17 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     takeSnapshot: pair('/snapshots', { status: 201, body: { prefix: 'a' } }, '/snapshots', {
       body: { prefix: 5 },
       ...INVALID,
+    }),
+    readChunk: pair(`${chunks}/chunk`, {}, `${chunks}/chunk?format=xml`, INVALID),
+    readChecksum: pair(`${chunks}/checksum`, {}, `${chunks}/checksum?start=b&end=a`, INVALID),
+    ingest: pair('/ingest', { body: encodeBlock(records.finish(), false) }, '/ingest', {
+      body: 'no block',
+      ...INVALID,
+    }),
+    executeCommand: pair('/machines/tally/t', { body: '1' }, '/machines/none/t', {
+      body: '1',
+      status: 404,
+      code: 'MACHINE_NOT_FOUND',
     }),
     closeSnapshot: pair(`/snapshots/${snapshot.id}`, { status: 204 }, '/snapshots/nonsense', INVALID),
     raiseRevisions: pair(
@@ -169,6 +186,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     profileHeap: pair('/debug/profile/heap?seconds=1', {}, '/debug/profile/heap?seconds=61', INVALID),
     makeSupportBundle: always('/debug/bundle'),
     debugRaft: pair(`/debug/raft/${shard.id}?store=${shard.leader}`, {}, '/debug/raft/999', NO_SHARD),
+    listOpenSnapshots: always('/admin/snapshots'),
     listSlow: pair('/admin/slow?limit=5', {}, '/admin/slow?limit=0', INVALID),
     showHistory: pair('/admin/history?points=5', {}, '/admin/history?figures=mood', INVALID),
     listEvents: pair('/events?limit=5', {}, '/events?limit=0', INVALID),

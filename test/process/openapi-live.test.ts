@@ -8,6 +8,7 @@ import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { type HttpAnswer, http, json } from '../../tools/dev/cluster/http.ts'
 import { buildConsole } from '../support/browser.ts'
 import { SchemaChecker } from '../support/json-schema.ts'
+import { ROOT } from '../support/places.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 import { type Attempt, attemptsOf } from './openapi-attempts.ts'
 
@@ -42,7 +43,8 @@ describe('the OpenAPI document', () => {
   for (const { name, addressIn, untold } of FACES) {
     it(`matches every route of ${name} in a live cluster`, async () => {
       buildConsole()
-      await withCluster({ stores: 4, shards: 3, broker: ANY_BROKER }, async (cluster) => {
+      const config = { machines: [`${ROOT}/dist/bench/primitives/tally-machine.js`] }
+      await withCluster({ stores: 4, shards: 3, broker: ANY_BROKER, config }, async (cluster) => {
         assert.deepEqual(await faultsAt(cluster, await addressIn(cluster), untold), [])
       })
     })
@@ -84,7 +86,9 @@ function send(address: string, method: string, { path, body, headers }: Attempt)
     path,
     // Read only one event from an endless stream.
     isEnough: (text) => IS_EVENT.test(text),
-    ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
+    ...(body === undefined
+      ? {}
+      : { body: typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body) }),
     ...(headers === undefined ? {} : { headers }),
   })
 }

@@ -9,7 +9,7 @@ import { ROOT } from '../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
 /** One in whose counterexample the trace has a write that was answered. */
-const SEED = '2'
+const SEED = '3'
 const WORDS = ['--seed', SEED, '--ticks', '200', '--faults', 'none']
 
 interface Run {

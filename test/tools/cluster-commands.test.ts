@@ -156,7 +156,7 @@ test('leader transfer supports --dry-run and --wait', async () => {
   await flotilla('shard transfer-leader 2 s2 --wait=5s')
   assert.deepEqual(
     gateway.asked.map(({ url }) => url.replace(/^.*leader/, '')),
-    ['', '?dry_run=true', '?wait=30000ms', '?wait=5000ms'],
+    ['', '?dry_run=true', '', '/admin/operators/o-1', '', '/admin/operators/o-1'],
   )
 })
 

@@ -65,12 +65,12 @@ const ON_TERMINAL = { isTerminal: true }
 const REQUESTS: readonly (readonly [words: string, method: string, url: string, body: unknown])[] = [
   ['store drain s4', 'POST', '/admin/stores/s4/drain', {}],
   ['store drain s4 --dry-run', 'POST', '/admin/stores/s4/drain?dry_run=true', {}],
-  ['store drain s4 --wait', 'POST', '/admin/stores/s4/drain?wait=30000ms', {}],
+  ['store drain s4 --wait', 'POST', '/admin/stores/s4/drain', {}],
   ['store decommission s4 -y', 'POST', '/admin/stores/s4/decommission', {}],
   ['-y store decommission s4', 'POST', '/admin/stores/s4/decommission', {}],
   ['store decommission s4 --dry-run', 'POST', '/admin/stores/s4/decommission?dry_run=true', {}],
-  ['store recommission --wait 20s s4', 'POST', '/admin/stores/s4/recommission?wait=20000ms', {}],
-  ['store recommission s4 --wait=5s', 'POST', '/admin/stores/s4/recommission?wait=5000ms', {}],
+  ['store recommission --wait 20s s4', 'POST', '/admin/stores/s4/recommission', {}],
+  ['store recommission s4 --wait=5s', 'POST', '/admin/stores/s4/recommission', {}],
   ['store label s1 zone=z2 host=', 'PATCH', '/admin/stores/s1', { labels: { zone: 'z2', host: null } }],
   ['operator show 7', 'GET', '/admin/operators/7', undefined],
   ['operator cancel 7', 'DELETE', '/admin/operators/7', undefined],
@@ -85,7 +85,7 @@ const REQUESTS: readonly (readonly [words: string, method: string, url: string, 
   ['shard compact 2 --dry-run', 'POST', '/admin/shards/2/compact?dry_run=true', {}],
   ['shard flush', 'POST', '/admin/snapshot', {}],
   ['shard snapshot', 'POST', '/admin/snapshot', {}],
-  ['shard flush 2 --wait', 'POST', '/admin/snapshot?wait=30000ms', { shard: 2 }],
+  ['shard flush 2 --wait', 'POST', '/admin/snapshot', { shard: 2 }],
 ]
 
 for (const [words, method, url, body] of REQUESTS) {

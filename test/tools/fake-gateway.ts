@@ -163,7 +163,8 @@ class Fake implements FakeGateway {
       else sendJson(response, 200, { shards: SHARDS.slice(0, 2), next: 'c/1' })
     } else if (path === '/admin/shards/lookup') sendJson(response, 200, { key: 'k', shard: SHARDS[1] })
     else if (path === '/admin/shards/2') sendJson(response, 200, SHARDS[1])
-    else if (path === '/admin/shards/2/transfer-leader') this.#answerTransfer(parameters, response)
+    else if (path === '/admin/shards/2/transfer-leader' || path === '/admin/operators/o-1')
+      this.#answerTransfer(parameters, response)
     else if (path.startsWith('/admin/shards/')) sendProblem(response, 404, 'SHARD_NOT_FOUND', 'there is no such shard')
     else sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'there is no such route')
   }
@@ -247,7 +248,7 @@ class Fake implements FakeGateway {
       error: this.operatorState === 'failed' ? 'the store is not up to date' : null,
     }
     if (parameters.get('dry_run') === 'true') sendJson(response, 200, { id: null, state: 'running', ...operator })
-    else if (parameters.get('wait') !== null)
+    else if (response.req.method === 'GET')
       sendJson(response, 200, { id: 'o-1', state: this.operatorState, ...operator })
     else sendJson(response, 202, { id: 'o-1', state: 'running', ...operator })
   }

@@ -44,6 +44,7 @@ test('the defaults match the documentation', () => {
     placement: {
       split: { bytes: 96 * MiB, opsPerSecond: 2000 },
       merge: { bytes: 20 * MiB, afterSplit: 3_600_000 },
+      replicas: undefined,
       downAfter: 300_000,
       limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB },
     },
@@ -52,11 +53,13 @@ test('the defaults match the documentation', () => {
       tls: null,
       tokens: [],
       allowAnonymous: false,
+      fastPath: true,
       cors: { origins: [] },
       limits: { valueBytes: MiB, inflight: 2000, inflightMin: 128, queueDelayMs: 100, keepAlive: 120_000 },
     },
     watch: { historyBytes: 64 * MiB },
     feeds: [],
+    machines: [],
     observability: {
       log: { level: 'info', format: 'auto' },
       events: { level: 'debug' },
