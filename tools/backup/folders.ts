@@ -8,6 +8,8 @@ import { MANIFEST, type Manifest, readManifest, syncFolder } from './manifest.ts
 /** The checkpoint file of a backup that has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
 const NAME = /^[0-9]{8}T[0-9]{6}Z(?:-[0-9]+)?$/
+/** Numeric, so that the suffix -10 follows -9. */
+const BY_AGE = new Intl.Collator('en', { numeric: true }).compare
 
 export interface Backups {
   /** Paths, oldest first. */
@@ -19,7 +21,7 @@ export interface Backups {
 export async function backupsIn(folder: string): Promise<Backups> {
   const finished: string[] = []
   const unfinished: string[] = []
-  for (const name of (await namesIn(folder)).filter((each) => NAME.test(each)).sort()) {
+  for (const name of (await namesIn(folder)).filter((each) => NAME.test(each)).sort(BY_AGE)) {
     const backup = path.join(folder, name)
     if (await exists(path.join(backup, MANIFEST))) finished.push(backup)
     else if (await exists(path.join(backup, UNFINISHED))) unfinished.push(backup)
@@ -52,7 +54,10 @@ export async function readBackup(backup: string): Promise<Complete | undefined> 
 export async function newBackup(folder: string, nowMs: number): Promise<string> {
   const name = `${new Date(nowMs).toISOString().replace(/[-:]|\..*$/g, '')}Z`
   await mkdir(folder, { recursive: true })
-  for (let number = 1; ; number++) {
+  // A lower number may be free after pruning, but would sort before older backups of the same second.
+  const used = (await readdir(folder)).filter((entry) => entry.startsWith(name))
+  const highest = Math.max(0, ...used.map((entry) => Number(/Z-(\d{1,6})$/.exec(entry)?.[1] ?? 1)))
+  for (let number = highest + 1; ; number++) {
     const backup = path.join(folder, number === 1 ? name : `${name}-${number}`)
     try {
       await mkdir(backup)
