@@ -101,16 +101,21 @@ test('Accept chooses by quality and specificity, and falls back to the first off
 })
 
 test('a failed assertion is answered, and then stops the process', async (t) => {
-  const thrown: (() => void)[] = []
-  let isHeld = true
-  const clock: Clock = { ...realClock, soon: (run) => (isHeld ? void thrown.push(run) : realClock.soon(run)) }
-  const h = await startHarness(t, { clock })
+  const thrown: unknown[] = []
+  const soon: Clock['soon'] = (run) =>
+    realClock.soon(() => {
+      try {
+        run()
+      } catch (error) {
+        thrown.push(error)
+      }
+    })
+  const h = await startHarness(t, { clock: { ...realClock, soon } })
+  const failure = new AssertionFailure('1 is not 2')
   h.router.before = () => {
-    throw new AssertionFailure('1 is not 2')
+    throw failure
   }
   await h.problem('/kv/a', {}, 500, 'INTERNAL')
-  assert.equal(thrown.length, 1)
-  assert.throws(() => thrown[0]?.(), AssertionFailure)
-  // A closing gateway first accepts its backlog.
-  isHeld = false
+  await new Promise<void>((resolve) => realClock.soon(resolve))
+  assert.deepEqual(thrown, [failure])
 })

@@ -6,6 +6,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { LIMITS } from '../../src/base/index.ts'
 import { connect, openStore } from '../../src/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { run } from '../tools/run.ts'
@@ -45,7 +46,9 @@ test('the space of a range deleted under a snapshot returns when the snapshot cl
 test('a backup succeeds while an application holds all its snapshots', async (t) => {
   const { client, url } = await startFlotilla(t)
   await client.put('a', '1')
-  for (let count = 0; count < 8; count++) await client.snapshot()
+  // In parallel, so that the first does not expire before the last is taken.
+  for (let count = 0; count < LIMITS.pinnedViewsMax; count += 16)
+    await Promise.all(Array.from({ length: 16 }, () => client.snapshot({ prefix: 'a' })))
   assert.equal((await fetch(`${url}/snapshots`, { method: 'POST' })).status, 429)
   assert.equal((await fetch(`${url}/snapshots`, { method: 'POST', body: '{"prefix":"a","backup":true}' })).status, 400)
   const ran = await run(['-e', url, 'backup', temporaryFolder(t)])

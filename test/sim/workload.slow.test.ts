@@ -28,6 +28,7 @@ const KINDS = [
   'transaction',
   'repeated-transaction',
   'snapshot',
+  'machine-transaction',
 ]
 
 test('every kind of operation is done and counted, and the report has all that were done', async () => {
