@@ -1,6 +1,6 @@
 /**
  * Dispatches the hot data routes without Hono, which saves a `Request`, a `Response` and a promise per middleware. It
- * runs the same middleware and handlers. docs/performance.md gives the gain; `gateway.fastPath: false` disables it.
+ * runs the same middleware and handlers. `gateway.fastPath: false` disables it.
  */
 import { present } from '../../base/index.ts'
 import type { Exchange } from '../http/exchange.ts'

@@ -45,9 +45,10 @@ export class ResponseBuilder {
   }
 
   #respond(status: number, headers: readonly string[], body: ReadableStream<Uint8Array> | null): void {
-    const response = new Response(body, { status })
-    for (let i = 0; i < headers.length; i += 2) response.headers.append(headers[i] as string, headers[i + 1] as string)
-    this.#resolve(response)
+    // Not appended afterwards: `@hono/node-server` replaces `Response` with one that has a default content type.
+    const fields = new Headers()
+    for (let i = 0; i < headers.length; i += 2) fields.append(headers[i] as string, headers[i + 1] as string)
+    this.#resolve(new Response(body, { status, headers: fields }))
   }
 }
 
