@@ -34,7 +34,7 @@ export class Semaphore {
     this.#options = options
   }
 
-  /** Waits until a permit is free or `signal` aborts. Waiters are served in arrival order. */
+  /** Waits in arrival order until a permit is free. Rejects if `signal` aborts or the cluster is unreachable. */
   async acquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock> {
     const permit = await waitLinesOf(this.#client).wait(
       // The colon follows the digits.
@@ -42,6 +42,7 @@ export class Semaphore {
       {
         request: requestOf({ ...options, ttl: this.#options.ttl }),
         waitMs: Number.POSITIVE_INFINITY,
+        failsFast: true,
         attempt: () => this.tryAcquire(options),
       },
     )

@@ -169,6 +169,7 @@ test('waiting for a lock on an unreachable cluster reports the cause', async () 
     await small.stopStore('s2')
     const error = await small.lock('key', { ttl: 5, wait: 500, timeout: 1_000 }).catch((reason: unknown) => reason)
     assert(error instanceof FlotillaError && error.code !== 'PRECONDITION_FAILED', String(error))
+    await assert.rejects(new Semaphore(small, 'pool', { permits: 1, ttl: 5 }).acquire({ timeout: 500 }), FlotillaError)
   } finally {
     await small.close()
   }

@@ -33,6 +33,8 @@ interface Resource {
 interface Wait<T> {
   readonly request: RequestOptions
   readonly waitMs: number
+  /** Throws transient errors instead of retrying. */
+  readonly failsFast?: true
   /** Returns undefined if the resource is unavailable. The argument is false for a routine poll. */
   attempt(isLikelyFree: boolean): Promise<T | undefined>
 }
@@ -131,7 +133,7 @@ class WaitLine {
       const step = await this.#step(waiter, wait, isNotified).catch(retryLater)
       if ('result' in step) return step.result
       const leftMs = untilMs - clock.nowMs()
-      if (leftMs <= 0 && step.failure !== undefined) throw step.failure
+      if ((leftMs <= 0 || wait.failsFast) && step.failure !== undefined) throw step.failure
       if (leftMs <= 0) return undefined
       if (waiter.ticket !== undefined) waiter.removeTicket ??= this.#tickets.hold(waiter.ticket)
       if (clock.nowMs() >= this.#nextWatchMs) void this.#watch()
