@@ -98,8 +98,10 @@ function exitCodeOf({ code, outcome }: Problem, status: number): ExitCode {
     case 'STORE_NOT_FOUND':
     case 'OPERATOR_NOT_FOUND':
     case 'SCHEDULER_NOT_FOUND':
+    case 'MACHINE_NOT_FOUND':
       return EXIT.notFound
     case 'PRECONDITION_FAILED':
+    case 'COMMAND_REJECTED':
       return EXIT.precondition
     case 'INVALID_ARGUMENT':
       return EXIT.usage
@@ -130,6 +132,7 @@ function nextOf({ code, outcome }: Problem, path: string): string[] {
     case 'PERMISSION_DENIED':
       return ['FLOTILLA_TOKEN=... flotilla status']
     case 'INVALID_ARGUMENT':
+    case 'COMMAND_REJECTED':
       return []
     default:
       return ['flotilla status']
