@@ -31,6 +31,7 @@ class Gateways {
     if (host === 'a' && this.a !== undefined) return await this.a()
     while (this.isolated.has(host)) await delay(100, undefined, { signal: signal ?? undefined })
     if (pathname === '/batch') return Response.json({ results: [{ ok: true, found: true }] })
+    if (pathname === '/kv') return Response.json({ items: [], next: null })
     if (pathname !== '/watch') return new Response(null, { status: 204, headers: { 'flotilla-revision': '7' } })
     const start = (stream: ReadableStreamDefaultController): void => {
       // Valid SSE that gateways do not emit themselves: CRLF, no space after the colon, and one byte per chunk.
