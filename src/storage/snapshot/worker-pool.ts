@@ -1,9 +1,12 @@
 /** A data store's Piscina pool. Threads start on demand and exit when idle. */
+import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Piscina } from 'piscina'
 
 /** More threads would compete with request processing. */
-const THREADS_MAX = 2
+const THREADS_MAX = availableParallelism() < 4 ? 1 : 2
+/** Tasks mostly allocate short-lived buffers, which only a collection frees. A small young generation does that early. */
+const YOUNG_GENERATION_MB = 6
 /** An export mostly waits for its reader, so tasks share a thread. */
 const TASKS_PER_THREAD_MAX = 16
 /** Moves come in bursts, and starting a thread takes half a second. */
@@ -11,8 +14,8 @@ const IDLE_MS_MAX = 30_000
 
 export class WorkerPool {
   readonly #pool: Piscina
-  /** Rejects if a thread dies outside a task, such as at start-up. Piscina would otherwise leave tasks queued. */
-  readonly #whenBroken: Promise<never>
+  /** The reject functions of unfinished tasks. A race with one shared promise would retain every task's result. */
+  readonly #unfinished = new Set<(error: unknown) => void>()
   #broken = false
 
   constructor() {
@@ -24,18 +27,17 @@ export class WorkerPool {
       minThreads: 0,
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
       idleTimeout: IDLE_MS_MAX,
       // Idle threads must keep running their event loops, so that ports close.
       atomics: 'disabled',
     })
-    this.#whenBroken = new Promise((_, reject) => {
-      this.#pool.on('error', (error: unknown) => {
-        this.#broken = true
-        reject(error)
-      })
+    // If a thread dies outside a task, such as at start-up, Piscina leaves the tasks queued.
+    this.#pool.on('error', (error: unknown) => {
+      this.#broken = true
+      for (const reject of this.#unfinished) reject(error)
+      this.#unfinished.clear()
     })
-    // Only running tasks need to observe it.
-    this.#whenBroken.catch(() => {})
   }
 
   /** Whether a new pool is needed. */
@@ -46,7 +48,10 @@ export class WorkerPool {
   /** Calls the function `name` of the worker file with `task`. Rejects when the thread dies. */
   async run<T>(name: string, task: object, transferList: readonly object[]): Promise<T> {
     const running: Promise<T> = this.#pool.run(task, { name, transferList: [...transferList] as never })
-    return await Promise.race([running, this.#whenBroken])
+    return await new Promise<T>((resolve, reject) => {
+      this.#unfinished.add(reject)
+      void running.then(resolve, reject).finally(() => this.#unfinished.delete(reject))
+    })
   }
 
   /** Stops the threads. No task may be running. */
