@@ -11,7 +11,7 @@ export interface SegmentLogOptions {
   readonly files: FileSystem
   /** A segment takes batches until it has this many bytes; between 4 KiB and 1 GiB. */
   readonly segmentBytes: number
-  /** Memory for recently appended entries of all groups together. Default 32 MiB. */
+  /** Memory for recently appended entries of all groups together. Default 8 MiB. */
   readonly cacheBytes?: number
   /** Generates the id of a new log. */
   readonly random: Random
@@ -20,7 +20,7 @@ export interface SegmentLogOptions {
 
 const SEGMENT_BYTES_MIN = 4 * 1024
 const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024
-const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024
+const CACHE_BYTES_DEFAULT = 8 * 1024 * 1024
 
 /**
  * Opens or creates the log and recovers it synchronously. Throws LogStoreError UNSUPPORTED_VERSION, IO_ERROR or

@@ -25,8 +25,13 @@ import { engineError } from '../engine-error.ts'
 /** The default of 2 MiB would create thousands of files per store. */
 const TABLE_BYTES = 8 * 1024 * 1024
 /**
+ * LevelDB writes each block with its own system call, which also wakes the scrubber's directory watcher. Compared with
+ * the default of 4 KiB, this saves a third of the engine's CPU time for writes.
+ */
+const BLOCK_BYTES = 32 * 1024
+/**
  * Keeps the tables of 40 GB open; the default covers 8 GB. A read from an unopened table takes 400 us instead of 33 us.
- * Each open table holds about 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
+ * Each open table holds up to 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
  */
 const OPEN_TABLES_MAX = 5_000
 
@@ -62,6 +67,7 @@ export class LevelKvStore implements KvStore {
       multithreading: true,
       cacheSize: options.cacheBytes,
       writeBufferSize: options.writeBufferBytes,
+      blockSize: BLOCK_BYTES,
       maxFileSize: TABLE_BYTES,
       maxOpenFiles: OPEN_TABLES_MAX,
       // Uncompressed tables save CPU and make size estimates reflect the data. Snapshots are compressed separately.
