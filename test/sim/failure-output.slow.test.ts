@@ -8,7 +8,7 @@ import { compileCopy } from '../support/compiled-copy.ts'
 import { ROOT } from '../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
-/** One in whose counterexample the trace has a write that was answered. */
+/** The trace of this seed's counterexample contains an acknowledged write. */
 const SEED = '3'
 const WORDS = ['--seed', SEED, '--ticks', '200', '--faults', 'none']
 
@@ -46,7 +46,9 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
       const trace = stderr.split('\n').filter((line) => /^ +\d+\.\d{3} ms {2}/.test(line))
       assert(trace.length > 0 && trace.length <= 60, `${trace.length} lines`)
       assert(
-        trace.some((line) => line.includes(`put ${key}`) && line.includes('done')),
+        trace.some(
+          (line) => ['put', 'delete'].some((write) => line.includes(`${write} ${key}`)) && line.includes('done'),
+        ),
         trace.join('\n'),
       )
       for (const line of trace) {

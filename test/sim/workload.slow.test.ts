@@ -1,7 +1,4 @@
-/**
- * What simulated clients do: every kind of operation there is, done and counted, also while the checks that judge it
- * look on.
- */
+/** The simulated clients perform every kind of operation, and the report counts them. */
 // Runs in a process of its own: simulations close the real world.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -28,6 +25,8 @@ const KINDS = [
   'transaction',
   'repeated-transaction',
   'snapshot',
+  'chunked-snapshot',
+  'ingest',
   'machine-transaction',
 ]
 

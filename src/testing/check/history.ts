@@ -41,7 +41,7 @@ export type Outcome =
   | {
       readonly kind: 'unknown'
       /**
-       * Set by checkers when other operations prove that the write had taken effect by this time. Recorders omit it.
+       * The write had taken effect by this time, as proved by other operations or by a response without a revision.
        */
       readonly happenedByMs?: number
     }

@@ -9,6 +9,7 @@ import type { KvCondition, KvOperation, KvOperationResult } from '../../machine/
 import { FlotillaError } from '../../protocol/index.ts'
 import type { BatchItemAnswer, Router } from '../../router/index.ts'
 import type { Action, Condition, Operation, Outcome } from '../check/index.ts'
+import { INGEST } from './bulk-operations.ts'
 import { COUNTER } from './counter-operations.ts'
 import { REPEATED } from './idempotent-operations.ts'
 import { LIST_GET, LIST_PUT } from './list-transactions.ts'
@@ -331,6 +332,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   SNAPSHOT,
   COUNTER,
   TICKET,
+  INGEST,
 ]
 
 /** The errors allowed under faults. CROSS_SHARD occurs because generated atomic batches may span shards. */

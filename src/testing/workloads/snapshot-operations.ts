@@ -6,6 +6,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { type Clock, LIMITS } from '../../base/index.ts'
 import type { Item } from '../../protocol/index.ts'
 import type { Router, Snapshot } from '../../router/index.ts'
+import { readChunks } from './bulk-operations.ts'
 import { listsIn } from './list-transactions.ts'
 import { decodeValue } from './padded-values.ts'
 import type { OperationKind } from './planned-operation.ts'
@@ -24,9 +25,10 @@ export const SNAPSHOT: OperationKind = {
     const isAll = random.chance(600) || one === other
     const range = { start: isAll ? '' : one, end: isAll ? undefined : other }
     const reading = { reverse: random.chance(400), itemsMax: random.between(1, 12), isByKey: random.chance(250) }
+    const isChunked = !reading.isByKey && random.chance(330)
     const waitPart = random.chance(500) ? 0 : random.below(400) / 1000
     return {
-      kind: 'snapshot',
+      kind: isChunked ? 'chunked-snapshot' : 'snapshot',
       text: `snapshot ${range.start}..${range.end ?? ''}`,
       keys: [],
       async perform(router: Router, timeoutMs: number, clock: Clock): Promise<Seen> {
@@ -39,7 +41,9 @@ export const SNAPSHOT: OperationKind = {
         })
         const items = reading.isByKey
           ? await readKeys(snapshot, keys, left)
-          : await readPages(snapshot, reading.reverse, reading.itemsMax, left)
+          : await (isChunked
+              ? readChunks(snapshot, left)
+              : readPages(snapshot, reading.reverse, reading.itemsMax, left))
         await snapshot.close()
         return { takenMs, items }
       },

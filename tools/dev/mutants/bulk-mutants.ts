@@ -11,6 +11,22 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'a backup reads every shard from the view of its leader',
   },
   {
+    id: 'acknowledge an ingest with a failed put',
+    area: 'bulk',
+    file: 'src/router/bulk/ingest.ts',
+    before: 'if (!result.ok) throw new FlotillaError(result.error)',
+    after: 'if (!result.ok) return',
+    breaks: 'every record of an acknowledged ingest is durable',
+  },
+  {
+    id: 'retain the results of snapshot worker tasks',
+    area: 'bulk',
+    file: 'src/storage/snapshot/worker-pool.ts',
+    before: 'this.#unfinished.delete(reject)',
+    after: 'this.#unfinished.has(reject)',
+    breaks: 'the memory of a store does not grow with the size of a backup',
+  },
+  {
     id: 'resume every backup range after the last saved file',
     area: 'bulk',
     file: 'tools/backup/copy-ranges.ts',

@@ -82,7 +82,11 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/pinned-view.test.ts',
     'test/store/pinned-views.test.ts',
   ],
-  bulk: ['test/transfer/bulk.slow.test.ts', 'test/process/backup-bulk.test.ts'],
+  bulk: [
+    'test/storage/data-store/worker-pool.test.ts',
+    'test/transfer/bulk.slow.test.ts',
+    'test/process/backup-bulk.test.ts',
+  ],
   transfer: [
     'test/transfer/parts.test.ts',
     'test/transfer/restore.slow.test.ts',
