@@ -24,6 +24,8 @@ export interface RunOptions {
   /** Receives standard output and standard error while the command runs. */
   readonly onOutput?: (text: string) => void
   readonly exit?: Context['exit']
+  /** Replaces the monotonic time. Timers stay real. */
+  readonly nowMs?: () => number
 }
 
 const clock: Clock = {
@@ -45,7 +47,7 @@ export async function run(words: readonly string[], options: RunOptions = {}): P
     stdin: Readable.from(options.stdin === undefined ? [] : [Buffer.from(options.stdin)]),
     stdout: stdout.stream,
     stderr: stderr.stream,
-    clock,
+    clock: { ...clock, nowMs: options.nowMs ?? clock.nowMs },
     self: { argv: ['flotilla'], command: 'flotilla' },
     onSignal: options.onSignal ?? (() => {}),
     outliveReaders: () => {},

@@ -4,7 +4,7 @@ import { present } from '../../src/base/index.ts'
 import { decodeBlock, linesOfRecords } from '../../src/chunks/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { Session } from '../cli/index.ts'
-import { keysInAll } from '../cli/shard-ranges.ts'
+import { estimateKeys } from '../cli/shard-ranges.ts'
 import { ALL_KEYS } from '../transfer/keys.ts'
 import { scanPages } from '../transfer/scan.ts'
 import { Comparison } from './changes.ts'
@@ -18,7 +18,7 @@ type Contents = Pick<Manifest, 'keys' | 'files' | 'changes'>
 
 /** Resumes from the checkpoint. Rejects with CliError or UnusableBase. */
 export async function copySnapshot(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Contents> {
-  const total = session.context.stderr.isTTY === true ? await keysInAll(session) : undefined
+  const total = session.context.stderr.isTTY === true ? await estimateKeys(session) : undefined
   const run = new CopyRun(session, place, options, total)
   const { incremental } = place.state
   try {

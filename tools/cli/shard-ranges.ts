@@ -1,5 +1,8 @@
 /** Lists shards and their key ranges, for commands that traverse the key space. */
+
+import type { Key } from '../../shard-map/index.ts'
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
+import type { KeySpan } from '../../src/protocol/index.ts'
 import { callAdmin } from './admin.ts'
 import { CliError, type HttpClient, type Session } from './index.ts'
 
@@ -19,15 +22,28 @@ export async function dataShards(session: Session): Promise<readonly ShardRange[
   return shards.sort((left, right) => Buffer.compare(boundBytes(left.start ?? ''), boundBytes(right.start ?? '')))
 }
 
-/** Estimates the number of keys. Returns undefined if there is no estimate or the token lacks permission. */
-export async function keysInAll(session: Session): Promise<number | undefined> {
+/**
+ * Estimates the number of keys in all shards, or in those that overlap `span`. Returns undefined if there is no estimate
+ * or the token lacks permission.
+ */
+export async function estimateKeys(session: Session, span?: KeySpan): Promise<number | undefined> {
   try {
-    const total = (await dataShards(session)).reduce((sum, { keys }) => sum + (keys ?? 0), 0)
+    const shards = (await dataShards(session)).filter((shard) => span === undefined || overlaps(shard, span))
+    const total = shards.reduce((sum, { keys }) => sum + (keys ?? 0), 0)
     return total === 0 ? undefined : total
   } catch (error) {
     if (error instanceof CliError && error.code === 'PERMISSION_DENIED') return undefined
     throw error
   }
+}
+
+function overlaps(shard: ShardRange, span: KeySpan): boolean {
+  const [start, end] = boundsOfShard(shard)
+  return (span.end === undefined || start < span.end) && (end === undefined || span.start < end)
+}
+
+export function boundsOfShard({ start = '', end }: ShardRange): [Key, Key | undefined] {
+  return [boundBytes(start).toString('latin1'), end ? boundBytes(end).toString('latin1') : undefined]
 }
 
 /** The bytes of a percent-encoded bound. */

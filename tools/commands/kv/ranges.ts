@@ -2,6 +2,7 @@
 import type { Command } from 'commander'
 import { parseAnswer, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+import { DeleteProgress } from './delete-progress.ts'
 import { type ScanFlags, scanParameters, withRange } from './scan.ts'
 
 export function addCount(parent: Command, registry: Registry): void {
@@ -27,13 +28,19 @@ export function addDeleteRange(parent: Command, registry: Registry): void {
       if (bounds.length === 0 || bounds.includes(''))
         throw new UsageError('delete-range must have a prefix, --start or --end, and none of them may be empty')
       const parameters = scanParameters(prefix, flags)
-      return withSession(registry, command, (session) => run(session, 'deleted', parameters))
+      return withSession(registry, command, (session) =>
+        run(session, 'deleted', parameters, new DeleteProgress(session, prefix, flags)),
+      )
     })
 }
 
-async function run(session: Session, field: 'count' | 'deleted', parameters: readonly string[]): Promise<void> {
+async function run(
+  session: Session,
+  field: 'count' | 'deleted',
+  parameters: readonly string[],
+  progress?: DeleteProgress,
+): Promise<void> {
   const isDelete = field === 'deleted'
-  const startedMs = performance.now()
   let total = 0
   for (let cursor = ''; ; ) {
     const path = `/kv?${parameters.join('&')}&partial=true${cursor}`
@@ -42,9 +49,7 @@ async function run(session: Session, field: 'count' | 'deleted', parameters: rea
     total += page[field]
     if (page.next === null) break
     cursor = `&cursor=${encodeURIComponent(page.next)}`
-    const rate = Math.round((1000 * total) / (performance.now() - startedMs))
-    if (isDelete && session.format === 'table')
-      session.context.stderr.write(`deleted ${total} keys so far (${rate} keys/s)\n`)
+    await progress?.show(total)
   }
   const document = { [field]: total }
   await session.print({

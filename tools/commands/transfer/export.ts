@@ -19,7 +19,7 @@ import {
   write,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { dataShards, keysInAll } from '../../cli/shard-ranges.ts'
+import { dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
 import { lastWholeLine } from '../../transfer/import/line-file.ts'
 import { keyOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
@@ -251,7 +251,8 @@ async function exportLines(
   more: readonly string[] = [],
 ): Promise<{ keys: number; bytes: number }> {
   const { context } = session
-  const total = isShown && prefix.length === 0 && context.stderr.isTTY === true ? await keysInAll(session) : undefined
+  const total =
+    isShown && prefix.length === 0 && context.stderr.isTTY === true ? await estimateKeys(session) : undefined
   const progress = new ProgressLine(context, 'exported')
   let keys = 0
   let bytes = 0

@@ -6,7 +6,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type HttpClient, parseAnswer, type Session, write } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
-import { boundBytes, dataShards, type ShardRange } from '../../cli/shard-ranges.ts'
+import { boundsOfShard, dataShards } from '../../cli/shard-ranges.ts'
 import { jsonKeyOf } from '../keys.ts'
 import { inParallel } from './parallel.ts'
 import { planScatter } from './scatter-plan.ts'
@@ -77,10 +77,6 @@ async function scatterRound(session: Session, cuts: readonly Key[], interrupted:
     await operate(client, shard, 'transfer-leader', { store: leader })
   })
   return true
-}
-
-function boundsOfShard({ start = '', end }: ShardRange): [Key, Key | undefined] {
-  return [boundBytes(start).toString('latin1'), end ? boundBytes(end).toString('latin1') : undefined]
 }
 
 async function operate(client: HttpClient, shard: number, action: string, fields: object): Promise<void> {
