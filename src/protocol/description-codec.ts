@@ -29,10 +29,10 @@ import type {
   Load,
   PlacementStatus,
   ReplicaDescription,
-  Reply,
   ShardDescription,
   StoreDescription,
-} from './requests.ts'
+} from './reports.ts'
+import type { Reply } from './requests.ts'
 
 /** Append only: values are encoded as indexes into these lists. */
 const ROLES = ['voter', 'learner'] as const

@@ -28,7 +28,7 @@ import {
 import { DISK_STATES } from '../base/index.ts'
 import { type ClusterConfig, readSettings } from '../machine/index.ts'
 import type { FieldReader } from './field-reader.ts'
-import type { FormatsAnswer, StoreFormats, StoreHeartbeat, StoreHeartbeatAnswer, StoreTime } from './requests.ts'
+import type { FormatsAnswer, StoreFormats, StoreHeartbeat, StoreHeartbeatAnswer, StoreTime } from './reports.ts'
 import { readKey } from './shard-request-codec.ts'
 
 export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {

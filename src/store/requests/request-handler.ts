@@ -1,5 +1,9 @@
+/**
+ * Dispatches every request that reaches the store: queues it at a replica, responds immediately, or rejects it. Never
+ * blocks. Pending requests are held by their replica, except for leadership transfers.
+ */
 import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
-import { FORMAT_FIRST, LIMITS, unreachable } from '../../base/index.ts'
+import { FORMAT_FIRST, unreachable } from '../../base/index.ts'
 import {
   ANY_STORE,
   type ErrorValue,
@@ -18,8 +22,6 @@ import {
   formatNotInUse,
   frozenForMerge,
   invalidChange,
-  lagging,
-  leavingStore,
   notLeader,
   notReady,
   outcomeUnknown,
@@ -33,13 +35,9 @@ import { dataRange } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Maintenance } from '../upkeep/maintenance.ts'
 import { describeAll, describeReplica } from './describe.ts'
+import { LeadershipTransfers } from './leadership-transfers.ts'
 import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
-
-/**
- * Dispatches every request that reaches the store: queues it at a replica, responds immediately, or rejects it. Never
- * blocks. Pending requests are held by their replica, except for leadership transfers, which are held here.
- */
 
 /** A group without a leader for this long is reported as having lost its quorum. Elections are much shorter. */
 export const QUORUM_LOST_AFTER_MS = 3_000
@@ -67,23 +65,18 @@ type ClusterRequest = Extract<
   }
 >
 
-interface Transfer {
-  readonly replica: Replica
-  readonly target: string
-  readonly call: Call
-}
-
 export class RequestHandler {
   readonly #store: RequestContext
   readonly #maintenance: Pick<Maintenance, 'upkeep'>
   readonly #shardRequests: ShardRequests
-  #transfers: Transfer[] = []
+  readonly #transfers: LeadershipTransfers
   #splitKeySearches = 0
   #closed = false
 
   constructor(store: RequestContext, maintenance: Pick<Maintenance, 'upkeep'>) {
     this.#store = store
     this.#maintenance = maintenance
+    this.#transfers = new LeadershipTransfers(store)
     this.#shardRequests = new ShardRequests({
       storeId: store.id,
       compactEntries: store.options.raft.compactEntries,
@@ -231,14 +224,7 @@ export class RequestHandler {
 
   /** Completes the pending leadership transfers of a replica whose leader has changed. */
   leadershipChanged(replica: Replica): void {
-    if (this.#transfers.length === 0) return
-    this.#transfers = this.#transfers.filter((transfer) => {
-      if (transfer.replica !== replica || replica.leaderStore === undefined) return true
-      if (replica.leaderStore === transfer.target) transfer.call.answer({ kind: 'done' })
-      else if (replica.isLeader) return true
-      else answerError(transfer.call, notLeader(replica.group, replica.leaderStore))
-      return false
-    })
+    this.#transfers.leadershipChanged(replica)
   }
 
   /** Fails requests whose deadline has passed or whose group has lost its quorum. Called several times per second. */
@@ -264,15 +250,7 @@ export class RequestHandler {
       }
       if (!replica.isLeader) this.#redirectOverdueReads(replica, nowMs)
     }
-    this.#transfers = this.#transfers.filter((transfer) => {
-      if (transfer.call.deadlineMs > nowMs) return true
-      answerError(transfer.call, {
-        ...deadlinePassed(transfer.replica.group, 'unknown'),
-        message: `shard ${transfer.replica.group} did not transfer its leadership to ${transfer.target} in time${lagOf(transfer)}`,
-        hint: 'check whether that replica is up to date: flotilla shard show',
-      })
-      return false
-    })
+    this.#transfers.sweep(nowMs)
   }
 
   /** Redirects overdue follower reads to the leader. */
@@ -289,12 +267,7 @@ export class RequestHandler {
       answerError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
     }
     for (const call of replica.reads.remove(() => true)) answerError(call, replicaDamaged(replica.group, reason))
-    // This store will not learn whether the transfer succeeded.
-    this.#transfers = this.#transfers.filter((transfer) => {
-      if (transfer.replica !== replica) return true
-      answerError(transfer.call, { ...replicaDamaged(replica.group, reason), outcome: 'unknown' })
-      return false
-    })
+    this.#transfers.replicaGone(replica, reason)
   }
 
   /** Fails all pending requests and rejects new ones. */
@@ -308,8 +281,7 @@ export class RequestHandler {
       }
       for (const call of replica.reads.remove(() => true)) answerError(call, closing('none'))
     }
-    for (const transfer of this.#transfers) answerError(transfer.call, closing('unknown'))
-    this.#transfers = []
+    this.#transfers.close()
   }
 
   /** Returns the initialised replica of a data shard, or rejects the call and returns undefined. */
@@ -483,39 +455,7 @@ export class RequestHandler {
 
   #transfer(call: Call, shard: number, target: string): void {
     const replica = this.#leading(call, shard)
-    if (replica === undefined) return
-    const to = replica.shard.replicas.find((candidate) => candidate.store === target)
-    if (to === undefined || to.role === 'learner') {
-      answerError(call, {
-        code: 'INVALID_ARGUMENT',
-        message:
-          to === undefined
-            ? `store ${target} holds no replica of shard ${shard}`
-            : `the replica on store ${target} is a learner`,
-        outcome: 'none',
-        retryable: false,
-        shard,
-        hint: `choose one of ${replica.shard.replicas.map((candidate) => candidate.store).join(', ')}`,
-      })
-      return
-    }
-    if (target === this.#store.id) {
-      // This replica may have been deposed without knowing it, so confirm leadership as for a read.
-      this.#store.loop.submitRead(replica, call)
-      return
-    }
-    if (this.#store.shutdown.isLeaving(target)) {
-      answerError(call, leavingStore(shard, target))
-      return
-    }
-    const behind = tooFarBehind(replica, to)
-    if (behind !== undefined) {
-      answerError(call, lagging(shard, target, behind))
-      return
-    }
-    this.#transfers.push({ replica, target, call })
-    replica.raft.transferLeader(to.id)
-    this.#store.loop.wake(replica)
+    if (replica !== undefined) this.#transfers.start(call, replica, target)
   }
 }
 
@@ -523,27 +463,4 @@ function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
   const middle = middleOfLoad(shard, load.sampler?.parts(1) ?? [], PLAN_SETTINGS_DEFAULT)
   if (middle.ok) call.answer({ kind: 'middle', key: middle.key })
   else answerError(call, invalidChange(group, middle.message))
-}
-
-/**
- * Returns the lag of a transfer target that could not catch up while the leader briefly blocks writes; Infinity if it
- * is receiving a snapshot. Returns undefined if the lag is acceptable or a new leader does not know it yet.
- */
-function tooFarBehind({ raft }: Replica, { id }: { readonly id: number }): number | undefined {
-  const { lastIndex, progress } = raft.status()
-  const seen = progress.get(id)
-  if (seen === undefined) return undefined
-  if (seen.state === 'snapshot') return Number.POSITIVE_INFINITY
-  const behind = lastIndex - seen.matchIndex
-  return seen.matchIndex > 0 && behind > LIMITS.transferLagEntriesMax ? behind : undefined
-}
-
-/** Returns a message suffix that explains a stalled transfer, if the cause is known. */
-function lagOf({ replica, target }: Transfer): string {
-  const { lastIndex, progress } = replica.raft.status()
-  const seen = progress.get(replica.replicaOn(target) ?? 0)
-  if (!replica.isLeader || seen === undefined) return ''
-  if (!seen.heardLately) return ': its replica is not responding'
-  const behind = lastIndex - seen.matchIndex
-  return behind > 0 ? `: its replica is ${behind} entries behind` : ''
 }
