@@ -1,5 +1,5 @@
 /**
- * The real clock, for a broker started on its own: it then is the top of the program, with nobody above to inject one.
+ * The real clock, for a standalone broker, which has no caller to inject one.
  * A server or a test passes its own clock instead.
  */
 import type { Clock } from '../base/index.ts'

@@ -100,7 +100,7 @@ async function recover(world: World): Promise<void> {
   await within(world, readyMsMax, 'every store is ready again', () => notReady(world))
   world.note('scenario', 'every store is ready again')
   const forgotten = (): string[] =>
-    world.changer.forgotten().map((shard) => `shard ${shard} stopped for a merge that nobody goes on with`)
+    world.changer.forgotten().map((shard) => `shard ${shard} is frozen for an abandoned merge`)
   await within(world, RECOVERY_MS_MAX, 'no shard is stopped for a merge of the placement driver', forgotten)
   await within(world, MERGES_MS_MAX, 'no merge of the placement driver is under way', () => [
     // Before freezing its source, a merge may wait for a replica to be created.
@@ -115,7 +115,7 @@ async function recover(world: World): Promise<void> {
     world.recorder.counts.done > load + 10 ? [] : [`${world.recorder.counts.done - load} operations succeeded`],
   )
   await within(world, RECOVERY_MS_MAX, 'no change of a shard is under way', () =>
-    world.changer.isIdle ? [] : ['somebody still asks for one'],
+    world.changer.isIdle ? [] : ['a change is still being requested'],
   )
   for (const client of world.clients) client.stop()
   await within(world, RECOVERY_MS_MAX, 'every client has its last answer', () =>

@@ -79,7 +79,7 @@ test('a write with outcome none must never show', () => {
 })
 
 test('a value from nowhere and two revisions of one write are named', () => {
-  refuses(/nobody wrote/, get(0, 1, 'x', 1))
+  refuses(/no client wrote/, get(0, 1, 'x', 1))
   refuses(/the revisions 1 and 2/, put(0, 1, 'a', written(1)), get(2, 3, 'a', 2))
 })
 

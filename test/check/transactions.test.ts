@@ -172,8 +172,8 @@ const WRONGS: Readonly<Record<string, readonly [RegExp, readonly Written[]]>> = 
       [0, 9, 'x=aa'],
     ],
   ],
-  'what nobody appended': [
-    /b was read, and nobody appended it/,
+  'an element that was never appended': [
+    /b was read, but no client appended it/,
     [
       [0, 9, 'x+a'],
       [0, 9, 'x=ab'],

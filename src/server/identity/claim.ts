@@ -124,9 +124,9 @@ async function queryStore(
       continue
     }
     const looked = asker.isTaken(store)
-    const nobody = looked.then((isTaken) => (isTaken === false ? 'nobody' : new Promise<never>(() => {})))
-    const replies = await Promise.race([Promise.all(requests.map((request) => ask(asker, store, request))), nobody])
-    if (replies === 'nobody') return undefined
+    const unclaimed = looked.then((isTaken) => (isTaken === false ? 'unclaimed' : new Promise<never>(() => {})))
+    const replies = await Promise.race([Promise.all(requests.map((request) => ask(asker, store, request))), unclaimed])
+    if (replies === 'unclaimed') return undefined
     if (replies.every((reply) => reply !== 'silent')) {
       return replies.map((reply) => (typeof reply === 'string' ? undefined : reply))
     }

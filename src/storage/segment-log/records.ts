@@ -4,7 +4,7 @@ import type { Entry, EntryType, HardState } from '../../raft/index.ts'
 import { getUint64, putUint64, viewOf } from './layout.ts'
 
 /**
- * The records inside a batch: encoding into a buffer the caller made large enough, decoding of bytes nobody trusts yet.
+ * The records inside a batch: encoding into a buffer the caller made large enough, decoding of untrusted bytes.
  * What a record means to a group's log is in `replay.ts`.
  *
  *   offset  size  meaning

@@ -111,7 +111,7 @@ export class WorkerExport implements SnapshotExport {
       return
     }
     // A worker stops early only after `cancel`, which has already failed this export.
-    assert(complete, 'an export that nobody cancelled is complete')
+    assert(complete, 'an export that was not cancelled is complete')
     this.#complete = true
     this.#chunkWaiter?.resolve(undefined)
     this.#chunkWaiter = undefined

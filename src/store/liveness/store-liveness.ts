@@ -62,7 +62,7 @@ const SAME_PEERS_LAST_MS = 100_000
 const GROUPS_MAX = 2_000
 /** Staggers the campaigns of a group's members by the duration of an election. */
 const TICKS_PER_RANK = 2
-const NOBODY: readonly ReplicaId[] = []
+const NO_REPLICAS: readonly ReplicaId[] = []
 const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
 
 export class StoreLiveness {
@@ -339,7 +339,7 @@ export class StoreLiveness {
     if (!raft.isLeader) return raft.isFortifying
     const { commitIndex, term } = raft
     let isWatched = true
-    let away: readonly ReplicaId[] = NOBODY
+    let away: readonly ReplicaId[] = NO_REPLICAS
     for (const { id, store } of shard.replicas) {
       if (id === replica.id) continue
       if (this.#isUnreachable(store)) {

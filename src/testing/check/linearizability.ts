@@ -90,7 +90,7 @@ function findImpossibleValue(operations: readonly Operation[]): string | undefin
     const seen = seenRevision(operation)
     if (seen === undefined) continue
     const written = values.get(seen.value)
-    if (written === undefined) return `a value that nobody wrote was read:\n${describeOperation(operation)}`
+    if (written === undefined) return `a value that no client wrote was read:\n${describeOperation(operation)}`
     const [writer] = written.writers
     if (written.writers.every(({ outcome }) => outcome.kind === 'none' || outcome.kind === 'refused'))
       return `a write that was refused took effect:\n${written.writers.map(describeOperation).join('\n')}\n${describeOperation(operation)}`

@@ -70,7 +70,7 @@ class Growth {
         const authors = this.#authors.get(key) ?? new Map<string, number>()
         this.#authors.set(key, authors)
         if (authors.has(element))
-          return `list ${JSON.stringify(key)}: the history appends ${element} twice, so nobody can say whose it is`
+          return `list ${JSON.stringify(key)}: the history appends ${element} twice, so its writer is ambiguous`
         authors.set(element, place)
       }
     }
@@ -132,7 +132,7 @@ class Growth {
     for (let position = known; position < length; position++) {
       const element = elements[position] as string
       const author = this.#authors.get(key)?.get(element)
-      if (author === undefined) return this.#refuse(key, `${element} was read, and nobody appended it`, reader)
+      if (author === undefined) return this.#refuse(key, `${element} was read, but no client appended it`, reader)
       if (author === reader) return this.#refuse(key, 'a transaction reads what it appends only afterwards', reader)
       if (elements.indexOf(element) !== position) return this.#refuse(key, `${element} is there twice`, author, reader)
       if (this.#history[author]?.outcome === 'aborted')

@@ -52,7 +52,7 @@ interface Frame {
   next: number
 }
 
-const NOBODY = -1
+const NO_STEP = -1
 const CLOCK_EVERY_STEPS = 1024
 
 /** `operations` belong to one key, in any order. They must exclude rejected operations and reads without a response. */
@@ -125,7 +125,7 @@ class Search {
       const { operation, isOptional, revision } = this.#step(candidate)
       const state = applyOperation(operation, frame.state, revision)
       if (state === undefined) continue
-      const isAlone = this.#step(candidate).previous === NOBODY && this.#step(candidate).next === NOBODY
+      const isAlone = this.#step(candidate).previous === NO_STEP && this.#step(candidate).next === NO_STEP
       const isUnseen = isOptional && isAlone && revision === undefined
       this.#put(candidate)
       if (this.#wasTried(state, isUnseen)) {
@@ -222,8 +222,8 @@ class Search {
       if (!this.#mayCome(index, step)) continue
       if (isUnseen && !looks(step.operation)) continue
       const changesNothing =
-        step.previous === NOBODY &&
-        step.next === NOBODY &&
+        step.previous === NO_STEP &&
+        step.next === NO_STEP &&
         // An unknown write cannot be placed greedily, even if it took effect: a later read may depend on its position.
         step.operation.outcome.kind !== 'unknown' &&
         applyOperation(step.operation, state, step.revision) === state
@@ -234,7 +234,7 @@ class Search {
   }
 
   #mayCome(index: number, step: Step): boolean {
-    if (step.previous !== NOBODY && !this.#done[step.previous]) return false
+    if (step.previous !== NO_STEP && !this.#done[step.previous]) return false
     return this.#isInTurn(index, step)
   }
 
@@ -247,7 +247,7 @@ class Search {
     const last = this.#order.at(-1)
     if (last === undefined) return undefined
     const { operation, next } = this.#step(last)
-    return next === NOBODY || operation.batch?.atomic !== true ? undefined : next
+    return next === NO_STEP || operation.batch?.atomic !== true ? undefined : next
   }
 
   #wasTried({ value, revision, highest }: RegisterState, isUnseen: boolean): boolean {
@@ -314,15 +314,15 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision = seen.get(action.value)
     const happenedByMs = outcome.kind === 'unknown' ? outcome.happenedByMs : undefined
     const isOptional = isUnknown && revision === undefined && happenedByMs === undefined
-    const isAlone = previous[index] === NOBODY && next[index] === NOBODY
+    const isAlone = previous[index] === NO_STEP && next[index] === NO_STEP
     return {
       position,
       operation,
       returnedMs: isUnknown ? (happenedByMs ?? Number.POSITIVE_INFINITY) : operation.returnedMs,
       isOptional,
       revision,
-      previous: previous[index] ?? NOBODY,
-      next: next[index] ?? NOBODY,
+      previous: previous[index] ?? NO_STEP,
+      next: next[index] ?? NO_STEP,
       twin: isOptional && isAlone ? twinName(operation, seen, isCounter) : undefined,
       bit: isOptional && isAlone ? 1n << BigInt(bits++) : 0n,
     }
@@ -342,8 +342,8 @@ function placeIn({ batch }: Operation): number {
 
 /** For each operation the one directly before and after it in its batch. */
 function neighbours(operations: readonly Operation[]): { readonly previous: number[]; readonly next: number[] } {
-  const previous = operations.map(() => NOBODY)
-  const next = operations.map(() => NOBODY)
+  const previous = operations.map(() => NO_STEP)
+  const next = operations.map(() => NO_STEP)
   const lastOf = new Map<string, number>()
   operations.forEach(({ batch, action, outcome }, index) => {
     if (batch === undefined) return

@@ -51,7 +51,7 @@ function contradiction({ action }: RepeatedStep, { value, revision, answers }: K
     return action.value === value ? undefined : `found ${found}, and the last write was ${written}`
   }
   const { request, revision: answered } = action
-  if (answered === undefined) return `was refused as request ${request}, although nobody else writes there`
+  if (answered === undefined) return `was refused as request ${request}, although no other client writes that key`
   const before = answers.get(request)
   if (before !== undefined)
     return before === answered ? undefined : `was answered with revision ${before}, and now with ${answered}`

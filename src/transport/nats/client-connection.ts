@@ -11,7 +11,7 @@ import { ClientSocket, type SocketOptions } from './client-socket.ts'
 import type { OpenSocket } from './open-socket.ts'
 
 /** A placeholder address that the client never dials. */
-const NOBODY = '127.0.0.1:0'
+const UNUSED_ADDRESS = '127.0.0.1:0'
 
 export interface ClientOptions {
   /** Shown in the server's connection list. */
@@ -33,7 +33,7 @@ export async function connectClient(opened: OpenSocket, options: ClientOptions):
   const { authenticator } = options
   const ours: SocketOptions = {
     opened,
-    servers: [NOBODY],
+    servers: [UNUSED_ADDRESS],
     name: options.name,
     ...(authenticator === undefined ? {} : { authenticator }),
     reconnect: false,

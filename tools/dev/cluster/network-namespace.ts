@@ -10,7 +10,7 @@ export const NO_NAMESPACES = 'link faults require permission to create network n
 export type Deafness = 'store' | 'broker'
 
 /** An unused MAC address. The receiver silently drops frames sent to it. */
-const NOBODY = '02:00:00:00:00:01'
+const UNUSED_ADDRESS = '02:00:00:00:00:01'
 /** One /30 in 10.64.0.0/10 per link. */
 const ADDRESSES_PER_NAMESPACE = 8
 const NAMESPACES_PER_PROCESS_MAX = 16
@@ -120,7 +120,7 @@ function cable(number: number, kind: string, offset: number): Cable {
 }
 
 function neighbour(address: string, link: string): string[] {
-  return ['neigh', 'replace', address, 'lladdr', NOBODY, 'dev', link, 'nud', 'permanent']
+  return ['neigh', 'replace', address, 'lladdr', UNUSED_ADDRESS, 'dev', link, 'nud', 'permanent']
 }
 
 function must(...words: readonly string[]): void {

@@ -59,7 +59,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     breaks: 'committed entries are never overwritten (Raft §5.4.2, Figure 8)',
   },
   {
-    id: 'follower commits what nobody verified',
+    id: 'follower commits unverified entries',
     area: 'core',
     file: 'src/raft/follower.ts',
     before: 'log.commitTo(Math.min(message.leaderCommit, lastNew))',

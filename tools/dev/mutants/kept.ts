@@ -74,8 +74,8 @@ export function evidenceOf(mutant: Mutant, { simulation, tests }: Catches, works
   const files = tests === undefined ? new Set<string>() : importedByTest(workshop, tests)
   const folders = simulation === undefined ? [] : SIMULATOR_SOURCES
   const isOf = (file: string): boolean => files.has(file) || folders.some((folder) => file.startsWith(`${folder}/`))
-  const nobody = tests === undefined && simulation === undefined
-  const sources = nobody ? workshop.fingerprint() : workshop.fingerprint(isOf)
+  const hasSurvived = tests === undefined && simulation === undefined
+  const sources = hasSurvived ? workshop.fingerprint() : workshop.fingerprint(isOf)
   const { id, file, before, after } = mutant
   const place = workshop.fingerprint((name) => name === file)
   return createHash('sha256')

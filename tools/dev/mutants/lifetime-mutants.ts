@@ -64,7 +64,7 @@ export const LIFETIME_MUTANTS: readonly Mutant[] = [
     file: 'src/storage/data-keys.ts',
     before: 'export const USER_KEYS_END: DataKey = SIDE_ROWS',
     after: 'export const USER_KEYS_END: DataKey = BEYOND',
-    breaks: 'whoever reads or deletes a range meets records and nothing else',
+    breaks: 'scans and range deletes see only user records',
   },
   {
     id: 'install a record without its due row',

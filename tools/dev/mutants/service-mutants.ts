@@ -320,7 +320,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     breaks: 'stores and routers only learn newer maps',
   },
   {
-    id: 'speak under an id although somebody answers there',
+    id: 'claim a store id that a running process holds',
     area: 'store',
     file: 'src/server/identity/claim.ts',
     before: 'if (replies === undefined) return GRANTED\n  // Any response',
@@ -352,7 +352,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     breaks: 'at most one process uses a store id',
   },
   {
-    id: 'hear whoever spoke last under an address',
+    id: 'accept the most recent sender at an address',
     area: 'transport',
     file: 'src/transport/peer.ts',
     before: "if (admission === 'now' && isLater) return true",

@@ -10,7 +10,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     file: 'src/store/views/pinned-views.ts',
     before: "done(reply.kind === 'shards' && replica.raft.term === term)",
     after: "done(reply.kind !== 'done')",
-    breaks: 'nobody else has taken a write before all shards were pinned',
+    breaks: 'no other leader accepts a write before all shards are pinned',
   },
   {
     id: 'forget what a shard has written since it was pinned',
@@ -26,7 +26,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     file: 'src/store/views/shared-barrier.ts',
     before: 'appliedTerm === raft.term && appliedIndex >= raft.commitIndex',
     after: 'appliedTerm === raft.term && appliedIndex > 0',
-    breaks: 'whoever has seen a write sees it in every later snapshot',
+    breaks: 'an observed write is in every later snapshot',
   },
   {
     id: 'pin while a transaction holds keys',

@@ -300,7 +300,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: 'src/storage/engines/level/table-scrubber.ts',
     before: 'notes.add(losses.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))',
     after: '',
-    breaks: 'whoever had keys in a table that is gone does not serve without them',
+    breaks: 'a replica with keys in a lost table stops serving',
   },
   {
     id: 'begin with an empty engine where one was lost, and say nothing',
@@ -365,7 +365,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: 'src/storage/overlay/overlay-data-store.ts',
     before: 'if (passesOn) await this.#kv.settle()',
     after: '',
-    breaks: 'a write that is missing from the data is noticed by whoever has its keys now',
+    breaks: 'the current owner of the keys detects a lost write',
   },
   {
     id: 'keep what was deleted on disk',

@@ -27,7 +27,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/loop.ts',
     before: 'this.contention.abandonProposals(replica)\n',
     after: '',
-    breaks: 'nobody waits for what never comes',
+    breaks: 'every lock wait ends',
   },
   {
     id: 'decide although a shard has refused its part',
@@ -76,7 +76,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     before: 'const row = transactionRecordRow(attempt)\n',
     // A deadline that has passed is refused in two places.
     after: 'const row = transactionRecordRow(attempt)\n    clockMs = Math.min(clockMs, attempt.deadlineMs - 1)\n',
-    breaks: 'an attempt is over when its time is, whoever has forgotten it',
+    breaks: 'an abandoned attempt ends at its deadline',
   },
   {
     id: 'take an attempt without a decision for given up',
@@ -92,7 +92,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/read-server.ts',
     before: "const met = replica.machine.locks?.againstAny(keys, 'read')",
     after: "const met = replica.isLeader ? replica.machine.locks?.againstAny(keys, 'read') : undefined",
-    breaks: 'nobody reads one half of a transaction as it was and the other as it is',
+    breaks: 'a read never sees only part of a transaction',
   },
   {
     id: 'take silence for a refusal to commit',
