@@ -66,7 +66,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   recipes: { uses: ['base', 'http', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
-    uses: ['base', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
+    uses: ['base', 'chunks', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
     types: ['raft', 'client', 'executor'],
   },
   /** The public entry point, `src/index.ts`. */
