@@ -74,8 +74,6 @@ export class OverlayKeys {
 }
 
 function mergeRuns(a: readonly DataKey[], b: readonly DataKey[]): DataKey[] {
-  // Range deletes and sorted loads add ascending runs.
-  if ((a.at(-1) as DataKey) <= (b[0] as DataKey)) return a.concat(b)
   const merged: DataKey[] = new Array(a.length + b.length)
   let i = 0
   let j = 0
