@@ -51,7 +51,7 @@ export function shardCovers(shard: Shard, key: Key): boolean {
  * @example
  * const hasUsers = shardOverlaps(shard, 'user/', keyPrefixEnd('user/'))
  */
-export function shardOverlaps(shard: Shard, start: Key, end: Key | undefined): boolean {
+export function shardOverlaps(shard: Pick<Shard, 'start' | 'end'>, start: Key, end: Key | undefined): boolean {
   if (end !== undefined && end <= start) return false
   return (shard.end === undefined || start < shard.end) && (end === undefined || shard.start < end)
 }

@@ -1,6 +1,6 @@
 /** Lists shards and their key ranges, for commands that traverse the key space. */
 
-import type { Key } from '../../shard-map/index.ts'
+import { type Key, shardOverlaps } from '../../shard-map/index.ts'
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { callAdmin } from './admin.ts'
@@ -39,7 +39,7 @@ export async function estimateKeys(session: Session, span?: KeySpan): Promise<nu
 
 function overlaps(shard: ShardRange, span: KeySpan): boolean {
   const [start, end] = boundsOfShard(shard)
-  return (span.end === undefined || start < span.end) && (end === undefined || span.start < end)
+  return shardOverlaps({ start, end }, span.start, span.end)
 }
 
 export function boundsOfShard({ start = '', end }: ShardRange): [Key, Key | undefined] {
