@@ -51,7 +51,7 @@ const USER_END = '\x11'
 const SIDE_END = '\x12'
 const DUE_END = '\x13'
 const BESIDE_FIRST = USER_END.charCodeAt(0)
-/** The difference between the first code unit of a metadata or index key and the first byte of its engine key. */
+/** In memory, metadata and index keys start with a character above 0xff. Subtracting this gives their prefix on disk. */
 const BESIDE_OFFSET = 0x100 - BESIDE_FIRST
 
 export const WHOLE_ENGINE: EngineRange = { start: '\x00', end: '\xff' }

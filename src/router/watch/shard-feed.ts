@@ -128,7 +128,7 @@ export class ShardFeed {
       advanceWithin(member, { start, end: heard[place + 1]?.start ?? member.span.end, revision })
   }
 
-  /** Whether the member is live or will be with the next poll. */
+  /** Whether the subscription receives the shard's current changes, or will from the next poll on. */
   hasJoined(member: Member): boolean {
     return this.#live.members.has(member) || this.#joining.includes(member)
   }

@@ -30,7 +30,7 @@ export function inferListVersions(history: readonly ListTransaction[]): GrownLis
   return verdict === undefined ? { kind: 'lists', lists: growth.lists } : { kind: 'refused', verdict }
 }
 
-/** By key and element, the appending transaction. */
+/** Maps each list's key, and then each element, to the index of the transaction that appended it. */
 type Authors = Map<string, Map<string, number>>
 
 class Growth {
