@@ -60,6 +60,9 @@ const ROUND_MS = 1_000
 /** The interval between batches of leadership transfers. Each takes milliseconds, and thousands may be needed. */
 const TRANSFERS_EVERY_MS = 50
 const ANNOUNCE_INTERVAL_MS = 1_000
+/** Long enough for a leadership transfer, a split or the move of a small replica. */
+const MANUAL_WAIT_MS_MAX = 2_000
+const MANUAL_RETRY_MS = 50
 
 export class Driver {
   readonly #context: DriverContext
@@ -245,8 +248,26 @@ export class Driver {
       if (now === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
       else if (heard.kind === 'refused') call.answer({ kind: 'operate', answer: { ok: false, error: heard.error } })
       else if (heard.kind === 'not-yet') answerError(call, { ...heard.error, leader: this.#self })
-      else this.#learn(heard.groups, () => this.#answer(call, request, this.#context.machine() ?? now))
+      else this.#learn(heard.groups, () => this.#startManual(call, request, heard.groups))
     })
+  }
+
+  /** Waits briefly for a scheduler's operator on the same shards, because the caller cannot foresee that conflict. */
+  #startManual(call: Call, request: OperateRequest, groups: readonly LedGroup[]): void {
+    const { clock } = this.#context.options
+    const untilMs = call.arrivedMs + Math.min(MANUAL_WAIT_MS_MAX, (call.deadlineMs - call.arrivedMs) / 2)
+    this.#asLeader(call, (machine) => {
+      // The operators of a round that is still being committed are not in the state machine yet.
+      const isBusy = this.#starting || groups.some(({ description }) => isScheduled(machine, description.shard.id))
+      if (!isBusy || clock.nowMs() + MANUAL_RETRY_MS > untilMs) this.#answer(call, request, machine)
+      else clock.after(MANUAL_RETRY_MS, () => this.#asLeader(call, (now) => this.operate(call, request, now)))
+    })
+  }
+
+  #asLeader(call: Call, proceed: (machine: PlacementMachine) => void): void {
+    const machine = this.#context.machine()
+    if (machine === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
+    else proceed(machine)
   }
 
   /** Records the groups' current state, so that the response is not based on older data. */
@@ -355,6 +376,13 @@ export class Driver {
   #wallMs(): number {
     return Math.max(0, Math.floor(this.#context.options.clock.wallMs()))
   }
+}
+
+/** Whether an operator that a scheduler started is changing the shard. */
+function isScheduled({ operators }: PlacementMachine, shard: ShardId): boolean {
+  return [...operators.running.values()].some(
+    ({ plan }) => !isStoreOperator(plan) && plan.scheduler !== 'by-hand' && shardsOf(plan).includes(shard),
+  )
 }
 
 /** A finished repair or decommission move frees a slot for which the next one is waiting. */
