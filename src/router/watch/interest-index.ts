@@ -12,7 +12,7 @@ interface Group<T> {
   readonly start: Key
   /** `OPEN` for an unbounded range. */
   readonly end: Key
-  readonly members: Set<T>
+  readonly subscriptions: Set<T>
 }
 
 export class InterestIndex<T> {
@@ -24,13 +24,13 @@ export class InterestIndex<T> {
   #furthest: Key[] = []
   #spans: readonly KeySpan[] | undefined
 
-  add({ start, end = OPEN }: KeySpan, member: T): void {
+  add({ start, end = OPEN }: KeySpan, subscription: T): void {
     const known = this.#groupOf(start, end)
     if (known !== undefined) {
-      known.members.add(member)
+      known.subscriptions.add(subscription)
       return
     }
-    const group = { start, end, members: new Set([member]) }
+    const group = { start, end, subscriptions: new Set([subscription]) }
     this.#spans = undefined
     if (end === keySuccessor(start)) {
       this.#keys.set(start, group)
@@ -42,9 +42,9 @@ export class InterestIndex<T> {
     else siblings.set(end, group)
   }
 
-  remove({ start, end = OPEN }: KeySpan, member: T): void {
+  remove({ start, end = OPEN }: KeySpan, subscription: T): void {
     const group = this.#groupOf(start, end)
-    if (group === undefined || !group.members.delete(member) || group.members.size > 0) return
+    if (group === undefined || !group.subscriptions.delete(subscription) || group.subscriptions.size > 0) return
     this.#spans = undefined
     if (this.#keys.get(start) === group) {
       this.#keys.delete(start)
@@ -56,9 +56,9 @@ export class InterestIndex<T> {
     if (siblings?.size === 0) this.#ranges.delete(start)
   }
 
-  find(key: Key, visit: (member: T) => void): void {
+  find(key: Key, visit: (subscription: T) => void): void {
     const exact = this.#keys.get(key)
-    if (exact !== undefined) for (const member of exact.members) visit(member)
+    if (exact !== undefined) for (const subscription of exact.subscriptions) visit(subscription)
     if (this.#ranges.size === 0) return
     const sorted = this.#sorted ?? this.#sort()
     this.#search(sorted, 0, sorted.length, key, visit)
@@ -100,14 +100,14 @@ export class InterestIndex<T> {
     return furthest
   }
 
-  #search(sorted: readonly Group<T>[], from: number, to: number, key: Key, visit: (member: T) => void): void {
+  #search(sorted: readonly Group<T>[], from: number, to: number, key: Key, visit: (subscription: T) => void): void {
     if (from >= to) return
     const middle = (from + to) >>> 1
     if ((this.#furthest[middle] as Key) <= key) return
     this.#search(sorted, from, middle, key, visit)
     const group = sorted[middle] as Group<T>
     if (group.start > key) return
-    if (group.end > key) for (const member of group.members) visit(member)
+    if (group.end > key) for (const subscription of group.subscriptions) visit(subscription)
     this.#search(sorted, middle + 1, to, key, visit)
   }
 }

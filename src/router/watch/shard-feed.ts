@@ -2,9 +2,9 @@
  * Polls one shard for all watches of a router. Live subscribers share one long-poll request. Subscribers that resumed
  * or fell behind catch up in separate shared polls, and then join the live group.
  *
- * Watchers skip changes that they have seen, so a shared poll may start before some members' positions. A reply must
- * not advance keys that its request did not include, so a new member waits for the next poll, which supersedes the
- * pending one.
+ * Watchers skip changes that they have seen, so a shared poll may start before some subscriptions' positions. A reply
+ * must not advance keys that its request did not include, so a new subscription waits for the next poll, which
+ * supersedes the pending one.
  */
 import type { Shard } from '../../../shard-map/index.ts'
 import { LIMITS, type Timer } from '../../base/index.ts'
@@ -21,20 +21,20 @@ import {
 } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { type PollRequest, type PollResult, pollChanges } from './poll-changes.ts'
-import { type Member, SubscriberGroup } from './subscriber-group.ts'
+import { SubscriberGroup, type Subscription } from './subscriber-group.ts'
 
 /** Callbacks into the hub, which manages all feeds. */
 export interface FeedHooks {
-  /** The shard split or merged, and its members must be reassigned. */
-  moved(feed: ShardFeed, members: readonly Member[]): void
-  /** The history that the member needs is compacted. */
-  gone(member: Member, error: ErrorValue): void
-  /** The member's queue is full. It resubscribes when the queue has drained. */
-  paused(member: Member): void
-  /** The member has caught up. */
-  joined(member: Member): void
+  /** The shard split or merged, and its subscriptions must be reassigned. */
+  moved(feed: ShardFeed, subscriptions: readonly Subscription[]): void
+  /** The history that the subscription needs is compacted. */
+  gone(subscription: Subscription, error: ErrorValue): void
+  /** The subscription's queue is full. It resubscribes when the queue has drained. */
+  paused(subscription: Subscription): void
+  /** The subscription has caught up. */
+  joined(subscription: Subscription): void
   /** The shard is unreachable. */
-  failed(members: readonly Member[], error: ErrorValue): void
+  failed(subscriptions: readonly Subscription[], error: ErrorValue): void
   /** Returns a feed id that is unique across processes. */
   newNumber(): number
 }
@@ -50,28 +50,28 @@ export class ShardFeed {
   readonly #context: RoutingContext
   readonly #hooks: FeedHooks
   readonly #live = new SubscriberGroup()
-  /** Members that become live with the next poll. */
-  #joining: Member[] = []
-  /** The positions delivered to the live members. Empty if there are none. */
+  /** Subscriptions that become live with the next poll. */
+  #joining: Subscription[] = []
+  /** The positions delivered to the live subscriptions. Empty if there are none. */
   #at: Positions = []
   readonly #liveNumber: number
   readonly #behindNumber: number
   /** The sequence number of the live poll. Replies to earlier polls are ignored. */
   #turn = 0
   #askedMs = Number.NEGATIVE_INFINITY
-  /** The time since which the live members have had no reply. Undefined if there are none. */
+  /** The time since which the live subscriptions have had no reply. Undefined if there are none. */
   #silentMs: number | undefined
   #timer: Timer | undefined
   /** The time at which the shard last reported its revision. */
   heardMs = Number.NEGATIVE_INFINITY
   /** The latest error since the last successful reply. */
   refusal: ErrorValue | undefined
-  #behind: (readonly Member[])[] = []
-  #gathered: Member[] = []
+  #behind: (readonly Subscription[])[] = []
+  #gathered: Subscription[] = []
   #isCatchingUp = false
   #now: Promise<PollResult> | undefined
-  /** The number of pending polls for watches that are not members yet. */
-  #nonMemberPolls = 0
+  /** The number of pending polls for watches that have not subscribed yet. */
+  #unsubscribedPolls = 0
   #isOver = false
 
   constructor(context: RoutingContext, shard: Shard, withPrevious: boolean, hooks: FeedHooks) {
@@ -87,50 +87,50 @@ export class ShardFeed {
     return this.#isOver
   }
 
-  // ---- Membership ----
+  // ---- Subscriptions ----
 
-  /** Adds a member whose position may be behind. */
-  catchUp(member: Member): void {
-    this.#gathered.push(member)
+  /** Adds a subscription whose position may be behind. */
+  catchUp(subscription: Subscription): void {
+    this.#gathered.push(subscription)
     if (this.#isCatchingUp) return
     this.#isCatchingUp = true
-    // Defer the poll, so that members added in the same tick share it.
+    // Defer the poll, so that subscriptions added in the same tick share it.
     this.#context.clock.soon(() => void this.#catchUp())
   }
 
-  remove(member: Member): void {
-    const isNot = (other: Member): boolean => other !== member
-    this.#live.remove(member)
+  remove(subscription: Subscription): void {
+    const isNot = (other: Subscription): boolean => other !== subscription
+    this.#live.remove(subscription)
     this.#joining = this.#joining.filter(isNot)
     this.#gathered = this.#gathered.filter(isNot)
     this.#behind = this.#behind.map((group) => group.filter(isNot))
   }
 
   get isIdle(): boolean {
-    const members = this.#live.members.size + this.#joining.length + this.#gathered.length
-    return members + this.#nonMemberPolls === 0 && !this.#isCatchingUp && this.#now === undefined
+    const subscriptions = this.#live.subscriptions.size + this.#joining.length + this.#gathered.length
+    return subscriptions + this.#unsubscribedPolls === 0 && !this.#isCatchingUp && this.#now === undefined
   }
 
-  /** Advances a live member's own position to that of the feed. */
-  settle(member: Member): void {
-    if (this.#live.members.has(member)) this.#settle(member)
+  /** Advances a live subscription's own position to that of the feed. */
+  settle(subscription: Subscription): void {
+    if (this.#live.subscriptions.has(subscription)) this.#settle(subscription)
   }
 
-  #settle(member: Member): void {
+  #settle(subscription: Subscription): void {
     const [only] = this.#at
-    // Fast path for the common case, which runs for thousands of members in a row.
+    // Fast path for the common case, which runs for thousands of subscriptions in a row.
     if (this.#at.length === 1 && only !== undefined) {
-      member.watcher.advance(member.span, only.revision)
+      subscription.watcher.advance(subscription.span, only.revision)
       return
     }
-    const heard = positionsWithin(this.#at, member.span)
+    const heard = positionsWithin(this.#at, subscription.span)
     for (const [place, { start, revision }] of heard.entries())
-      advanceWithin(member, { start, end: heard[place + 1]?.start ?? member.span.end, revision })
+      advanceWithin(subscription, { start, end: heard[place + 1]?.start ?? subscription.span.end, revision })
   }
 
   /** Whether the subscription receives the shard's current changes, or will from the next poll on. */
-  hasJoined(member: Member): boolean {
-    return this.#live.members.has(member) || this.#joining.includes(member)
+  hasJoined(subscription: Subscription): boolean {
+    return this.#live.subscriptions.has(subscription) || this.#joining.includes(subscription)
   }
 
   /** Stops all polling. */
@@ -140,11 +140,11 @@ export class ShardFeed {
     this.#timer?.cancel()
   }
 
-  // ---- Live members ----
+  // ---- Live subscriptions ----
 
-  #join(member: Member): void {
-    this.#joining.push(member)
-    this.#hooks.joined(member)
+  #join(subscription: Subscription): void {
+    this.#joining.push(subscription)
+    this.#hooks.joined(subscription)
     const waitMs = this.#askedMs + JOIN_EVERY_MS - this.#context.clock.nowMs()
     if (waitMs <= 0) this.#pollLive()
     else this.#timer ??= this.#context.clock.after(waitMs, () => this.#pollLive())
@@ -155,8 +155,8 @@ export class ShardFeed {
     this.#timer = undefined
     this.#admit()
     const turn = ++this.#turn
-    if (this.#live.members.size === 0) this.#silentMs = undefined
-    if (this.#live.members.size === 0 || this.#isOver) return
+    if (this.#live.subscriptions.size === 0) this.#silentMs = undefined
+    if (this.#live.subscriptions.size === 0 || this.#isOver) return
     this.#askedMs = this.#context.clock.nowMs()
     this.#silentMs ??= this.#askedMs
     // A superseding poll inherits the remaining wait, so that constant joins cannot postpone the reply forever.
@@ -167,22 +167,22 @@ export class ShardFeed {
     })
   }
 
-  /** Makes the joining members live, and rewinds the poll to the one that is furthest behind. */
+  /** Makes the joining subscriptions live, and rewinds the poll to the one that is furthest behind. */
   #admit(): void {
     const { start } = this.shard
-    if (this.#live.members.size === 0) this.#at = []
-    for (const member of this.#joining) {
-      const lowest = lowestWithin(member.watcher.positions, member.span)
+    if (this.#live.subscriptions.size === 0) this.#at = []
+    for (const subscription of this.#joining) {
+      const lowest = lowestWithin(subscription.watcher.positions, subscription.span)
       if (this.#at.length === 0) this.#at = [{ start, revision: lowest }]
-      this.#at = changeWithin(this.#at, member.span, (revision) => Math.min(revision, lowest), this.shard.end)
-      this.#live.add(member)
+      this.#at = changeWithin(this.#at, subscription.span, (revision) => Math.min(revision, lowest), this.shard.end)
+      this.#live.add(subscription)
     }
     this.#joining = []
     if (this.#at.length > POSITIONS_MAX) this.#at = [{ start, revision: lowestWithin(this.#at, this.shard) }]
   }
 
   #toldLive(polled: PollResult): void {
-    const members = [...this.#live.members]
+    const subscriptions = [...this.#live.subscriptions]
     const turn = this.#turn
     switch (polled.kind) {
       case 'told':
@@ -194,16 +194,16 @@ export class ShardFeed {
         this.#move()
         return
       case 'gone':
-        // The history may be missing only for some members, so let them catch up separately.
-        for (const member of members) {
-          this.#settle(member)
-          this.#live.remove(member)
-          this.catchUp(member)
+        // The history may be missing only for some subscriptions, so let them catch up separately.
+        for (const subscription of subscriptions) {
+          this.#settle(subscription)
+          this.#live.remove(subscription)
+          this.catchUp(subscription)
         }
         this.#pollLive()
         return
       case 'failed':
-        this.#hooks.failed(members, polled.error)
+        this.#hooks.failed(subscriptions, polled.error)
         break
       case 'unwanted':
         return
@@ -218,9 +218,9 @@ export class ShardFeed {
     for (const section of sections) {
       const full = this.#live.deliver(section)
       if (full === undefined) return false
-      for (const member of full) {
-        this.#settle(member)
-        this.#hooks.paused(member)
+      for (const subscription of full) {
+        this.#settle(subscription)
+        this.#hooks.paused(subscription)
       }
       this.#at = raiseWithin(this.#at, section, section.revision, this.shard.end)
     }
@@ -231,13 +231,13 @@ export class ShardFeed {
 
   #move(): void {
     if (this.#isOver) return
-    const members = [...this.#live.members, ...this.#joining, ...this.#gathered, ...this.#behind.flat()]
-    for (const member of members) this.settle(member)
+    const subscriptions = [...this.#live.subscriptions, ...this.#joining, ...this.#gathered, ...this.#behind.flat()]
+    for (const subscription of subscriptions) this.settle(subscription)
     this.close()
-    this.#hooks.moved(this, members)
+    this.#hooks.moved(this, subscriptions)
   }
 
-  // ---- Lagging members ----
+  // ---- Lagging subscriptions ----
 
   /** Polls the lagging groups round-robin, so that a large backlog does not block the others. */
   async #catchUp(): Promise<void> {
@@ -248,32 +248,32 @@ export class ShardFeed {
       if (group === undefined || this.#isOver) break
       if (group.length === 0) continue
       const subscribers = new SubscriberGroup()
-      for (const member of group) subscribers.add(member)
+      for (const subscription of group) subscribers.add(subscription)
       const request = this.#pollRequest(subscribers.spans, positionsOf(group, this.shard), 0, this.#behindNumber)
-      // Keep the group in the list during the poll, so that departing members are removed from it.
+      // Keep the group in the list during the poll, so that departing subscriptions are removed from it.
       this.#behind.unshift(group)
       const polled = await this.#poll(request, () => !this.#isOver)
       if (this.#isOver) break
       const present = this.#behind.shift() ?? []
-      for (const member of group) if (!present.includes(member)) subscribers.remove(member)
-      this.#toldBehind(polled, subscribers)
+      for (const subscription of group) if (!present.includes(subscription)) subscribers.remove(subscription)
+      this.#onCatchUpResult(polled, subscribers)
     }
     this.#isCatchingUp = false
   }
 
-  #toldBehind(polled: PollResult, subscribers: SubscriberGroup): void {
-    const { members } = subscribers
+  #onCatchUpResult(polled: PollResult, subscribers: SubscriberGroup): void {
+    const { subscriptions } = subscribers
     switch (polled.kind) {
       case 'told':
-        if (!this.#deliverBehind(polled.reply, subscribers) || polled.reply.more) this.#behind.push([...members])
-        else for (const member of members) this.#join(member)
+        if (!this.#deliverBehind(polled.reply, subscribers) || polled.reply.more) this.#behind.push([...subscriptions])
+        else for (const subscription of subscriptions) this.#join(subscription)
         return
       case 'moved':
-        this.#behind.push([...members])
+        this.#behind.push([...subscriptions])
         this.#move()
         return
       case 'gone': {
-        const group = [...members]
+        const group = [...subscriptions]
         const [only] = group
         if (group.length === 1 && only !== undefined) {
           this.#hooks.gone(only, polled.error)
@@ -285,8 +285,8 @@ export class ShardFeed {
         return
       }
       case 'failed':
-        this.#behind.push([...members])
-        this.#hooks.failed([...members], polled.error)
+        this.#behind.push([...subscriptions])
+        this.#hooks.failed([...subscriptions], polled.error)
         return
       case 'unwanted':
     }
@@ -297,8 +297,8 @@ export class ShardFeed {
     for (const section of sections) {
       const full = subscribers.deliver(section)
       if (full === undefined) return false
-      for (const member of full) this.#hooks.paused(member)
-      for (const member of subscribers.members) advanceWithin(member, section)
+      for (const subscription of full) this.#hooks.paused(subscription)
+      for (const subscription of subscribers.subscriptions) advanceWithin(subscription, section)
     }
     return sections.length > 0
   }
@@ -327,25 +327,25 @@ export class ShardFeed {
   }
 
   async #askOnce(request: PollRequest, isWanted: () => boolean): Promise<PollResult> {
-    this.#nonMemberPolls++
+    this.#unsubscribedPolls++
     const polled = await this.#poll(request, isWanted)
-    this.#nonMemberPolls--
+    this.#unsubscribedPolls--
     return polled
   }
 
-  /** Delivers one batch of changes to a member without subscribing it. A full queue counts as having more to read. */
+  /** Delivers one batch of changes without adding the subscription. A full queue counts as having more to read. */
   async readFor(
-    member: Member,
+    subscription: Subscription,
   ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<PollResult, { kind: 'told' }>> {
     const subscribers = new SubscriberGroup()
-    subscribers.add(member)
-    const after = positionsOf([member], this.shard)
+    subscribers.add(subscription)
+    const after = positionsOf([subscription], this.shard)
     const request = this.#pollRequest(subscribers.spans, after, 0, this.#hooks.newNumber())
-    const polled = await this.#askOnce(request, () => !member.watcher.isOver)
+    const polled = await this.#askOnce(request, () => !subscription.watcher.isOver)
     if (polled.kind !== 'told') return polled
     for (const section of polled.reply.sections) {
       if (subscribers.deliver(section)?.length !== 0) return { kind: 'read', more: true }
-      advanceWithin(member, section)
+      advanceWithin(subscription, section)
     }
     return { kind: 'read', more: polled.reply.more }
   }
@@ -355,17 +355,17 @@ export class ShardFeed {
   }
 }
 
-/** Advances a member's position past a delivered section. */
-function advanceWithin({ watcher, span }: Member, section: KeySpan & { readonly revision: number }): void {
+/** Advances a subscription's position past a delivered section. */
+function advanceWithin({ watcher, span }: Subscription, section: KeySpan & { readonly revision: number }): void {
   const heard = commonSpan(span, section)
   if (heard !== undefined) watcher.advance(heard, section.revision)
 }
 
 /**
- * The positions from which to poll for a group. They are exact for a single member, because the halves of a merged
- * shard have separate histories.
+ * The positions from which to poll for a group. They are exact for a single subscription, because the halves of a
+ * merged shard have separate histories.
  */
-function positionsOf(group: readonly Member[], { start }: Shard): Positions {
+function positionsOf(group: readonly Subscription[], { start }: Shard): Positions {
   const [only] = group
   if (group.length === 1 && only !== undefined) return positionsWithin(only.watcher.positions, only.span)
   const lowest = group.map(({ watcher, span }) => lowestWithin(watcher.positions, span))

@@ -12,17 +12,17 @@ import { InterestIndex } from './interest-index.ts'
 import type { Watcher } from './watcher.ts'
 
 /** One watch's subscription to one shard. */
-export interface Member {
+export interface Subscription {
   readonly watcher: Watcher
   readonly span: KeySpan
 }
 
 export class SubscriberGroup {
-  readonly #members = new Set<Member>()
-  readonly #index = new InterestIndex<Member>()
+  readonly #subscriptions = new Set<Subscription>()
+  readonly #index = new InterestIndex<Subscription>()
 
-  get members(): ReadonlySet<Member> {
-    return this.#members
+  get subscriptions(): ReadonlySet<Subscription> {
+    return this.#subscriptions
   }
 
   /** A bounded list of spans that covers all subscriptions. */
@@ -30,39 +30,39 @@ export class SubscriberGroup {
     return this.#index.spans(LIMITS.changesSpansMax)
   }
 
-  add(member: Member): void {
-    this.#members.add(member)
-    this.#index.add(member.span, member)
+  add(subscription: Subscription): void {
+    this.#subscriptions.add(subscription)
+    this.#index.add(subscription.span, subscription)
   }
 
-  remove(member: Member): void {
-    if (this.#members.delete(member)) this.#index.remove(member.span, member)
+  remove(subscription: Subscription): void {
+    if (this.#subscriptions.delete(subscription)) this.#index.remove(subscription.span, subscription)
   }
 
   /**
-   * Delivers a section. Removes and returns the members whose queue was full, which received none of it. Returns
+   * Delivers a section. Removes and returns the subscriptions whose queue was full, which received none of it. Returns
    * undefined if the section is malformed.
    */
-  deliver(section: ChangesSection): readonly Member[] | undefined {
+  deliver(section: ChangesSection): readonly Subscription[] | undefined {
     const changes = decodeChanges(section.changes)
     if (changes === undefined) return undefined
-    const wanted = new Map<Member, Change[]>()
+    const wanted = new Map<Subscription, Change[]>()
     for (const change of changes) {
       let own: Change | undefined
-      this.#index.find(change.key, (member) => {
-        if (change.revision <= positionAt(member.watcher.positions, change.key)) return
+      this.#index.find(change.key, (subscription) => {
+        if (change.revision <= positionAt(subscription.watcher.positions, change.key)) return
         own ??= copyOf(change)
-        const list = wanted.get(member)
-        if (list === undefined) wanted.set(member, [own])
+        const list = wanted.get(subscription)
+        if (list === undefined) wanted.set(subscription, [own])
         else list.push(own)
       })
     }
-    const full: Member[] = []
-    for (const [member, list] of wanted) {
-      const span = commonSpan(section, member.span)
-      if (span === undefined || member.watcher.take(span, list)) continue
-      this.remove(member)
-      full.push(member)
+    const full: Subscription[] = []
+    for (const [subscription, list] of wanted) {
+      const span = commonSpan(section, subscription.span)
+      if (span === undefined || subscription.watcher.take(span, list)) continue
+      this.remove(subscription)
+      full.push(subscription)
     }
     return full
   }

@@ -20,7 +20,7 @@ import type { CallOptions, Watch, WatchRequest } from '../types.ts'
 import { partsOf } from './compare-tokens.ts'
 import { InitialScan } from './initial-scan.ts'
 import { ShardFeed } from './shard-feed.ts'
-import type { Member } from './subscriber-group.ts'
+import type { Subscription } from './subscriber-group.ts'
 import { Timetable } from './timetable.ts'
 import { decodeToken } from './watch-token.ts'
 import { Watcher } from './watcher.ts'
@@ -46,7 +46,7 @@ const NUMBERS_MAX = 0x1_0000
 interface WatchState {
   readonly watcher: Watcher
   /** Its subscriptions and their feeds. */
-  readonly members: Map<Member, ShardFeed>
+  readonly subscriptions: Map<Subscription, ShardFeed>
   readonly startsUntilMs: number
   /** How much earlier than `QUIET_MS` its next progress event is sent. */
   earlyMs: number
@@ -99,7 +99,7 @@ export class WatchHub {
     const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
     const state: WatchState = {
       watcher,
-      members: new Map(),
+      subscriptions: new Map(),
       startsUntilMs: nowMs + timeoutMs,
       earlyMs: this.#nextEarlyMs(),
       hasBegun: false,
@@ -210,30 +210,30 @@ export class WatchHub {
       const part = commonSpan(shard, span)
       if (part === undefined) continue
       const feed = this.#feed(shard, watcher.request.previous)
-      const member = { watcher, span: this.#withNeighbours(state, feed, part) }
-      state.members.set(member, feed)
-      feed.catchUp(member)
+      const subscription = { watcher, span: this.#withNeighbours(state, feed, part) }
+      state.subscriptions.set(subscription, feed)
+      feed.catchUp(subscription)
     }
   }
 
   /** Combines the span with the watcher's adjacent subscriptions to the same shard, to deliver them in log order. */
   #withNeighbours(state: WatchState, feed: ShardFeed, span: KeySpan): KeySpan {
     let { start, end } = span
-    for (const [member, heard] of [...state.members]) {
+    for (const [subscription, heard] of [...state.subscriptions]) {
       if (heard !== feed) continue
-      if (member.span.end !== start && member.span.start !== end) continue
-      this.#remove(state, member)
-      if (member.span.end === start) start = member.span.start
-      else end = member.span.end
+      if (subscription.span.end !== start && subscription.span.start !== end) continue
+      this.#remove(state, subscription)
+      if (subscription.span.end === start) start = subscription.span.start
+      else end = subscription.span.end
     }
     return { start, end }
   }
 
-  #remove(state: WatchState, member: Member): void {
-    const feed = state.members.get(member)
-    feed?.settle(member)
-    feed?.remove(member)
-    state.members.delete(member)
+  #remove(state: WatchState, subscription: Subscription): void {
+    const feed = state.subscriptions.get(subscription)
+    feed?.settle(subscription)
+    feed?.remove(subscription)
+    state.subscriptions.delete(subscription)
   }
 
   #feed(shard: Shard, withPrevious: boolean): ShardFeed {
@@ -241,17 +241,18 @@ export class WatchHub {
     const known = this.#feeds.get(name)
     if (known !== undefined && !known.isOver) return known
     const feed = new ShardFeed(this.#context, shard, withPrevious, {
-      moved: (_, members) => this.#move(members),
+      moved: (_, subscriptions) => this.#move(subscriptions),
       gone: ({ watcher }, error) => this.#gone(watcher, error),
-      paused: (member) => {
-        const state = this.#watches.get(member.watcher)
+      paused: (subscription) => {
+        const state = this.#watches.get(subscription.watcher)
         if (state === undefined) return
-        this.#remove(state, member)
-        state.paused.push(member.span)
+        this.#remove(state, subscription)
+        state.paused.push(subscription.span)
       },
       joined: ({ watcher }) => this.#joined(watcher),
-      failed: (members, error) => {
-        for (const watcher of new Set(members.map((member) => member.watcher))) this.#failed(watcher, error)
+      failed: (subscriptions, error) => {
+        for (const watcher of new Set(subscriptions.map((subscription) => subscription.watcher)))
+          this.#failed(watcher, error)
       },
       newNumber: () => {
         this.#numbers = (this.#numbers + 1) % NUMBERS_MAX
@@ -262,11 +263,11 @@ export class WatchHub {
     return feed
   }
 
-  #move(members: readonly Member[]): void {
-    for (const member of members) {
-      const state = this.#watches.get(member.watcher)
-      if (state === undefined || !state.members.delete(member)) continue
-      this.place(member.watcher, member.span)
+  #move(subscriptions: readonly Subscription[]): void {
+    for (const subscription of subscriptions) {
+      const state = this.#watches.get(subscription.watcher)
+      if (state === undefined || !state.subscriptions.delete(subscription)) continue
+      this.place(subscription.watcher, subscription.span)
     }
   }
 
@@ -294,7 +295,7 @@ export class WatchHub {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
     if (state.hasBegun || state.listing !== undefined || state.paused.length > 0) return
-    for (const [member, feed] of state.members) if (!feed.hasJoined(member)) return
+    for (const [subscription, feed] of state.subscriptions) if (!feed.hasJoined(subscription)) return
     this.#hasBegun(state)
     this.#tellProgress(state)
   }
@@ -327,7 +328,7 @@ export class WatchHub {
     state.listing?.stop()
     state.listing = undefined
     state.paused = []
-    for (const member of [...state.members.keys()]) this.#remove(state, member)
+    for (const subscription of [...state.subscriptions.keys()]) this.#remove(state, subscription)
     watcher.positions = [{ start: watcher.range.start, revision: UNREAD }]
     watcher.note('restart')
     this.#follow(watcher)
@@ -341,7 +342,7 @@ export class WatchHub {
     if (state.step !== undefined) this.#quiet.forget(state, state.step)
     state.forget()
     state.listing?.stop()
-    for (const member of [...state.members.keys()]) this.#remove(state, member)
+    for (const subscription of [...state.subscriptions.keys()]) this.#remove(state, subscription)
   }
 
   #tick(): void {
@@ -379,8 +380,8 @@ export class WatchHub {
   }
 
   #tellProgress(state: WatchState): void {
-    const { watcher, members } = state
-    for (const [member, feed] of members) feed.settle(member)
+    const { watcher, subscriptions } = state
+    for (const [subscription, feed] of subscriptions) feed.settle(subscription)
     watcher.sendProgress(this.#context.clock.nowMs())
     this.#tellLater(state)
   }
@@ -395,8 +396,8 @@ export class WatchHub {
 }
 
 /** Whether all of its shards have reported since its last position was delivered. */
-function hasAllReports({ watcher: { positionSentMs: toldMs }, members }: WatchState): boolean {
-  for (const feed of members.values()) if (feed.heardMs < toldMs) return false
+function hasAllReports({ watcher: { positionSentMs: toldMs }, subscriptions }: WatchState): boolean {
+  for (const feed of subscriptions.values()) if (feed.heardMs < toldMs) return false
   return true
 }
 

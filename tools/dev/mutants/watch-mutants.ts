@@ -24,8 +24,8 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     id: 'let a slow watch go on with what is newest',
     area: 'watches',
     file: 'src/router/watch/shard-feed.ts',
-    before: '        this.#settle(member)\n        this.#hooks.paused(member)\n',
-    after: '        advanceWithin(member, section)\n        this.#hooks.paused(member)\n',
+    before: '        this.#settle(subscription)\n        this.#hooks.paused(subscription)\n',
+    after: '        advanceWithin(subscription, section)\n        this.#hooks.paused(subscription)\n',
     breaks: 'a slow watch goes on from its own position',
   },
   {
