@@ -90,7 +90,7 @@ export interface ScanOptions extends KeyRange {
 
 export interface ScanPage {
   readonly items: readonly { readonly key: DataKey; readonly value: Uint8Array }[]
-  /** Whether the range may hold more than what was returned. */
+  /** Whether the range may contain more records. */
   readonly more: boolean
 }
 
@@ -143,9 +143,9 @@ export interface DataStore {
   readonly bulk: BulkWork
   /** Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. */
   peek(key: DataKey): Uint8Array | null | undefined
-  /** Values in the order of the keys, as of the moment of the call: overlay first, then one batched read. */
+  /** Returns the values at the time of the call, in the order of `keys`. Overlay misses share one engine read. */
   getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]>
-  /** One page, a consistent view as of the moment of the call, in ascending order (descending with `reverse`). */
+  /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
   /** Pins the current records of a range. The view retains its unflushed writes in memory, so flush first. */
   pin(range: KeyRange): PinnedData
@@ -195,8 +195,8 @@ export interface DataStore {
   /** Whether a flush should start now. Always true while `overFull`. */
   readonly wantsFlush: boolean
   /**
-   * Starts a flush of everything written so far unless one runs; resolves when what was written before the call and
-   * covered by a state record is durable. A failure is reported to `onFatal` too, once, and is never retried.
+   * Starts a flush unless one is running. Resolves when all earlier writes that a state record covers are durable. A
+   * failure is also reported to `onFatal`, once, and is never retried.
    */
   flush(): Promise<void>
   /** An estimate of the bytes and keys in a range, from the engine's own statistics plus the overlay. */
@@ -211,7 +211,7 @@ export interface DataStore {
    * caller's, so the caller must cancel if its range differs from the requested one.
    */
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport
-  /** Receives an exported snapshot; nothing of it is visible before `install`. */
+  /** Receives an exported snapshot, which stays invisible until `install`. */
   importSnapshot(group: GroupId): SnapshotImport
   /**
    * Deletes a group's state and data in slices, resuming after a crash. The range must not be used until this resolves.
@@ -227,7 +227,7 @@ export interface DataStore {
   readonly scrub: ScrubStats
   /** Limits the scrubber's read rate; 0 disables background scrubbing. */
   setScrubRate(bytesPerSecond: number): void
-  /** Flushes, ends exports and imports, waits for running work. No call is allowed afterwards. */
+  /** Flushes, cancels exports and imports, and waits for running work. The store must not be used afterwards. */
   close(): Promise<void>
 }
 
@@ -237,7 +237,7 @@ export interface SnapshotExport {
   readonly state: Promise<Uint8Array>
   /** Returns the next chunk, or undefined at the end. A slow reader applies backpressure to the worker. */
   next(): Promise<Uint8Array | undefined>
-  /** Ends the export and frees what it holds. Allowed at any time. */
+  /** Ends the export and releases its resources. May be called at any time. */
   cancel(): void
 }
 
@@ -253,6 +253,6 @@ export interface SnapshotImport {
    * written.
    */
   install(range: KeyRange, state: Uint8Array): Promise<void>
-  /** Drops what was received. */
+  /** Discards the received chunks. */
   cancel(): Promise<void>
 }

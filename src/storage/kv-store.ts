@@ -33,7 +33,7 @@ export interface EngineIterator {
    * that stops earlier must call it. Call it once, after the last `next`.
    */
   verify(): Promise<void>
-  /** Frees what the iterator holds. To be called exactly once, not while a `next` runs. */
+  /** Releases the iterator. Must be called exactly once, while no `next` is pending. */
   close(): Promise<void>
 }
 
@@ -61,11 +61,11 @@ export interface EngineBatch {
 }
 
 export interface KvStore {
-  /** The values of the keys at the moment of the call, in the order of the keys. */
+  /** Returns the values at the time of the call, in the order of `keys`. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
   /** A blocking read, for startup and tests only. Undefined if unsupported. */
   readonly getSync: ((key: EngineKey) => Uint8Array | undefined) | undefined
-  /** Iterates over the engine as it is at the moment of this call. */
+  /** Iterates over a snapshot taken by this call. */
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
   snapshot(): EngineSnapshot
   batch(): EngineBatch

@@ -1,5 +1,5 @@
 /**
- * Wraps a `KvStore` to add a checksum over each key and value. A read returns what was written under that key, or
+ * Wraps a `KvStore` to add a checksum over each key and value. A read returns the value written to that key, or
  * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
  */
 import { DataStoreError } from '../data-store.ts'

@@ -19,7 +19,7 @@ import {
 const BYTES_MIN = 256 * 1024
 /** A larger buffer is released after use, so that a burst does not retain memory. */
 const BYTES_KEPT_MAX = 8 * 1024 * 1024
-/** Keeps every offset and length within what Node writes and reads in one call. */
+/** Keeps every offset and length within Node's limit for one read or write. */
 const BATCH_BYTES_MAX = 1024 * 1024 * 1024
 
 export class BatchBuffer {

@@ -22,7 +22,7 @@ import { assert, joinWords } from '../../base/index.ts'
  *       24     4  zero
  *       28     4  crc32 of bytes 0 to 28
  *
- * Batch: what one sync wrote, in one write.
+ * Batch: the records of one sync, in one write.
  *
  *        0    32  header: a stamp with the magic "BTCH"
  *       32     …  records, back to back

@@ -20,7 +20,7 @@ import type { RunIndex } from './run-index.ts'
  * are written through `LogHost`.
  */
 
-/** What a group's log needs of the segment log. */
+/** The segment log operations that a group's log uses. */
 export interface LogHost {
   /** The segment that takes the records written now. */
   readonly segment: number

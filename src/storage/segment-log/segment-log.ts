@@ -54,7 +54,7 @@ export class SegmentLog implements LogStore, LogHost {
   readonly #cache: EntryCache
   #filling: BatchBuffer
   #writing: BatchBuffer
-  /** The segment the filling batch goes to, 0 while it is empty, and the batch's offset there. */
+  /** The segment and offset of the open batch. The segment is 0 while the batch is empty. */
   #segment = 0
   #batchOffset = 0
   /** The segment of the batch that was written last, or is being written. */

@@ -100,7 +100,7 @@ export class Segments {
     return file
   }
 
-  /** Reads `length` bytes at `offset`; fewer where the file ends. Throws what the file system throws. */
+  /** Reads `length` bytes at `offset`, or fewer at the end of the file. Propagates file system errors. */
   read(sequence: number, offset: number, length: number): Uint8Array {
     return this.#open(sequence).readSync(offset, length)
   }

@@ -49,7 +49,7 @@ export async function destroyRange(
   await last.write()
 }
 
-/** Replaces the range by the staged snapshot. Rejects with SNAPSHOT_DAMAGED when the file is not what was received. */
+/** Replaces the range with the staged snapshot. Rejects with SNAPSHOT_DAMAGED if the file fails verification. */
 export async function installRange(
   kv: KvStore,
   staging: Staging,

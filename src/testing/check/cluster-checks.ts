@@ -36,7 +36,7 @@ export class ClusterChecks {
     )
   }
 
-  /** A state machine on a store begins at `index`, from its data or from a snapshot. */
+  /** Records that a state machine was loaded at `index`, from its data or from a snapshot. */
   startsFrom(start: Omit<AppliedEntry, 'term' | 'hash'>): Problem {
     return this.#applied.startsFrom(start)
   }

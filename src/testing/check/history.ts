@@ -33,7 +33,7 @@ export type Outcome =
   | { readonly kind: 'incremented'; readonly sum: number; readonly revision?: number }
   /** `revision` is the delete's own revision, if the client received it. */
   | { readonly kind: 'deleted'; readonly existed: boolean; readonly revision?: number }
-  /** The condition did not hold; the revision is that of the key then, undefined when it was absent. */
+  /** The condition failed. `revision` is the key's revision at that time, or undefined if it was absent. */
   | { readonly kind: 'refused'; readonly revision: number | undefined }
   /** The cluster guaranteed that the operation had no effect. */
   | { readonly kind: 'none' }

@@ -133,7 +133,7 @@ export class TableScrubber implements Scrubber {
     notes.distrust(false)
   }
 
-  /** Checks only what opening depends on, unless corruption has been reported. */
+  /** Checks only the data needed to open the engine, unless corruption has been reported. */
   async #lookBeforeOpening(table: LiveTable, isThorough: boolean): Promise<readonly Flaw[]> {
     const file = this.#fileOf(table)
     const size = await fs.stat(file).then(
