@@ -5,7 +5,7 @@ import { RemainingTime } from './remaining-time.ts'
 export interface Progress {
   readonly keys: number
   readonly bytes: number
-  /** From 0 to 1, or undefined if the total is unknown. */
+  /** From 0 to 1, or undefined if the total is unknown. Above 1, the total was underestimated. */
   readonly fraction: number | undefined
 }
 
@@ -38,11 +38,12 @@ export class ProgressLine {
     if (stderr.isTTY !== true || nowMs - this.#shownMs < REFRESH_MS) return
     this.#shownMs = nowMs
     const rate = Math.round(((keys - this.#keysBefore) * 1000) / Math.max(1, nowMs - this.#startedMs))
-    const left = fraction === undefined ? '' : this.#remaining.describe(1 - fraction, nowMs)
+    const isKnown = fraction !== undefined && fraction <= 1
+    const left = isKnown ? this.#remaining.describe(1 - fraction, nowMs) : ''
     const counts = `${this.#what} ${keys} keys, ${shortBytes(bytes)}, ${rate} keys/s${left}`
     // Leave the last column empty. Many terminals wrap a full line, which could then not be cleared.
     const room = (stderr.columns ?? COLUMNS_DEFAULT) - 1
-    const line = fraction === undefined ? counts : `${shareText(fraction, room - counts.length)}${counts}`
+    const line = isKnown ? `${shareText(fraction, room - counts.length)}${counts}` : counts
     await write(stderr, `${CLEAR_LINE}${line.slice(0, Math.max(0, room))}`)
   }
 
@@ -55,7 +56,7 @@ export class ProgressLine {
 
 /** Renders a bar and a percentage, or only the percentage if space is short. */
 function shareText(fraction: number, room: number): string {
-  const share = Math.min(1, Math.max(0, fraction))
+  const share = Math.max(0, fraction)
   const percent = `${String(Math.floor(share * 100)).padStart(3)} % `
   const chars = Math.min(BAR_CHARS_MAX, room - percent.length - '[] '.length)
   if (chars < BAR_CHARS_MIN) return percent
