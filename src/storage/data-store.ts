@@ -147,7 +147,7 @@ export interface DataStore {
   getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]>
   /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
-  /** Pins the current records of a range. The view retains its unflushed writes in memory, so flush first. */
+  /** Pins a range of user keys. The view retains its unflushed writes in memory, so flush first. */
   pin(range: KeyRange): PinnedData
   /**
    * Takes ownership of `value`, which the caller must not modify. A small slice of a large buffer is copied. Only one

@@ -173,14 +173,13 @@ export class OverlayDataStore implements DataStore {
     // exempt: readers verify them against the record.
     const keysOnly = options.keysOnly && options.start >= ALL_DUE_ROWS.start
     // Capture the overlay and open the iterator synchronously, for a consistent view.
-    return scanMerged(captureOverlay(this.#overlay, options), options, (iterated) =>
+    return scanMerged(captureOverlay(this.#overlay.generations(options), options), options, (iterated) =>
       this.#kv.iterate(engineRange(options), extended(iterated, { keysOnly })),
     )
   }
 
   pin(range: KeyRange): PinnedData {
-    const everything = { ...range, reverse: false, keysOnly: false, itemsMax: Infinity, bytesMax: Infinity }
-    const slice = captureOverlay(this.#overlay, everything)
+    const slice = this.#overlay.copy(range)
     const untrack = this.#compactor.trackSnapshot()
     const view: PinnedView = new PinnedView(this.#kv.snapshot(), slice, () => {
       this.#views.delete(view)

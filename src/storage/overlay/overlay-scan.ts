@@ -4,7 +4,6 @@ import { USER_KEYS_END } from '../data-keys.ts'
 import type { DataKey, KeyRange, ScanOptions, ScanPage } from '../data-store.ts'
 import type { EngineEntry, EngineIterator } from '../kv-store.ts'
 import { dataKeyOf } from '../layout.ts'
-import type { Overlay } from './overlay.ts'
 import type { OverlayGeneration } from './overlay-generation.ts'
 import { lowerBound } from './overlay-keys.ts'
 
@@ -45,10 +44,10 @@ interface RunCursor {
  * Copies at most `itemsMax` + 1 live values, limited by `bytesMax`, and the tombstones between them. These alone fill
  * the page and determine `more`, so later entries are irrelevant.
  */
-export function captureOverlay(overlay: Overlay, options: ScanOptions): OverlaySlice {
+export function captureOverlay(generations: readonly OverlayGeneration[], options: ScanOptions): OverlaySlice {
   const keys: DataKey[] = []
   const values: (Uint8Array | null)[] = []
-  const cursors = openCursors(overlay.generations(options), options, options.reverse)
+  const cursors = openCursors(generations, options, options.reverse)
   let live = 0
   let bytes = 0
   let last: DataKey | undefined

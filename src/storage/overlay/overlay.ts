@@ -10,7 +10,9 @@ import { belongsTo, reachesSideRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 import { LazyRows } from './lazy-rows.ts'
+import { OverlayCopies } from './overlay-copies.ts'
 import { OverlayGeneration } from './overlay-generation.ts'
+import type { OverlaySlice } from './overlay-scan.ts'
 
 /** A view of a buffer up to this size is retained without copying. */
 const PINNED_BYTES_SMALL = 16 * 1024
@@ -39,6 +41,8 @@ export class Overlay {
   #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
   /** Writes of the active generation that are not materialised yet. */
   readonly #lazy = new LazyRows()
+  /** Reset whenever a user key or the set of generations changes. */
+  #copies: OverlayCopies | undefined
 
   readonly #engineLacks: (row: DataKey) => boolean
 
@@ -69,6 +73,12 @@ export class Overlay {
   generations(range: KeyRange): readonly OverlayGeneration[] {
     if (reachesSideRows(range)) this.#writeLazyRows()
     return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
+  }
+
+  /** Returns an immutable copy of the unflushed writes that covers at least `range`, a range of user keys. */
+  copy(range: KeyRange): OverlaySlice {
+    this.#copies ??= new OverlayCopies(this.generations(range))
+    return this.#copies.covering(range)
   }
 
   /** Returns the unflushed value, null for a tombstone, or undefined. */
@@ -118,6 +128,7 @@ export class Overlay {
   }
 
   #write(group: GroupId, key: DataKey, value: Uint8Array | null): void {
+    this.#copies = undefined
     const previous = this.#active.write(key, value)
     this.#uncoveredGroups.push(group)
     this.#uncoveredKeys.push(key)
@@ -163,6 +174,7 @@ export class Overlay {
     }
     this.#active = active
     this.#frozen = frozen
+    this.#copies = undefined
     return frozen
   }
 
@@ -170,6 +182,7 @@ export class Overlay {
   thaw(): boolean {
     const frozen = this.#frozen
     this.#frozen = undefined
+    this.#copies = undefined
     const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.size ?? 0)
     this.#asked = 0
     if (!isWorthIt) this.#flushed = []
@@ -201,6 +214,7 @@ export class Overlay {
     }
     active.forgetRange(range)
     active.forgetState(group)
+    this.#copies = undefined
     this.#keepUncovered((key, owner) => owner !== group && !belongsTo(key, range))
   }
 

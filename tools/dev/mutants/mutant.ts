@@ -80,6 +80,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   snapshots: [
     'test/store/write-barrier.test.ts',
     'test/storage/data-store/pinned-view.test.ts',
+    'test/storage/data-store/overlay-copies.test.ts',
     'test/store/pinned-views.test.ts',
   ],
   bulk: [

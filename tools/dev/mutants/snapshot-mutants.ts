@@ -52,4 +52,12 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     after: 'return value ?? newer ?? undefined',
     breaks: 'a view shows the latest write of its moment',
   },
+  {
+    id: 'share a copy of the overlay after a write',
+    area: 'snapshots',
+    file: 'src/storage/overlay/overlay.ts',
+    before: 'this.#copies = undefined\n    const previous =',
+    after: 'const previous =',
+    breaks: 'a view contains every write applied before its pin',
+  },
 ]
