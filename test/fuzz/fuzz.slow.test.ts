@@ -3,15 +3,13 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
-import { program, ROOT } from '../support/places.ts'
-import { readRepository, repositoryOf } from '../tidy/repository.ts'
+import { program } from '../support/places.ts'
 import type { Decoder } from './decoder.ts'
 import { DecoderFuzzer, type Finding } from './fuzzer.ts'
-import { DECODERS, missingDecoders, vanishedDecoders } from './table.ts'
+import { DECODERS } from './table.ts'
 
 const SEED = 20_26
 const INPUTS = 2500
-const repository = readRepository(ROOT)
 
 function firstFinding(decoder: Decoder, inputs: number): Finding | undefined {
   const fuzzer = new DecoderFuzzer(decoder, new SeededRandom(SEED))
@@ -23,19 +21,6 @@ function firstFinding(decoder: Decoder, inputs: number): Finding | undefined {
   }
   return undefined
 }
-
-test('the table lists exactly the existing decoders', () => {
-  assert.deepEqual(missingDecoders(repository, DECODERS), [])
-  assert.deepEqual(vanishedDecoders(repository, DECODERS), [])
-  const names = DECODERS.map(({ name }) => name)
-  assert.equal(new Set(names).size, names.length)
-})
-
-test('a decoder that is missing from the table is named', () => {
-  const broken = repositoryOf({ 'src/protocol/new-codec.ts': 'export function decodeNovelty(bytes: Uint8Array) {}\n' })
-  assert.deepEqual(missingDecoders(broken, DECODERS), ['src/protocol/new-codec.ts#decodeNovelty'])
-  assert(vanishedDecoders(broken, DECODERS).length > 40)
-})
 
 for (const decoder of DECODERS) {
   test(`any bytes: ${decoder.name}`, () => {

@@ -25,6 +25,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/server/diagnostics/read-metrics.ts#readStore': 'reads counters of this process',
   'src/server/diagnostics/read-metrics.ts#readGatewayMetrics': 'reads counters of this process',
   'src/testing/workloads/list-transactions.ts#readList': 'asks a cluster for a list',
+  'src/testing/workloads/bulk-operations.ts#readChunks': 'reads the chunks that a simulated store has encoded',
   'src/testing/workloads/padded-values.ts#decodeValue': 'reads what the simulation has written',
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
   'src/console/parts/key-pages.ts#readKeyPage': 'requests a page from a gateway',
