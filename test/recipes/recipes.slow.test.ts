@@ -98,6 +98,8 @@ test('a semaphore limits its holders and eventually admits all', async () => {
   const work = async (): Promise<void> => {
     await using _permit = await semaphore.acquire()
     most = Math.max(most, ++now)
+    // Acquiring a permit can take longer than any fixed holding time.
+    await poll('three concurrent holders', WAIT_MS, () => most >= 3)
     await sleep(50)
     now--
   }
