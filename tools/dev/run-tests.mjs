@@ -32,6 +32,7 @@ const GROUPS = path.join('dist-test', 'groups', String(process.pid))
 /** Top-level hooks would apply to every file in a shared process. */
 const NEEDS_OWN_PROCESS = /^(\/\/ Runs in a process of its own: |(before|after)(Each)?\()/m
 const SLOWEST_SHOWN = Number(process.env.TEST_SLOWEST || 10)
+const FAILURE_CHARS_SHOWN = 1_000
 const COUNTER = pathToFileURL(path.join(ROOT, 'tools', 'dev', 'test-counts.mjs')).href
 const SEEDER = pathToFileURL(path.join(ROOT, 'dist-test', 'test', 'support', 'seed.js')).href
 const SEED = process.env.TEST_SEED || '605647'
@@ -56,11 +57,14 @@ const files = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 
 const total = { pass: 0, fail: 0, skipped: 0 }
 /** Milliseconds by file. */
 const took = new Map()
+const failures = []
 let isClean = files.length > 0
 if (!isClean)
   console.error(`no test file of the ${values.tier ?? 'fast or slow'} tier has ${filters.join(' or ')} in its path`)
 await runAll(groupFiles(files.filter((file) => !startsClusters(file))), UNIT_CONCURRENCY)
 await runAll(files.filter(startsClusters).map(compiled), CLUSTER_CONCURRENCY)
+// The output of the cluster tests would otherwise push earlier failures out of a truncated log.
+for (const failure of failures) console.log(`failed: ${failure.slice(0, FAILURE_CHARS_SHOWN)}\n`)
 console.log(`the slowest: ${slowest()}`)
 console.log(`${total.pass} passed, ${total.fail} failed, ${total.skipped} skipped`)
 process.exitCode = isClean && total.fail === 0 ? 0 : 1
@@ -138,6 +142,7 @@ async function runAll(programs, concurrency) {
     if (exitCode !== 0 && counts.fail === 0) counts.fail = 1
     if (exitCode !== 0) isClean = false
     for (const name of ['pass', 'fail', 'skipped']) total[name] += counts[name]
+    failures.push(...(counts.failures ?? []))
     for (const [file, ms] of Object.entries(counts.files ?? {})) took.set(path.relative(ROOT, file), ms)
   } finally {
     rmSync(directory, { recursive: true, force: true })
