@@ -85,7 +85,7 @@ export class InitialScan {
   async #listShard(shard: Shard, unread: KeySpan): Promise<void> {
     // The replicas must retain change history from before the first page.
     const polled = await this.#hooks.feed(shard).now()
-    if (polled.kind !== 'told') {
+    if (polled.kind !== 'changes') {
       if (polled.kind === 'failed' || polled.kind === 'gone') await this.#pause(polled.error)
       return
     }

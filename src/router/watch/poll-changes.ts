@@ -14,7 +14,7 @@ import { namingOlderStore } from '../older-store.ts'
 import type { RoutingContext } from '../routing-context.ts'
 
 export type PollResult =
-  | { readonly kind: 'told'; readonly reply: ChangesReply }
+  | { readonly kind: 'changes'; readonly reply: ChangesReply }
   /** The shard's range has changed in the router's view. */
   | { readonly kind: 'moved' }
   /** The required history is compacted on all reachable replicas. */
@@ -51,7 +51,7 @@ class Asking {
   readonly #question: PollRequest
   readonly #isWanted: () => boolean
   readonly #refused: (error: ErrorValue) => void
-  readonly #done: (told: PollResult) => void
+  readonly #done: (result: PollResult) => void
   /** Stores whose replica lacks the required history. */
   readonly #lacking = new Map<StoreId, ErrorValue>()
   #leaderHint: StoreId | undefined
@@ -64,7 +64,7 @@ class Asking {
     question: PollRequest,
     isWanted: () => boolean,
     refused: (error: ErrorValue) => void,
-    done: (told: PollResult) => void,
+    done: (result: PollResult) => void,
   ) {
     this.#context = context
     this.#shard = shard
@@ -114,7 +114,7 @@ class Asking {
     } else if (typeof reply === 'string') {
       if (view.leaderOf(this.#shard.id) === store) view.learnLeader(this.#shard.id, undefined)
       this.#again(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))
-    } else if (reply.kind === 'changes') this.#done({ kind: 'told', reply })
+    } else if (reply.kind === 'changes') this.#done({ kind: 'changes', reply })
     else if (reply.kind === 'error') this.#answeredNo(reply.error, store)
     else this.#again(errorValue('INTERNAL', `unexpected reply ${reply.kind} to a changes request`))
   }

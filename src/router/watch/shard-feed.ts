@@ -163,7 +163,7 @@ export class ShardFeed {
     const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#askedMs))
     const request = this.#pollRequest(this.#live.spans, this.#at, waitMs, this.#liveNumber)
     void this.#poll(request, () => turn === this.#turn).then((polled) => {
-      if (turn === this.#turn) this.#toldLive(polled)
+      if (turn === this.#turn) this.#handleLivePoll(polled)
     })
   }
 
@@ -181,11 +181,11 @@ export class ShardFeed {
     if (this.#at.length > POSITIONS_MAX) this.#at = [{ start, revision: lowestWithin(this.#at, this.shard) }]
   }
 
-  #toldLive(polled: PollResult): void {
+  #handleLivePoll(polled: PollResult): void {
     const subscriptions = [...this.#live.subscriptions]
     const turn = this.#turn
     switch (polled.kind) {
-      case 'told':
+      case 'changes':
         // A reply without sections means that the poll was superseded.
         if (polled.reply.sections.length === 0 || !this.#deliverLive(polled.reply)) break
         this.#pollLive()
@@ -264,7 +264,7 @@ export class ShardFeed {
   #onCatchUpResult(polled: PollResult, subscribers: SubscriberGroup): void {
     const { subscriptions } = subscribers
     switch (polled.kind) {
-      case 'told':
+      case 'changes':
         if (!this.#deliverBehind(polled.reply, subscribers) || polled.reply.more) this.#behind.push([...subscriptions])
         else for (const subscription of subscriptions) this.#join(subscription)
         return
@@ -322,7 +322,7 @@ export class ShardFeed {
     const polled = await pollChanges(this.#context, this.shard, request, isWanted, (error) => {
       this.refusal = error
     })
-    if (polled.kind === 'told') this.refusal = undefined
+    if (polled.kind === 'changes') this.refusal = undefined
     return polled
   }
 
@@ -336,13 +336,13 @@ export class ShardFeed {
   /** Delivers one batch of changes without adding the subscription. A full queue counts as having more to read. */
   async readFor(
     subscription: Subscription,
-  ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<PollResult, { kind: 'told' }>> {
+  ): Promise<{ readonly kind: 'read'; readonly more: boolean } | Exclude<PollResult, { kind: 'changes' }>> {
     const subscribers = new SubscriberGroup()
     subscribers.add(subscription)
     const after = positionsOf([subscription], this.shard)
     const request = this.#pollRequest(subscribers.spans, after, 0, this.#hooks.newNumber())
     const polled = await this.#askOnce(request, () => !subscription.watcher.isOver)
-    if (polled.kind !== 'told') return polled
+    if (polled.kind !== 'changes') return polled
     for (const section of polled.reply.sections) {
       if (subscribers.deliver(section)?.length !== 0) return { kind: 'read', more: true }
       advanceWithin(subscription, section)

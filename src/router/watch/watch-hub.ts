@@ -92,8 +92,8 @@ export class WatchHub {
     const watcher = new Watcher(request, positions ?? [], this.#budget, nowMs, {
       drained: (drained) => this.#resume(drained),
       closed: (closed) => this.#end(closed),
-      news: (told) => {
-        if (this.#notified.push(told) === 1) this.#context.clock.soon(() => this.#callListeners())
+      news: (updated) => {
+        if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
       },
     })
     const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
@@ -191,10 +191,10 @@ export class WatchHub {
     const parts = shards.map(async (shard): Promise<Position[]> => {
       const part = commonSpan(shard, span)
       if (part === undefined || watcher.isOver) return []
-      const told = await this.#feed(shard, watcher.request.previous).now()
-      const revision = told.kind === 'told' ? told.reply.sections[0]?.revision : undefined
+      const polled = await this.#feed(shard, watcher.request.previous).now()
+      const revision = polled.kind === 'changes' ? polled.reply.sections[0]?.revision : undefined
       if (revision !== undefined) return [{ start: part.start, revision }]
-      if (told.kind === 'failed' || told.kind === 'gone') this.#failed(watcher, told.error)
+      if (polled.kind === 'failed' || polled.kind === 'gone') this.#failed(watcher, polled.error)
       return await this.#now(watcher, part)
     })
     return (await Promise.all(parts)).flat()
@@ -284,9 +284,9 @@ export class WatchHub {
   }
 
   #callListeners(): void {
-    const told = this.#notified
+    const notified = this.#notified
     this.#notified = []
-    for (const watcher of told) watcher.callListener()
+    for (const watcher of notified) watcher.callListener()
   }
 
   // ---- Progress and failures ----
@@ -396,8 +396,8 @@ export class WatchHub {
 }
 
 /** Whether all of its shards have reported since its last position was delivered. */
-function hasAllReports({ watcher: { positionSentMs: toldMs }, subscriptions }: WatchState): boolean {
-  for (const feed of subscriptions.values()) if (feed.heardMs < toldMs) return false
+function hasAllReports({ watcher: { positionSentMs }, subscriptions }: WatchState): boolean {
+  for (const feed of subscriptions.values()) if (feed.heardMs < positionSentMs) return false
   return true
 }
 
