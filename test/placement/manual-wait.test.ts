@@ -1,6 +1,7 @@
 /** A manual operator waits briefly for a scheduler's operator on the same shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { decodePlacementCommand } from '../../src/machine/placement/command.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { TestCluster } from '../store/cluster.ts'
@@ -38,6 +39,20 @@ test('a scheduled move that outlasts the wait is a conflict, even with a short t
       const split = cluster.router.admin.operate(request, { timeoutMs })
       await assert.rejects(split, { code: 'OPERATOR_CONFLICT', outcome: 'none' })
     }
+    cluster.hub.heal()
+  })
+})
+
+test('a waiting split receives a definite response after the placement leader changes', async () => {
+  await TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
+    const move = await stalledMove(cluster)
+    const driver = await cluster.leaderStore(1)
+    const successor = ['s1', 's2', 's3'].find((id) => id !== driver) ?? assert.fail()
+    const split = start(cluster, { kind: 'split', shard: move.shard, key: 'm' })
+    await Promise.all([
+      assert.rejects(split, { code: 'OPERATOR_CONFLICT', outcome: 'none' }),
+      sleep(100).then(() => cluster.router.admin.transferLeader(1, successor)),
+    ])
     cluster.hub.heal()
   })
 })
