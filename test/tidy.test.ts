@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { SETTINGS } from '../src/server/config/settings.ts'
+import { DECODERS, missingDecoders, vanishedDecoders } from './fuzz/table.ts'
 import { ROOT } from './support/places.ts'
 import { blankText } from './tidy/blank-text.ts'
 import { storeFolders } from './tidy/cycle-rules.ts'
@@ -206,4 +207,17 @@ describe('the house rules hold', () => {
       assert.equal(problems.length, 0, `${problems.length} problems:\n  ${problems.join('\n  ')}`)
     })
   }
+})
+
+it('the fuzzing table lists exactly the existing decoders', () => {
+  assert.deepEqual(missingDecoders(repository, DECODERS), [])
+  assert.deepEqual(vanishedDecoders(repository, DECODERS), [])
+  const names = DECODERS.map(({ name }) => name)
+  assert.equal(new Set(names).size, names.length)
+})
+
+it('a decoder that is missing from the fuzzing table is named', () => {
+  const broken = repositoryOf({ 'src/protocol/new-codec.ts': 'export function decodeNovelty(bytes: Uint8Array) {}\n' })
+  assert.deepEqual(missingDecoders(broken, DECODERS), ['src/protocol/new-codec.ts#decodeNovelty'])
+  assert(vanishedDecoders(broken, DECODERS).length > 40)
 })
