@@ -61,7 +61,10 @@ async function raise(raw: KvStore): Promise<ChecksummedKvStore> {
   return new ChecksummedKvStore(raw, true)
 }
 
-/** Writes the version atomically with each group's first sequence marker. `groups` says which are incomplete. */
+/**
+ * Writes the format version atomically with each group's first sequence marker (see `Chain`). `groups` maps a group to
+ * true if its snapshot installation or deletion was interrupted.
+ */
 async function writeFormat(raw: KvStore, firstVersion: number, groups: ReadonlyMap<GroupId, boolean>): Promise<void> {
   const plain = raw.batch()
   const batch = new ChecksummedBatch(plain, Buffer.alloc(0))

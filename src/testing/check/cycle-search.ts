@@ -155,7 +155,7 @@ class CycleSearch {
     return way
   }
 
-  /** Bundle nodes are not transactions, and are expanded on their first visit. */
+  /** A bundle node stands for a set of edges (see `transaction-order.ts`), and is expanded on its first visit. */
   *#followersOf(from: number): Generator<Precedence> {
     for (const edge of this.#order.followers[from] ?? []) {
       this.steps++
