@@ -1,7 +1,7 @@
 /**
  * Encodes an error as a MessagePack array:
  *
- *   [code, message, outcome, retryable, shard, leader, hint, revision, index, [shard, ...], lock, reason]
+ *   [code, message, outcome, retryable, shard, leader, hint, revision, index, [shard, ...], lock, reason, bytes]
  *
  * Absent fields are null, except `revision`: there, false is an absent field and null an absent key. An unknown code
  * decodes as UNAVAILABLE with the sender's `outcome` and `retryable`. An unknown reason is dropped.
@@ -33,8 +33,9 @@ export function errorToPlain(error: ErrorValue): readonly unknown[] {
 }
 
 /** Fields added after the first release. Older decoders ignore the ones that they do not know. */
-function trailingFields({ lock, reason }: ErrorValue): readonly unknown[] {
+function trailingFields({ lock, reason, bytes }: ErrorValue): readonly unknown[] {
   const plainLock = lock === undefined ? null : lockToPlain(lock)
+  if (bytes !== undefined) return [plainLock, reason ?? null, bytes]
   if (reason !== undefined) return [plainLock, reason]
   return plainLock === null ? [] : [plainLock]
 }
@@ -53,6 +54,7 @@ export function readError(fields: FieldReader): ErrorValue {
   const lock = fields.optional(() => fields.nested(readLock))
   const reasonText = fields.optional(() => fields.text())
   const reason = ERROR_REASONS.find((each) => each === reasonText)
+  const bytes = fields.optional(() => fields.count())
   const known = isErrorCode(code)
   return {
     code: known ? code : 'UNAVAILABLE',
@@ -67,6 +69,7 @@ export function readError(fields: FieldReader): ErrorValue {
     ...(shards === undefined ? {} : { shards: readShards(fields, shards) }),
     ...(lock === undefined ? {} : { lock }),
     ...(reason === undefined ? {} : { reason }),
+    ...(bytes === undefined ? {} : { bytes }),
   }
 }
 

@@ -39,6 +39,11 @@ export function overloaded(what: string, shard?: ShardId): ErrorValue {
   return errorValue('OVERLOADED', what, shard === undefined ? {} : { shard })
 }
 
+export function memoryExhausted(outcome: Outcome = 'none'): ErrorValue {
+  const hint = 'Send fewer large requests at once, allow a longer timeout, or raise store.memoryBytes.'
+  return errorValue('OVERLOADED', 'the memory budget is in use by other requests', { reason: 'memory', outcome, hint })
+}
+
 /** `outcome` must be `unknown` for a write that was sent and got no reply. */
 export function timeout(message: string, outcome: Outcome, shard?: ShardId): ErrorValue {
   return errorValue('TIMEOUT', message, { outcome, ...(shard === undefined ? {} : { shard }) })

@@ -54,6 +54,7 @@ export type ErrorCode =
  * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
+ * - `memory`: other requests hold the memory budget of a store or gateway.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -61,6 +62,7 @@ export const ERROR_REASONS = [
   'format-pending',
   'not-an-integer',
   'out-of-range',
+  'memory',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]
@@ -88,6 +90,8 @@ export interface ErrorValue {
   readonly shards?: readonly Shard[]
   /** NOT_READY: the blocking lock, which the router then resolves. */
   readonly lock?: LockConflict
+  /** The size of a request or reply that was rejected for its size. It may be an estimate. */
+  readonly bytes?: number
 }
 
 /**
@@ -112,6 +116,7 @@ export class FlotillaError extends Error implements ErrorValue {
   readonly revision?: number | null
   readonly index?: number
   readonly shards?: readonly Shard[]
+  declare readonly bytes?: number
 
   constructor(value: ErrorValue, options?: ErrorOptions) {
     super(value.message, options)
@@ -119,6 +124,7 @@ export class FlotillaError extends Error implements ErrorValue {
     this.outcome = value.outcome
     this.retryable = value.retryable
     if (value.reason !== undefined) this.reason = value.reason
+    if (value.bytes !== undefined) this.bytes = value.bytes
     if (value.shard !== undefined) this.shard = value.shard
     if (value.leader !== undefined) this.leader = value.leader
     if (value.hint !== undefined) this.hint = value.hint

@@ -8,6 +8,7 @@ export {
   draining,
   errorValue,
   internal,
+  memoryExhausted,
   notLeader,
   overloaded,
   preconditionFailed,
@@ -46,6 +47,7 @@ export { isProcessErrorCode, PROCESS_ERRORS } from './process-errors.ts'
 export { decodeRaftMessage, encodeRaftMessage, type GroupMessage } from './raft-codec.ts'
 export type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'
 export { decodeReply, encodeReply } from './reply-codec.ts'
+export { bytesOfItems, storedBytesOf } from './reply-size.ts'
 export type {
   FollowedShard,
   FormatsAnswer,
