@@ -84,8 +84,6 @@ export const LIMITS = {
   watchHistoryBytesDefault: 64 * MiB,
   /** The queue of one watcher. After an overflow, the watcher polls on its own once it has room. */
   watcherQueueBytesMax: 1 * MiB,
-  /** All watcher queues of a process. Above this, only empty queues accept changes. */
-  watcherQueuesBytesMax: 256 * MiB,
   /** Shard and replica ids allocated per request, enough for a thousand splits. The id space is 2^48. */
   idsPerRequestMax: 10_000,
   /** The largest Raft snapshot chunk that a receiver accepts. */

@@ -1,6 +1,6 @@
 /** The gateway's dependencies and limits, supplied by the composition root. */
 
-import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
+import type { Clock, EventSink, Logger, MemoryPool, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { FeedDocument, StoreNetworkDocument } from './documents/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
@@ -68,6 +68,8 @@ export interface GatewayOptions {
   /** Lets `Gateway.fetch` serve requests although no tokens are configured. */
   readonly allowAnonymous?: boolean
   readonly router: Router
+  /** The pool for bodies and responses. Defaults to a private one. */
+  readonly memory?: MemoryPool
   /** The id of the local store, or the name of a standalone gateway. */
   readonly storeId: string
   /** False for a standalone gateway. Defaults to true. */

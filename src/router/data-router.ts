@@ -9,8 +9,10 @@ import {
   type LockResolver,
   type MachineCommand,
   type Reply,
+  storedBytesOf,
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
+import { withReservation } from './backpressure.ts'
 import { ingest } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
@@ -151,7 +153,9 @@ export class DataRouter implements StoreRouter {
     keys: readonly Key[],
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
   ): Promise<GetAnswer['found'][]> {
-    return this.#getMany(keys, options, options.consistency, options.withLifetimes)
+    return withReservation(this.#context, options, (reserved) =>
+      this.#getMany(keys, reserved, options.consistency, options.withLifetimes),
+    )
   }
 
   #getMany(
@@ -177,7 +181,7 @@ export class DataRouter implements StoreRouter {
       }),
       results: (reply) => {
         if (reply.kind !== 'get') assert(false, `unexpected reply ${reply.kind} to get`)
-        for (const found of reply.values) bytes += found?.value.length ?? 0
+        bytes += storedBytesOf(reply)
         if (bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
         return reply.values
       },
@@ -206,6 +210,7 @@ export class DataRouter implements StoreRouter {
         ? undefined
         : this.#repetition(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic, operations })
     if (atomic) return await sendAtomicBatch(this.#context, this, { operations, options, repetition })
+    let bytes = 0
     const answers = await scatter<KvOperation, BatchItemAnswer>(this.#context, {
       items: operations,
       keyOf: (operation) => operation.key,
@@ -215,7 +220,12 @@ export class DataRouter implements StoreRouter {
       repetition,
       request: (shard, part, which) =>
         writeRequest(shard, part, false, which.repetition?.once(writesBefore(operations, which.positions))),
-      results: (reply, which) => writeResults(reply).map((result) => asBatchItem(result, which.repetition?.lost)),
+      results: (reply, which) => {
+        const read = storedBytesOf(reply)
+        bytes += read
+        if (read > 0 && bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge('unknown')
+        return writeResults(reply).map((result) => asBatchItem(result, which.repetition?.lost))
+      },
       failed: (error) => ({ ok: false, error }),
     })
     if (repetition !== undefined) refuseReused(answers)
@@ -246,7 +256,11 @@ export class DataRouter implements StoreRouter {
     return runTxn(this.#context, this, request, options)
   }
 
-  async scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
+  scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
+    return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
+  }
+
+  async #scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
     const items: Item[] = []
     let { start, end } = request
     let stalenessMs = 0
@@ -367,7 +381,9 @@ export class DataRouter implements StoreRouter {
 
   async #batchOfGets(operations: readonly KvOperation[], options: CallOptions): Promise<BatchItemAnswer[]> {
     const keys = operations.map((operation) => operation.key)
-    const found = await this.#getMany(keys, options, 'linearizable')
+    const found = await withReservation(this.#context, options, (reserved) =>
+      this.#getMany(keys, reserved, 'linearizable'),
+    )
     return found.map((value) => ({
       ok: true,
       result:

@@ -2,8 +2,9 @@
  * The router sends requests by key to the leader of the key's shard, and retries where that is safe. The gateway and
  * the public client are built on it.
  */
-import { type Clock, type Random, silentTracer, type Tracer } from '../base/index.ts'
+import { type Clock, MemoryBudget, MemoryPool, type Random, silentTracer, type Tracer } from '../base/index.ts'
 import type { Transport } from '../transport/index.ts'
+import { RETRY_WINDOW_BYTES } from './backpressure.ts'
 import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
 import { DataRouter } from './data-router.ts'
@@ -55,6 +56,8 @@ export function createRouter(options: {
   readonly local?: LocalStore
   readonly anyStore: () => string
   readonly close: () => Promise<void>
+  /** The budget of the process. A client has a private one. */
+  readonly memory?: MemoryBudget
   /** Tracing is disabled if omitted. */
   readonly tracer?: Tracer
 }): StoreRouter {
@@ -67,6 +70,8 @@ export function createRouter(options: {
   const context: RoutingContext = {
     clock: options.clock,
     random: options.random,
+    memory: (options.memory ?? new MemoryBudget(options.clock)).requests,
+    retryWindow: new MemoryPool(RETRY_WINDOW_BYTES, options.clock),
     contended: new ContendedKeys(),
     view,
     channel,

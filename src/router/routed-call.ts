@@ -1,14 +1,16 @@
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../shard-map/index.ts'
-import { type CancelSignal, LIMITS, type TraceContext } from '../base/index.ts'
+import { type CancelSignal, LIMITS, type Reservation, type TraceContext } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
   isLinearizableRead,
+  memoryExhausted,
   type Reply,
   type Request,
   type RequestTiming,
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
+import { Backpressure, fitsAtOnce } from './backpressure.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { isFromOlderStore, namingOlderStore } from './older-store.ts'
@@ -57,6 +59,8 @@ export class RoutedCall implements CallAccount {
   readonly #deadlineMs: number
   readonly #signal: CancelSignal | undefined
   readonly #trace: TraceContext | undefined
+  readonly #memory: Reservation | undefined
+  #backpressure: Backpressure | undefined
   readonly startedMs: number
   /** The rotation offset, which spreads stale reads over all replicas. */
   readonly #turn: number
@@ -90,6 +94,7 @@ export class RoutedCall implements CallAccount {
       this.startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
     this.#signal = options.signal
     this.#trace = options.trace
+    this.#memory = options.memory
     if (options.signal !== undefined) options.signal.addEventListener('abort', this.#abort)
     options.witness?.sent(this)
   }
@@ -147,10 +152,10 @@ export class RoutedCall implements CallAccount {
     const timeoutMs = isRepeatable ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const trace = this.#trace
     if (trace === undefined)
-      channel.request(store, request, timeoutMs, (reply) => this.#answered(reply, shard, store, view))
+      channel.request(store, request, timeoutMs, (reply) => this.#admit(reply, shard, store, view))
     else
       requestTraced(this.#context, { store, request, timeoutMs, trace, attempt: this.#attempts }, (reply) =>
-        this.#answered(reply, shard, store, view),
+        this.#admit(reply, shard, store, view),
       )
   }
 
@@ -178,6 +183,22 @@ export class RoutedCall implements CallAccount {
   #oneOf(stores: readonly StoreId[], turn = this.#attempts): StoreId {
     const { channel } = this.#context
     return channel.oneOf(stores, turn) ?? channel.anyStore
+  }
+
+  /** Handles the reply if there is memory for the request, and otherwise retries once there is. */
+  #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
+    if (this.#over) return
+    if (this.#backpressure === undefined && !fitsAtOnce(reply, this.#memory))
+      this.#backpressure = new Backpressure(this.#context, this.#memory, this.#deadlineMs)
+    const admitted = this.#backpressure?.admit(reply) ?? reply
+    if (!(admitted instanceof Promise)) {
+      this.#answered(admitted, shard, store, view)
+      return
+    }
+    const error = memoryExhausted()
+    this.#lastError = error
+    this.#remember(store, { kind: 'error', error })
+    void admitted.then((mayRetry) => (mayRetry ? this.#later() : this.#fail(error)))
   }
 
   #answered(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
@@ -433,6 +454,7 @@ export class RoutedCall implements CallAccount {
       return
     }
     this.#over = true
+    this.#backpressure?.close()
     this.#context.stats.failures++
     this.#signal?.removeEventListener('abort', this.#abort)
     const reason = lost ?? error

@@ -1,5 +1,5 @@
 /** The state shared by all calls of one router. */
-import type { Clock, Random, Tracer } from '../base/index.ts'
+import type { Clock, MemoryPool, Random, Tracer } from '../base/index.ts'
 import type { LockConflict } from '../machine/index.ts'
 import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
@@ -17,6 +17,9 @@ export interface RoutingContext {
   readonly tracer: Tracer
   readonly time: ClusterTimeEstimate
   readonly random: Random
+  readonly memory: MemoryPool
+  /** Limits the bytes of concurrent retries that stores have deferred; see `Backpressure`. */
+  readonly retryWindow: MemoryPool
   readonly contended: ContendedKeys
   /** Starts resolving a lock that blocks a request. */
   readonly meet: (lock: LockConflict) => void

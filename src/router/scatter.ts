@@ -1,5 +1,5 @@
 import type { Key, Shard } from '../../shard-map/index.ts'
-import { appended, present } from '../base/index.ts'
+import { appended, LIMITS, present } from '../base/index.ts'
 import { type ErrorValue, FlotillaError, type Reply, type Request } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, until } from './route.ts'
@@ -113,7 +113,8 @@ function take<Item, Result>(
   const { positions } = part
   if (reply instanceof FlotillaError) {
     if (reply.code === 'STALE_EPOCH') return sendParts(job, cut(job, part))
-    if (reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1) return sendHalves(job, part)
+    if (reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1)
+      return sendPieces(job, part, reply.bytes)
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
   for (let i = 0; i < positions.length; i++) {
@@ -123,11 +124,16 @@ function take<Item, Result>(
   return undefined
 }
 
-/** Halves a part whose reply was too large. The halves run in sequence to limit memory use. */
-async function sendHalves<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): Promise<void> {
-  const middle = Math.ceil(positions.length / 2)
-  await sendParts(job, [{ positions: positions.slice(0, middle), repetition }])
-  await sendParts(job, [{ positions: positions.slice(middle), repetition }])
+/** Divides a part whose reply would have had `bytes`. The pieces run in sequence to limit memory use. */
+async function sendPieces<Item, Result>(
+  job: Job<Item, Result>,
+  { positions, repetition }: Part,
+  bytes = 0,
+): Promise<void> {
+  const pieces = Math.max(2, bytes / LIMITS.answerValuesBytesMax)
+  const size = Math.max(1, Math.floor(positions.length / pieces))
+  for (let from = 0; from < positions.length; from += size)
+    await sendParts(job, [{ positions: positions.slice(from, from + size), repetition }])
 }
 
 /** Routes a part to the shard of its first item, provided that this shard still has all items. */

@@ -1,5 +1,5 @@
 import type { Epoch, Key, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
-import type { CancelSignal, TraceContext } from '../base/index.ts'
+import type { CancelSignal, Reservation, TraceContext } from '../base/index.ts'
 import type {
   KvCondition,
   KvOperation,
@@ -39,6 +39,8 @@ export interface CallOptions {
   readonly trace?: TraceContext | undefined
   /** Observes the shard requests made for this call. */
   readonly witness?: CallWitness | undefined
+  /** Grows by the stored data that the call returns. The caller releases it. */
+  readonly memory?: Reservation | undefined
 }
 
 /** Collects shard requests for the slow-request log. It only keeps references, so fast requests cost little. */

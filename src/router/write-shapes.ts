@@ -129,11 +129,11 @@ export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'confl
 }
 
 /** The error for a batch of reads that exceeds the response size limit. */
-export function answerTooLarge(): FlotillaError {
+export function answerTooLarge(outcome: 'none' | 'unknown' = 'none'): FlotillaError {
   return new FlotillaError({
     code: 'BATCH_TOO_LARGE',
     message: `the requested values exceed ${LIMITS.batchAnswerBytesMax} bytes in total`,
-    outcome: 'none',
+    outcome,
     retryable: false,
     hint: 'request fewer keys at once',
   })

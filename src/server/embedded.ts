@@ -13,6 +13,7 @@ import { LocalAdmin } from './local-admin.ts'
 import { type Node, openNode } from './node.ts'
 import { runAll } from './runtime/closers.ts'
 import { keepAlive, publicStartError } from './runtime/embedding.ts'
+import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
 /** Runs a store or a whole cluster inside an application, with an in-memory transport and no HTTP server. */
@@ -232,6 +233,7 @@ async function openEmbedded(
       dir,
       engine: dir === undefined ? 'memory' : (options.engine ?? 'classic-level'),
       ...DEFAULTS.storage,
+      memoryBytes: defaultMemoryBytes('embedded'),
       bootstrap,
       ...(options.splits === false ? { placement: WITHOUT_SPLITS } : {}),
       raft: RAFT_SETTINGS_DEFAULT,

@@ -1,5 +1,5 @@
 import { planPlacementShard } from '../../shard-map/index.ts'
-import type { Clock, EventSink, RpcRecorder, Tracer } from '../base/index.ts'
+import { type Clock, type EventSink, MemoryBudget, type RpcRecorder, type Tracer } from '../base/index.ts'
 import { Executor, type MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
@@ -26,6 +26,8 @@ export interface NodeOptions extends StorageOptions {
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
   readonly overlayBytes: number
+  /** See `MemoryBudget`. */
+  readonly memoryBytes?: number
   /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
   readonly diskLimits?: DiskLimits
   /** The size of the change history. Uses the configuration default if absent. */
@@ -110,6 +112,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       transport,
       random: options.random,
       local: new RouterPort(store),
+      memory: store.options.memory,
       anyStore: () => id,
       close: async () => {},
       ...(tracer === undefined ? {} : { tracer }),
@@ -190,6 +193,7 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     log,
     data,
     transport,
+    memory: new MemoryBudget(clock, options.memoryBytes),
     formatMark: storage.formatMark,
     events,
     logger,

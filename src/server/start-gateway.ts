@@ -3,7 +3,7 @@
  * Any number can run, and they are not registered with the cluster.
  */
 import { hostname } from 'node:os'
-import { silentLogger } from '../base/index.ts'
+import { MemoryBudget, silentLogger } from '../base/index.ts'
 import { type Gateway, startGateway } from '../gateway/index.ts'
 import { createLogger, createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
@@ -23,6 +23,7 @@ import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
 import { natsConnection } from './nats-connection.ts'
+import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { scheduleAsBatch } from './runtime/scheduling.ts'
 import { tuneV8 } from './runtime/v8-settings.ts'
 import type { RunningNode } from './start-node.ts'
@@ -41,6 +42,7 @@ interface Connection {
   readonly transport: Transport
   readonly router: Router
   readonly contact: ClusterContact
+  readonly memory: MemoryBudget
 }
 
 /**
@@ -140,7 +142,9 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     discover: () => discoverCluster({ ...connection, logger: silentLogger }),
     likely: config.cluster.bootstrap.stores,
   })
+  const memory = new MemoryBudget(clock, config.store.memoryBytes ?? defaultMemoryBytes('dedicated'))
   const router = createRouter({
+    memory,
     clock,
     random,
     transport,
@@ -148,7 +152,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     close: () => transport.close(),
     tracer: tracing,
   })
-  return { transport, router, contact }
+  return { transport, router, contact, memory }
 }
 
 /** Applies cluster-wide settings as they change. */
@@ -178,7 +182,7 @@ async function openGateway(parts: {
   readonly feeds: Feeds['describe']
 }): Promise<Gateway> {
   const { config, served, telemetry, reach, settings, notReady, feeds } = parts
-  const { router, transport } = reach
+  const { router, transport, memory } = reach
   const { bus } = telemetry.processEvents
   const history = eventsPort(telemetry.processEvents)
   const slow = await SlowRequests.open(config.store.id, undefined, clock, router)
@@ -188,6 +192,7 @@ async function openGateway(parts: {
       readGatewayMetrics({
         router,
         transport,
+        memory,
         events: bus,
         feeds,
         isReady: notReady().length === 0,
@@ -200,6 +205,7 @@ async function openGateway(parts: {
     router,
     storeId: config.store.id,
     hasStore: false,
+    memory: memory.requests,
     version: VERSION,
     commit: COMMIT,
     network: () => transport.selector?.report(),

@@ -18,6 +18,7 @@ import { type Node, type NodeOptions, openNode } from './node.ts'
 import { nodeSettings, whereabouts } from './node-settings.ts'
 import { runAll } from './runtime/closers.ts'
 import type { Host } from './runtime/embedding.ts'
+import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { closeProcessServices, openProcessServices, type ProcessServices } from './runtime/process-services.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
@@ -57,6 +58,7 @@ export async function startNode(
       ...nodeSettings(config, sources),
       ...serviceOptions(config, services),
       ...(listens ? {} : { address: '' }),
+      memoryBytes: config.store.memoryBytes ?? defaultMemoryBytes(host === undefined ? 'dedicated' : 'embedded'),
       machines,
     })
     node = opened
@@ -156,6 +158,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   const opened = await startGateway({
     ...gatewayOptions,
     router: node.router,
+    memory: node.store.options.memory.requests,
     storeId: config.store.id,
     version: VERSION,
     commit: COMMIT,

@@ -100,6 +100,12 @@ export interface RangeSize {
   readonly isSettled: boolean
 }
 
+/** Limits a read to `bytesMax` plus `sliceKeys` values. */
+export interface ReadBounds {
+  readonly bytesMax: number
+  readonly sliceKeys: number
+}
+
 /** A point-in-time view of records. Concurrent reads are serialised. */
 export interface PinnedData {
   /** In the order of the keys. */
@@ -143,8 +149,11 @@ export interface DataStore {
   readonly bulk: BulkWork
   /** Reads from memory only. Returns null if the key is known to be absent, and undefined if `getMany` is needed. */
   peek(key: DataKey): Uint8Array | null | undefined
-  /** Returns the values at the time of the call, in the order of `keys`. Overlay misses share one engine read. */
-  getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]>
+  /**
+   * Returns the values at the time of the call, in the order of `keys`. Overlay misses share one engine read. With
+   * `bounds`, they are read in slices, and the result may end early once they exceed `bytesMax`.
+   */
+  getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]>
   /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
   /** Pins a range of user keys. The view retains its unflushed writes in memory, so flush first. */

@@ -13,6 +13,7 @@ import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { noteMembers } from './replica/shard-membership.ts'
+import { CallAdmission } from './requests/call-admission.ts'
 import type { CommandExecutor, PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
 import { BulkService } from './snapshots/bulk-service.ts'
@@ -68,6 +69,7 @@ export class Store implements RequestContext {
   readonly #table: ReplicaTable
   readonly #lifecycle: Lifecycle
   readonly #requests: RequestHandler
+  readonly #admission: CallAdmission
   readonly #maintenance: Maintenance
   readonly #heartbeats: HeartbeatSender
   readonly #expiry = new Expiry(this)
@@ -89,6 +91,7 @@ export class Store implements RequestContext {
     this.options = options
     this.budgets = new SnapshotBudgets(options.clock)
     this.bulk = new BulkService(options, this.budgets.pacer)
+    this.#admission = new CallAdmission(options.memory, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()
     this.time = new ClusterClock(options.clock)
     const table = new ReplicaTable({
@@ -100,8 +103,8 @@ export class Store implements RequestContext {
     this.#table = table
     this.replicas = replicas
     this.damaged = damaged
-    const known = { formats: this.formats, time: this.time }
-    this.loop = new Loop({ ...options, ...known, storeId: this.id, replicas, hooks: this.#hooks() })
+    const { formats, time } = this
+    this.loop = new Loop({ ...options, formats, time, storeId: this.id, replicas, hooks: this.#hooks() })
     this.#lifecycle = new Lifecycle(this, {
       table,
       fence: this.fence,
@@ -149,7 +152,12 @@ export class Store implements RequestContext {
     })
     this.#heartbeats = new HeartbeatSender(this)
     this.#requests = new RequestHandler(this, this.#maintenance)
-    this.readiness = new Readiness({
+    this.readiness = this.#createReadiness()
+  }
+
+  #createReadiness(): Readiness {
+    const { options, replicas, damaged } = this
+    return new Readiness({
       ...options,
       storeId: this.id,
       state: () => this.#state,
@@ -294,12 +302,11 @@ export class Store implements RequestContext {
   }
 
   submit(call: Call): void {
-    call.observer = this.budgets.pacer
-    this.#requests.handle(call)
+    if (this.#admission.admit(call)) this.#requests.handle(call)
   }
 
   onRequest(incoming: IncomingRequest): void {
-    const call = acceptRemoteCall(incoming, this.options.clock.nowMs())
+    const call = acceptRemoteCall(incoming, this.options.clock.nowMs(), this.options.memory)
     if (call === undefined) return
     // Only the placement driver sends this request.
     if (call.request.kind === 'learn-settings') this.#heartbeats.driverSpoke(incoming.from)

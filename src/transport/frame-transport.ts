@@ -112,7 +112,11 @@ export class FrameTransport implements Transport {
       this.#pending,
       this.#sender,
       this.#counters,
-      { answer: (to, toSession, id, body) => this.#answer(to, toSession, id, body) },
+      {
+        answer: (to, toSession, id, body) => this.#answer(to, toSession, id, body),
+        hasRoom: (to, bytes, callerBytesMax, totalBytesMax) =>
+          this.#sender.hasRoomForReply(to, bytes, callerBytesMax, totalBytesMax),
+      },
       (version, nowMs) => this.#noteStrangeVersion(version, nowMs),
       options.admit,
     )

@@ -3,6 +3,7 @@ import type { IncomingRequest, PeerAddress } from './transport.ts'
 
 export interface Answerer {
   answer(to: PeerAddress, session: number, id: number, body: Uint8Array): void
+  hasRoom(to: PeerAddress, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean
 }
 
 export class ReceivedRequest implements IncomingRequest {
@@ -30,6 +31,10 @@ export class ReceivedRequest implements IncomingRequest {
     this.#id = id
     this.timeoutMs = timeoutMs
     this.body = body
+  }
+
+  hasRoom(bytes: number, callerBytesMax: number, totalBytesMax: number): boolean {
+    return this.#answerer?.hasRoom(this.from, bytes, callerBytesMax, totalBytesMax) ?? true
   }
 
   reply(body: Uint8Array): void {

@@ -65,6 +65,28 @@ export class Sender {
     )
   }
 
+  /** See `IncomingRequest.hasRoom`. */
+  hasRoomForReply(to: string, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean {
+    const queuedBytes = this.#peers.find(to)?.stream(REQUEST)?.outbox.queuedBytes ?? 0
+    if (queuedBytes + bytes <= TRANSPORT_LIMITS.replyBytesUncounted) return true
+    if (queuedBytes >= callerBytesMax) return false
+    if (this.#requestBacklogBytes() < totalBytesMax) return true
+    const nowMs = this.#clock.nowMs()
+    for (const stream of this.blocked) {
+      const stalledMs = nowMs - Math.max(stream.blockedSinceMs, stream.peer.heardMs)
+      if (stream.channel === REQUEST && stalledMs > TRANSPORT_LIMITS.replyStallMsMax) this.#drop(stream, false, true)
+    }
+    return this.#requestBacklogBytes() < totalBytesMax
+  }
+
+  #requestBacklogBytes(): number {
+    let bytes = 0
+    for (const { channel, outbox } of this.blocked) if (channel === REQUEST) bytes += outbox.queuedBytes
+    for (const { channel, outbox, isBlocked } of this.#dirty)
+      if (channel === REQUEST && !isBlocked) bytes += outbox.queuedBytes
+    return bytes
+  }
+
   /** Queues a message and returns the number of its last frame. */
   append(stream: Stream, kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array): number {
     const { outbox } = stream

@@ -32,6 +32,11 @@ export interface IncomingRequest {
    * if the caller is gone or restarted, or the queue is full.
    */
   reply(body: Uint8Array): void
+  /**
+   * Whether a response of `bytes` should be queued, given limits for the backlog to this caller and to all callers. To
+   * make room, it drops the responses of callers that have stopped receiving.
+   */
+  hasRoom(bytes: number, callerBytesMax: number, totalBytesMax: number): boolean
 }
 
 export interface TransportHandlers {

@@ -7,6 +7,8 @@ import type { DiskSpace, MemoryDiskOptions } from '../../src/storage/index.ts'
 import type { RaftSettings } from '../../src/store/index.ts'
 
 export interface TestClusterOptions {
+  /** The memory budget of each store. */
+  readonly memoryBytes?: number
   /** The application state machines of each store. */
   readonly machines?: (store: string) => readonly AnyMachine[]
   /** Use the real clock instead of virtual time. Required if the test waits for sockets, files or processes. */

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { type Epoch, planPlacementShard, type Shard, type ShardId } from '../../shard-map/index.ts'
-import { SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
+import { MemoryBudget, SeededRandom, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
 import { Executor, toMachineTable } from '../../src/executor/index.ts'
 import { type PlacementOptions, PlacementService } from '../../src/placement/index.ts'
@@ -193,6 +193,7 @@ export class TestCluster {
       log,
       data,
       transport,
+      memory: new MemoryBudget(clock, this.#options.memoryBytes),
       formatMark: machine.formatMark,
       ...(formatRead === undefined ? {} : { formatRead: formatRead(id) }),
       events,
@@ -222,6 +223,7 @@ export class TestCluster {
       random,
       transport,
       local: new RouterPort(store),
+      memory: store.options.memory,
       anyStore: () => id,
       close: async () => {},
     })

@@ -2,18 +2,20 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KeyMap, SuspendAwareClock, silentTracer } from '../../src/base/index.ts'
+import { KeyMap, MemoryBudget, SuspendAwareClock, silentTracer } from '../../src/base/index.ts'
 import { encodeRecord, type LockConflict } from '../../src/machine/index.ts'
 import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
 import { LockTable } from '../../src/machine/kv/txn/lock-table.ts'
 import type { LockMode } from '../../src/machine/kv/txn/lock-types.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
+import { systemClock } from '../../src/server/system.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import type { ContentionManager } from '../../src/store/contention/contention-manager.ts'
 import { LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import type { ChangePolls } from '../../src/store/turn/change-polls.ts'
 import type { Fetcher } from '../../src/store/turn/fetcher.ts'
+import { ReadScheduler } from '../../src/store/turn/read-scheduler.ts'
 import { ReadServer } from '../../src/store/turn/read-server.ts'
 import { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -27,6 +29,8 @@ interface World {
   readonly consistency: 'linearizable' | 'stale'
   /** The mode in which a transaction has locked the key. */
   readonly held: LockMode
+  /** If set, the read waits for memory, and these fields of the replica change meanwhile. */
+  readonly whileDeferred: object
   /** Called if the read waits for the lock. */
   readonly waits: (met: LockConflict) => void
 }
@@ -48,11 +52,14 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     freshness: { asOfMs: 0 },
     load: { read() {}, scanned() {} },
     dataGeneration: 0,
+    isReadable: true,
     machine: { clockMs: 55_000, revision: 7, locks },
   } as unknown as Replica
+  const memory = new MemoryBudget(systemClock)
+  const scheduler = new ReadScheduler(memory, systemClock, () => {})
   const page = { items: [{ key: 't', value: record }], more: false }
   const data = {
-    peek: () => record,
+    peek: () => (memory.reads.usedBytes > 0 ? undefined : record),
     scan: async () => {
       // Simulate writes during the scan.
       Object.assign(replica.machine, { revision: 9 })
@@ -60,14 +67,12 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     },
   } as unknown as DataStore
   const server = new ReadServer(
-    data,
-    new VirtualClock(),
+    { data, clock: new VirtualClock(), time: { low: () => undefined, high: () => highMs } },
     new SuspendAwareClock(new VirtualClock()),
     {} as Fetcher,
     () => assert.fail(),
     () => assert.fail(),
     new TracedWrites(silentTracer, new VirtualClock()),
-    { low: () => undefined, high: () => highMs },
     {} as ChangePolls,
     {
       waitForLock: (_replica: Replica, call: LocalCall, met: LockConflict) => {
@@ -75,13 +80,19 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
         call.answer({ kind: 'done' })
       },
     } as unknown as ContentionManager,
+    scheduler,
   )
   const shared = { shard: 2, rangeEpoch, consistency, withLifetimes } as const
   const request: Request =
     kind === 'get'
       ? { kind, keys: ['t'], ...shared }
       : { kind, start: '', end: undefined, reverse: false, keysOnly: false, itemsMax: 10, bytesMax: 1000, ...shared }
-  return new Promise((resolve) => server.serve(replica, [new LocalCall(request, 0, 1_000, resolve)]))
+  const busyBytes = about.whileDeferred === undefined ? 0 : memory.reads.limitBytes
+  scheduler.start(busyBytes)
+  const reply = new Promise<Reply>((resolve) => server.serve(replica, [new LocalCall(request, 0, 1_000, resolve)]))
+  Object.assign(replica, about.whileDeferred)
+  scheduler.finish(busyBytes)
+  return await reply
 }
 
 for (const kind of ['get', 'scan'] as const) {
@@ -153,5 +164,18 @@ for (const kind of ['get', 'scan'] as const) {
     assert(reply.kind === 'get' || reply.kind === 'scan', reply.kind)
     const [found] = reply.kind === 'get' ? reply.values : reply.items
     assert.deepEqual([found?.revision, reply.stalenessMs], [4, Number.MAX_SAFE_INTEGER])
+  })
+}
+
+for (const kind of ['get', 'scan', 'list'] as const) {
+  test(`a ${kind} that waited for memory is served only if the replica still owns its data`, async () => {
+    const after = async (whileDeferred: object): Promise<string> => {
+      const reply = await answerTo(kind, 3, { whileDeferred })
+      return reply.kind === 'error' ? reply.error.code : reply.kind
+    }
+    assert.equal(await after({}), kind)
+    assert.equal(await after({ dataGeneration: 1 }), 'NOT_READY')
+    assert.equal(await after({ isReadable: false }), 'NOT_READY')
+    assert.equal(await after({ shard: { epoch: { range: 4 } } }), 'STALE_EPOCH')
   })
 }

@@ -7,10 +7,12 @@ import {
   type Found,
   type Item,
   type KeySpan,
+  memoryExhausted,
   type PinnedReply,
   type Reply,
   type Request,
 } from '../../protocol/index.ts'
+import { Backpressure, withReservation } from '../backpressure.ts'
 import { namingOlderStore } from '../older-store.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
@@ -71,7 +73,11 @@ export class PinnedSnapshot implements Snapshot {
     for (const { store } of parts) this.#heardMs.set(store, context.clock.nowMs())
   }
 
-  async getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]> {
+  getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]> {
+    return withReservation(this.#context, options, (reserved) => this.#getMany(keys, reserved))
+  }
+
+  async #getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]> {
     const deadlineMs = deadlineOf(this.#context, options)
     const byPart = new Map<SnapshotPart, Key[]>()
     for (const key of new Set(keys)) {
@@ -105,7 +111,11 @@ export class PinnedSnapshot implements Snapshot {
       await this.#readKeys(part, keys.slice(keys.indexOf(last.key) + 1), found, deadlineMs, options)
   }
 
-  async scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer> {
+  scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer> {
+    return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
+  }
+
+  async #scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer> {
     const { reverse, keysOnly, itemsMax } = request
     let { start, end } = this.#within(request)
     const deadlineMs = deadlineOf(this.#context, options)
@@ -184,26 +194,39 @@ export class PinnedSnapshot implements Snapshot {
     request: Request,
     kind: Kind,
     deadlineMs: number,
-    { signal }: CallOptions,
+    { signal, memory }: CallOptions,
   ): Promise<Extract<Reply, { readonly kind: Kind }>> {
     const attemptMs = kind === 'view-chunk' ? CHUNK_ATTEMPT_MS : ATTEMPT_MS
     const { clock } = this.#context
-    for (;;) {
-      if (this.#lost !== undefined) throw this.#lost
-      if (signal?.aborted === true)
-        throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
-      this.#touchOthers(part.store)
-      const reply = await ask(this.#context, part.store, request, Math.min(attemptMs, deadlineMs - clock.nowMs()))
-      if (typeof reply !== 'string' && reply.kind === kind) {
-        this.#heardMs.set(part.store, clock.nowMs())
-        return reply as Extract<Reply, { readonly kind: Kind }>
+    const backpressure = new Backpressure(this.#context, memory, deadlineMs)
+    try {
+      for (;;) {
+        this.#assertReadable(signal)
+        this.#touchOthers(part.store)
+        const timeoutMs = Math.min(attemptMs, deadlineMs - clock.nowMs())
+        const reply = await ask(this.#context, part.store, request, timeoutMs).then<Reply | string | boolean>(
+          (received) => backpressure.admit(received),
+        )
+        if (typeof reply === 'object' && reply.kind === kind) {
+          this.#heardMs.set(part.store, clock.nowMs())
+          return reply as Extract<Reply, { readonly kind: Kind }>
+        }
+        const error = typeof reply === 'boolean' ? memoryExhausted() : this.#errorOf(part.store, reply)
+        if (reply === false || !error.retryable || clock.nowMs() + PAUSE_MS >= deadlineMs)
+          throw new FlotillaError(error)
+        await new Promise<void>((resolve) => {
+          clock.after(PAUSE_MS, resolve)
+        })
       }
-      const error = this.#errorOf(part.store, reply)
-      if (!error.retryable || clock.nowMs() + PAUSE_MS >= deadlineMs) throw new FlotillaError(error)
-      await new Promise<void>((resolve) => {
-        clock.after(PAUSE_MS, resolve)
-      })
+    } finally {
+      backpressure.close()
     }
+  }
+
+  #assertReadable(signal: CallOptions['signal']): void {
+    if (this.#lost !== undefined) throw this.#lost
+    if (signal?.aborted === true)
+      throw new FlotillaError(errorValue('ABORTED', 'the request was aborted', { retryable: true }))
   }
 
   #errorOf(store: StoreId, reply: Reply | string): ErrorValue {

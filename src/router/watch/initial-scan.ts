@@ -35,6 +35,12 @@ interface Page {
   readonly shard: Shard
 }
 
+interface QueuedPage {
+  readonly shard: Shard
+  readonly end: Key | undefined
+  readonly more: boolean
+}
+
 export class InitialScan {
   readonly #context: RoutingContext
   readonly #watcher: Watcher
@@ -93,12 +99,16 @@ export class InitialScan {
     for (;;) {
       await this.#waitForDrain()
       if (this.#isOver) return
-      const page = await this.#page(start, unread.end)
-      if (page === undefined || this.#isOver) return
-      const end = endOf(page, unread)
-      this.#watcher.takePage({ start, end }, page.reply.items, page.reply.revision)
+      const page = await this.#queuePage(start, unread)
+      if (page === undefined) {
+        // The scan resumes after the earlier pages, whose changes must still be delivered.
+        if (start !== unread.start && !this.#isOver) this.#hooks.place({ start: unread.start, end: start })
+        return
+      }
+      if (page === 'refused') continue
+      const { end } = page
       const listed = { start: unread.start, end }
-      const isLast = !page.reply.more || page.shard.id !== shard.id || page.shard.epoch.range !== shard.epoch.range
+      const isLast = !page.more || page.shard.id !== shard.id || page.shard.epoch.range !== shard.epoch.range
       if (isLast || end === undefined) {
         this.#hooks.place(listed)
         return
@@ -106,6 +116,15 @@ export class InitialScan {
       if (!(await this.#deliverChanges(shard, listed))) return
       start = end
     }
+  }
+
+  /** Returns undefined if the request failed. The result omits the items, so that they are not retained. */
+  async #queuePage(start: Key, unread: KeySpan): Promise<QueuedPage | 'refused' | undefined> {
+    const page = await this.#page(start, unread.end)
+    if (page === undefined || this.#isOver) return undefined
+    const { items, revision, more } = page.reply
+    const end = endOf(page, unread)
+    return this.#watcher.takePage({ start, end }, items, revision) ? { shard: page.shard, end, more } : 'refused'
   }
 
   /** Delivers the changes to the pages scanned so far. Returns false if the scan must be routed again. */
@@ -165,7 +184,7 @@ export class InitialScan {
 
   /** Backpressure: waits until the previous page has been consumed. */
   async #waitForDrain(): Promise<void> {
-    while (!this.#watcher.isEmpty && !this.#isOver) {
+    while (!this.#watcher.isReady && !this.#isOver) {
       await new Promise<void>((resolve) => {
         this.#resume = resolve
       })

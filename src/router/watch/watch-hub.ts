@@ -23,7 +23,7 @@ import { ShardFeed } from './shard-feed.ts'
 import type { Subscription } from './subscriber-group.ts'
 import { Timetable } from './timetable.ts'
 import { decodeToken } from './watch-token.ts'
-import { Watcher } from './watcher.ts'
+import { type QueueBudget, Watcher } from './watcher.ts'
 
 const TICK_MS = 250
 /** The idle time before a progress event. With the tick interval and a margin, one is sent at least every 10 s. */
@@ -69,7 +69,7 @@ export class WatchHub {
   readonly #watches = new Map<Watcher, WatchState>()
   /** Watches that have not caught up yet. */
   readonly #starting = new Set<WatchState>()
-  readonly #budget = { bytes: 0 }
+  readonly #budget: QueueBudget
   readonly #quiet = new Timetable<WatchState>(TICK_MS)
   /** Watchers whose listeners are called in the next turn. */
   #notified: Watcher[] = []
@@ -79,6 +79,7 @@ export class WatchHub {
 
   constructor(context: RoutingContext) {
     this.#context = context
+    this.#budget = { bytes: 0, bytesMax: context.memory.limitBytes / 2 }
   }
 
   /** The number of active watches. */
@@ -86,16 +87,23 @@ export class WatchHub {
     return this.#watches.size
   }
 
-  watch(request: WatchRequest, { timeoutMs = LIMITS.requestTimeoutMsDefault, signal }: CallOptions): Watch {
+  watch(request: WatchRequest, { timeoutMs = LIMITS.requestTimeoutMsDefault, signal, memory }: CallOptions): Watch {
     const positions = beginningOf(request)
     const nowMs = this.#context.clock.nowMs()
-    const watcher = new Watcher(request, positions ?? [], this.#budget, nowMs, {
-      drained: (drained) => this.#resume(drained),
-      closed: (closed) => this.#end(closed),
-      news: (updated) => {
-        if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
+    const watcher = new Watcher(
+      request,
+      positions ?? [],
+      this.#budget,
+      nowMs,
+      {
+        drained: (drained) => this.#resume(drained),
+        closed: (closed) => this.#end(closed),
+        news: (updated) => {
+          if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
+        },
       },
-    })
+      memory,
+    )
     const abort = (): void => watcher.fail(errorValue('ABORTED', 'the watch was aborted'))
     const state: WatchState = {
       watcher,

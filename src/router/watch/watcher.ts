@@ -3,18 +3,21 @@
  * later catches up from its own position. It is independent of shards and stores.
  */
 import { type Key, keySuccessor } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { LIMITS, type Reservation } from '../../base/index.ts'
 import {
+  bytesOfItems,
   type Change,
   type ErrorValue,
   FlotillaError,
   type Item,
   type KeySpan,
+  memoryExhausted,
   type Positions,
   raiseWithin,
   UNREAD,
 } from '../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../types.ts'
+import { WatchMemory } from './watch-memory.ts'
 import { encodeToken } from './watch-token.ts'
 
 /** Events queued together, with the preceding positions from which their tokens are derived. */
@@ -37,6 +40,8 @@ type Batch =
 /** The total bytes queued by all watchers of a router. */
 export interface QueueBudget {
   bytes: number
+  /** Above this, only empty queues accept changes. */
+  readonly bytesMax: number
 }
 
 const NO_EVENTS: readonly WatchEvent[] = []
@@ -59,6 +64,7 @@ export class Watcher implements Watch {
   positionSentMs: number
   readonly #hooks: WatcherHooks
   readonly #budget: QueueBudget
+  readonly #memory: WatchMemory | undefined
   #queue: Batch[] = []
   #bytes = 0
   /** Set if a progress event must follow the queued events. */
@@ -67,13 +73,22 @@ export class Watcher implements Watch {
   #wake: (() => void) | undefined
   #listener: (() => void) | undefined
 
-  constructor(request: WatchRequest, positions: Positions, budget: QueueBudget, nowMs: number, hooks: WatcherHooks) {
+  constructor(
+    request: WatchRequest,
+    positions: Positions,
+    budget: QueueBudget,
+    nowMs: number,
+    hooks: WatcherHooks,
+    memory?: Reservation,
+  ) {
     this.range = { start: request.start, end: request.end }
     this.request = request
     this.positions = positions
     this.positionSentMs = nowMs
     this.#budget = budget
     this.#hooks = hooks
+    this.#memory =
+      memory && new WatchMemory(memory, (isGranted) => (isGranted ? hooks.drained(this) : this.fail(memoryExhausted())))
   }
 
   get isOver(): boolean {
@@ -85,24 +100,30 @@ export class Watcher implements Watch {
     return this.#queue.length === 0
   }
 
+  /** Whether the queue has drained and no events wait for memory. */
+  get isReady(): boolean {
+    return this.isEmpty && this.#memory?.isBlocked !== true
+  }
+
   // ---- Producer side ----
 
   /** Queues a span's changes in revision order. Returns false, and queues none, if they do not fit. */
   take(span: KeySpan, changes: readonly Change[]): boolean {
     let bytes = 0
     for (const { key, value, previous } of changes) bytes += key.length + (value?.length ?? 0) + (previous?.length ?? 0)
-    if (!this.#hasRoom(bytes)) return false
+    if (!this.#hasRoom(bytes) || this.#memory?.tryReserve(bytes) === false) return false
     this.#add({ kind: 'changes', before: this.positions, span, changes }, bytes)
     this.advance(span, changes[changes.length - 1]?.revision ?? UNREAD)
     return true
   }
 
-  /** Queues a page of the initial scan, which covers `span` at `revision`. The queue must be empty. */
-  takePage(span: KeySpan, items: readonly Item[], revision: number): void {
-    let bytes = 0
-    for (const { key, value } of items) bytes += key.length + value.length
+  /** Queues a page of the initial scan, which covers `span` at `revision`. Returns false if it does not fit. */
+  takePage(span: KeySpan, items: readonly Item[], revision: number): boolean {
+    const bytes = bytesOfItems(items)
+    if (this.#memory?.tryReserve(bytes) === false) return false
     if (items.length > 0) this.#add({ kind: 'page', before: this.positions, start: span.start, items, revision }, bytes)
     this.advance(span, revision)
+    return true
   }
 
   /** Advances the position of a span whose changes through `revision` are all queued. */
@@ -120,6 +141,7 @@ export class Watcher implements Watch {
     this.positionSentMs = nowMs
     if (this.#end !== undefined) return
     this.#owesPosition = true
+    this.#memory?.dropReserve()
     this.#tell()
   }
 
@@ -133,9 +155,7 @@ export class Watcher implements Watch {
 
   #hasRoom(bytes: number): boolean {
     if (this.isEmpty) return true
-    return (
-      this.#bytes + bytes <= LIMITS.watcherQueueBytesMax && this.#budget.bytes + bytes <= LIMITS.watcherQueuesBytesMax
-    )
+    return this.#bytes + bytes <= LIMITS.watcherQueueBytesMax && this.#budget.bytes + bytes <= this.#budget.bytesMax
   }
 
   #add(batch: Batch, bytes: number): void {
@@ -161,6 +181,7 @@ export class Watcher implements Watch {
 
   poll(): readonly WatchEvent[] | undefined {
     if (this.#end === 'closed') return undefined
+    this.#memory?.retain(this.#bytes)
     if (!this.#hasNews) {
       if (this.#end !== undefined) throw this.#end
       return NO_EVENTS
@@ -175,7 +196,7 @@ export class Watcher implements Watch {
       this.#owesPosition = false
       events.push({ type: 'progress', token: this.#token(this.positions) })
     }
-    if (batches.length > 0 && this.#end === undefined) this.#hooks.drained(this)
+    if (batches.length > 0 && this.#end === undefined && this.isReady) this.#hooks.drained(this)
     return events
   }
 

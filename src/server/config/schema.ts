@@ -7,6 +7,7 @@ import { z } from 'zod'
 import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
 import { DEFAULTS, LIMITS, present } from '../../base/index.ts'
 import { DISK_LIMITS_DEFAULT, SCRUB_BYTES_PER_SECOND_DEFAULT } from '../../storage/index.ts'
+import { MEMORY_BYTES_MIN } from '../runtime/memory-limit.ts'
 import { parseListen } from './address.ts'
 import { feeds } from './feeds.ts'
 import {
@@ -123,6 +124,10 @@ const store = z.strictObject({
     labels(),
     'store labels. Replicas are spread across different values of `zone` and `host` where possible',
     { default: {} },
+  ),
+  memoryBytes: setting(
+    optional(size(MEMORY_BYTES_MIN, 1024 * GiB)),
+    'the [memory budget](../operations/deployment.md#memory) of client requests, also in a storeless gateway. Defaults to a quarter of the cgroup limit or of physical memory, an eighth in an embedded member, and at most 2 GiB',
   ),
 })
 

@@ -22,5 +22,5 @@ export function unusedWithoutStore(config: Config, sources: ReadonlyMap<string, 
 }
 
 function isOfStores({ name }: Setting): boolean {
-  return OF_STORES.test(name)
+  return OF_STORES.test(name) && name !== 'store.memoryBytes'
 }

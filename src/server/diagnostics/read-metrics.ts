@@ -1,4 +1,5 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
+import type { MemoryBudget } from '../../base/index.ts'
 import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } from '../../observe/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { Replica } from '../../store/index.ts'
@@ -34,6 +35,7 @@ export function readStore({ node, events, rpcLog, feeds, inflight }: MeteredPart
     ...readPlacement(node),
     ...readRouter(node),
     ...readWatches(node),
+    ...readMemory(node.store.options),
     ...readEvents({ events }),
     ...readFeeds({ feeds }),
     flotilla_http_requests_in_progress: inflight(),
@@ -55,6 +57,7 @@ export function readGatewayMetrics(parts: {
   readonly router: Router
   readonly transport: Transport
   readonly events: Pick<EventBus, 'stats'>
+  readonly memory: MemoryBudget
   readonly isReady: boolean
   readonly feeds: Feeds['describe']
   /** The number of HTTP requests in progress. */
@@ -63,12 +66,21 @@ export function readGatewayMetrics(parts: {
   return {
     ...readTransport(parts),
     ...readRouter(parts),
+    ...readMemory(parts),
     ...readEvents(parts),
     ...readFeeds(parts),
     flotilla_http_requests_in_progress: parts.inflight,
     flotilla_ready: parts.isReady ? 1 : 0,
     flotilla_uptime_seconds: process.uptime(),
     flotilla_build_info: [{ labels: [VERSION, COMMIT], value: 1 }],
+  }
+}
+
+function readMemory({ memory }: { readonly memory: MemoryBudget }) {
+  return {
+    flotilla_memory_budget_bytes: memory.limitBytes,
+    flotilla_memory_reserved_bytes: memory.requests.usedBytes + memory.reads.usedBytes + memory.calls.usedBytes,
+    flotilla_memory_delays_total: memory.delays,
   }
 }
 

@@ -16,7 +16,7 @@ export interface StoreSettings {
     id: string
     bootstrap: Section<{ stores: readonly string[]; replicas: number; shards: number }>
   }>
-  readonly store?: Section<{ id: string; dir: string; labels: Readonly<Record<string, string>> }>
+  readonly store?: Section<{ id: string; dir: string; labels: Readonly<Record<string, string>>; memoryBytes: Size }>
   readonly transport?: Section<{
     servers: readonly string[]
     embedded: 'auto' | boolean

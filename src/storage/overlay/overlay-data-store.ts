@@ -17,6 +17,7 @@ import {
   type LossListener,
   type PinnedData,
   type RangeSize,
+  type ReadBounds,
   type ScanOptions,
   type ScanPage,
   type ScrubStats,
@@ -51,6 +52,7 @@ import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { ReadCache } from './read-cache.ts'
 import { SideRowFilter } from './side-row-filter.ts'
+import { readInSlices } from './sliced-read.ts'
 
 /** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
 const SLICE_OPS_MAX = 1024
@@ -132,7 +134,7 @@ export class OverlayDataStore implements DataStore {
     return false
   }
 
-  getMany(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]> {
+  getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]> {
     const values: (Uint8Array | undefined)[] = new Array(keys.length)
     const missing: DataKey[] = []
     const positions: number[] = []
@@ -147,19 +149,23 @@ export class OverlayDataStore implements DataStore {
       }
     }
     if (missing.length === 0) return Promise.resolve(values)
-    return this.#readMissing(values, missing, positions)
+    return this.#readMissing(values, missing, positions, bounds)
   }
 
   async #readMissing(
     values: (Uint8Array | undefined)[],
     missing: readonly DataKey[],
     positions: readonly number[],
+    bounds: ReadBounds | undefined,
   ): Promise<(Uint8Array | undefined)[]> {
     const { version } = this.#readCache
     // A range that is being installed or destroyed changes without a flush.
     const isSteady = this.#busy.size === 0
-    const read = await this.#kv.getMany(missing.map(engineKey))
-    for (let i = 0; i < positions.length; i++) {
+    const keys = missing.map(engineKey)
+    const read = await (bounds === undefined ? this.#kv.getMany(keys) : readInSlices(this.#kv.snapshot(), keys, bounds))
+    // The keys that were not read must not appear to be absent.
+    if (read.length < keys.length) values.length = positions[read.length] as number
+    for (let i = 0; i < read.length; i++) {
       const key = missing[i] as DataKey
       const value = read[i]
       values[positions[i] as number] = value

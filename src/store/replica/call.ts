@@ -1,6 +1,7 @@
+import type { MemoryBudget } from '../../base/index.ts'
 import { decodeRequest, type ErrorValue, encodeReply, type Reply, type Request } from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
-import { withinLimits } from './response-size.ts'
+import { withinBacklog, withinLimits } from './response-size.ts'
 
 /**
  * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
@@ -9,6 +10,10 @@ export interface Call {
   readonly request: Request
   readonly arrivedMs: number
   readonly deadlineMs: number
+  /** The transport address of a remote caller. */
+  readonly caller?: string
+  /** The encoded size of a remote request. */
+  readonly wireBytes?: number
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
   observer?: CallObserver | undefined
@@ -57,24 +62,38 @@ export class RemoteCall implements Call {
   logWrite: LogWrite | undefined = undefined
   observer: CallObserver | undefined = undefined
   readonly #incoming: IncomingRequest
+  readonly #memory: MemoryBudget
 
-  constructor(request: Request, incoming: IncomingRequest, arrivedMs: number) {
+  constructor(request: Request, incoming: IncomingRequest, arrivedMs: number, memory: MemoryBudget) {
     this.request = request
     this.arrivedMs = arrivedMs
     this.deadlineMs = arrivedMs + incoming.timeoutMs
     this.#incoming = incoming
+    this.#memory = memory
+  }
+
+  get caller(): string {
+    return this.#incoming.from
+  }
+
+  get wireBytes(): number {
+    return this.#incoming.body.length
   }
 
   answer(reply: Reply): void {
     this.observer?.answered(this)
-    this.#incoming.reply(encodeReply(withinLimits(reply)))
+    this.#incoming.reply(encodeReply(withinBacklog(withinLimits(reply), this.#incoming, this.#memory)))
   }
 }
 
 /** Decodes an incoming request. If it is malformed, responds with an error and returns undefined. */
-export function acceptRemoteCall(incoming: IncomingRequest, nowMs: number): RemoteCall | undefined {
+export function acceptRemoteCall(
+  incoming: IncomingRequest,
+  nowMs: number,
+  memory: MemoryBudget,
+): RemoteCall | undefined {
   const request = decodeRequest(incoming.body)
-  if (request.ok) return new RemoteCall(request.value, incoming, nowMs)
+  if (request.ok) return new RemoteCall(request.value, incoming, nowMs, memory)
   incoming.reply(
     encodeReply({
       kind: 'error',

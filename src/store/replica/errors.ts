@@ -1,7 +1,14 @@
 import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import { FORMAT_EXTENDED, LIMITS } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
-import { draining, type ErrorValue, errorValue, overloaded as overloadedError, timeout } from '../../protocol/index.ts'
+import {
+  draining,
+  type ErrorValue,
+  errorValue,
+  memoryExhausted,
+  overloaded as overloadedError,
+  timeout,
+} from '../../protocol/index.ts'
 
 /**
  * The errors that a store returns, with the hints and routing information needed to recover from them. Outcome `none`
@@ -134,9 +141,14 @@ export function overloaded(shard: number): ErrorValue {
 }
 
 /** `outcome` describes the writes in the same request. */
-export function responseTooLarge(outcome: 'none' | 'applied'): ErrorValue {
+export function responseTooLarge(outcome: 'none' | 'applied', bytes: number): ErrorValue {
   const message = `the requested values must total at most ${LIMITS.answerValuesBytesMax} bytes`
-  return errorValue('BATCH_TOO_LARGE', message, { outcome, hint: 'request fewer keys at once' })
+  return errorValue('BATCH_TOO_LARGE', message, { outcome, bytes, hint: 'request fewer keys at once' })
+}
+
+/** The code is TIMEOUT, which routers of all releases retry. `bytes` lets a router pace its retries. */
+export function deferredForMemory(bytes: number): ErrorValue {
+  return { ...memoryExhausted(), code: 'TIMEOUT', bytes }
 }
 
 export function deadlinePassed(shard: number, outcome: 'none' | 'unknown'): ErrorValue {

@@ -230,6 +230,7 @@ export class RequestHandler {
   /** Fails requests whose deadline has passed or whose group has lost its quorum. Called several times per second. */
   sweep(nowMs: number): void {
     this.#store.loop.polls.sweep(nowMs)
+    this.#store.loop.reads.sweep(nowMs)
     for (const replica of this.#store.loop.active) {
       if (replica.writes.size === 0 && replica.reads.size === 0) continue
       const leaderlessMs = replica.leaderlessSinceMs === undefined ? 0 : nowMs - replica.leaderlessSinceMs
@@ -274,6 +275,7 @@ export class RequestHandler {
   close(): void {
     this.#closed = true
     this.#store.loop.polls.close()
+    this.#store.loop.reads.close()
     this.#store.loop.contention.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {

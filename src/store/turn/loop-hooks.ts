@@ -5,6 +5,7 @@ import type {
   EventSink,
   FormatsInUse,
   Logger,
+  MemoryBudget,
   Random,
   RpcRecorder,
   Tracer,
@@ -50,6 +51,7 @@ export interface LoopOptions {
   readonly rpc?: RpcRecorder | undefined
   readonly tracer?: Tracer | undefined
   readonly formats: FormatsInUse
+  readonly memory: MemoryBudget
   /** Memory limit for the change histories of all watched shards. Defaults to `LIMITS.watchHistoryBytesDefault`. */
   readonly watchHistoryBytes?: number | undefined
   readonly hooks: LoopHooks

@@ -32,6 +32,7 @@ import { Fetcher } from './fetcher.ts'
 import type { LoopHooks, LoopOptions } from './loop-hooks.ts'
 import { type LoopStats, newLoopStats } from './loop-stats.ts'
 import { Outgoing } from './outgoing.ts'
+import { ReadScheduler } from './read-scheduler.ts'
 import { ReadServer } from './read-server.ts'
 import { RecentlyActive } from './recently-active.ts'
 import { recordReceived } from './rpc-recording.ts'
@@ -84,6 +85,7 @@ export class Loop {
   readonly #hooks: LoopHooks
   readonly #formats: LoopOptions['formats']
   readonly #time: ClusterTime
+  readonly reads: ReadScheduler
   readonly #fetcher: Fetcher
   readonly #applier: Applier
   readonly #reader: ReadServer
@@ -155,17 +157,17 @@ export class Loop {
       this.slow,
       this.contention,
     )
+    this.reads = new ReadScheduler(options.memory, options.clock, () => this.#fetcher.flush())
     this.#reader = new ReadServer(
-      options.data,
-      options.clock,
+      options,
       passed,
       this.#fetcher,
       damaged,
       crash,
       this.traces,
-      options.time,
       this.polls,
       this.contention,
+      this.reads,
     )
     const serve = (replica: Replica, calls: readonly Call[]): void => {
       this.recentlyActive.add(replica)

@@ -4,6 +4,7 @@ import {
   type ClusterTime,
   EMPTY_BYTES,
   extended,
+  LIMITS,
   type SuspendAwareClock,
 } from '../../base/index.ts'
 import { decodeTransactionRecord, type KvRecord, type LockConflict, transactionRecordRow } from '../../machine/index.ts'
@@ -12,13 +13,18 @@ import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/in
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
-import { notLeader, replicaDamaged, replicaReplaced, staleEpoch } from '../replica/errors.ts'
+import { notLeader, replicaDamaged, replicaReplaced, responseTooLarge, staleEpoch } from '../replica/errors.ts'
 import { ageMs } from '../replica/freshness.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { ChangePolls } from './change-polls.ts'
 import type { FetchedValues, Fetcher } from './fetcher.ts'
+import type { LoopOptions } from './loop-hooks.ts'
+import { type ReadScheduler, scanCost } from './read-scheduler.ts'
 import type { TracedWrites } from './traced-writes.ts'
+
+/** Allows for the record headers, so that a get whose values fit in a reply is never cut short. */
+const GET_BYTES_MAX = LIMITS.answerValuesBytesMax + 64 * LIMITS.batchOpsMax
 
 /**
  * Serves reads from applied data once the loop has confirmed them: immediately from memory, or through the turn's
@@ -38,20 +44,21 @@ export class ReadServer {
   readonly #time: ClusterTime
   readonly #polls: ChangePolls
   readonly #contention: ContentionManager
+  readonly #scheduler: ReadScheduler
 
   /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
   constructor(
-    data: DataStore,
-    clock: Clock,
+    { data, clock, time }: Pick<LoopOptions, 'data' | 'clock' | 'time'>,
     passed: SuspendAwareClock,
     fetcher: Fetcher,
     damaged: (replica: Replica, reason: string) => void,
     crash: (error: unknown) => void,
     traces: TracedWrites,
-    time: ClusterTime,
     polls: ChangePolls,
     contention: ContentionManager,
+    scheduler: ReadScheduler,
   ) {
+    this.#scheduler = scheduler
     this.#contention = contention
     this.#time = time
     this.#polls = polls
@@ -87,8 +94,31 @@ export class ReadServer {
     }
   }
 
+  /**
+   * Serves the read again once there is memory. It stays confirmed, because the replica's data only gets newer, unless
+   * that data is replaced or passes to another shard.
+   */
+  #defer(replica: Replica, call: Call, cost: number): void {
+    const { dataGeneration } = replica
+    this.#scheduler.wait(call, cost, () => {
+      if (replica.isReadable && replica.dataGeneration === dataGeneration) this.serve(replica, [call])
+      else answerError(call, replicaReplaced(replica.group))
+    })
+  }
+
   #get(replica: Replica, call: Call, request: GetRequest, confirmedMs: number, asOfMs: number): void {
     const { keys, precedence } = request
+    let values: (KvRecord | undefined)[] = []
+    for (const key of keys) {
+      const known = this.#data.peek(key)
+      if (known === undefined) break
+      values = appended(values, known === null ? undefined : readRecord(known))
+    }
+    const cost = this.#scheduler.getCost(keys.length - values.length)
+    if (cost > 0 && !this.#scheduler.admits(cost)) {
+      this.#defer(replica, call, cost)
+      return
+    }
     const [key] = keys
     if (precedence !== undefined && key !== undefined && replica.isLeader)
       if (!this.#contention.admitRead(replica, call, key, precedence)) return
@@ -101,20 +131,29 @@ export class ReadServer {
       asOfMs = Number.NEGATIVE_INFINITY
     }
     replica.load.read(keys, request.voucher?.unseen)
-    let values: (KvRecord | undefined)[] = []
-    for (const key of keys) {
-      const known = this.#data.peek(key)
-      if (known === undefined) break
-      values = appended(values, known === null ? undefined : readRecord(known))
-    }
-    if (values.length === keys.length) {
-      this.#answerGet(replica, call, values, confirmedMs, asOfMs)
-      return
-    }
+    if (cost === 0) this.#answerGet(replica, call, values, confirmedMs, asOfMs)
+    else this.#fetch(replica, call, keys, cost, confirmedMs, asOfMs)
+  }
+
+  #fetch(
+    replica: Replica,
+    call: Call,
+    keys: readonly DataKey[],
+    cost: number,
+    confirmedMs: number,
+    asOfMs: number,
+  ): void {
     const { dataGeneration } = replica
+    const scheduler = this.#scheduler
     const run = (fetched: FetchedValues, offset: number): void => {
+      scheduler.finish(cost)
       if (replica.dataGeneration !== dataGeneration) {
         answerError(call, replicaReplaced(replica.group))
+        return
+      }
+      if (fetched.length < keys.length) {
+        const bytes = fetched.reduce((sum, record) => sum + (record?.length ?? 0), 0)
+        answerError(call, responseTooLarge('none', Math.ceil((bytes / fetched.length) * keys.length)))
         return
       }
       const found: (KvRecord | undefined)[] = []
@@ -124,7 +163,26 @@ export class ReadServer {
       }
       this.#answerGet(replica, call, found, confirmedMs, asOfMs)
     }
-    this.#fetcher.fetch(keys, run, (reason) => this.#rejectCorrupt(replica, dataGeneration, call, reason))
+    scheduler.start(cost)
+    const { sliceKeys } = scheduler
+    if (keys.length <= sliceKeys) {
+      this.#fetcher.fetch(keys, run, (reason) => {
+        scheduler.finish(cost)
+        this.#rejectCorrupt(replica, dataGeneration, call, reason)
+      })
+      return
+    }
+    this.#data.getMany(keys, { bytesMax: GET_BYTES_MAX, sliceKeys }).then(
+      (fetched) => run(fetched, 0),
+      (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),
+    )
+  }
+
+  #failRead(replica: Replica, dataGeneration: number, call: Call, cost: number, error: unknown): void {
+    this.#scheduler.finish(cost)
+    const reason = corruptionIn(error)
+    if (reason === undefined) this.#crash(error)
+    else this.#rejectCorrupt(replica, dataGeneration, call, reason)
   }
 
   /** Rejects a read that hit corruption. The replica keeps running if its data has been replaced since. */
@@ -252,6 +310,12 @@ export class ReadServer {
     unseen: number | undefined,
     answer: (page: ScanPage, met: LockConflict | undefined) => void,
   ): void {
+    const cost = scanCost(request.bytesMax)
+    if (!this.#scheduler.admits(cost)) {
+      this.#defer(replica, call, cost)
+      return
+    }
+    this.#scheduler.start(cost)
     const { shard } = replica
     const start = request.start > shard.start ? request.start : shard.start
     replica.load.scanned(start, unseen)
@@ -262,15 +326,12 @@ export class ReadServer {
     const locked = replica.machine.locks?.within({ start, end }, 'read') ?? []
     this.#data.scan({ start, end, reverse, keysOnly: false, itemsMax, bytesMax }).then(
       (page) => {
+        this.#scheduler.finish(cost)
         const met = locked.find(({ key }) => isOnPage(key, page, reverse))
         if (replica.dataGeneration === dataGeneration) answer(page, met)
         else answerError(call, replicaReplaced(replica.group))
       },
-      (error: unknown) => {
-        const reason = corruptionIn(error)
-        if (reason === undefined) this.#crash(error)
-        else this.#rejectCorrupt(replica, dataGeneration, call, reason)
-      },
+      (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),
     )
   }
 

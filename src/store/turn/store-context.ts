@@ -3,7 +3,16 @@
  * implements the interface; components declare any further dependencies themselves.
  */
 import type { Shard, ShardMap, StoreId, StoreInfo } from '../../../shard-map/index.ts'
-import type { Clock, ClusterTime, EventSink, FormatsInUse, Logger, Random, RpcRecorder } from '../../base/index.ts'
+import type {
+  Clock,
+  ClusterTime,
+  EventSink,
+  FormatsInUse,
+  Logger,
+  MemoryBudget,
+  Random,
+  RpcRecorder,
+} from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
 import type { MapCache, Recalled, Reply, Request, StoreInstance } from '../../protocol/index.ts'
 import type { DataStore, DiskLimits, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
@@ -25,6 +34,7 @@ export interface StoreOptions {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
+  readonly memory: MemoryBudget
   /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark
   /** The newest format that the store can read. Defaults to that of this release. */

@@ -1,4 +1,4 @@
-import type { Clock, ClusterTime, DiskState, Random } from '../../base/index.ts'
+import type { Clock, ClusterTime, DiskState, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, extended, isShortOfRoom, LIMITS } from '../../base/index.ts'
 import { type Item, type KeySpan, overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
 import { type DataKey, type DataStore, DataStoreError, type PinnedData } from '../../storage/index.ts'
@@ -7,6 +7,7 @@ import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { BulkService } from '../snapshots/bulk-service.ts'
+import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 
@@ -28,7 +29,8 @@ const MEMORY_BYTES_ENOUGH = 1024 * 1024
  */
 const UNCHARGED_VIEWS = 8
 const CHARGED_BYTES_ENOUGH = 128 * 1024
-const CHARGED_BYTES_MAX = 256 * 1024 * 1024
+/** The limit of that total, as a fraction of the memory budget. */
+const CHARGED_FRACTION = 0.5
 /** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000
 /** A transaction takes a few milliseconds. */
@@ -37,8 +39,6 @@ const DRAIN_MS = 100
 const TURN_MS = 50
 /** Gaps are left for this long after a transaction was rejected, so that the gaps of all stores coincide. */
 const TURNS_AFTER_MS = 1_000
-/** Bounds memory, because value sizes are unknown before reading. */
-const KEYS_AT_ONCE = 64
 /** The number of release reasons kept for late readers. */
 const REASONS_KEPT = 32
 
@@ -66,6 +66,7 @@ interface ViewsOptions {
   readonly random: Random
   readonly data: DataStore
   readonly bulk: BulkService
+  readonly memory: MemoryBudget
   readonly diskState: () => DiskState
   /** Flushes the overlay. */
   readonly flush: () => Promise<unknown>
@@ -152,7 +153,7 @@ export class PinnedViews {
       answerError(call, overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`))
       return
     }
-    if (!request.isBackup && this.#chargedBytes > CHARGED_BYTES_MAX) {
+    if (!request.isBackup && this.#chargedBytes > CHARGED_FRACTION * this.#options.memory.limitBytes) {
       answerError(
         call,
         overloaded(`the snapshots of store ${this.#options.store.id} retain too much memory; close some`),
@@ -279,7 +280,23 @@ export class PinnedViews {
     else if (!view.isSound) answerError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
     else if (request.kind === 'view') call.answer(pinnedReply(view))
     else if (request.kind === 'export-view') this.#respond(call, view, this.#options.bulk.export(view, request))
-    else this.#respond(call, view, request.kind === 'read-view' ? itemsOf(view, request.keys) : pageOf(view, request))
+    else this.#read(call, view, request)
+  }
+
+  #read(call: Call, view: View, request: ViewRequest & { readonly kind: 'read-view' | 'scan-view' }): void {
+    const { reads } = this.#options.store.loop
+    const cost = request.kind === 'read-view' ? reads.getCost(request.keys.length) : scanCost(request.bytesMax)
+    if (!reads.admits(cost)) {
+      reads.wait(call, cost, () => this.handle(call, request))
+      return
+    }
+    reads.start(cost)
+    const reading = request.kind === 'read-view' ? itemsOf(view, request.keys, reads.sliceKeys) : pageOf(view, request)
+    this.#respond(
+      call,
+      view,
+      reading.finally(() => reads.finish(cost)),
+    )
   }
 
   /** Validates before lifting the barrier, so that interference between concurrent snapshots is detected. */
@@ -393,11 +410,11 @@ function spansOf(replicas: readonly Replica[], start: DataKey, end: DataKey | un
 }
 
 /** The existing records in key order, up to the response size limit. */
-async function itemsOf(view: View, keys: readonly DataKey[]): Promise<Reply> {
+async function itemsOf(view: View, keys: readonly DataKey[], sliceKeys: number): Promise<Reply> {
   const items: Item[] = []
   let bytes = 0
-  for (let from = 0; from < keys.length; from += KEYS_AT_ONCE) {
-    const part = keys.slice(from, from + KEYS_AT_ONCE)
+  for (let from = 0; from < keys.length; from += sliceKeys) {
+    const part = keys.slice(from, from + sliceKeys)
     const stored = await view.data.getMany(part)
     for (const [position, value] of stored.entries()) {
       if (value === undefined) continue

@@ -1,0 +1,136 @@
+/**
+ * Limits the engine reads of client requests. Each reserves the most that it can return, because sizes are unknown
+ * before reading. Apply does not pass through here, and so never waits for clients.
+ *
+ * Waiting reads are queued per caller, point reads apart from larger ones, and the queues take turns. A queue with a
+ * backlog serves its newest read first (adaptive LIFO), so that a burst does not delay the requests after it.
+ */
+import { type Clock, LIMITS, type MemoryBudget, type MemoryShare } from '../../base/index.ts'
+import { answerError, type Call } from '../replica/call.ts'
+import { closing, deferredForMemory } from '../replica/errors.ts'
+
+const BACKLOG_MS = 100
+const TURN_BYTES = 8 * LIMITS.valueBytesMax
+/** Larger slices no longer save noticeable time. */
+const SLICE_KEYS_MAX = 128
+
+interface WaitingRead {
+  readonly call: Call
+  readonly bytes: number
+  readonly retry: () => void
+}
+
+/** A page, the engine's read-ahead, and the record that ends the page. */
+export function scanCost(pageBytesMax: number): number {
+  return pageBytesMax + 2 * LIMITS.valueBytesMax
+}
+
+export class ReadScheduler {
+  /** The most keys that one request reads at a time. */
+  readonly sliceKeys: number
+  readonly #memory: MemoryBudget
+  readonly #share: MemoryShare
+  readonly #clock: Clock
+  readonly #flush: () => void
+  /** In the order of their turns. None is empty. */
+  readonly #queues = new Map<string, WaitingRead[]>()
+  #turnBytes = 0
+  #isDispatching = false
+  #isScheduled = false
+
+  /** `flush` starts the fetches of reads that have waited. */
+  constructor(memory: MemoryBudget, clock: Clock, flush: () => void) {
+    this.#memory = memory
+    this.#share = memory.reads
+    this.#clock = clock
+    this.#flush = flush
+    this.sliceKeys = Math.min(SLICE_KEYS_MAX, Math.ceil(memory.reads.limitBytes / 3 / LIMITS.valueBytesMax))
+  }
+
+  /** The most memory that a get of this many keys needs. */
+  getCost(keys: number): number {
+    return Math.min(keys * LIMITS.valueBytesMax, this.sliceKeys * LIMITS.valueBytesMax + LIMITS.answerValuesBytesMax)
+  }
+
+  /** If true, the caller may `start` its read. Otherwise it must `wait`. */
+  admits(bytes: number): boolean {
+    return (this.#queues.size === 0 || this.#isDispatching) && this.#fits(bytes)
+  }
+
+  start(bytes: number): void {
+    this.#share.usedBytes += bytes
+  }
+
+  finish(bytes: number): void {
+    this.#share.usedBytes -= bytes
+    if (this.#queues.size === 0 || this.#isScheduled) return
+    // Deferred, so that the successors of one fetch share a fetch too.
+    this.#isScheduled = true
+    this.#clock.soon(() => this.#dispatch())
+  }
+
+  /** Calls `retry` once the read is admitted, or rejects the call. */
+  wait(call: Call, bytes: number, retry: () => void): void {
+    const name = `${call.caller ?? ''} ${bytes > LIMITS.valueBytesMax}`
+    const queue = this.#queues.get(name)
+    if (queue === undefined) this.#queues.set(name, [{ call, bytes, retry }])
+    else queue.push({ call, bytes, retry })
+  }
+
+  /** Rejects reads after half of their timeout, while the reply can still reach the router. */
+  sweep(nowMs: number): void {
+    for (const call of this.#remove(({ call }) => nowMs >= (call.arrivedMs + call.deadlineMs) / 2)) {
+      this.#memory.deferrals++
+      answerError(call, deferredForMemory(0))
+    }
+  }
+
+  close(): void {
+    for (const call of this.#remove(() => true)) answerError(call, closing('none'))
+  }
+
+  #remove(matches: (read: WaitingRead) => boolean): Call[] {
+    const removed: Call[] = []
+    for (const [name, queue] of this.#queues) {
+      const kept: WaitingRead[] = []
+      for (const read of queue) {
+        if (matches(read)) removed.push(read.call)
+        else kept.push(read)
+      }
+      if (kept.length === 0) this.#queues.delete(name)
+      else this.#queues.set(name, kept)
+    }
+    return removed
+  }
+
+  #fits(bytes: number): boolean {
+    const { usedBytes, limitBytes } = this.#share
+    return usedBytes === 0 || usedBytes + bytes <= limitBytes
+  }
+
+  #dispatch(): void {
+    this.#isScheduled = false
+    this.#isDispatching = true
+    const nowMs = this.#clock.nowMs()
+    for (let read = this.#takeNext(nowMs); read !== undefined; read = this.#takeNext(nowMs)) read.retry()
+    this.#isDispatching = false
+    this.#flush()
+  }
+
+  #takeNext(nowMs: number): WaitingRead | undefined {
+    const [first] = this.#queues
+    if (first === undefined) return undefined
+    const [name, queue] = first
+    const index = nowMs - (queue[0] as WaitingRead).call.arrivedMs > BACKLOG_MS ? queue.length - 1 : 0
+    const read = queue[index] as WaitingRead
+    if (!this.#fits(read.bytes)) return undefined
+    queue.splice(index, 1)
+    this.#turnBytes += read.bytes
+    if (queue.length === 0 || this.#turnBytes >= TURN_BYTES) {
+      this.#turnBytes = 0
+      this.#queues.delete(name)
+      if (queue.length > 0) this.#queues.set(name, queue)
+    }
+    return read
+  }
+}
