@@ -184,6 +184,13 @@ export const EVENT_CATALOGUE = {
     reserveBytes: 'number',
     capacityBytes: 'number',
   }),
+  disk_stalled: row(
+    'storage',
+    'warn',
+    'A write to the disk of the `log` or the `engine` hangs. The store transfers its leaderships and is not ready.',
+    { disk: 'text', durationMs: 'number' },
+  ),
+  disk_stall_ended: row('storage', 'info', 'The hung write has completed.', { disk: 'text', durationMs: 'number' }),
   disk_full: row('storage', 'error', 'A write failed because the disk is full. The process is exiting.', {
     error: 'text',
   }),

@@ -4,10 +4,14 @@ import type { Clock, Logger, Random } from '../base/index.ts'
 import {
   acquireDataDirectory,
   type DataEngine,
+  DiskProbe,
+  type DiskRole,
   type DiskSpace,
   diskSpaceOf,
+  ENGINE_DIRECTORIES,
   FileRecord,
   type FormatMark,
+  LOG_DIRECTORY,
   type LogStore,
   MemoryDisk,
   MemoryFormatMark,
@@ -45,6 +49,8 @@ export interface NodeStorage {
   readonly reports?: SmallRecord
   /** Reports disk usage. Absent for in-memory storage. */
   readonly space?: () => Promise<DiskSpace | undefined>
+  /** Makes a small durable write. Absent for in-memory storage. */
+  readonly probe?: (disk: DiskRole) => Promise<void>
   /** Called once the process has successfully claimed its store id. */
   join?(): void
   /** Called last, after the log and the engine are closed. */
@@ -64,6 +70,10 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     }
   }
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
+  const probes = {
+    log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
+    engine: new DiskProbe(path.resolve(dir, ENGINE_DIRECTORIES[engine])),
+  }
   return {
     incarnation: directory.incarnation,
     openLog: () => openSegmentLog({ files: new NodeFiles(dir), segmentBytes, random, logger }),
@@ -72,7 +82,11 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     stamps: new FileRecord(dir, 'stamps'),
     reports: new FileRecord(dir, 'recovery'),
     space: () => diskSpaceOf(dir),
+    probe: (disk) => probes[disk].run(),
     join: () => directory.join(),
-    release: () => directory.release(),
+    release: async () => {
+      await Promise.allSettled([probes.log.close(), probes.engine.close()])
+      await directory.release()
+    },
   }
 }

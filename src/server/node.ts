@@ -202,6 +202,7 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     tracer,
     createMachine,
     diskSpace: storage.space,
+    probeDisk: storage.probe,
     diskLimits: options.diskLimits ?? DISK_LIMITS_DEFAULT,
     watchHistoryBytes: options.watchHistoryBytes,
     recall: options.recall,

@@ -21,6 +21,7 @@ export {
   type SnapshotImport,
 } from './data-store.ts'
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'
+export { DiskProbe, type DiskRole } from './directory/disk-probe.ts'
 export {
   DISK_LIMITS_DEFAULT,
   type DiskAmount,
@@ -34,6 +35,7 @@ export {
 } from './directory/disk-space.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
+export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'
 // The shared log.
 export type { File, FileSystem } from './file-system.ts'
@@ -51,4 +53,4 @@ export {
 } from './log-store.ts'
 export { MemoryLog } from './memory-log/index.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './open-data-store.ts'
-export { openSegmentLog, type SegmentLogOptions } from './segment-log/index.ts'
+export { LOG_DIRECTORY, openSegmentLog, type SegmentLogOptions } from './segment-log/index.ts'

@@ -34,6 +34,7 @@ import { OrphanSweeper } from './upkeep/orphan-sweeper.ts'
 import { Readiness } from './upkeep/readiness.ts'
 import { SettingsCache } from './upkeep/settings-cache.ts'
 import { Shutdown } from './upkeep/shutdown.ts'
+import { StallGuard } from './upkeep/stall-guard.ts'
 import { PinnedViews } from './views/pinned-views.ts'
 
 /**
@@ -72,6 +73,7 @@ export class Store implements RequestContext {
   readonly #admission: CallAdmission
   readonly #maintenance: Maintenance
   readonly #heartbeats: HeartbeatSender
+  readonly #stallGuard = new StallGuard(this)
   readonly #expiry = new Expiry(this)
   readonly recovery: StoreRecovery
   readonly #sender: SnapshotSender
@@ -138,9 +140,12 @@ export class Store implements RequestContext {
       receiver: this.#receiver,
       traces: this.loop.traces,
       liveness: this.loop.liveness,
-      receive: (replica, message) => this.shutdown.refuses(message) || this.loop.receive(replica, message),
+      receive: (replica, message) =>
+        this.shutdown.refuses(message) ||
+        this.#stallGuard.refuses(replica, message) ||
+        this.loop.receive(replica, message),
     })
-    this.disk = new DiskMonitor(options, () => this.reserve.onMeasured())
+    this.disk = this.#newDiskMonitor()
     this.#maintenance = new Maintenance(this, this.#sender)
     this.views = new PinnedViews({
       ...options,
@@ -165,11 +170,23 @@ export class Store implements RequestContext {
       replicas,
       damaged,
       founders: options.placementShard.replicas.map(({ store }) => store),
+      stall: () => this.disk.stall,
       mergedInto: (shard) => this.mergedInto(shard),
       refresh: (replica) => this.loop.stale.refresh(replica),
       supportedMs: () => this.loop.liveness.answeredMs,
       checkQuorum: options.raft.checkQuorum,
     })
+  }
+
+  #newDiskMonitor(): DiskMonitor {
+    return new DiskMonitor(
+      {
+        ...this.options,
+        writeStartedMs: (disk) => (disk === 'log' ? this.loop.syncStartedMs : this.#maintenance.flushStartedMs),
+        onChecked: (suspect) => this.#stallGuard.update(suspect),
+      },
+      () => this.reserve.onMeasured(),
+    )
   }
 
   #hooks(): LoopHooks {

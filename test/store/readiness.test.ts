@@ -200,6 +200,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
   const stores = members.map(({ store }) => ({ id: store, state: 'up', incarnation: `of-${store}` }))
   const shards = [{ id: 7, start: '', end: undefined, replicas: members }]
   const readiness = new Readiness({
+    stall: () => undefined,
     storeId: 's1',
     info: { id: 's1', incarnation: 'of-s1' },
     clock,

@@ -8,6 +8,9 @@ import { replaceFile, syncDirectory } from '../files/index.ts'
 import { DamageNotes } from '../integrity/damage-notes.ts'
 import { engineError } from './engine-error.ts'
 
+/** The directory of each engine within the data directory. */
+export const ENGINE_DIRECTORIES = { 'classic-level': 'level', rocksdb: 'rocks' } as const
+
 const NOTES_FILE = 'damage.json'
 
 export class EngineFiles {

@@ -104,7 +104,11 @@ export function lagging(shard: number, store: StoreId, behind: number): ErrorVal
 
 export function leavingStore(shard: number, store: StoreId): ErrorValue {
   const hint = 'choose another store, or try again when it is back: flotilla store ls'
-  return errorValue('OPERATOR_CONFLICT', `store ${store} is stopping and cannot accept leadership`, { shard, hint })
+  return errorValue(
+    'OPERATOR_CONFLICT',
+    `store ${store} is stopping or has a hung disk, and cannot accept leadership`,
+    { shard, hint },
+  )
 }
 
 /** A shard change that is invalid, and for which a retry cannot help. */

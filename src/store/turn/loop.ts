@@ -215,6 +215,11 @@ export class Loop {
     this.#ticker.start(tickMs)
   }
 
+  /** When the running log write started, if there is one. */
+  get syncStartedMs(): number | undefined {
+    return this.#syncing ? this.#syncStartedMs : undefined
+  }
+
   get #isStuck(): boolean {
     return this.#syncing && this.#clock.nowMs() - this.#syncStartedMs >= STUCK_MS
   }

@@ -15,7 +15,7 @@ import type {
 } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
 import type { MapCache, Recalled, Reply, Request, StoreInstance } from '../../protocol/index.ts'
-import type { DataStore, DiskLimits, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
+import type { DataStore, DiskLimits, DiskRole, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { DirectoryRollback } from '../replica/corruption.ts'
@@ -59,6 +59,8 @@ export interface StoreOptions {
   readonly recovery?: RecoveryNotes
   /** Measures disk usage. Resolves with undefined if it is unknown. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
+  /** Makes a small durable write, and never rejects. */
+  readonly probeDisk?: ((disk: DiskRole) => Promise<void>) | undefined
   readonly diskLimits: DiskLimits
   /** Called when the store has failed and will acknowledge nothing more. The process must exit. */
   readonly onFatal: (error: Error) => void

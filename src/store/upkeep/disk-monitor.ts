@@ -1,16 +1,8 @@
 /**
  * Measures disk usage once per second and emits events at the thresholds. If usage cannot be measured, as for an
- * in-memory store, the state is `ample`. `DiskReserve` acts on the state.
+ * in-memory store, the state is `ample`. `DiskReserve` acts on the state. The monitor also runs the `StallDetector`.
  */
-import {
-  alignedDelayMs,
-  type Clock,
-  type DiskFigures,
-  type DiskState,
-  type EventSink,
-  isShortOfRoom,
-  type Timer,
-} from '../../base/index.ts'
+import { alignedDelayMs, type DiskFigures, type DiskState, isShortOfRoom, type Timer } from '../../base/index.ts'
 import {
   type DiskJudgement,
   type DiskLimits,
@@ -19,12 +11,11 @@ import {
   reserveBytes,
   UNKNOWN_DISK,
 } from '../../storage/index.ts'
+import { type DiskStall, StallDetector, type StallDetectorOptions } from './stall-detector.ts'
 
 const INTERVAL_MS = 1_000
 
-export interface DiskMonitorOptions {
-  readonly clock: Clock
-  readonly events: EventSink
+export interface DiskMonitorOptions extends StallDetectorOptions {
   /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
@@ -34,6 +25,7 @@ export class DiskMonitor {
   readonly #options: DiskMonitorOptions
   /** Called after each successful measurement. */
   readonly #onMeasured: () => void
+  readonly #stalls: StallDetector
   #figures: DiskFigures | undefined
   #judgement: DiskJudgement = UNKNOWN_DISK
   #timer: Timer | undefined
@@ -42,6 +34,12 @@ export class DiskMonitor {
   constructor(options: DiskMonitorOptions, onMeasured: () => void) {
     this.#options = options
     this.#onMeasured = onMeasured
+    this.#stalls = new StallDetector(options)
+  }
+
+  /** Defined while a durable write has hung for several seconds. */
+  get stall(): DiskStall | undefined {
+    return this.#stalls.stall
   }
 
   /** The last successful measurement, if any. */
@@ -54,6 +52,7 @@ export class DiskMonitor {
   }
 
   start(): void {
+    this.#stalls.start()
     const { diskSpace, clock } = this.#options
     if (diskSpace === undefined) return
     const again = (): void => {
@@ -70,6 +69,7 @@ export class DiskMonitor {
   }
 
   stop(): void {
+    this.#stalls.stop()
     this.#stopped = true
     this.#timer?.cancel()
   }

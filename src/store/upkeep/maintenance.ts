@@ -43,6 +43,7 @@ export class Maintenance {
   #stopped = false
   #flushing: Promise<void> | undefined
   #lastFlushMs = 0
+  #flushStartedMs = 0
   #lastRollMs = 0
   #round = 0
   readonly #sampling = new SamplingThreshold()
@@ -61,6 +62,11 @@ export class Maintenance {
   /** Whether all replicas recovered at startup have a size estimate. */
   get isSized(): boolean {
     return this.#isSized
+  }
+
+  /** When the running flush started, if there is one. */
+  get flushStartedMs(): number | undefined {
+    return this.#flushing === undefined ? undefined : this.#flushStartedMs
   }
 
   /** `sweep` is called at every step, to enforce request deadlines and run other periodic tasks. */
@@ -142,6 +148,7 @@ export class Maintenance {
   }
 
   #track(flush: Promise<void>): void {
+    this.#flushStartedMs = this.#store.options.clock.nowMs()
     const ended = (): void => {
       this.#flushing = undefined
     }

@@ -11,6 +11,7 @@ import { encodeRequest } from '../../protocol/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { DiskStall } from './stall-detector.ts'
 
 /**
  * The readiness check; see docs/operations/monitoring.md. A leaderless shard is unavailable through every store, so it
@@ -29,6 +30,7 @@ export interface ReadinessOptions {
   readonly founders: readonly string[]
   /** The reason for each group whose local replica is stopped by corruption or data loss. */
   readonly damaged: ReadonlyMap<number, string>
+  readonly stall: () => DiskStall | undefined
   readonly mergedInto: (shard: number) => number | undefined
   /** Makes the replica request the commit index from its leader. The result appears in `Freshness`. */
   readonly refresh: (replica: Replica) => void
@@ -42,6 +44,7 @@ export interface ReadinessCause {
   readonly code:
     | 'not-running'
     | 'corrupt'
+    | 'disk-stalled'
     | 'isolated'
     | 'no-map'
     | 'unregistered'
@@ -123,6 +126,11 @@ export class Readiness {
     for (const [shard, reason] of damaged) {
       const message = `${nameOf(shard)} is damaged on this store: ${reason}${this.#hintWithoutPeers(shard)}`
       causes.push({ code: 'corrupt', shard, message })
+    }
+    const stall = this.#options.stall()
+    if (stall !== undefined) {
+      const message = `a write to the ${stall.disk}'s disk has not completed for ${Math.round(stall.durationMs / 1000)} s`
+      causes.push({ code: 'disk-stalled', message })
     }
     const cut = this.#whyCutOff(this.#options.clock.nowMs())
     if (cut !== undefined) causes.push({ code: 'isolated', message: cut })

@@ -9,7 +9,8 @@ import type { StoreContext } from '../turn/store-context.ts'
 /**
  * Leadership draining for a graceful shutdown. The store announces that it is stopping, transfers all its leaderships
  * and accepts no new ones. It tracks other stores' announcements, so that leadership does not circulate when a whole
- * cluster stops. Draining is time-limited: a leader without a successor stops anyway.
+ * cluster stops. Draining is time-limited: a leader without a successor stops anyway. A store with a hung disk uses
+ * the same announcement.
  */
 const HAND_OVER_MS = 3_000
 const HAND_OVER_POLL_MS = 50
@@ -33,7 +34,7 @@ export class Shutdown {
     return this.#isLeaving && message.type === 'TimeoutNow'
   }
 
-  /** Whether `store` has recently announced its shutdown. */
+  /** Whether `store` has recently announced its shutdown or a disk stall. */
   isLeaving(store: StoreId): boolean {
     return (this.#leaving.get(store) ?? Number.NEGATIVE_INFINITY) > this.#store.options.clock.nowMs()
   }
@@ -47,11 +48,17 @@ export class Shutdown {
   }
 
   /**
-   * Revokes the previous process's announcement at startup. Otherwise a fast rolling restart would leave no eligible
+   * Revokes the announcement at startup or after a disk stall. Otherwise a fast rolling restart would leave no eligible
    * transfer target. If the message is lost, the announcement expires.
    */
   returned(): void {
-    void this.#announce(true)
+    if (!this.#isLeaving) void this.#announce(true)
+  }
+
+  /** Starts transferring all leaderships, and asks peers to send none. Must be repeated to stay in effect. */
+  shedLeaders(): void {
+    void this.#announce(false)
+    for (const replica of this.#store.replicas.values()) if (replica.isLeader) this.transferLeadership(replica)
   }
 
   async handOver(): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { syncDirectory } from '../../files/index.ts'
+import { syncDirectoryAsync } from '../../files/index.ts'
 import type { RocksSession } from './binding.ts'
 
 const WAL_FILE = /^\d+\.log$/
@@ -47,7 +47,7 @@ export class WalSyncer {
         else await file.close()
       }
     }
-    syncDirectory(this.#directory)
+    await syncDirectoryAsync(this.#directory)
   }
 
   async #open(name: string): Promise<fs.FileHandle | undefined> {
