@@ -10,6 +10,9 @@ import { MemoryPool } from './memory-pool.ts'
 /** For clients and simulations, which have no setting. */
 const BYTES_DEFAULT = 256 * 1024 * 1024
 
+/** More concurrent reads or writes would not be faster, and would delay Raft in the thread pool and the event loop. */
+const STORE_SHARE_BYTES_MAX = 64 * 1024 * 1024
+
 /** A share whose user enforces the limit. */
 export interface MemoryShare {
   readonly limitBytes: number
@@ -32,9 +35,9 @@ export class MemoryBudget {
   constructor(clock: Clock, limitBytes = BYTES_DEFAULT) {
     this.limitBytes = limitBytes
     this.requests = new MemoryPool(limitBytes / 2, clock)
-    this.reads = { limitBytes: limitBytes / 4, usedBytes: 0 }
-    this.calls = { limitBytes: limitBytes / 8, usedBytes: 0 }
-    this.replyBytesMax = limitBytes / 8
+    this.reads = { limitBytes: Math.min(limitBytes / 4, STORE_SHARE_BYTES_MAX), usedBytes: 0 }
+    this.calls = { limitBytes: Math.min(limitBytes / 8, STORE_SHARE_BYTES_MAX), usedBytes: 0 }
+    this.replyBytesMax = this.calls.limitBytes
   }
 
   /** How often a request has been delayed for lack of memory. */

@@ -1,4 +1,4 @@
-import { silentEvents, silentTracer } from '../base/index.ts'
+import { MemoryBudget, silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
@@ -72,7 +72,7 @@ class RunningGateway implements Gateway {
       isDraining: () => this.#draining,
       drains: new Set(),
     }
-    this.#set = new ExchangeSet(options.clock, limits)
+    this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
     const [services, set] = [this.#services, this.#set]
     const limiter = new LoadLimiter(options.clock, limits)
     const routes = routeTable(options, set, limiter)

@@ -4,8 +4,6 @@
 import { DEFAULTS, LIMITS } from '../base/index.ts'
 import type { GatewayLimits } from './options.ts'
 
-const MiB = 1024 * 1024
-
 export const GATEWAY_LIMITS: GatewayLimits = {
   ...DEFAULTS.gateway,
   valueBytesMax: LIMITS.valueBytesMax,
@@ -13,10 +11,6 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   connectionsMax: 20_000,
   /** Half of the connection limit, since each watch holds a connection. */
   watchesMax: 10_000,
-  /** Ten of the largest batches, or hundreds of the largest values. */
-  bodyBytesInflightMax: 256 * MiB,
-  /** The same budget for unread responses. */
-  unreadBytesMax: 256 * MiB,
   /** Slightly below the 10 s request deadline, so that the response arrives within it. */
   requestTimeoutMs: LIMITS.requestTimeoutMsDefault - 500,
   stallMsMax: LIMITS.httpStallMsMax,
@@ -37,6 +31,8 @@ export const BATCH_BODY_BYTES_MAX = LIMITS.batchBytesMax * JSON_BYTES_PER_BYTE +
 /** Bodies of the operating routes are a few names and numbers. */
 export const ADMIN_BODY_BYTES_MAX = 64 * 1024
 
+/** How long a client that holds memory may stall while other requests wait for it. */
+export const CONTENDED_STALL_MS = 2_000
 /** The precision of deadlines that the router does not enforce. */
 export const SWEEP_INTERVAL_MS = 100
 /** How late the router may be before the gateway sends a timeout itself. */

@@ -41,10 +41,6 @@ export interface GatewayLimits {
   readonly connectionsMax: number
   /** Open watches; one more is refused with OVERLOADED. */
   readonly watchesMax: number
-  /** Request bodies held in memory by all requests together. */
-  readonly bodyBytesInflightMax: number
-  /** Total bytes of unread responses, above which the slowest connections are closed. */
-  readonly unreadBytesMax: number
   readonly requestTimeoutMs: number
   /** How long sending a request or reading a response may stall. */
   readonly stallMsMax: number

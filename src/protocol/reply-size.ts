@@ -26,7 +26,7 @@ export function storedBytesOf(reply: Reply): number {
   }
 }
 
-export function bytesOfItems(items: readonly Item[]): number {
+export function bytesOfItems(items: readonly Pick<Item, 'key' | 'value'>[]): number {
   let bytes = 0
   for (const { key, value } of items) bytes += key.length + value.length
   return bytes

@@ -195,6 +195,8 @@ export class RoutedCall implements CallAccount {
       this.#answered(admitted, shard, store, view)
       return
     }
+    // A reply that arrives too late would waste the memory and bandwidth that the request has waited for.
+    this.#attemptMs *= 2
     const error = memoryExhausted()
     this.#lastError = error
     this.#remember(store, { kind: 'error', error })
@@ -265,6 +267,7 @@ export class RoutedCall implements CallAccount {
       })
       return
     }
+    this.#extendAttempts()
     this.#lastError = {
       code: 'NO_LEADER',
       message: `store ${store} did not respond`,
@@ -284,9 +287,13 @@ export class RoutedCall implements CallAccount {
       return
     }
     repetition.lose(error)
-    // Double the attempt timeout, or a slow shard would miss every attempt while the retries add to its load.
-    if (this.#context.clock.nowMs() - this.#sentMs >= this.#attemptMs) this.#attemptMs *= 2
+    this.#extendAttempts()
     this.#later()
+  }
+
+  /** Doubles a timeout that has expired, or a slow shard would miss every attempt while the retries add to its load. */
+  #extendAttempts(): void {
+    if (this.#context.clock.nowMs() - this.#sentMs >= this.#attemptMs) this.#attemptMs *= 2
   }
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */

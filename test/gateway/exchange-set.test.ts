@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import test from 'node:test'
+import { MemoryPool } from '../../src/base/index.ts'
 import type { Exchange } from '../../src/gateway/http/exchange.ts'
 import { ExchangeSet } from '../../src/gateway/http/exchange-set.ts'
 import { GATEWAY_LIMITS } from '../../src/gateway/limits.ts'
@@ -15,7 +16,7 @@ function exchangeOn(socket: Duplex): Exchange {
 
 test('lists the requests of a connection in arrival order after removals', () => {
   const clock = { nowMs: () => 0, wallMs: () => 0, after: () => ({ cancel: () => {} }), soon: () => {} }
-  const set = new ExchangeSet(clock, GATEWAY_LIMITS)
+  const set = new ExchangeSet(clock, GATEWAY_LIMITS, new MemoryPool(1, clock))
   const others = Array.from({ length: 4 }, () => exchangeOn({} as Duplex))
   const ours = Array.from({ length: 4 }, () => exchangeOn(SOCKET))
   for (const [i, exchange] of ours.entries()) {

@@ -8,7 +8,7 @@ import { Duplex } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
-import { type CancelSignal, SeededRandom } from '../../src/base/index.ts'
+import { type CancelSignal, MemoryPool, SeededRandom } from '../../src/base/index.ts'
 import { HeadRecogniser } from '../../src/gateway/fast-path/request-head.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { CA, SERVER } from '../support/certificates.ts'
@@ -151,7 +151,8 @@ test('a body that follows its head in time stays on the fast path', async (t) =>
 
 test('a body that comes with its head is bounded like any other, and counts until it is answered', async (t) => {
   const atNode = countAtNode(t)
-  const h = await startHarness(t, { limits: { bodyBytesInflightMax: 1000, valueBytesMax: 800 } })
+  const memory = new MemoryPool(1000, realClock)
+  const h = await startHarness(t, { memory, limits: { valueBytesMax: 800 } })
   const [first, second] = [new Client(t, await h.connect()), new Client(t, await h.connect())]
   const put = async (client: Client, bytes: number): Promise<string | undefined> =>
     (await client.ask(request('PUT /kv/a', 'v'.repeat(bytes)))).head[0]?.split(' ')[1]
@@ -163,9 +164,10 @@ test('a body that comes with its head is bounded like any other, and counts unti
   h.router.before = () => held
   const waiting = put(first, 800)
   await poll('the first put is in progress', WAIT_MS, () => h.gateway.inflight === 1)
-  assert.equal(await put(second, 201), '429')
+  assert.equal(memory.usedBytes, 800)
   release()
   assert.deepEqual([await waiting, await put(second, 800), atNode()], ['204', '204', 0])
+  assert.equal(memory.usedBytes, 0)
 })
 
 test('half a body and then the end of the connection writes nothing', async (t) => {

@@ -146,13 +146,6 @@ test('10 MB bodies get their problem through ordinary clients', async (t) => {
   assert.deepEqual(h.router.calls, [])
 })
 
-test('total body memory is bounded', async (t) => {
-  const h = await startHarness(t, { limits: { bodyBytesInflightMax: 1000 } })
-  await h.problem('/kv/a', { method: 'PUT', body: Buffer.alloc(1001) }, 429, 'OVERLOADED')
-  assert.equal((await h.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1000) })).status, 204)
-  assert.equal((await h.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1000) })).status, 204, 'released')
-})
-
 test('requests beyond the limit are 429; the operating routes still answer', async (t) => {
   const h = await startHarness(t, { limits: { inflightMax: 2 } })
   let release = (): void => {}

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { resultOf } from '../../src/gateway/routes/kv/operations.ts'
-import { listJson, resultJson } from '../../src/gateway/routes/kv/results-json.ts'
+import { listJson, resultJson } from '../../src/gateway/routes/kv/results.ts'
 import type { KvOperationResult } from '../../src/machine/index.ts'
 import { TEST_SEED } from '../support/seed.ts'
 

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict'
 import type net from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { type Harness, startHarness } from './harness.ts'
+import { MemoryPool } from '../../src/base/index.ts'
+import { type Harness, realClock, startHarness } from './harness.ts'
 
 const VALUE_BYTES = 1024 * 1024
 const ASKED = 40
 
-async function withValue(t: TestContext, limits: Record<string, number>): Promise<Harness> {
-  const h = await startHarness(t, { limits })
+async function withValue(t: TestContext, limits: Record<string, number>, poolBytes = 2 ** 30): Promise<Harness> {
+  const h = await startHarness(t, { limits, memory: new MemoryPool(poolBytes, realClock) })
   assert.equal((await h.ask('/kv/big', { method: 'PUT', body: Buffer.alloc(VALUE_BYTES, 'x') })).status, 204)
   return h
 }
@@ -74,7 +75,7 @@ test('a slow reader receives everything and can reuse the connection', async (t)
 })
 
 test('exceeding the unread limit closes the longest-waiting connection', async (t) => {
-  const h = await withValue(t, { unreadBytesMax: ASKED * VALUE_BYTES * 1.5 })
+  const h = await withValue(t, {}, ASKED * VALUE_BYTES)
   const first = await greedy(h)
   const second = await greedy(h)
   assert((await unreadBytes(h)) <= ASKED * VALUE_BYTES * 1.5)

@@ -91,7 +91,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
   scheduler.start(busyBytes)
   const reply = new Promise<Reply>((resolve) => server.serve(replica, [new LocalCall(request, 0, 1_000, resolve)]))
   Object.assign(replica, about.whileDeferred)
-  scheduler.finish(busyBytes)
+  scheduler.finish(busyBytes, 0)
   return await reply
 }
 

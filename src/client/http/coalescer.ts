@@ -22,6 +22,8 @@ interface Sender {
 const OPERATIONS_MAX = 500
 /** Keeps the encoded body below 1 MiB, the default limit of nginx. */
 const BYTES_MAX = 512 * 1024
+/** The weight of the latest value in the moving average. */
+const VALUE_WEIGHT = 0.25
 /** Rejections that one operation, or the size of the batch, can cause for all of its operations. */
 const SHARED_REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'PERMISSION_DENIED',
@@ -35,6 +37,8 @@ export class Coalescer {
   /** Queues by `groupOf`, served round-robin. */
   readonly #queues = new Map<string, Set<Pending>>()
   #freeLanes: number
+  /** A moving average of the values that gets return, which predicts the size of a batch's response. */
+  #valueBytes = 0
 
   constructor(lanes: number, sender: Sender) {
     this.#freeLanes = lanes
@@ -48,7 +52,10 @@ export class Coalescer {
     if (hasOwnKey || isStaleRead || call.traceparent !== undefined) return this.#sender.one(operation, call)
     if (this.#freeLanes > 0) {
       this.#freeLanes--
-      return this.#sender.one(operation, call).finally(() => void this.#drain())
+      return this.#sender
+        .one(operation, call)
+        .then((result) => this.#measure(operation, result))
+        .finally(() => void this.#drain())
     }
     const group = groupOf(operation)
     const queue = this.#queues.get(group) ?? new Set()
@@ -56,11 +63,16 @@ export class Coalescer {
     return new Promise((resolve, reject) => queue.add(new Pending(operation, call, resolve, reject)))
   }
 
+  #measure({ kind }: Coalescable, result: Success): Success {
+    if (kind === 'get') this.#valueBytes += ((result.value?.length ?? 0) - this.#valueBytes) * VALUE_WEIGHT
+    return result
+  }
+
   /** Sends batches on the caller's lane until the queues are empty, and then frees the lane. */
   async #drain(): Promise<void> {
     for (let [next] = this.#queues; next !== undefined; [next] = this.#queues) {
       const [group, queue] = next
-      const batch = takeBatch(queue)
+      const batch = takeBatch(queue, this.#valueBytes)
       this.#queues.delete(group)
       if (queue.size > 0) this.#queues.set(group, queue)
       await this.#send(batch)
@@ -95,7 +107,7 @@ export class Coalescer {
             )
       for (const [i, pending] of batch.entries()) {
         const result = present(results[i], 'the result of a coalesced operation')
-        if (result.ok) pending.resolve(result)
+        if (result.ok) pending.resolve(this.#measure(pending.operation, result))
         else fail(pending, result.error)
       }
     } catch (error) {
@@ -179,12 +191,13 @@ function groupOf(operation: Coalescable): string {
   return 'ttlSeconds' in operation && operation.ttlSeconds !== undefined ? `${operation.kind}-with-ttl` : operation.kind
 }
 
-function takeBatch(queue: Set<Pending>): Pending[] {
+function takeBatch(queue: Set<Pending>, valueBytes: number): Pending[] {
   const batch: Pending[] = []
   let bytes = 0
   for (const pending of queue) {
     const { operation } = pending
     bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0)
+    if (operation.kind === 'get') bytes += valueBytes
     if (batch.length === OPERATIONS_MAX || (batch.length > 0 && bytes > BYTES_MAX)) break
     queue.delete(pending)
     batch.push(pending)

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import type { Key } from '../../../shard-map/index.ts'
 import { latin1ToBytes } from '../../base/index.ts'
 import type { Item } from '../../protocol/index.ts'
+import { objectPieces, SLICE_BYTES } from './pieces.ts'
 
 const NO_LIFETIME = {}
 
@@ -53,6 +54,12 @@ export function jsonItem(item: Item, keysOnly: boolean): JsonItem {
     revision: item.revision,
     expiresIn: item.expiresInSeconds,
   }
+}
+
+/** The JSON text of `jsonItem`, in pieces. */
+export function itemPieces(item: Item, keysOnly: boolean): Iterable<string> {
+  if (keysOnly || item.value.length <= SLICE_BYTES) return [JSON.stringify(jsonItem(item, keysOnly))]
+  return objectPieces({ ...jsonItem(item, true), value: item.value })
 }
 
 export function jsonLifetime(seconds: number | undefined): { readonly expiresIn?: number } {

@@ -6,7 +6,8 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { bytesToLatin1, type Clock, EMPTY_BYTES, type Timer } from '../../base/index.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseBody } from '../http/carrier.ts'
+import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from '../http/carrier.ts'
+import { DirectStream } from '../http/direct-stream.ts'
 import type { UnreadResponses } from '../http/unread-responses.ts'
 import type { GatewayLimits } from '../options.ts'
 import { FastRequest, type Responder } from './fast-request.ts'
@@ -104,6 +105,29 @@ export class FastConnection implements Responder {
     socket.uncork()
     answer.writableLength = socket.writableLength
     this.#host.unread.note(answer, socket)
+  }
+
+  /** Uses chunked transfer coding, so the response must have a body. */
+  stream(status: number, headers: string[], isLast: boolean): ResponseStream {
+    const { socket } = this
+    headers.push('Transfer-Encoding', 'chunked')
+    socket.write(this.#host.heads.write(status, headers, isLast ? undefined : this.#host.limits.keepAliveMs), 'latin1')
+    return new DirectStream(status, socket, {
+      write: (chunk) => {
+        if (chunk.length === 0) return true
+        const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
+        socket.cork()
+        socket.write(`${bytes.length.toString(16)}\r\n`)
+        socket.write(bytes)
+        const hasRoom = socket.write('\r\n')
+        socket.uncork()
+        return hasRoom
+      },
+      end: () => {
+        this.#whenClosed = undefined
+        if (socket.writable) this.#sendAndWait('', '0\r\n\r\n', isLast)
+      },
+    })
   }
 
   #sent(isLast: boolean): void {

@@ -1,11 +1,10 @@
 /** The carrier for a fully received fast-path request. */
 import type { Socket } from 'node:net'
-import { AssertionFailure } from '../../base/index.ts'
 import type { BodySink } from '../http/body.ts'
-import type { Carrier, ResponseBody } from '../http/carrier.ts'
+import type { Carrier, ResponseBody, ResponseStream } from '../http/carrier.ts'
 import type { RequestHead } from './request-head.ts'
 
-export type Responder = Pick<Carrier, 'send' | 'whenClosed'> & { readonly socket: Socket }
+export type Responder = Pick<Carrier, 'send' | 'stream' | 'whenClosed'> & { readonly socket: Socket }
 
 export class FastRequest implements Carrier {
   readonly #connection: Responder
@@ -59,8 +58,8 @@ export class FastRequest implements Carrier {
     this.#connection.send(status, headers, body, isLast || this.#head.section.isLast)
   }
 
-  stream(): never {
-    throw new AssertionFailure('a streaming route must not use the fast path')
+  stream(status: number, headers: string[], isLast: boolean): ResponseStream {
+    return this.#connection.stream(status, headers, isLast || this.#head.section.isLast)
   }
 
   whenClosed(run: () => void): void {

@@ -3,12 +3,24 @@
  * because a list of millions of tiny chunks would use far more memory than the body.
  */
 import type { IncomingMessage } from 'node:http'
-import { EMPTY_BYTES } from '../../base/index.ts'
+import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
 
 export const NO_BODY = Buffer.from(EMPTY_BYTES)
 
 const GROWTH_BYTES_MIN = 16 * 1024
+
+/** The copies of a body: as received, as decoded, and as a command. */
+const COPIES = 3
+/** The objects of a parsed batch take about this much per byte of short operations, and at most this much in total. */
+const OBJECT_BYTES_PER_BYTE = 12
+const OBJECT_BYTES_MAX = 32 * 1024 * 1024
+
+/** The memory that a request needs for a body of this size. */
+export function bodyCost(bytes: number, isBatch: boolean): number {
+  if (bytes <= LIMITS.smallRequestBytes) return bytes
+  return COPIES * bytes + (isBatch ? Math.min(OBJECT_BYTES_PER_BYTE * bytes, OBJECT_BYTES_MAX) : 0)
+}
 
 export interface BodySink {
   /** Accounts for received bytes. Returning false stops collection. */
@@ -20,7 +32,7 @@ export interface BodySink {
 
 /** `declaredBytes` is undefined for a chunked body. */
 export function collectBody(incoming: IncomingMessage, declaredBytes: number | undefined, sink: BodySink): void {
-  const body = new BodyBuffer()
+  const body = new BodyBuffer(declaredBytes)
   incoming.on('data', (chunk: Buffer) => {
     if (!sink.takeBytes(chunk.length)) return
     body.append(chunk)
@@ -33,18 +45,25 @@ export class BodyBuffer {
   bytes: Buffer = NO_BODY
   #buffer: Buffer | undefined
 
+  readonly #declaredBytes: number
+
+  constructor(declaredBytes = 0) {
+    this.#declaredBytes = declaredBytes
+  }
+
   append(chunk: Buffer): void {
     const used = this.bytes.length
-    this.#buffer = used === 0 ? chunk : appended(this.#buffer ?? this.bytes, used, chunk)
+    this.#buffer = used === 0 ? chunk : appended(this.#buffer ?? this.bytes, used, chunk, this.#declaredBytes)
     this.bytes = used === 0 ? chunk : this.#buffer.subarray(0, used + chunk.length)
   }
 }
 
 /** Appends `chunk` after the first `used` bytes of `buffer`, reallocating if necessary. */
-function appended(buffer: Buffer, used: number, chunk: Buffer): Buffer {
+function appended(buffer: Buffer, used: number, chunk: Buffer, declaredBytes: number): Buffer {
   const needed = used + chunk.length
+  const capacity = declaredBytes >= needed ? declaredBytes : Math.max(GROWTH_BYTES_MIN, 2 * needed)
   // A buffer of exactly the used size may be a received chunk, which belongs to Node.
-  const target = buffer.length >= needed ? buffer : Buffer.allocUnsafe(Math.max(GROWTH_BYTES_MIN, 2 * needed))
+  const target = buffer.length >= needed ? buffer : Buffer.allocUnsafe(capacity)
   if (target !== buffer) buffer.copy(target, 0, 0, used)
   chunk.copy(target, used)
   return target

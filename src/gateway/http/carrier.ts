@@ -4,7 +4,6 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Clock } from '../../base/index.ts'
 import type { BodySink } from './body.ts'
 
 /** Bodies up to this size are sent as latin1 text in the same write as the head. */
@@ -46,8 +45,10 @@ export interface Carrier {
 export interface ResponseStream {
   readonly status: number
   /** Returns false to signal backpressure. */
-  write(text: string): boolean
-  /** Resolves to true once writable, or false if the client disconnected or stalled for `stallMsMax`. */
-  drained(clock: Clock, stallMsMax: number): Promise<boolean>
+  write(chunk: string | Uint8Array): boolean
+  /** Resolves to true once writable, or to false if the client disconnected or the stream was aborted. */
+  drained(): Promise<boolean>
   end(): void
+  /** Disconnects the client. */
+  abort(): void
 }

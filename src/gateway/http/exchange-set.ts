@@ -1,13 +1,12 @@
 /**
  * The requests in progress of one gateway. A periodic sweep over all of them finds stalled bodies, passed deadlines and
- * clients that disconnected, which saves a timer per request. It also limits the number of requests and their total
- * body bytes.
+ * clients that disconnected, which saves a timer per request.
  */
 import type { Duplex } from 'node:stream'
-import { type Clock, present, type Timer } from '../../base/index.ts'
+import { type Clock, LIMITS, type MemoryPool, present, type Timer } from '../../base/index.ts'
 import { type FlotillaError, timeout } from '../../protocol/index.ts'
 import { refusal } from '../failures.ts'
-import { DEADLINE_GRACE_MS, SWEEP_INTERVAL_MS } from '../limits.ts'
+import { CONTENDED_STALL_MS, DEADLINE_GRACE_MS, SWEEP_INTERVAL_MS } from '../limits.ts'
 import type { GatewayLimits } from '../options.ts'
 import type { Exchange } from './exchange.ts'
 import { UnreadResponses } from './unread-responses.ts'
@@ -36,16 +35,17 @@ export class ExchangeSet {
   readonly #unfinished = new Map<Exchange, number>()
   readonly unread: UnreadResponses
   readonly #bodies = new WeakMap<Exchange, Watched>()
-  #bodyBytes = 0
+  readonly memory: MemoryPool
   #begun = 0
   #answered = 0
   #timer: Timer | undefined
   #whenEmpty: (() => void) | undefined
 
-  constructor(clock: Clock, limits: GatewayLimits) {
+  constructor(clock: Clock, limits: GatewayLimits, memory: MemoryPool) {
+    this.memory = memory
     this.#clock = clock
     this.#limits = limits
-    this.unread = new UnreadResponses(limits)
+    this.unread = new UnreadResponses(limits, clock, memory)
   }
 
   get size(): number {
@@ -63,7 +63,7 @@ export class ExchangeSet {
   }
 
   get bodyBytes(): number {
-    return this.#bodyBytes
+    return this.#open.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
   }
 
   add(exchange: Exchange): void {
@@ -95,17 +95,6 @@ export class ExchangeSet {
     return open.sort((left, right) => left.number - right.number)
   }
 
-  /** False when all bodies together would hold too much memory. */
-  reserveBytes(bytes: number): boolean {
-    if (this.#bodyBytes + bytes > this.#limits.bodyBytesInflightMax) return false
-    this.#bodyBytes += bytes
-    return true
-  }
-
-  releaseBytes(bytes: number): void {
-    this.#bodyBytes -= bytes
-  }
-
   /** Resolves when nothing is in progress. */
   async empty(): Promise<void> {
     if (this.size === 0) return
@@ -123,11 +112,12 @@ export class ExchangeSet {
     this.#timer = this.#clock.after(SWEEP_INTERVAL_MS, () => {
       this.#timer = undefined
       this.#sweep(this.#clock.nowMs())
-      if (this.size > 0 || this.#unfinished.size > 0) this.#arm()
+      if (this.size > 0 || this.#unfinished.size > 0 || this.unread.bytes > 0) this.#arm()
     })
   }
 
   #sweep(nowMs: number): void {
+    this.unread.makeRoom()
     // Iterate over a copy, since the sweep removes entries.
     for (const exchange of [...this.#open]) {
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
@@ -156,13 +146,15 @@ export class ExchangeSet {
 
   #sweepReading(exchange: Exchange, nowMs: number): void {
     const watched = this.#bodies.get(exchange)
+    const isContended = this.memory.hasWaiters && exchange.memory.bytes > LIMITS.smallRequestBytes
+    const stallMsMax = isContended ? CONTENDED_STALL_MS : this.#limits.stallMsMax
     if (nowMs > exchange.deadlineMs) exchange.failBody(slowBody())
     else if (watched === undefined) {
       this.#bodies.set(exchange, { receivedBytes: exchange.receivedBytes, changedMs: nowMs })
     } else if (watched.receivedBytes !== exchange.receivedBytes) {
       watched.receivedBytes = exchange.receivedBytes
       watched.changedMs = nowMs
-    } else if (nowMs - watched.changedMs > this.#limits.stallMsMax) exchange.failBody(slowBody())
+    } else if (nowMs - watched.changedMs > stallMsMax) exchange.failBody(slowBody())
   }
 }
 

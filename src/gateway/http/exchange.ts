@@ -1,17 +1,24 @@
 /**
- * The state of one HTTP request: its deadline, grant, body accounting, trace and metrics. Handlers use it both under
+ * The state of one HTTP request: its deadline, grant, memory, trace and metrics. Handlers use it both under
  * Hono and on the fast path. Only the first response is sent, so a handler's response after the deadline is ignored.
  */
 import { validateHeaderValue } from 'node:http'
-import { AssertionFailure, Cancellation, type CancelSignal, present } from '../../base/index.ts'
-import { ERROR_TABLE, type ErrorValue, FlotillaError, internal } from '../../protocol/index.ts'
+import {
+  AssertionFailure,
+  Cancellation,
+  type CancelSignal,
+  type MemoryPool,
+  present,
+  Reservation,
+} from '../../base/index.ts'
+import { ERROR_TABLE, type ErrorValue, FlotillaError, internal, memoryExhausted } from '../../protocol/index.ts'
 import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
 import { refusal } from '../failures.ts'
 import type { Grant } from '../middleware/access.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
 import type { Services } from '../services.ts'
-import { type BodySink, NO_BODY } from './body.ts'
+import { type BodySink, bodyCost, NO_BODY } from './body.ts'
 import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
 import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
 import { EMPTY_QUERY, Query } from './query.ts'
@@ -20,6 +27,7 @@ import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-sp
 import { addServedHeaders, printable } from './served-headers.ts'
 import { slowRequestOf } from './slow-request.ts'
 import { parseTarget, type Target } from './target.ts'
+import type { UnreadResponses } from './unread-responses.ts'
 
 type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
 
@@ -44,10 +52,9 @@ const CALLS_MAX = 1_000
 
 /** Tracks in-flight requests and their memory. */
 interface ExchangeOwner {
+  readonly memory: MemoryPool
+  readonly unread: UnreadResponses
   add(exchange: Exchange): void
-  /** False when all bodies together would hold too much memory. */
-  reserveBytes(bytes: number): boolean
-  releaseBytes(bytes: number): void
   /** Called when a streaming response starts. */
   streams(exchange: Exchange): void
   /** Called when the response is complete. */
@@ -83,6 +90,8 @@ export class Exchange implements BodySink, CallWitness {
   /** Body bytes received; tells a slow body from one that stalled. */
   receivedBytes = 0
   readonly carrier: Carrier
+  /** Covers the body and the values read, until the response is complete. */
+  readonly memory: Reservation
   readonly #owner: ExchangeOwner
   readonly #headers: string[]
   /** The first shard call. Further calls are rare and stored separately. */
@@ -90,7 +99,10 @@ export class Exchange implements BodySink, CallWitness {
   #moreCalls: CallAccount[] | undefined
   #query: Query | undefined
   #cancellation: Cancellation | undefined
-  #reservedBytes = 0
+  /** Set for a data request that has left the limiter, but can still count as slow. */
+  #isTimed = false
+  /** The size of the last chunk of a stream. */
+  #chunkBytes = 0
   #closesConnection = false
   #isTagged = false
   #stream: ResponseStream | undefined
@@ -101,6 +113,7 @@ export class Exchange implements BodySink, CallWitness {
     this.services = services
     this.#owner = owner
     this.carrier = carrier
+    this.memory = new Reservation(owner.memory, this)
     this.target = parseTarget(carrier.url)
     this.method = carrier.method
     this.startedMs = services.clock.nowMs()
@@ -189,14 +202,29 @@ export class Exchange implements BodySink, CallWitness {
     return this.carrier.isAbandoned
   }
 
+  /** Waits for more memory. Rejects with OVERLOADED at the deadline. */
+  async reserve(bytes: number): Promise<void> {
+    if (!(await this.memory.pool.grow(this.memory, bytes, this.deadlineMs))) throw new FlotillaError(memoryExhausted())
+  }
+
+  /** Frees the request's slot, so that waiting requests cannot lock out the small ones. */
+  waitsForMemory(): void {
+    this.#isTimed ||= this.limiter !== undefined
+    this.#leaveLimiter()
+  }
+
+  #leaveLimiter(): void {
+    this.limiter?.withdraw()
+    this.limiter = undefined
+  }
+
   // Request body
 
   /** Returns the body synchronously if it is complete and within limits. Otherwise use `readBody`. */
   takeBody(bytesMax: number): Buffer | undefined {
     const { body } = this.carrier
     if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
-    if (!this.#owner.reserveBytes(body.length)) return undefined
-    this.#reservedBytes += body.length
+    if (!this.memory.pool.tryGrow(this.memory, bodyCost(body.length, this.target.kind === 'path'))) return undefined
     this.receivedBytes += body.length
     this.#bodyIsComing = false
     return body
@@ -204,7 +232,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /**
    * The whole body. Throws `tooLargeCode` as soon as it is known to exceed `bytesMax`, without reading the rest;
-   * OVERLOADED when all requests together hold too much; REQUEST_TIMEOUT when it stalls. Not an async function: that
+   * OVERLOADED if there is no memory for it in time; REQUEST_TIMEOUT when it stalls. Not an async function: that
    * would be a second promise per write.
    */
   readBody(bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> | Buffer {
@@ -213,6 +241,13 @@ export class Exchange implements BodySink, CallWitness {
     const declaredBytes = declared === undefined ? undefined : Number(declared)
     if (declaredBytes === 0) return NO_BODY
     if (declaredBytes !== undefined && declaredBytes > bytesMax) throw bodyTooLarge(tooLargeCode, bytesMax)
+    const cost = bodyCost(declaredBytes ?? 0, this.target.kind === 'path')
+    if (this.memory.pool.tryGrow(this.memory, cost)) return this.#collect(declaredBytes, bytesMax, tooLargeCode)
+    return this.reserve(cost).then(() => this.#collect(declaredBytes, bytesMax, tooLargeCode))
+  }
+
+  #collect(declaredBytes: number | undefined, bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> {
+    if (this.phase === 'done') throw clientGone()
     this.phase = 'reading'
     return new Promise((resolve, reject) => {
       this.#wanted = { bytesMax, tooLargeCode, resolve, reject }
@@ -224,13 +259,11 @@ export class Exchange implements BodySink, CallWitness {
     if (this.phase !== 'reading' || this.#wanted === undefined) return false
     this.receivedBytes += bytes
     const { bytesMax, tooLargeCode } = this.#wanted
+    // Positive only if the length was not declared.
+    const missingBytes = bodyCost(this.receivedBytes, this.target.kind === 'path') - this.memory.bytes
     if (this.receivedBytes > bytesMax) this.#refuseBody(bodyTooLarge(tooLargeCode, bytesMax))
-    else if (!this.#owner.reserveBytes(bytes))
-      this.#refuseBody(refusal('OVERLOADED', 'too many bodies are in progress'))
-    else {
-      this.#reservedBytes += bytes
-      return true
-    }
+    else if (this.memory.pool.tryGrow(this.memory, missingBytes)) return true
+    else this.#refuseBody(new FlotillaError(memoryExhausted()))
     return false
   }
 
@@ -286,12 +319,21 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   sendBytes(status: number, contentType: string, body: ResponseBody, caching = NOT_STORED): void {
-    if (this.#isTagged) {
-      this.#headers.push('Content-Encoding', 'identity')
-      caching += ', no-transform'
-    }
-    this.#headers.push('Content-Type', contentType, 'Content-Length', String(body.length), 'Cache-Control', caching)
+    this.#contentHeaders(contentType, body.length, caching)
     this.#send(status, this.isHead ? undefined : body)
+  }
+
+  /** Responds to a HEAD request without building the body. */
+  sendHead(contentType: string, length: number): void {
+    this.#contentHeaders(contentType, length, NOT_STORED)
+    this.#send(200, undefined)
+  }
+
+  #contentHeaders(contentType: string, length: number | undefined, caching: string): void {
+    if (this.#isTagged) this.#headers.push('Content-Encoding', 'identity')
+    this.#headers.push('Content-Type', contentType)
+    if (length !== undefined) this.#headers.push('Content-Length', String(length))
+    this.#headers.push('Cache-Control', this.#isTagged ? `${caching}, no-transform` : caching)
   }
 
   sendText(status: number, contentType: string, text: string): void {
@@ -354,32 +396,44 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Starts a streaming response. Continue with `write` and `endStream`. */
   startStream(status: number, contentType: string): void {
+    this.#isTimed = false
+    this.#startStream(status, contentType, true)
+  }
+
+  /** Like `startStream`, for an ordinary response that is too large to encode at once. */
+  startLargeResponse(contentType: string): void {
+    this.#isTimed ||= this.limiter !== undefined
+    this.#startStream(200, contentType, false)
+  }
+
+  #startStream(status: number, contentType: string, isLive: boolean): void {
     if (this.phase === 'done' || this.phase === 'streaming') return
     this.phase = 'streaming'
     this.#owner.streams(this)
-    this.limiter?.withdraw()
-    this.limiter = undefined
-    this.#headers.push('Content-Type', contentType, 'Cache-Control', NOT_STORED)
+    this.#leaveLimiter()
+    this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
-    this.#headers.push('X-Accel-Buffering', 'no')
+    if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
     this.#stream = this.carrier.stream(status, this.#headers, this.services.isDraining())
   }
 
   /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
-  async write(text: string): Promise<void> {
-    if (!this.writeNow(text)) await this.drained()
+  async write(chunk: string | Uint8Array): Promise<void> {
+    if (!this.writeNow(chunk)) await this.drained()
   }
 
   /** Returns false on backpressure; wait for `drained`. Throws CLOSED if the client has disconnected. */
-  writeNow(text: string): boolean {
+  writeNow(chunk: string | Uint8Array): boolean {
     // Once the stream has ended, the connection may be carrying another response.
     if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
-    return present(this.#stream, 'the stream').write(text)
+    this.#chunkBytes = chunk.length
+    return present(this.#stream, 'the stream').write(chunk)
   }
 
   async drained(): Promise<void> {
-    const { clock, limits } = this.services
-    if (!(await present(this.#stream, 'the stream').drained(clock, limits.streamStallMsMax))) throw clientGone()
+    const { streamStallMsMax } = this.services.limits
+    const stream = present(this.#stream, 'the stream')
+    if (!(await this.#owner.unread.drain(stream, this.#chunkBytes, streamStallMsMax))) throw clientGone()
   }
 
   endStream(): void {
@@ -403,6 +457,7 @@ export class Exchange implements BodySink, CallWitness {
     if (this.phase === 'done') return
     this.#done(499)
     this.carrier.abandon?.()
+    this.#stream?.abort()
     this.#wanted?.reject(clientGone())
   }
 
@@ -428,14 +483,14 @@ export class Exchange implements BodySink, CallWitness {
 
   #done(status: number): void {
     this.phase = 'done'
-    if (this.#reservedBytes > 0) this.#owner.releaseBytes(this.#reservedBytes)
+    this.memory.pool.close(this.memory)
     this.#owner.remove(this)
     this.whenAnswered?.(status)
     if (this.span !== undefined) endRequestSpan(this.services, this.span, this, status)
     const tookMs = this.services.clock.nowMs() - this.startedMs
     const { slow } = this.services
-    // Only non-streaming data requests have a limiter, and only they can count as slow.
-    if (tookMs >= slow.afterMs && this.limiter !== undefined)
+    // Only data requests can count as slow, and not those that stream for as long as the client reads.
+    if (tookMs >= slow.afterMs && (this.limiter !== undefined || this.#isTimed))
       slow.take(slowRequestOf(this, status, tookMs, slow.keepsKeys))
     this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs)
     this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)

@@ -40,7 +40,7 @@ export class MountedCarrier implements Carrier {
 
   async #read(declaredBytes: number, sink: BodySink): Promise<void> {
     if (this.#request.bodyUsed) throw new Error('the body was consumed')
-    const body = new BodyBuffer()
+    const body = new BodyBuffer(declaredBytes)
     // Cancelling the stream could close the connection before the client has received the rejection.
     for await (const chunk of this.#request.body?.values({ preventCancel: true }) ?? []) {
       if (!sink.takeBytes(chunk.length)) return

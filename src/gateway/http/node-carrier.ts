@@ -4,9 +4,10 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { bytesToLatin1, present } from '../../base/index.ts'
+import { bytesToLatin1 } from '../../base/index.ts'
 import { type BodySink, collectBody } from './body.ts'
 import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
+import { DirectStream } from './direct-stream.ts'
 import type { ResponseBuilder } from './response-builder.ts'
 import type { UnreadResponses } from './unread-responses.ts'
 
@@ -71,7 +72,9 @@ export class NodeCarrier implements Carrier {
 
   stream(status: number, headers: string[], isLast: boolean): ResponseStream {
     if (isLast) headers.push('Connection', 'close')
-    return present(this.#builder, 'the Hono response of a streaming route').stream(status, headers)
+    if (this.#builder !== undefined) return this.#builder.stream(status, headers)
+    const outgoing = this.#outgoing.writeHead(status, headers)
+    return new DirectStream(status, outgoing, { write: (chunk) => outgoing.write(chunk), end: () => outgoing.end() })
   }
 
   whenClosed(run: () => void): void {

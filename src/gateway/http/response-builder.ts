@@ -1,5 +1,4 @@
 /** Turns an exchange's output into the `Response` that its Hono handler returns. */
-import type { Clock } from '../../base/index.ts'
 import type { ResponseBody, ResponseStream } from './carrier.ts'
 
 /** A stream applies backpressure once this much is queued, like a socket. */
@@ -88,23 +87,22 @@ class BodyStream implements ResponseStream {
     )
   }
 
-  write(text: string): boolean {
-    if (text !== '') this.#controller?.enqueue(Buffer.from(text))
+  write(chunk: string | Uint8Array): boolean {
+    if (chunk.length > 0) this.#controller?.enqueue(Buffer.from(chunk))
     return this.#hasRoom
   }
 
-  async drained(clock: Clock, stallMsMax: number): Promise<boolean> {
-    if (this.#controller !== undefined && !this.#hasRoom) {
-      const stalled = clock.after(stallMsMax, () => {
-        this.#disconnected()
-        this.#finish()
-      })
+  async drained(): Promise<boolean> {
+    if (this.#controller !== undefined && !this.#hasRoom)
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
-      stalled.cancel()
-    }
     return this.#controller !== undefined
+  }
+
+  abort(): void {
+    this.#disconnected()
+    this.#finish()
   }
 
   end(): void {

@@ -1,9 +1,14 @@
 /**
- * Bounds the memory held by responses that do not fit in the socket buffers. One packet can carry a thousand pipelined
- * requests from a client that never reads. Streams apply their own backpressure.
+ * Charges responses that do not fit in the socket buffers to the memory budget, and disconnects their clients if other
+ * requests need that memory. One packet can carry a thousand pipelined requests from a client that never reads.
  */
 import type { Socket } from 'node:net'
+import { type Clock, type MemoryPool, Reservation } from '../../base/index.ts'
+import { CONTENDED_STALL_MS } from '../limits.ts'
+import type { ResponseStream } from './carrier.ts'
 
+/** Even in an exhausted pool, a stream gets this long, because every large write briefly blocks it. */
+const STREAM_GRACE_MS = 250
 /** Smaller backlogs are affordable even at the connection limit. */
 const SMALL_BYTES = 16 * 1024
 
@@ -17,34 +22,42 @@ interface Answer {
 export interface UnreadLimits {
   /** How long a reader may stall. */
   readonly stallMsMax: number
-  /** The limit across all connections. */
-  readonly unreadBytesMax: number
+}
+
+interface Backlog {
+  readonly bytes: number
+  readonly sinceMs: number
 }
 
 export class UnreadResponses {
   readonly #limits: UnreadLimits
   /** Oldest first, with their bytes. */
-  readonly #waiting = new Map<Answer, { readonly bytes: number; readonly socket: Socket }>()
+  readonly #waiting = new Map<Answer, Backlog & { readonly socket: Socket }>()
+  /** The streams that wait for their clients, oldest first. */
+  readonly #streams = new Map<ResponseStream, Backlog>()
   readonly #onSocket = new Map<Socket, Set<Answer>>()
   readonly #watched = new WeakSet<Socket>()
-  #bytes = 0
+  readonly #clock: Clock
+  readonly #memory: Reservation
 
   /** `limits` may change while this runs. */
-  constructor(limits: UnreadLimits) {
+  constructor(limits: UnreadLimits, clock: Clock, pool: MemoryPool) {
+    this.#clock = clock
+    this.#memory = new Reservation(pool)
     this.#limits = limits
   }
 
   /** Total unread bytes. */
   get bytes(): number {
-    return this.#bytes
+    return this.#memory.bytes
   }
 
   /** Tracks a completed response. Cheap if it is already flushed. */
   note(answer: Answer, socket: Socket): void {
     const bytes = answer.writableLength
     if (bytes < SMALL_BYTES || answer.destroyed || socket.destroyed) return
-    this.#waiting.set(answer, { bytes, socket })
-    this.#bytes += bytes
+    this.#waiting.set(answer, { bytes, socket, sinceMs: this.#clock.nowMs() })
+    this.#memory.pool.charge(this.#memory, bytes)
     let others = this.#onSocket.get(socket)
     if (others === undefined) {
       others = new Set()
@@ -55,7 +68,18 @@ export class UnreadResponses {
     others.add(answer)
     answer.once('close', () => this.#forget(answer))
     this.#watch(socket)
-    if (this.#bytes > this.#limits.unreadBytesMax) this.#makeRoom()
+    this.makeRoom()
+  }
+
+  /** Waits until the client has read a stream's last `bytes`. Resolves to false if it is gone, or was disconnected. */
+  async drain(stream: ResponseStream, bytes: number, stallMsMax: number): Promise<boolean> {
+    this.#streams.set(stream, { bytes, sinceMs: this.#clock.nowMs() })
+    this.#memory.pool.charge(this.#memory, bytes)
+    const timer = this.#clock.after(stallMsMax, () => stream.abort())
+    const isOpen = await stream.drained()
+    timer.cancel()
+    if (this.#streams.delete(stream)) this.#release(bytes)
+    return isOpen
   }
 
   /** Node does not notify queued responses when their connection closes, so listen once per socket. */
@@ -67,13 +91,29 @@ export class UnreadResponses {
     })
   }
 
-  /** Closes the connections with the oldest unread responses. */
-  #makeRoom(): void {
-    for (const [answer, { socket }] of this.#waiting) {
-      if (this.#bytes <= this.#limits.unreadBytesMax) return
-      this.#forget(answer)
-      socket.destroy()
+  /** Disconnects the clients that have stalled longest, while memory is short. */
+  makeRoom(): void {
+    for (const [stream, backlog] of this.#streams) {
+      if (!this.#mustYield(backlog, STREAM_GRACE_MS)) break
+      this.#streams.delete(stream)
+      this.#release(backlog.bytes)
+      stream.abort()
     }
+    for (const [answer, backlog] of this.#waiting) {
+      if (!this.#mustYield(backlog, 0)) break
+      this.#forget(answer)
+      backlog.socket.destroy()
+    }
+  }
+
+  #mustYield({ sinceMs }: Backlog, graceMs: number): boolean {
+    const { pool } = this.#memory
+    const stalledMs = this.#clock.nowMs() - sinceMs
+    return pool.isExhausted ? stalledMs >= graceMs : pool.hasWaiters && stalledMs >= CONTENDED_STALL_MS
+  }
+
+  #release(bytes: number): void {
+    this.#memory.pool.shrinkTo(this.#memory, this.#memory.bytes - bytes)
   }
 
   #forget(answer: Answer): void {
@@ -81,7 +121,7 @@ export class UnreadResponses {
     if (unread === undefined) return
     const { bytes, socket } = unread
     this.#waiting.delete(answer)
-    this.#bytes -= bytes
+    this.#release(bytes)
     const others = this.#onSocket.get(socket)
     others?.delete(answer)
     if (others === undefined || others.size > 0) return

@@ -196,7 +196,7 @@ export class PinnedSnapshot implements Snapshot {
     deadlineMs: number,
     { signal, memory }: CallOptions,
   ): Promise<Extract<Reply, { readonly kind: Kind }>> {
-    const attemptMs = kind === 'view-chunk' ? CHUNK_ATTEMPT_MS : ATTEMPT_MS
+    let attemptMs = kind === 'view-chunk' ? CHUNK_ATTEMPT_MS : ATTEMPT_MS
     const { clock } = this.#context
     const backpressure = new Backpressure(this.#context, memory, deadlineMs)
     try {
@@ -214,6 +214,7 @@ export class PinnedSnapshot implements Snapshot {
         const error = typeof reply === 'boolean' ? memoryExhausted() : this.#errorOf(part.store, reply)
         if (reply === false || !error.retryable || clock.nowMs() + PAUSE_MS >= deadlineMs)
           throw new FlotillaError(error)
+        attemptMs *= 2
         await new Promise<void>((resolve) => {
           clock.after(PAUSE_MS, resolve)
         })

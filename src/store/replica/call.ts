@@ -1,7 +1,7 @@
 import type { MemoryBudget } from '../../base/index.ts'
 import { decodeRequest, type ErrorValue, encodeReply, type Reply, type Request } from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
-import { withinBacklog, withinLimits } from './response-size.ts'
+import { isBacklogged, withinBacklog, withinLimits } from './response-size.ts'
 
 /**
  * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
@@ -17,6 +17,8 @@ export interface Call {
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
   observer?: CallObserver | undefined
+  /** Whether a reply of about this size would find the transport congested. */
+  isBacklogged?(bytes: number): boolean
   answer(reply: Reply): void
 }
 
@@ -74,6 +76,10 @@ export class RemoteCall implements Call {
 
   get caller(): string {
     return this.#incoming.from
+  }
+
+  isBacklogged(bytes: number): boolean {
+    return isBacklogged(bytes, this.#incoming, this.#memory)
   }
 
   get wireBytes(): number {

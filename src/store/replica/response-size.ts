@@ -10,9 +10,9 @@ import { deferredForMemory, responseTooLarge } from './errors.ts'
 /** A rejection would be about as long as a reply of this size. */
 const NEGLIGIBLE_BYTES = 256
 /** Keeps the queue to one caller short, because its small replies wait behind the large ones. */
-const CALLER_BACKLOG_BYTES = 8 * 1024 * 1024
+const CALLER_BACKLOG_BYTES = 12 * 1024 * 1024
 /** Small replies, and those that cannot be produced again, may exceed the limits by this factor. */
-const HEADROOM_FACTOR = 3
+const HEADROOM_FACTOR = 2
 
 /** Replaces an oversized reply with an error. Scan pages are already bounded when they are read. */
 export function withinLimits(reply: Reply): Reply {
@@ -20,6 +20,11 @@ export function withinLimits(reply: Reply): Reply {
   const bytes = storedBytesOf(reply)
   if (bytes <= LIMITS.answerValuesBytesMax) return reply
   return { kind: 'error', error: responseTooLarge(reply.kind === 'get' ? 'none' : 'applied', bytes) }
+}
+
+/** Whether a read should wait. The limits are lower than for replies, which leaves room for the running reads. */
+export function isBacklogged(bytes: number, incoming: IncomingRequest, memory: MemoryBudget): boolean {
+  return !incoming.hasRoom(bytes, CALLER_BACKLOG_BYTES / 3, memory.replyBytesMax / 2)
 }
 
 /** Replaces a reply with an error if too many bytes already wait for the transport. */

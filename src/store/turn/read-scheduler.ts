@@ -4,15 +4,20 @@
  *
  * Waiting reads are queued per caller, point reads apart from larger ones, and the queues take turns. A queue with a
  * backlog serves its newest read first (adaptive LIFO), so that a burst does not delay the requests after it.
+ * Reads also wait while their replies could not be sent, because they would only be rejected afterwards.
  */
-import { type Clock, LIMITS, type MemoryBudget, type MemoryShare } from '../../base/index.ts'
+import { type Clock, LIMITS, type MemoryBudget, type MemoryShare, type Timer } from '../../base/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { closing, deferredForMemory } from '../replica/errors.ts'
 
 const BACKLOG_MS = 100
 const TURN_BYTES = 8 * LIMITS.valueBytesMax
-/** Larger slices no longer save noticeable time. */
-const SLICE_KEYS_MAX = 128
+/** The bytes that the running reads are expected to return. Verifying and encoding more would stall the event loop. */
+const EXPECTED_BYTES_MAX = 4 * LIMITS.valueBytesMax
+/** The average utilisation follows about this many reserved bytes. */
+const AVERAGED_BYTES = 32 * LIMITS.valueBytesMax
+/** The transport does not announce that its backlog has drained. */
+const POLL_MS = 5
 
 interface WaitingRead {
   readonly call: Call
@@ -35,6 +40,9 @@ export class ReadScheduler {
   /** In the order of their turns. None is empty. */
   readonly #queues = new Map<string, WaitingRead[]>()
   #turnBytes = 0
+  /** A moving average of the fraction of its reservation that a read returns. */
+  #utilisation = 0
+  #poll: Timer | undefined
   #isDispatching = false
   #isScheduled = false
 
@@ -44,7 +52,7 @@ export class ReadScheduler {
     this.#share = memory.reads
     this.#clock = clock
     this.#flush = flush
-    this.sliceKeys = Math.min(SLICE_KEYS_MAX, Math.ceil(memory.reads.limitBytes / 3 / LIMITS.valueBytesMax))
+    this.sliceKeys = Math.ceil(memory.reads.limitBytes / 3 / LIMITS.valueBytesMax)
   }
 
   /** The most memory that a get of this many keys needs. */
@@ -53,16 +61,21 @@ export class ReadScheduler {
   }
 
   /** If true, the caller may `start` its read. Otherwise it must `wait`. */
-  admits(bytes: number): boolean {
-    return (this.#queues.size === 0 || this.#isDispatching) && this.#fits(bytes)
+  admits(call: Call, bytes: number): boolean {
+    return this.#fits(bytes) && (this.#isDispatching || (this.#queues.size === 0 && this.#canReply(call, bytes)))
   }
 
   start(bytes: number): void {
     this.#share.usedBytes += bytes
   }
 
-  finish(bytes: number): void {
+  finish(bytes: number, readBytes: number): void {
     this.#share.usedBytes -= bytes
+    this.#utilisation += (readBytes - this.#utilisation * bytes) / (AVERAGED_BYTES + bytes)
+    this.#schedule()
+  }
+
+  #schedule(): void {
     if (this.#queues.size === 0 || this.#isScheduled) return
     // Deferred, so that the successors of one fetch share a fetch too.
     this.#isScheduled = true
@@ -75,6 +88,7 @@ export class ReadScheduler {
     const queue = this.#queues.get(name)
     if (queue === undefined) this.#queues.set(name, [{ call, bytes, retry }])
     else queue.push({ call, bytes, retry })
+    this.#schedule()
   }
 
   /** Rejects reads after half of their timeout, while the reply can still reach the router. */
@@ -105,7 +119,12 @@ export class ReadScheduler {
 
   #fits(bytes: number): boolean {
     const { usedBytes, limitBytes } = this.#share
-    return usedBytes === 0 || usedBytes + bytes <= limitBytes
+    return usedBytes === 0 || (usedBytes + bytes <= limitBytes && usedBytes * this.#utilisation < EXPECTED_BYTES_MAX)
+  }
+
+  /** A point read waits only for the backlog of its own caller. */
+  #canReply(call: Call, bytes: number): boolean {
+    return call.isBacklogged?.(bytes > LIMITS.valueBytesMax ? bytes * this.#utilisation : 0) !== true
   }
 
   #dispatch(): void {
@@ -115,22 +134,28 @@ export class ReadScheduler {
     for (let read = this.#takeNext(nowMs); read !== undefined; read = this.#takeNext(nowMs)) read.retry()
     this.#isDispatching = false
     this.#flush()
+    this.#poll?.cancel()
+    if (this.#queues.size > 0) this.#poll = this.#clock.after(POLL_MS, () => this.#schedule())
   }
 
   #takeNext(nowMs: number): WaitingRead | undefined {
-    const [first] = this.#queues
-    if (first === undefined) return undefined
-    const [name, queue] = first
-    const index = nowMs - (queue[0] as WaitingRead).call.arrivedMs > BACKLOG_MS ? queue.length - 1 : 0
-    const read = queue[index] as WaitingRead
-    if (!this.#fits(read.bytes)) return undefined
-    queue.splice(index, 1)
-    this.#turnBytes += read.bytes
-    if (queue.length === 0 || this.#turnBytes >= TURN_BYTES) {
-      this.#turnBytes = 0
-      this.#queues.delete(name)
-      if (queue.length > 0) this.#queues.set(name, queue)
+    for (const [name, queue] of this.#queues) {
+      const index = nowMs - (queue[0] as WaitingRead).call.arrivedMs > BACKLOG_MS ? queue.length - 1 : 0
+      const read = queue[index] as WaitingRead
+      if (!this.#canReply(read.call, read.bytes)) continue
+      if (!this.#fits(read.bytes)) return undefined
+      queue.splice(index, 1)
+      this.#chargeTurn(name, queue, read.bytes)
+      return read
     }
-    return read
+    return undefined
+  }
+
+  #chargeTurn(name: string, queue: WaitingRead[], bytes: number): void {
+    this.#turnBytes += bytes
+    if (queue.length > 0 && this.#turnBytes < TURN_BYTES) return
+    this.#turnBytes = 0
+    this.#queues.delete(name)
+    if (queue.length > 0) this.#queues.set(name, queue)
   }
 }

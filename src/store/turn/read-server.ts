@@ -8,7 +8,14 @@ import {
   type SuspendAwareClock,
 } from '../../base/index.ts'
 import { decodeTransactionRecord, type KvRecord, type LockConflict, transactionRecordRow } from '../../machine/index.ts'
-import type { DecisionRequest, Found, Item, ListRequest, Request } from '../../protocol/index.ts'
+import {
+  bytesOfItems,
+  type DecisionRequest,
+  type Found,
+  type Item,
+  type ListRequest,
+  type Request,
+} from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call } from '../replica/call.ts'
@@ -115,7 +122,7 @@ export class ReadServer {
       values = appended(values, known === null ? undefined : readRecord(known))
     }
     const cost = this.#scheduler.getCost(keys.length - values.length)
-    if (cost > 0 && !this.#scheduler.admits(cost)) {
+    if (cost > 0 && !this.#scheduler.admits(call, cost)) {
       this.#defer(replica, call, cost)
       return
     }
@@ -146,13 +153,14 @@ export class ReadServer {
     const { dataGeneration } = replica
     const scheduler = this.#scheduler
     const run = (fetched: FetchedValues, offset: number): void => {
-      scheduler.finish(cost)
+      let bytes = 0
+      for (let i = 0; i < keys.length; i++) bytes += fetched[offset + i]?.length ?? 0
+      scheduler.finish(cost, bytes)
       if (replica.dataGeneration !== dataGeneration) {
         answerError(call, replicaReplaced(replica.group))
         return
       }
       if (fetched.length < keys.length) {
-        const bytes = fetched.reduce((sum, record) => sum + (record?.length ?? 0), 0)
         answerError(call, responseTooLarge('none', Math.ceil((bytes / fetched.length) * keys.length)))
         return
       }
@@ -167,7 +175,7 @@ export class ReadServer {
     const { sliceKeys } = scheduler
     if (keys.length <= sliceKeys) {
       this.#fetcher.fetch(keys, run, (reason) => {
-        scheduler.finish(cost)
+        scheduler.finish(cost, 0)
         this.#rejectCorrupt(replica, dataGeneration, call, reason)
       })
       return
@@ -179,7 +187,7 @@ export class ReadServer {
   }
 
   #failRead(replica: Replica, dataGeneration: number, call: Call, cost: number, error: unknown): void {
-    this.#scheduler.finish(cost)
+    this.#scheduler.finish(cost, 0)
     const reason = corruptionIn(error)
     if (reason === undefined) this.#crash(error)
     else this.#rejectCorrupt(replica, dataGeneration, call, reason)
@@ -311,7 +319,7 @@ export class ReadServer {
     answer: (page: ScanPage, met: LockConflict | undefined) => void,
   ): void {
     const cost = scanCost(request.bytesMax)
-    if (!this.#scheduler.admits(cost)) {
+    if (!this.#scheduler.admits(call, cost)) {
       this.#defer(replica, call, cost)
       return
     }
@@ -326,7 +334,7 @@ export class ReadServer {
     const locked = replica.machine.locks?.within({ start, end }, 'read') ?? []
     this.#data.scan({ start, end, reverse, keysOnly: false, itemsMax, bytesMax }).then(
       (page) => {
-        this.#scheduler.finish(cost)
+        this.#scheduler.finish(cost, bytesOfItems(page.items))
         const met = locked.find(({ key }) => isOnPage(key, page, reverse))
         if (replica.dataGeneration === dataGeneration) answer(page, met)
         else answerError(call, replicaReplaced(replica.group))

@@ -1,6 +1,13 @@
 import type { Clock, ClusterTime, DiskState, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, extended, isShortOfRoom, LIMITS } from '../../base/index.ts'
-import { type Item, type KeySpan, overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
+import {
+  type Item,
+  type KeySpan,
+  overloaded,
+  type Reply,
+  storedBytesOf,
+  type ViewRequest,
+} from '../../protocol/index.ts'
 import { type DataKey, type DataStore, DataStoreError, type PinnedData } from '../../storage/index.ts'
 import { answerError, type Call, LocalCall } from '../replica/call.ts'
 import { notReady, snapshotLost } from '../replica/errors.ts'
@@ -286,17 +293,14 @@ export class PinnedViews {
   #read(call: Call, view: View, request: ViewRequest & { readonly kind: 'read-view' | 'scan-view' }): void {
     const { reads } = this.#options.store.loop
     const cost = request.kind === 'read-view' ? reads.getCost(request.keys.length) : scanCost(request.bytesMax)
-    if (!reads.admits(cost)) {
+    if (!reads.admits(call, cost)) {
       reads.wait(call, cost, () => this.handle(call, request))
       return
     }
     reads.start(cost)
     const reading = request.kind === 'read-view' ? itemsOf(view, request.keys, reads.sliceKeys) : pageOf(view, request)
-    this.#respond(
-      call,
-      view,
-      reading.finally(() => reads.finish(cost)),
-    )
+    void reading.then(storedBytesOf, () => 0).then((bytes) => reads.finish(cost, bytes))
+    this.#respond(call, view, reading)
   }
 
   /** Validates before lifting the barrier, so that interference between concurrent snapshots is detected. */

@@ -334,7 +334,7 @@ export class ProcessCluster {
       gateway: { listen: this.address(id), ...(network === undefined ? {} : { tokens: TEST_TOKENS }) },
       observability: { log: { level: 'info', format: 'json' } },
       ...config,
-      store: { id, dir: this.directory(id) },
+      store: { ...(config.store as object | undefined), id, dir: this.directory(id) },
     }
   }
 

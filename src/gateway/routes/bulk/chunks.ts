@@ -73,7 +73,7 @@ async function read(exchange: Exchange, encoding: ChunkEncoding): Promise<ChunkH
   const { query, signal, services, grant } = exchange
   const range = rangeOf(query)
   const isPaced = !query.boolean('unthrottled')
-  const options = () => ({ timeoutMs: exchange.remainingMs, signal })
+  const options = () => ({ timeoutMs: exchange.remainingMs, signal, memory: exchange.memory })
   if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   const snapshot = await services.router.findSnapshot(exchange.pathParameter('id'), options())
   const readable = commonSpan(snapshot, range)

@@ -9,6 +9,8 @@ import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { refuseConditions } from '../kv/conditions.ts'
 import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
+/** However short a block is, it can expand to the largest batch, with an object for each record. */
+const DECODED_BYTES = 8 * LIMITS.batchBytesMax
 const UNCONDITIONAL = { kind: 'none' } as const
 
 export const ingestRoute: RouteDefinition = {
@@ -36,7 +38,9 @@ export const ingestRoute: RouteDefinition = {
 async function ingest(exchange: Exchange): Promise<void> {
   refuseConditions(exchange, 'an ingest')
   if (idempotencyKeyOf(exchange) !== undefined) throw invalidArgument('an ingest must not have an Idempotency-Key')
-  const records = await decodeBlock(await exchange.readBody(LIMITS.batchBytesMax, 'BATCH_TOO_LARGE'))
+  const block = await exchange.readBody(LIMITS.batchBytesMax, 'BATCH_TOO_LARGE')
+  await exchange.reserve(DECODED_BYTES - exchange.memory.bytes)
+  const records = await decodeBlock(block)
   if (records === undefined) throw invalidArgument('the body must be one intact block of a binary backup')
   const puts: Parameters<Router['ingest']>[0][number][] = []
   const cursor = new RecordCursor(records)

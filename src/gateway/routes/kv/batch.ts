@@ -12,6 +12,7 @@ import {
   MSGPACK_TYPE,
 } from '../../encoding/document.ts'
 import { jsonLifetime } from '../../encoding/json-bytes.ts'
+import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
@@ -22,7 +23,7 @@ import { refuseConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
 import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
-import { listJson, resultJson } from './results-json.ts'
+import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
 export function batchRoutes(): RouteDefinition[] {
@@ -74,14 +75,13 @@ export async function runBatch(exchange: Exchange): Promise<void> {
   if (exchange.grant !== undefined) authorizeOperations(exchange.grant, 'ops', batch.operations)
   if (batch.snapshot !== undefined || batch.lifetimes) {
     const found = await read(exchange, batch)
-    sendResults(
-      exchange,
-      answerType,
-      found.map((record) => {
-        const result = resultOf(foundResult(record), answerType, exchange.requestId)
-        return batch.lifetimes ? extended(result, jsonLifetime(record?.expiresInSeconds)) : result
-      }),
-    )
+    const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES
+    const results = found.map((record) => {
+      const result = resultOf(foundResult(record), isLarge ? 'msgpack' : answerType, exchange.requestId)
+      return batch.lifetimes ? extended(result, jsonLifetime(record?.expiresInSeconds)) : result
+    })
+    if (isLarge) await streamResults(exchange, answerType, {}, results)
+    else sendResults(exchange, answerType, results)
     return
   }
   exchange.mayHaveWritten = batch.operations.some(isWrite)
@@ -91,22 +91,26 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
+    memory: exchange.memory,
     signal: exchange.signal,
   })
-  if (answerType === 'json') {
+  const isLarge = answers.reduce(addValueBytes, 0) > STREAMED_FROM_BYTES
+  if (answerType === 'json' && !isLarge) {
     exchange.sendJsonText(200, `{"results":[${listJson(answers, answerJson, exchange.requestId)}]}`)
     return
   }
-  sendResults(
-    exchange,
-    answerType,
-    answers.map((answer) => answerOf(answer, answerType, exchange.requestId)),
-  )
+  const results = answers.map((answer) => answerOf(answer, 'msgpack', exchange.requestId))
+  if (isLarge) await streamResults(exchange, answerType, {}, results)
+  else sendResults(exchange, answerType, results)
+}
+
+function addValueBytes(sum: number, answer: BatchItemAnswer): number {
+  return answer.ok ? sum + valueBytesOf(answer.result) : sum
 }
 
 /** Reads current values, or those of a snapshot. */
 async function read(
-  { services: { router }, remainingMs: timeoutMs, signal }: Exchange,
+  { services: { router }, remainingMs: timeoutMs, signal, memory }: Exchange,
   { operations, snapshot, lifetimes }: Batch,
 ): Promise<readonly GetAnswer['found'][]> {
   if (operations.some(({ kind }) => kind !== 'get'))
@@ -116,7 +120,7 @@ async function read(
         : 'snapshot requires a batch that contains only gets',
     )
   const keys = operations.map(({ key }) => key)
-  const options = { timeoutMs, signal }
+  const options = { timeoutMs, signal, memory }
   if (snapshot !== undefined) return await (await router.findSnapshot(snapshot, options)).getMany(keys, options)
   return await router.getMany(keys, extended(options, { consistency: 'linearizable', withLifetimes: lifetimes }))
 }

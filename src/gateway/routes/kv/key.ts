@@ -8,11 +8,13 @@ import type { Key } from '../../../../shard-map/index.ts'
 import { extended, LIMITS, unreachable } from '../../../base/index.ts'
 import type { GetAnswer, WriteAnswer } from '../../../router/index.ts'
 import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
-import { jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
+import { itemPieces, jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
 import { base64UrlDecode, percentDecode } from '../../encoding/percent.ts'
+import { byteChunks, inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { valueBytes, valueTooLarge } from '../../encoding/values.ts'
 import { conditionFailed, invalidArgument, keyNotFound, refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { sendChunks } from '../../http/large-response.ts'
 import { preferredType } from '../../http/request-headers.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
@@ -216,6 +218,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
   const answer = await exchange.services.router.get(key, {
     consistency,
     withLifetimes: true,
+    memory: exchange.memory,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
@@ -231,12 +234,20 @@ export async function getKey(exchange: Exchange): Promise<void> {
   lifetimeHeader(exchange, found.expiresInSeconds)
   if (!answersCondition(exchange, answer, found.revision)) return
   const accept = exchange.requestHeaders.accept
+  const isLarge = found.value.length > STREAMED_FROM_BYTES
   if (preferredType(accept, [RAW_TYPE, JSON_TYPE]) === JSON_TYPE) {
-    exchange.sendJson(200, jsonItem({ key, ...found }, false))
-  } else {
-    exchange.header('X-Content-Type-Options', 'nosniff')
-    exchange.sendBytes(200, RAW_TYPE, found.value)
+    const item = { key, ...found }
+    if (isLarge)
+      await sendChunks(exchange, JSON_TYPE, inChunks(listPieces('', [item], () => itemPieces(item, false), '\n')))
+    else exchange.sendJson(200, jsonItem(item, false))
+    return
   }
+  exchange.header('X-Content-Type-Options', 'nosniff')
+  if (isLarge && exchange.isMounted && !exchange.isHead) {
+    // Without a socket, only a stream shows when the client has read the value.
+    exchange.header('Content-Length', String(found.value.length))
+    await sendChunks(exchange, RAW_TYPE, byteChunks(found.value))
+  } else exchange.sendBytes(200, RAW_TYPE, found.value)
 }
 
 /** Returns true if the value should be sent. Otherwise it has responded with 304 or 412 (RFC 9110 section 13). */

@@ -6,12 +6,14 @@ import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
 import type { Consistency } from '../../../protocol/index.ts'
-import { commonSpan, FlotillaError } from '../../../protocol/index.ts'
+import { bytesOfItems, commonSpan, FlotillaError } from '../../../protocol/index.ts'
 import type { CallOptions, DeleteRangeAnswer, ScanAnswer, ScanRequest } from '../../../router/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
-import { type JsonItem, jsonItem } from '../../encoding/json-bytes.ts'
+import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
+import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { sendChunks, writeChunks } from '../../http/large-response.ts'
 import { problemOf } from '../../http/problem.ts'
 import type { Query } from '../../http/query.ts'
 import { preferredType } from '../../http/request-headers.ts'
@@ -24,8 +26,6 @@ import * as schemas from './schemas.ts'
 
 const JSON_TYPE = 'application/json'
 const LINES_TYPE = 'application/x-ndjson'
-/** Lines gathered before they are written: enough to make writes rare, little enough to keep memory small. */
-const STREAM_CHUNK_CHARS = 64 * 1024
 
 /** The longest that a request with `partial=true` keeps working before it returns a cursor. */
 const PARTIAL_MS_MAX = 1_000
@@ -267,45 +267,19 @@ async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): 
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
+    memory: exchange.memory,
     signal: exchange.signal,
   })
   stalenessHeader(exchange, listing, page)
   const next = page.next === undefined ? null : encodeCursor(listing.identity, page.next)
-  exchange.sendBytes(200, JSON_TYPE, await pageBody(exchange, page, listing.keysOnly, next))
-}
-
-/** Built incrementally, so that a large page does not block the event loop. */
-async function pageBody(
-  exchange: Exchange,
-  { items }: ScanAnswer,
-  keysOnly: boolean,
-  next: string | null,
-): Promise<Buffer> {
-  const pieces = [Buffer.from('{"items":[')]
-  let group: JsonItem[] = []
-  let bytes = 0
-  const close = (): void => {
-    const text = JSON.stringify(group).slice(1, -1)
-    pieces.push(Buffer.from(pieces.length > 1 ? `,${text}` : text))
-    group = []
-    bytes = 0
+  const { items } = page
+  if (bytesOfItems(items) <= STREAMED_FROM_BYTES) {
+    exchange.sendJson(200, { items: items.map((item) => jsonItem(item, listing.keysOnly)), next })
+    return
   }
-  for (const item of items) {
-    group.push(jsonItem(item, keysOnly))
-    bytes += item.value.length
-    if (bytes < STREAM_CHUNK_CHARS) continue
-    close()
-    await othersTurn(exchange)
-  }
-  if (group.length > 0) close()
-  pieces.push(Buffer.from(`],"next":${JSON.stringify(next)}}\n`))
-  return Buffer.concat(pieces)
-}
-
-function othersTurn({ services: { clock } }: Exchange): Promise<void> {
-  return new Promise((resolve) => {
-    clock.soon(resolve)
-  })
+  const tail = `],"next":${JSON.stringify(next)}}\n`
+  const pieces = listPieces('{"items":[', items, (item) => itemPieces(item, listing.keysOnly), tail)
+  await sendChunks(exchange, JSON_TYPE, inChunks(pieces))
 }
 
 async function readPage(
@@ -325,16 +299,10 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
   try {
     while (rest !== undefined && left > 0 && !isEmptyRange(rest)) {
       const request = scanRequest(listing, rest, Math.min(left, LIMITS.scanPageItemsMax))
-      const timeoutMs =
-        exchange.phase === 'streaming' ? exchange.services.limits.requestTimeoutMs : exchange.remainingMs
-      const page = await readPage(exchange, listing, request, { timeoutMs, signal: exchange.signal })
-      if (exchange.phase === 'working') {
-        stalenessHeader(exchange, listing, page)
-        exchange.startStream(200, LINES_TYPE)
-        if (exchange.isHead) break
-      }
-      await writeLines(exchange, page, listing.keysOnly)
-      left -= page.items.length
+      const page = await streamPage(exchange, listing, request)
+      exchange.memory.pool.shrinkTo(exchange.memory, 0)
+      if (exchange.isHead) break
+      left -= page.count
       rest = following(rest, page.next, listing.reverse)
     }
     exchange.startStream(200, LINES_TYPE)
@@ -351,18 +319,22 @@ function following(range: KeyRange, next: Key | undefined, reverse: boolean): Ke
   return reverse ? { start: range.start, end: next } : { start: next, end: range.end }
 }
 
-async function writeLines(exchange: Exchange, page: ScanAnswer, keysOnly: boolean): Promise<void> {
-  let text = ''
-  for (const item of page.items) {
-    text += `${JSON.stringify(jsonItem(item, keysOnly))}\n`
-    if (text.length >= STREAM_CHUNK_CHARS) {
-      await exchange.write(text)
-      text = ''
-      // Yield explicitly, since a fast client never causes backpressure.
-      await othersTurn(exchange)
-    }
+/** The result omits the items, so that they are not retained while the next page waits for memory. */
+async function streamPage(
+  exchange: Exchange,
+  listing: Listing,
+  request: ScanRequest,
+): Promise<{ readonly count: number; readonly next: Key | undefined }> {
+  const { signal, memory } = exchange
+  const timeoutMs = exchange.phase === 'streaming' ? exchange.services.limits.requestTimeoutMs : exchange.remainingMs
+  const page = await readPage(exchange, listing, request, { timeoutMs, signal, memory })
+  if (exchange.phase === 'working') {
+    stalenessHeader(exchange, listing, page)
+    exchange.startStream(200, LINES_TYPE)
   }
-  if (text !== '') await exchange.write(text)
+  const lines = listPieces('', page.items, (item) => itemPieces(item, listing.keysOnly), '\n', '\n')
+  if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, inChunks(lines))
+  return { count: page.items.length, next: page.next }
 }
 
 async function endWithError(exchange: Exchange, error: unknown): Promise<void> {

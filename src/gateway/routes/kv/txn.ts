@@ -11,6 +11,7 @@ import {
   Fields,
   MSGPACK_TYPE,
 } from '../../encoding/document.ts'
+import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { boundField, keyField, valueBytes } from '../../encoding/values.ts'
 import { invalidArgument, refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -23,7 +24,7 @@ import { idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
 import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
-import { listJson, resultJson } from './results-json.ts'
+import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
 const KEY_FIELDS = ['key', 'keyEncoding']
@@ -95,17 +96,22 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     signal: exchange.signal,
+    memory: exchange.memory,
   })
   const { succeeded } = answer
-  if (answerType === 'json') {
+  let bytes = 0
+  for (const result of answer.results) bytes += valueBytesOf(result)
+  const isLarge = bytes > STREAMED_FROM_BYTES
+  if (answerType === 'json' && !isLarge) {
     exchange.sendJsonText(
       200,
       `{"succeeded":${succeeded},"results":[${listJson(answer.results, resultJson, exchange.requestId)}]}`,
     )
     return
   }
-  const results = answer.results.map((result) => resultOf(result, answerType, exchange.requestId))
-  exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
+  const results = answer.results.map((result) => resultOf(result, 'msgpack', exchange.requestId))
+  if (isLarge) await streamResults(exchange, answerType, { succeeded }, results)
+  else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
 }
 
 /** Checks both branches and the conditions, since the response reveals whether they held. */

@@ -6,6 +6,7 @@ import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
 import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
+import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument, refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
@@ -74,16 +75,20 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
       `this gateway has reached its limit of ${limits.watchesMax} watches`,
       'Use another gateway.',
     )
-  const watch = router.watch(request, { timeoutMs: exchange.remainingMs, signal: exchange.signal })
+  const watch = router.watch(request, {
+    timeoutMs: exchange.remainingMs,
+    signal: exchange.signal,
+    memory: exchange.memory,
+  })
   const close = (): void => watch.close()
   drains.add(close)
   try {
-    // An error before the first event gets a normal error response.
-    const first = await watch.next()
-    if (first === undefined) throw refusal('DRAINING', 'the gateway is stopping')
-    exchange.startStream(200, STREAM_TYPE)
-    if (exchange.isHead) exchange.endStream()
-    else await stream(exchange, watch, first, keysOnly)
+    // An error before the first event gets a normal error response. No variable here may retain those events.
+    await watch.next().then((first) => {
+      if (first === undefined) throw refusal('DRAINING', 'the gateway is stopping')
+      exchange.startStream(200, STREAM_TYPE)
+      return exchange.isHead ? exchange.endStream() : stream(exchange, watch, first, keysOnly)
+    })
   } catch (error) {
     if (exchange.phase !== 'streaming') throw error
     await endWithError(exchange, error)
@@ -132,6 +137,8 @@ class WatchStream {
   #events: readonly WatchEvent[]
   /** How many of them were written. */
   #written = 0
+  /** The unwritten part of a large event. */
+  #pieces: Iterator<string> | undefined
   #text = `retry: ${RETRY_MS}\n\n`
   #isFull = false
 
@@ -175,12 +182,7 @@ class WatchStream {
   /** False when there is nothing to write. */
   #gather(): boolean {
     while (this.#text.length < CHUNK_CHARS) {
-      const event = this.#events[this.#written]
-      if (event !== undefined) {
-        this.#text += spell(event, this.#keysOnly)
-        this.#written++
-        continue
-      }
+      if (this.#append()) continue
       this.#written = 0
       this.#events = NO_EVENTS
       if (this.#text !== '') return true
@@ -194,16 +196,42 @@ class WatchStream {
     }
     return true
   }
+
+  /** Adds the next event or piece to the text. Returns false if there is none. */
+  #append(): boolean {
+    const piece = this.#pieces?.next()
+    if (piece !== undefined) {
+      this.#text += piece.done === true ? '\n\n' : piece.value
+      if (piece.done === true) this.#pieces = undefined
+      return true
+    }
+    const event = this.#events[this.#written]
+    if (event === undefined) return false
+    this.#written++
+    this.#text += headOf(event)
+    const { key, value, revision, previous, expired } = event
+    if (key === undefined) this.#text += '{}\n\n'
+    else if (this.#keysOnly || (value?.length ?? 0) + (previous?.length ?? 0) <= SLICE_BYTES)
+      this.#text += `${dataOf(event, this.#keysOnly)}\n\n`
+    else
+      this.#pieces = objectPieces({
+        ...jsonKey(key),
+        value,
+        revision,
+        previous: previous && { value: previous },
+        expired,
+      })
+    return true
+  }
 }
 
-function spell(event: WatchEvent, keysOnly: boolean): string {
-  const { type, key, token } = event
+function headOf({ type, token }: WatchEvent): string {
   if (token.length > TOKEN_CHARS_MAX) {
     const cure = 'Watch fewer keys at once, or use the client over NATS.'
     const message = 'the watch covers more shards than one event id can name'
     throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { reason: 'too-many-shards', hint: cure }))
   }
-  return `id: ${token}\nevent: ${type}\ndata: ${key === undefined ? '{}' : dataOf(event, keysOnly)}\n\n`
+  return `id: ${token}\nevent: ${type}\ndata: `
 }
 
 /** JSON has no line breaks of its own, so one data line carries it. */
