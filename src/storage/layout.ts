@@ -63,6 +63,13 @@ export const LINK_RANGE: EngineRange = { start: LINK_PREFIX, end: '\x05' }
 export const SIDE_RANGE: EngineRange = { start: USER_END, end: SIDE_END }
 /** All records, metadata rows and expiry index entries. */
 export const DATA_RANGE: EngineRange = { start: USER_PREFIX, end: DUE_END }
+/** The data store's own records, user records, metadata rows and the expiry index. */
+export const SECTIONS: readonly EngineRange[] = [
+  { start: WHOLE_ENGINE.start, end: USER_PREFIX },
+  { start: USER_PREFIX, end: USER_END },
+  SIDE_RANGE,
+  { start: SIDE_END, end: DUE_END },
+]
 
 export function engineKey(key: DataKey): EngineKey {
   const first = key.charCodeAt(0)

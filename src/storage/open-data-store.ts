@@ -6,10 +6,10 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type Clock, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
-import { EngineFiles } from './engines/engine-files.ts'
+import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
-import { openRocksKvStore } from './engines/rocks/index.ts'
+import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import { DamageNotes } from './integrity/damage-notes.ts'
 import { RecordScrubber } from './integrity/record-scrubber.ts'
@@ -51,10 +51,13 @@ export interface DataStoreOptions {
   readonly clock: Clock
   /** The store has Raft logs, so a missing engine means data loss. */
   readonly hasLog?: boolean
+  /** Limits the table data that is verified before the store serves. */
+  readonly startupCheckBytes?: number
   /** Called once, when durability is lost. The process must stop acknowledging and end. */
   readonly onFatal: (error: DataStoreError) => void
 }
 
+const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 
@@ -82,7 +85,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     new Promise((resolve) => {
       clock.soon(resolve)
     })
-  const place = placeOf(options.engine, clock, pause)
+  const place = placeOf(options, pause)
   if (options.hasLog === true && place.notes.lostEngine === undefined && (await place.isEmpty()))
     place.notes.loseEngine('the files of the data engine are gone')
   place.keeper.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
@@ -133,38 +136,41 @@ async function recoverEngine(place: Place, pause: Pause): Promise<Recovered> {
   throw new Error('unreachable: the last attempt returns or throws')
 }
 
-function placeOf(engine: DataEngine, clock: Clock, pause: Pause): Place {
+function placeOf(options: DataStoreOptions, pause: Pause): Place {
+  const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
     case 'classic-level': {
       const database: LevelOptions = {
-        directory: path.resolve(engine.directory, 'level'),
+        directory: path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind]),
         cacheBytes: engine.cacheBytes ?? CACHE_BYTES_DEFAULT,
         writeBufferBytes: engine.writeBufferBytes ?? WRITE_BUFFER_BYTES_DEFAULT,
       }
       const files = new EngineFiles(engine.directory, database.directory)
       const { notes } = files
+      const keeper = new TableScrubber({ directory: database.directory, notes, clock, startupCheckBytes })
       const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
         new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
       return {
         notes,
-        keeper: new TableScrubber({ directory: database.directory, notes, clock }),
+        keeper,
         staging: new FileStaging(files.snapshots),
         isEmpty: async () => !(await hasEngine(database.directory)),
-        open: () => files.open(() => LevelKvStore.open(database)),
+        open: () => files.open(() => LevelKvStore.open(database, keeper.verifier)),
         planAside: () => files.planAside(),
         runnerOn,
       }
     }
     case 'rocksdb': {
-      const directory = path.resolve(engine.directory, 'rocks')
+      const directory = path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind])
       const files = new EngineFiles(engine.directory, directory)
       const staging = new FileStaging(files.snapshots)
+      const open = (at: string): Promise<KvStore> => openRocksKvStore(at, engine.moduleDirectory)
       return {
         notes: files.notes,
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planAside: () => files.planAside(),
-        ...withRecordKeeper(clock, () => files.open(() => openRocksKvStore(directory, engine.moduleDirectory))),
+        ...withRecordKeeper(clock, () => files.open(() => openSalvaged({ directory, files, open, startupCheckBytes }))),
         runnerOn: (kv) => new InlineRunner(kv, staging, pause, new WorkerTasks()),
       }
     }

@@ -4,7 +4,7 @@
  * libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
 import type { DataKey } from '../data-store.ts'
-import type { KvStore } from '../kv-store.ts'
+import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { engineRange } from '../layout.ts'
 import type { Walked } from './size-survey.ts'
 
@@ -20,6 +20,7 @@ const RANGES_MAX = 20_000
 
 export class RangeCompactor {
   readonly #kv: KvStore
+  readonly #onWriteFailed: (error: unknown) => Error
   /**
    * By start key, the size after the last compaction. A Raft snapshot in progress, for example, may have retained
    * garbage.
@@ -29,10 +30,11 @@ export class RangeCompactor {
   readonly #snapshots = new Set<number>()
   #lastSnapshot = 0
   /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
-  readonly #waiting = new Map<DataKey, number>()
+  readonly #waiting = new Map<EngineKey, number>()
   #isRunning = false
 
-  constructor(kv: KvStore) {
+  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error) {
+    this.#onWriteFailed = onWriteFailed
     this.#kv = kv
   }
 
@@ -56,13 +58,20 @@ export class RangeCompactor {
     return engineBytes > 2 * bytes + GARBAGE_BYTES_MAX && engineBytes > 2 * (this.#left.get(range.start) ?? 0)
   }
 
-  /**
-   * Starts a compaction if one is due and none is running. It waits for the snapshots that were open when the garbage
-   * was found: compacting earlier would move the garbage to LevelDB's last level, which is not compacted again.
-   */
+  /** Starts a compaction if one is due and need not wait. */
   consider(walked: Walked): Promise<void> | undefined {
-    if (this.#isRunning || !this.isDue(walked)) return undefined
-    const { start } = walked.range
+    return this.isDue(walked)
+      ? this.compact(engineRange(walked.range))?.then(() => this.#recordSize(walked))
+      : undefined
+  }
+
+  /**
+   * Returns undefined while another compaction runs, or while a snapshot that was open at the first attempt would retain
+   * the garbage.
+   */
+  compact(range: EngineRange): Promise<void> | undefined {
+    if (this.#isRunning) return undefined
+    const { start } = range
     const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
     const lastReader = this.#waiting.get(start) ?? this.#lastSnapshot
     if (oldest <= lastReader) {
@@ -71,14 +80,27 @@ export class RangeCompactor {
     }
     this.#waiting.delete(start)
     this.#isRunning = true
-    return this.#compact(walked).finally(() => {
+    return this.#compact(range).finally(() => {
       this.#isRunning = false
     })
   }
 
-  async #compact({ range }: Walked): Promise<void> {
+  /**
+   * The engines move a table that overlaps no other to the last level without rewriting it, tombstones included. Deleting
+   * an unused key at each end creates a newer table, which must be merged with it.
+   */
+  async #compact({ start, end }: EngineRange): Promise<void> {
+    await this.#kv.settle()
+    const batch = this.#kv.batch()
+    for (const key of [start, end]) batch.delete(unusedKeyBefore(key))
+    await batch.write().catch((error: unknown) => {
+      throw this.#onWriteFailed(error)
+    })
+    await this.#kv.compact({ start: unusedKeyBefore(start), end })
+  }
+
+  async #recordSize({ range }: Walked): Promise<void> {
     const rows = engineRange(range)
-    await this.#kv.compact(rows)
     this.#left.delete(range.start)
     this.#left.set(range.start, await this.#kv.approximateBytes(rows))
     if (this.#left.size <= RANGES_MAX) return
@@ -87,4 +109,11 @@ export class RangeCompactor {
       break
     }
   }
+}
+
+/** Returns a key just below `key`. No record has it, because its last character is outside latin-1. */
+function unusedKeyBefore(key: EngineKey): EngineKey {
+  let last = key.length - 1
+  while (key.charCodeAt(last) === 0) last--
+  return `${key.slice(0, last)}${String.fromCharCode(key.charCodeAt(last) - 1)}\u0100`
 }

@@ -54,9 +54,11 @@ interface Pass {
 
 export class SizeSurvey {
   readonly #kv: KvStore
+  readonly #scanner: Pick<KvStore, 'iterate'>
   readonly #passes = new Map<DataKey, Pass>()
 
-  constructor(kv: KvStore) {
+  constructor(kv: KvStore, scanner: Pick<KvStore, 'iterate'>) {
+    this.#scanner = scanner
     this.#kv = kv
   }
 
@@ -102,7 +104,7 @@ export class SizeSurvey {
   /** Whether the end was reached. */
   async #walk(pass: Pass, range: KeyRange, itemsMax: number, bytesMax: number): Promise<boolean> {
     const rest: EngineRange = engineRange({ start: pass.next, end: range.end })
-    const iterator = this.#kv.iterate(rest, { reverse: false, keysOnly: false, pageBytes: bytesMax })
+    const iterator = this.#scanner.iterate(rest, { reverse: false, keysOnly: false, pageBytes: bytesMax })
     let items = 0
     let bytes = 0
     try {

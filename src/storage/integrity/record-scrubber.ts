@@ -8,6 +8,7 @@ import type { EngineKey, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, userPart } from '../layout.ts'
 import { unseal } from './envelope.ts'
 import { SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from './scrubber.ts'
+import { readUntilCorrupt } from './unreadable-range.ts'
 
 const PAGE_ITEMS = 256
 const PAGE_BYTES = 64 * 1024
@@ -49,7 +50,7 @@ export class RecordScrubber implements Scrubber {
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  /** A corrupt record does not block these engines. */
+  /** These engines cannot be repaired while they run. */
   examine(): void {}
 
   async stop(): Promise<void> {
@@ -67,20 +68,17 @@ export class RecordScrubber implements Scrubber {
       this.#after(IDLE_MS, hooks)
       return
     }
-    this.#work = this.#scrubPage(hooks).then(
-      (bytes) => this.#after((1000 * bytes) / Math.max(1, this.#bytesPerSecond), hooks),
-      (error: unknown) => {
-        if (!(error instanceof DataStoreError)) throw error
-        // Corruption that the engine detects also fails any read that needs the data. Other errors mean a failed disk,
-        // which the next write detects.
-        if (error.code === 'DAMAGED') {
-          this.#findings++
-          hooks.found(error.message)
-        }
-        this.#beginAgainLater()
-        this.#after(IDLE_MS, hooks)
-      },
-    )
+    this.#work = this.#scrubPage(hooks)
+      .catch((error: unknown) => this.#reportUnreadable(error, hooks))
+      .then(
+        (bytes) => this.#after((1000 * bytes) / Math.max(1, this.#bytesPerSecond), hooks),
+        (error: unknown) => {
+          if (!(error instanceof DataStoreError)) throw error
+          // The store is closing, or the disk has failed, which the next write detects.
+          this.#beginAgainLater()
+          this.#after(IDLE_MS, hooks)
+        },
+      )
   }
 
   async #scrubPage(hooks: ScrubberHooks): Promise<number> {
@@ -108,6 +106,17 @@ export class RecordScrubber implements Scrubber {
       hooks.finished()
     }
     return bytes
+  }
+
+  /** Stops the replica that owns a block which the engine cannot read. Its removal leads to a salvage. */
+  async #reportUnreadable(error: unknown, hooks: ScrubberHooks): Promise<never> {
+    if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
+    this.#findings++
+    hooks.found(error.message)
+    const start = (await readUntilCorrupt(this.#kv(), { start: this.#next, end: DATA_RANGE.end }, false))?.start
+    const range = start === undefined ? undefined : userPart({ start, end: `${start}\0` })
+    if (range !== undefined) await hooks.settle({ range, reason: error.message })
+    throw error
   }
 
   #beginAgainLater(): void {

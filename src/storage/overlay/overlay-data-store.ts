@@ -3,7 +3,7 @@
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
 import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../../base/index.ts'
-import { ALL_DUE_ROWS, dueOf, dueRowKey, USER_KEYS_END } from '../data-keys.ts'
+import { ALL_DUE_ROWS, dueOf, dueRowKey, sideRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
   type DamagedGroup,
@@ -27,6 +27,7 @@ import {
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
 import { SizeSurvey } from '../engines/size-survey.ts'
+import { TombstoneDetector } from '../engines/tombstone-detector.ts'
 import { Chain } from '../integrity/chain.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { DamageNotes } from '../integrity/damage-notes.ts'
@@ -85,6 +86,7 @@ export class OverlayDataStore implements DataStore {
   readonly #sideRows: SideRowFilter
   readonly #survey: SizeSurvey
   readonly #compactor: RangeCompactor
+  readonly #tombstones: TombstoneDetector
   readonly #states: Map<GroupId, GroupState>
   readonly #durableStates: Map<GroupId, Uint8Array>
   readonly #chains: Map<GroupId, Chain>
@@ -108,8 +110,13 @@ export class OverlayDataStore implements DataStore {
     this.#parts = parts
     this.#kv = parts.kv
     this.#sideRows = new SideRowFilter(parts.kv, SIDE_RANGE)
-    this.#survey = new SizeSurvey(parts.kv)
-    this.#compactor = new RangeCompactor(parts.kv)
+    this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'))
+    this.#tombstones = new TombstoneDetector({
+      ...parts,
+      compact: (range) => this.#compactor.compact(range),
+      track: (work) => this.#track(work),
+    })
+    this.#survey = new SizeSurvey(parts.kv, this.#tombstones)
     this.#states = new Map(parts.states)
     this.#durableStates = new Map(parts.states)
     this.#chains = new Map(parts.chains)
@@ -180,7 +187,7 @@ export class OverlayDataStore implements DataStore {
     const keysOnly = options.keysOnly && options.start >= ALL_DUE_ROWS.start
     // Capture the overlay and open the iterator synchronously, for a consistent view.
     return scanMerged(captureOverlay(this.#overlay.generations(options), options), options, (iterated) =>
-      this.#kv.iterate(engineRange(options), extended(iterated, { keysOnly })),
+      this.#tombstones.iterate(engineRange(options), extended(iterated, { keysOnly })),
     )
   }
 
@@ -399,7 +406,8 @@ export class OverlayDataStore implements DataStore {
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
     this.#refuseBusy(group)
-    return this.#parts.runner.startExport(group, range, this.flush())
+    const ready = this.flush().then(() => this.#parts.keeper.verify?.([range, sideRowsOf(range)].map(engineRange)))
+    return this.#parts.runner.startExport(group, range, ready)
   }
 
   importSnapshot(group: GroupId): SnapshotImport {
@@ -485,6 +493,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   async close(): Promise<void> {
+    this.#tombstones.stop()
     try {
       if (this.#failure === undefined) await this.flush()
     } finally {
@@ -496,6 +505,7 @@ export class OverlayDataStore implements DataStore {
       await Promise.allSettled(this.#work)
       await this.#parts.runner.close()
       await this.#kv.close()
+      await this.#parts.keeper.engineClosed?.()
     }
   }
 
@@ -530,6 +540,7 @@ export class OverlayDataStore implements DataStore {
   #fail(error: unknown, doing: string): DataStoreError {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, doing)
+    this.#tombstones.stop()
     // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') this.#parts.notes.distrust(true)
     this.#parts.onFatal(this.#failure)

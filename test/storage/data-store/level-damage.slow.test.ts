@@ -48,6 +48,8 @@ async function open(directory: string, clock = testClock): Promise<DataStore> {
     overlayBytes: 32 << 20,
     clock,
     hasLog: true,
+    // Leave the tables to the scrubber, as in a large store.
+    startupCheckBytes: 0,
     onFatal: () => {},
   })
 }

@@ -1,6 +1,7 @@
 /** RocksDB behaviour beyond the conformance suite: corruption, failed syncs and the choice of binding. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
+import { createRequire } from 'node:module'
 import path from 'node:path'
 import { test } from 'node:test'
 import { openRocksKvStore } from '../../../src/storage/engines/rocks/index.ts'
@@ -37,6 +38,17 @@ test('a corrupt block fails reads and scans with DAMAGED', async (t) => {
   await assert.rejects(kv.getMany(KEYS), withCode('DAMAGED'))
   for (const reverse of [false, true])
     await assert.rejects(kv.iterate(ALL, { ...FORWARD, reverse }).next(KEYS.length), withCode('DAMAGED'))
+})
+
+test('a scan of large values reads only a few of them ahead', async (t) => {
+  const kv = await openRocksKvStore(temporaryDirectory(), undefined)
+  t.after(() => kv.close())
+  await put(kv, KEYS)
+  const streams = t.mock.method(createRequire(import.meta.url)('rocksdb-native').prototype, 'iterator')
+  const iterator = kv.iterate(ALL, { ...FORWARD, pageBytes: 100 })
+  for (let page = 0; page < 3; page++) assert.equal((await iterator.next(1_000)).length, 1)
+  const count = streams.mock.calls.reduce((sum, call) => sum + (call.arguments[0] as { limit: number }).limit, 0)
+  assert.ok(count >= 3 && count <= 10, `${count} records`)
 })
 
 test('a missing or truncated file fails the open with DAMAGED', async () => {

@@ -21,6 +21,8 @@ import type {
   KvStore,
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
+import { ScanPosition } from '../scan-position.ts'
+import type { ReadCheck, ReadVerifier } from './read-verifier.ts'
 
 /** The default of 2 MiB would create thousands of files per store. */
 const TABLE_BYTES = 8 * 1024 * 1024
@@ -50,17 +52,19 @@ const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 
 export class LevelKvStore implements KvStore {
   readonly #level: Level
+  readonly #verifier: ReadVerifier | undefined
   /** An empty batch for the next caller; LevelDB closes it with the database. */
   #spare: BatchHooks | undefined
   readonly getSync: (key: EngineKey) => Uint8Array | undefined
 
-  private constructor(level: Level) {
+  private constructor(level: Level, verifier: ReadVerifier | undefined) {
+    this.#verifier = verifier
     this.#level = level
     this.getSync = (key) => level.getSync(key)
   }
 
   /** Creates the directory where needed. Rejects with STORE_LOCKED when another process has it open. */
-  static async open(options: LevelOptions): Promise<LevelKvStore> {
+  static async open(options: LevelOptions, verifier?: ReadVerifier): Promise<LevelKvStore> {
     const level: Level = new ClassicLevel(options.directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'buffer',
@@ -79,23 +83,19 @@ export class LevelKvStore implements KvStore {
       // Lock, corruption and I/O errors arrive wrapped in an open error.
       throw engineError(error instanceof Error && error.cause !== undefined ? error.cause : error, 'open the database')
     }
-    return new LevelKvStore(level)
+    return new LevelKvStore(level, verifier)
   }
 
-  async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
-    try {
-      return await this.#level.getMany(keys as EngineKey[])
-    } catch (error) {
-      throw engineError(error, 'read')
-    }
+  getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
+    return verified(this.#level.getMany(keys as EngineKey[]), keys, this.#verifier?.begin())
   }
 
   iterate(range: EngineRange, options: IterateOptions): EngineIterator {
-    return new LevelIterator(this.#level, range, options, undefined)
+    return new LevelIterator(this.#level, range, options, this.#verifier?.begin())
   }
 
   snapshot(): EngineSnapshot {
-    return new LevelSnapshot(this.#level)
+    return new LevelSnapshot(this.#level, this.#verifier?.begin())
   }
 
   batch(): EngineBatch {
@@ -146,11 +146,31 @@ export class LevelKvStore implements KvStore {
   }
 }
 
+async function verified<T>(read: Promise<T>, keys: readonly EngineKey[], check: ReadCheck | undefined): Promise<T> {
+  try {
+    const values = await read
+    if (check !== undefined) await check(keys.map((key) => ({ start: key, end: `${key}\0` })))
+    return values
+  } catch (error) {
+    throw engineError(error, 'read')
+  }
+}
+
 class LevelIterator implements EngineIterator {
   readonly #iterator: Iterator<Level, string, Uint8Array>
   readonly #beyond: EngineKey
+  readonly #position: ScanPosition
+  readonly #check: ReadCheck | undefined
 
-  constructor(level: Level, range: EngineRange, options: IterateOptions, snapshot: AbstractSnapshot | undefined) {
+  constructor(
+    level: Level,
+    range: EngineRange,
+    options: IterateOptions,
+    check: ReadCheck | undefined,
+    snapshot?: AbstractSnapshot,
+  ) {
+    this.#position = new ScanPosition(range, options.reverse)
+    this.#check = check
     this.#beyond = options.reverse ? '\x00' : range.end
     // Without an explicit snapshot, the iterator takes one synchronously.
     this.#iterator = level.iterator<string, Uint8Array>({
@@ -164,6 +184,12 @@ class LevelIterator implements EngineIterator {
   }
 
   async next(itemsMax: number): Promise<EngineEntry[]> {
+    const page = await this.#read(itemsMax)
+    if (this.#check !== undefined) await this.#check([this.#position.advance(page)])
+    return page
+  }
+
+  async #read(itemsMax: number): Promise<EngineEntry[]> {
     try {
       return await this.#iterator.nextv(itemsMax)
     } catch (error) {
@@ -174,7 +200,7 @@ class LevelIterator implements EngineIterator {
   /** Seeks to the end, because LevelDB skips unreadable blocks and reports them only there. */
   async verify(): Promise<void> {
     this.#iterator.seek(this.#beyond)
-    await this.next(1)
+    await this.#read(1)
   }
 
   async close(): Promise<void> {
@@ -185,22 +211,20 @@ class LevelIterator implements EngineIterator {
 class LevelSnapshot implements EngineSnapshot {
   readonly #level: Level
   readonly #snapshot: AbstractSnapshot
+  readonly #check: ReadCheck | undefined
 
-  constructor(level: Level) {
+  constructor(level: Level, check: ReadCheck | undefined) {
+    this.#check = check
     this.#level = level
     this.#snapshot = level.snapshot()
   }
 
-  async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
-    try {
-      return await this.#level.getMany(keys as EngineKey[], { snapshot: this.#snapshot })
-    } catch (error) {
-      throw engineError(error, 'read')
-    }
+  getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
+    return verified(this.#level.getMany(keys as EngineKey[], { snapshot: this.#snapshot }), keys, this.#check)
   }
 
   iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator {
-    return new LevelIterator(this.#level, range, extended(options, { keysOnly: false }), this.#snapshot)
+    return new LevelIterator(this.#level, range, extended(options, { keysOnly: false }), this.#check, this.#snapshot)
   }
 
   async close(): Promise<void> {

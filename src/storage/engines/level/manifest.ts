@@ -22,6 +22,10 @@ export interface LiveTable {
   readonly lastKey: Uint8Array
 }
 
+export function nameOf({ number }: LiveTable): string {
+  return `${String(number).padStart(6, '0')}.ldb`
+}
+
 /** The read size, about a thousand edits. */
 const STEP_BYTES = 256 * 1024
 

@@ -37,16 +37,24 @@ export type Pace = (bytes: number) => Promise<void>
 export type VisitBlock = (block: Buffer) => boolean
 
 export interface LookOptions {
-  readonly pace: Pace
+  readonly pace?: Pace
   readonly visit?: VisitBlock | undefined
-  /** Skips blocks that start at or after this key. */
-  readonly before?: Uint8Array | undefined
+  /** Chooses the data blocks to check. Defaults to all. */
+  readonly select?: ((index: readonly IndexEntry[]) => readonly IndexEntry[]) | undefined
+  /** The index from an earlier check. If given, only data blocks are read. */
+  readonly index?: readonly IndexEntry[] | undefined
+  /** Overrides the read size, for a check that a caller waits for. */
+  readonly stepBytes?: number
 }
 
 /** The read size. Verifying more would block the loop for over half a millisecond. */
 const STEP_BYTES = 32 * 1024
 
-interface IndexEntry {
+export const URGENT_STEP_BYTES: number = 512 * 1024
+
+/** A data block with keys from `after` to `upTo`. Versions of a boundary key can be on both sides. */
+export interface IndexEntry {
+  readonly after: Uint8Array | undefined
   readonly place: BlockPlace
   readonly upTo: Uint8Array
 }
@@ -95,14 +103,14 @@ class TableCheck {
   }
 
   async run(): Promise<readonly Flaw[]> {
+    if (this.#options.index !== undefined) return await this.#checkData(this.#options.index)
     const footerAt = Math.max(0, this.#fileBytes - FOOTER_BYTES)
     const footer = decodeFooter(await this.#read(footerAt, this.#fileBytes - footerAt), this.#fileBytes)
     if (footer === undefined) return [unusable('has a damaged end')]
     const index = await this.#readIndex(footer.index)
     if (index === undefined) return [unusable('has a damaged index')]
     await this.#checkFilter(footer.meta)
-    await this.#checkData(index)
-    return this.#flaws
+    return await this.#checkData(index)
   }
 
   async #readIndex(place: BlockPlace): Promise<IndexEntry[] | undefined> {
@@ -115,7 +123,7 @@ class TableCheck {
       const upTo = Uint8Array.from(key.subarray(0, Math.max(0, keyBytes - INTERNAL_BYTES)))
       // A corrupt key that breaks the order hides the keys after it.
       if (place === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
-      else entries.push({ place, upTo })
+      else entries.push({ place, after: entries.at(-1)?.upTo, upTo })
     })
     return makesSense && isWhole ? entries : undefined
   }
@@ -137,29 +145,29 @@ class TableCheck {
   }
 
   /** Reads adjacent blocks together. */
-  async #checkData(index: readonly IndexEntry[]): Promise<void> {
-    const { visit, before } = this.#options
+  async #checkData(all: readonly IndexEntry[]): Promise<readonly Flaw[]> {
+    const { visit, select, stepBytes = STEP_BYTES } = this.#options
+    const index = select?.(all) ?? all
     for (let first = 0; first < index.length; ) {
-      const previous = index[first - 1]?.upTo
-      if (before !== undefined && previous !== undefined && Buffer.compare(previous, before) >= 0) return
       const start = (index[first] as IndexEntry).place.offset
       let end = start
       let next = first
       for (let entry = index[next]; entry?.place.offset === end; entry = index[next]) {
         const entryEnd = end + entry.place.bytes + TRAILER_BYTES
-        if (next > first && entryEnd - start > STEP_BYTES) break
+        if (next > first && entryEnd - start > stepBytes) break
         end = entryEnd
         next++
       }
       const bytes = await this.#read(start, end - start)
       for (let i = first; i < next; i++) {
-        const { place, upTo } = index[i] as IndexEntry
+        const { place, after, upTo } = index[i] as IndexEntry
         const at = place.offset - start
         const isUsable = isSound(bytes, at, place) && visit?.(bytes.subarray(at, at + place.bytes)) !== false
-        if (!isUsable) this.#flaws.push({ kind: 'block', place, after: index[i - 1]?.upTo, upTo })
+        if (!isUsable) this.#flaws.push({ kind: 'block', place, after, upTo })
       }
       first = next
     }
+    return this.#flaws
   }
 
   /** Undefined on a checksum mismatch. */
@@ -169,7 +177,7 @@ class TableCheck {
   }
 
   async #read(offset: number, length: number): Promise<Buffer> {
-    await this.#options.pace(length)
+    await this.#options.pace?.(length)
     const bytes = Buffer.allocUnsafeSlow(length)
     const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
     // Pad a file that was truncated meanwhile, so that it fails its checksum.

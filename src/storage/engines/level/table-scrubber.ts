@@ -1,32 +1,36 @@
 /**
- * The LevelDB scrubber. Before the engine opens, it checks that all tables exist with the right size; otherwise LevelDB
- * could start empty or crash. It then verifies tables in the background, unchecked ones first. It reads the files
- * directly, because the engine reports unreadable keys as absent. Once all affected replicas have stopped, corrupt
- * blocks are replaced with empty ones, and the replicas are rebuilt from peers.
+ * The LevelDB scrubber. It verifies tables in the background, unchecked ones first, and `ReadVerifier` protects reads
+ * until then. It reads the files directly, because the engine reports unreadable keys as absent. Once all affected
+ * replicas have stopped, corrupt blocks are replaced with empty ones, and the replicas are rebuilt from peers.
  *
  * Blocks with the data store's own records cannot be excised, because older versions could resurface. An engine with
  * such corruption is not opened again.
  */
-import { type FSWatcher, promises as fs, statSync, truncateSync, watch } from 'node:fs'
+import { existsSync, type FSWatcher, promises as fs, statSync, truncateSync, watch } from 'node:fs'
 import path from 'node:path'
 import { alignedDelayMs, type Clock } from '../../../base/index.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../../data-store.ts'
 import type { DamageNotes } from '../../integrity/damage-notes.ts'
-import { type Loss, SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
+import { SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
 import type { EngineRange } from '../../kv-store.ts'
-import { DATA_RANGE, hasOwnKeys, rangesOf, userPart } from '../../layout.ts'
+import { rangesOf, userPart } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
 import { exciseBlocks } from './block-excision.ts'
-import { type LiveTable, Manifest } from './manifest.ts'
+import { type LiveTable, Manifest, nameOf } from './manifest.ts'
+import { ReadVerifier } from './read-verifier.ts'
 import { RecordCheck } from './record-check.ts'
+import { checkAtStartup } from './startup-check.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { checkTable, type Flaw, type Pace } from './table-check.ts'
+import { checkTable, type Flaw, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
+import { COMPACTED, describe, limited, whole } from './table-findings.ts'
+import { TableLinks } from './table-links.ts'
 
 export interface TableScrubberOptions {
   /** The engine's own directory. */
   readonly directory: string
   readonly notes: DamageNotes
   readonly clock: Clock
+  readonly startupCheckBytes: number
 }
 
 /** The relative cost of a table's first check, which also verifies its records. */
@@ -42,9 +46,6 @@ const IDLE_MS = 1_000
  * After the first pass, a new table is checked only at this age. Under heavy writes, most are compacted within seconds.
  */
 const YOUNG_MS = 10 * 60_000
-/** A table with more flaws is discarded entirely. */
-const FLAWS_MAX = 32
-const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
 
 export class TableScrubber implements Scrubber {
   readonly #options: TableScrubberOptions
@@ -55,6 +56,10 @@ export class TableScrubber implements Scrubber {
   /** Ranges in which a read found corruption, and their tables. */
   #examined: EngineRange[] = []
   readonly #urgent = new Set<number>()
+  readonly #links: TableLinks
+  #verifier: ReadVerifier | undefined
+  /** Tables that were compacted before their first check. */
+  readonly #compacted = new Set<LiveTable>()
   #manifest: Manifest | undefined
   #tables: ReadonlyMap<number, LiveTable> = new Map()
   #reading: Promise<unknown> = Promise.resolve()
@@ -69,6 +74,12 @@ export class TableScrubber implements Scrubber {
 
   constructor(options: TableScrubberOptions) {
     this.#options = options
+    this.#links = new TableLinks(options.directory)
+  }
+
+  /** Set by `prepare`, unless the engine is new. */
+  get verifier(): ReadVerifier | undefined {
+    return this.#verifier
   }
 
   get stats(): ScrubStats {
@@ -78,10 +89,24 @@ export class TableScrubber implements Scrubber {
   }
 
   async prepare(): Promise<void> {
-    this.#forgetTables()
-    if (await hasEngine(this.#options.directory)) await this.#mendBeforeOpening()
-    // Opening writes a new MANIFEST.
-    this.#forgetTables()
+    this.#verifier = undefined
+    if (!(await hasEngine(this.#options.directory))) return await this.#links.clear()
+    const unverified = await checkAtStartup({
+      ...this.#options,
+      links: this.#links,
+      pace: (bytes) => this.#pace(bytes, 0),
+      onFindings: (count) => {
+        this.#findings += count
+      },
+    })
+    this.#verifier = new ReadVerifier(unverified, this.#links, ({ number }) => {
+      this.#urgent.add(number)
+      this.#wake?.()
+    })
+  }
+
+  async verify(ranges: readonly EngineRange[]): Promise<void> {
+    await this.#verifier?.begin()?.(ranges)
   }
 
   start(hooks: ScrubberHooks): void {
@@ -114,46 +139,10 @@ export class TableScrubber implements Scrubber {
     await Promise.all(this.#work)
   }
 
-  #forgetTables(): void {
-    this.#manifest = undefined
-    this.#tables = new Map()
-  }
-
-  async #mendBeforeOpening(): Promise<void> {
-    const { notes } = this.#options
-    for (const table of (await this.#readTables()).values()) {
-      const flaws = await this.#lookBeforeOpening(table, notes.isDistrusted)
-      if (flaws.length === 0) continue
-      const losses = flaws.map((flaw) => describe(table, flaw))
-      for (const { isOwn, reason } of losses) if (isOwn) throw new DataStoreError('DAMAGED', reason)
-      notes.add(losses.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))
-      await exciseBlocks(this.#fileOf(table), table, flaws)
-      this.#findings += flaws.length
-    }
-    notes.distrust(false)
-  }
-
-  /** Checks only the data needed to open the engine, unless corruption has been reported. */
-  async #lookBeforeOpening(table: LiveTable, isThorough: boolean): Promise<readonly Flaw[]> {
-    const file = this.#fileOf(table)
-    const size = await fs.stat(file).then(
-      (stats) => stats.size,
-      () => undefined,
-    )
-    if (size !== table.bytes) return [whole(size === undefined ? 'is missing' : wrongSize(size, table))]
-    const hasOwn = hasOwnKeys(rangeBetween(table.firstKey, table.lastKey))
-    if (!isThorough && !hasOwn) return []
-    const records = new RecordCheck(true)
-    const pace: Pace = async (bytes) => {
-      this.#bytes += bytes
-    }
-    const before = isThorough ? undefined : FIRST_USER_KEY
-    const flaws = await checkTable(file, table, { pace, visit: records.visit, before })
-    const suspect = records.suspects.find(hasOwnKeys)
-    // Compaction may have re-sorted a corrupt key, so the lost record could belong to any group.
-    if (suspect !== undefined)
-      throw new DataStoreError('DAMAGED', `a record of the data store in ${nameOf(table)} fails its checksum`)
-    return limited(flaws ?? [whole('is missing')])
+  /** Keeps only the links of compacted tables, which the next start verifies. */
+  async engineClosed(): Promise<void> {
+    for (const table of this.#verifier?.tables ?? [])
+      if (existsSync(this.#fileOf(table))) await this.#links.remove(table)
   }
 
   /** Serialises the incremental reads of the MANIFEST. */
@@ -173,12 +162,14 @@ export class TableScrubber implements Scrubber {
     while (!this.#stopped) {
       const tables = [...(await this.#readTables()).values()]
       this.#sort(tables)
-      const table = this.#due(tables, turn++, hooks)
+      const [compacted] = this.#compacted
+      const table = compacted ?? this.#due(tables, turn++, hooks)
       if (table === undefined) {
         await this.#rest(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
       }
-      await this.#scrubTable(table, hooks).catch((error: unknown) => {
+      const scrubbed = table === compacted ? this.#scrubCompacted(table, hooks) : this.#scrubTable(table, hooks)
+      await scrubbed.catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code === 'DAMAGED' || this.#stopped) throw error
         // A transient error, such as too many open files. The table stays due.
         return this.#rest(IDLE_MS)
@@ -191,6 +182,7 @@ export class TableScrubber implements Scrubber {
     for (const number of this.#met.keys()) if (!this.#tables.has(number)) this.#met.delete(number)
     for (const number of this.#seen.keys()) if (!this.#tables.has(number)) this.#seen.delete(number)
     for (const number of this.#urgent) if (!this.#tables.has(number)) this.#urgent.delete(number)
+    for (const { number } of this.#verifier?.tables ?? []) if (!this.#tables.has(number)) this.#noteCompacted(number)
     for (const range of this.#examined) {
       for (const { number, firstKey, lastKey } of tables) {
         const has = rangeBetween(firstKey, lastKey)
@@ -198,6 +190,13 @@ export class TableScrubber implements Scrubber {
       }
     }
     this.#examined = []
+  }
+
+  #noteCompacted(number: number): void {
+    const table = this.#verifier?.markCompacted(number)
+    if (table === undefined) return
+    this.#compacted.add(table)
+    this.#wake?.()
   }
 
   /** Picks an urgent table, then an unchecked one, then the least recently checked if it is due. */
@@ -224,11 +223,34 @@ export class TableScrubber implements Scrubber {
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
     const flaws = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
     // The engine deletes an obsolete table after recording that in the MANIFEST.
-    if (flaws === undefined && !(await this.#readTables()).has(table.number)) return
+    if (flaws?.length !== 0 && !(await this.#readTables()).has(table.number)) {
+      if (flaws !== undefined) this.#foundCompacted(table, hooks)
+      return
+    }
     this.#seen.set(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
     this.#found(table, limited(flaws ?? [whole('is missing')]), hooks)
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)
+  }
+
+  async #scrubCompacted(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
+    const pace: Pace = (bytes) => this.#pace(bytes, 0)
+    const flaws = await checkTable(this.#links.fileOf(table), table, { pace, stepBytes: URGENT_STEP_BYTES })
+    this.#compacted.delete(table)
+    if (flaws === undefined || flaws.length === 0) this.#release(table, [], [])
+    else this.#foundCompacted(table, hooks)
+  }
+
+  #foundCompacted(table: LiveTable, hooks: ScrubberHooks): void {
+    const { reason, loss } = describe(table, COMPACTED)
+    this.#findings++
+    hooks.found(reason)
+    this.#release(table, [COMPACTED], loss === undefined ? [] : [hooks.settle(loss)])
+  }
+
+  #release(table: LiveTable, flaws: readonly Flaw[], repairs: readonly Promise<void>[]): void {
+    for (const repair of repairs) this.#track(repair)
+    if (this.#verifier !== undefined) this.#track(this.#verifier.release(table, flaws, Promise.all(repairs)))
   }
 
   /** Confirms a corrupt record in a valid block. There is no block to excise. */
@@ -242,7 +264,7 @@ export class TableScrubber implements Scrubber {
   }
 
   #found(table: LiveTable, flaws: readonly Flaw[], hooks: ScrubberHooks): void {
-    for (const flaw of flaws) {
+    const repairs = flaws.map((flaw) => {
       const { isOwn, reason, loss } = describe(table, flaw)
       this.#findings++
       hooks.found(
@@ -251,14 +273,15 @@ export class TableScrubber implements Scrubber {
           : reason,
       )
       const settled = loss === undefined ? Promise.resolve() : hooks.settle(loss)
-      if (isOwn) this.#track(settled)
-      else this.#track(settled.then(() => this.#mend(table, flaw)))
-    }
+      return isOwn ? settled : settled.then(() => this.#mend(table, flaw, hooks))
+    })
+    this.#release(table, flaws, repairs)
   }
 
-  async #mend(table: LiveTable, flaw: Flaw): Promise<void> {
-    if (!this.#stopped && (await this.#readTables()).has(table.number))
-      await exciseBlocks(this.#fileOf(table), table, [flaw])
+  async #mend(table: LiveTable, flaw: Flaw, hooks: ScrubberHooks): Promise<void> {
+    if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
+    if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, [flaw])
+    else this.#foundCompacted(table, hooks)
   }
 
   /**
@@ -270,8 +293,9 @@ export class TableScrubber implements Scrubber {
       this.#watcher = watch(this.#options.directory, { persistent: false }, (_, name) => {
         const table = this.#tables.get(Number.parseInt(name ?? '', 10))
         if (table === undefined || name !== nameOf(table) || this.#stopped) return
-        const size = statSync(this.#fileOf(table), { throwIfNoEntry: false })?.size ?? table.bytes
-        if (size >= table.bytes) return
+        const size = statSync(this.#fileOf(table), { throwIfNoEntry: false })?.size
+        if (size === undefined) this.#noteCompacted(table.number)
+        if (size === undefined || size >= table.bytes) return
         truncateSync(this.#fileOf(table), table.bytes)
         this.#urgent.add(table.number)
         this.#wake?.()
@@ -286,7 +310,7 @@ export class TableScrubber implements Scrubber {
     this.#bytes += bytes
     const { clock } = this.#options
     // Do not pause while urgent work is waiting.
-    if (weight > 0 && this.#urgent.size === 0 && this.#examined.length === 0) {
+    if (weight > 0 && this.#urgent.size === 0 && this.#compacted.size === 0 && this.#examined.length === 0) {
       const pauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond) + LATENESS_FACTOR * this.#lateMs
       const dueMs = clock.nowMs() + pauseMs + TIMER_MS
       await this.#rest(pauseMs)
@@ -330,43 +354,6 @@ export async function hasEngine(directory: string): Promise<boolean> {
     throw engineError(error, 'list the files of the engine')
   })
   return names.some((name) => name === 'CURRENT' || /^[0-9]+\.(ldb|log)$/.test(name))
-}
-
-function nameOf({ number }: LiveTable): string {
-  return `${String(number).padStart(6, '0')}.ldb`
-}
-
-function whole(reason: string): Flaw {
-  return { kind: 'table', reason }
-}
-
-function limited(flaws: readonly Flaw[]): readonly Flaw[] {
-  return flaws.length > FLAWS_MAX ? [whole('is damaged')] : flaws
-}
-
-function wrongSize(bytes: number, table: LiveTable): string {
-  return `has ${bytes} bytes instead of ${table.bytes}`
-}
-
-interface Finding {
-  readonly reason: string
-  /** The flaw affects the data store's own records and cannot be excised. */
-  readonly isOwn: boolean
-  readonly loss: Loss | undefined
-}
-
-function describe(table: LiveTable, flaw: Flaw): Finding {
-  const name = nameOf(table)
-  const keys =
-    flaw.kind === 'block'
-      ? rangeBetween(flaw.after ?? table.firstKey, flaw.upTo)
-      : rangeBetween(table.firstKey, table.lastKey)
-  const what = { block: 'has a part that fails its checksum', filter: 'has a damaged filter', table: '' }[flaw.kind]
-  const reason = `the file ${name} ${flaw.kind === 'table' ? flaw.reason : what}`
-  const range = userPart(keys)
-  // A corrupt filter may have hidden user keys. The data store's own records are read by scans, which ignore filters.
-  const isOwn = hasOwnKeys(keys) && flaw.kind !== 'filter'
-  return { reason, isOwn, loss: range === undefined ? undefined : { range, reason } }
 }
 
 function isDamage(error: unknown): error is DataStoreError {

@@ -23,7 +23,14 @@ export interface RocksSession {
     /** Writes the batch without syncing it. */
     flush(): Promise<void>
   }
-  iterator(options: { gte: string; lt: string; reverse: boolean; values: boolean; capacity: number }): RocksStream
+  iterator(options: {
+    gte: string
+    lt: string
+    reverse: boolean
+    values: boolean
+    limit: number
+    capacity: number
+  }): RocksStream
   currentWalFile(): Promise<{ readonly number: number }>
   approximateSize(start: string, end: string): Promise<number>
   compactRange(start: string, end: string): Promise<void>
@@ -40,10 +47,9 @@ interface BatchOptions {
 
 /** A `streamx` readable stream, which closes after its last record or an error. */
 export interface RocksStream {
-  read(): { readonly key: Buffer; readonly value: Buffer | null } | null
-  on(event: 'readable' | 'end' | 'close', listener: () => void): void
+  on(event: 'data', listener: (record: { readonly key: Buffer; readonly value: Buffer | null }) => void): void
+  on(event: 'end', listener: () => void): void
   on(event: 'error', listener: (error: Error) => void): void
-  destroy(): void
 }
 
 /** The binding reports most failures as EIO and drops RocksDB's status name, so only the message identifies them. */

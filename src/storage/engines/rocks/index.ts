@@ -1,2 +1,3 @@
 /** The RocksDB adapters of the `KvStore` port. Their optional packages are loaded on first use. */
 export { openRocksKvStore } from './open-rocks.ts'
+export { openSalvaged } from './salvage.ts'

@@ -127,7 +127,7 @@ class RocksCursor implements EngineIterator {
     return page
   }
 
-  /** RocksDB verifies checksums itself, and its iterators fail on corruption. */
+  /** RocksDB never skips a block. This binding verifies block checksums only for point reads. */
   async verify(): Promise<void> {}
 
   close(): Promise<void> {

@@ -11,6 +11,7 @@ import type {
   IterateOptions,
   KvStore,
 } from '../../kv-store.ts'
+import { Lanes } from '../lanes.ts'
 import { GUARD_COLUMN_FAMILY, type RocksConstructor, type RocksSession, rocksError } from './binding.ts'
 import { RocksIterator } from './rocks-iterator.ts'
 import { WalSyncer } from './wal-syncer.ts'
@@ -32,6 +33,7 @@ export class RocksKvStore implements KvStore {
   readonly #database: RocksSession
   readonly #wal: WalSyncer
   readonly #iterators = new Set<RocksIterator>()
+  readonly #largeReads = new Lanes(2)
   /** Each batch is synced before the next is written. After a failure, all later writes fail too. */
   #lastWrite = Promise.resolve()
 
@@ -92,15 +94,16 @@ export class RocksKvStore implements KvStore {
   }
 
   async close(): Promise<void> {
-    // A failed write has been reported to its caller. The binding would wait forever for an open iterator.
+    // A failed write has been reported to its caller.
     await Promise.allSettled([this.#lastWrite, ...[...this.#iterators].map((iterator) => iterator.close())])
     await attempt('close the database', () => this.#wal.close().finally(() => this.#database.close()))
   }
 
   #iterate(session: RocksSession, range: EngineRange, options: IterateOptions): EngineIterator {
-    const iterator = new RocksIterator(session, range, options)
+    const iterator: RocksIterator = new RocksIterator(session, range, options, this.#largeReads, () =>
+      this.#iterators.delete(iterator),
+    )
     this.#iterators.add(iterator)
-    void iterator.closed.then(() => this.#iterators.delete(iterator))
     return iterator
   }
 

@@ -1,0 +1,202 @@
+/**
+ * Verifies the blocks that a read depends on, in the tables that existed at startup and have not been scrubbed since.
+ * Value checksums cannot reveal a hidden record, which makes a key appear absent or exposes its older version.
+ *
+ * The first read of a table checks its index and filter, and each data block is checked once. The cost therefore follows
+ * the data read, not the size of the store.
+ */
+import { DataStoreError } from '../../data-store.ts'
+import type { EngineRange } from '../../kv-store.ts'
+import { Lanes } from '../lanes.ts'
+import { type LiveTable, nameOf } from './manifest.ts'
+import { checkTable, type Flaw, type IndexEntry, URGENT_STEP_BYTES } from './table-check.ts'
+import type { TableLinks } from './table-links.ts'
+
+const CONCURRENT_CHECKS = 4
+const INDEX_CACHE_BYTES = 32 * 1024 * 1024
+/** The heap size of an index entry, without its key. */
+const INDEX_ENTRY_BYTES = 300
+
+/** Rejects with DAMAGED if a completed read of these ranges may be wrong. */
+export type ReadCheck = (ranges: readonly EngineRange[]) => Promise<void>
+
+/** `[start, end)` in the bytes stored on disk. */
+interface Span {
+  readonly start: Buffer
+  readonly end: Buffer
+}
+
+interface Unverified {
+  readonly table: LiveTable
+  /** One flag per data block. */
+  checked: Uint8Array | undefined
+  flaws: readonly Flaw[]
+  /** A compaction has copied the table, and one misplaced key can disorder all of its output. */
+  isCompacted: boolean
+  /** The table's position in the order of releases. Reads that start later ignore it. */
+  releasedAt: number
+}
+
+export class ReadVerifier {
+  readonly #links: TableLinks
+  readonly #onFlaw: (table: LiveTable) => void
+  readonly #lanes = new Lanes(CONCURRENT_CHECKS)
+  readonly #pending = new Map<number, Unverified>()
+  /** Sorted runs of disjoint tables, about one per level. */
+  readonly #runs: Unverified[][] = []
+  readonly #indexes = new Map<Unverified, readonly IndexEntry[]>()
+  #indexBytes = 0
+  #releases = 0
+
+  /** Each table must have a link. */
+  constructor(tables: readonly LiveTable[], links: TableLinks, onFlaw: (table: LiveTable) => void) {
+    this.#links = links
+    this.#onFlaw = onFlaw
+    for (const table of [...tables].sort((a, b) => Buffer.compare(a.firstKey, b.firstKey))) {
+      const entry = { table, checked: undefined, flaws: [], isCompacted: false, releasedAt: Number.POSITIVE_INFINITY }
+      this.#pending.set(table.number, entry)
+      const run = this.#runs.find(
+        (each) => Buffer.compare((each.at(-1) as Unverified).table.lastKey, table.firstKey) < 0,
+      )
+      if (run === undefined) this.#runs.push([entry])
+      else run.push(entry)
+    }
+  }
+
+  get tables(): LiveTable[] {
+    return [...this.#pending.values()].map(({ table }) => table)
+  }
+
+  /** Call it when a read or snapshot starts. Returns undefined once all tables are released. */
+  begin(): ReadCheck | undefined {
+    const startedAt = this.#releases
+    return this.#pending.size === 0 ? undefined : (ranges) => this.#verify(ranges, startedAt)
+  }
+
+  /** Records that the engine has deleted a table. Returns it if it is unverified and this was not yet known. */
+  markCompacted(number: number): LiveTable | undefined {
+    const entry = this.#pending.get(number)
+    if (entry === undefined || entry.isCompacted) return undefined
+    entry.isCompacted = true
+    return entry.table
+  }
+
+  /** Records the result of a full check. The flaws fail reads until `contained` resolves. */
+  async release(table: LiveTable, flaws: readonly Flaw[], contained: Promise<unknown>): Promise<void> {
+    const entry = this.#pending.get(table.number)
+    if (entry !== undefined) entry.flaws = flaws
+    await contained
+    if (entry === undefined || !this.#pending.delete(table.number)) return
+    entry.releasedAt = ++this.#releases
+    // A running check may still need the link.
+    await this.#lanes.run(() => this.#links.remove(table), table.number)
+    this.#evict(entry)
+  }
+
+  async #verify(ranges: readonly EngineRange[], startedAt: number): Promise<void> {
+    const touched = new Map<Unverified, Span[]>()
+    for (const { start, end } of ranges) {
+      const span = { start: Buffer.from(start), end: Buffer.from(end) }
+      for (const entry of this.#overlapping(span)) {
+        if (entry.releasedAt <= startedAt) continue
+        const spans = touched.get(entry)
+        if (spans === undefined) touched.set(entry, [span])
+        else spans.push(span)
+      }
+    }
+    const unchecked = [...touched].filter(([entry, spans]) => this.#needsCheck(entry, spans))
+    await Promise.all(
+      unchecked.map(([entry, spans]) => this.#lanes.run(() => this.#check(entry, spans), entry.table.number)),
+    )
+    for (const [{ table, flaws, isCompacted }, spans] of touched) {
+      if (flaws.some((flaw) => isCompacted || spans.some((span) => affects(flaw, span))))
+        throw new DataStoreError('DAMAGED', `the file ${nameOf(table)} has a part that fails its checksum`)
+    }
+  }
+
+  #overlapping({ start, end }: Span): Unverified[] {
+    return this.#runs.flatMap((run) =>
+      run.slice(
+        partitionPoint(run, ({ table }) => start.compare(table.lastKey) > 0),
+        partitionPoint(run, ({ table }) => end.compare(table.firstKey) > 0),
+      ),
+    )
+  }
+
+  #needsCheck(entry: Unverified, spans: readonly Span[]): boolean {
+    if (!this.#pending.has(entry.table.number) || entry.flaws.some(({ kind }) => kind !== 'block')) return false
+    const index = this.#indexes.get(entry)
+    return index === undefined || uncheckedBlocks(entry, index, spans).length > 0
+  }
+
+  async #check(entry: Unverified, spans: readonly Span[]): Promise<void> {
+    if (!this.#needsCheck(entry, spans)) return
+    const { table } = entry
+    let index = this.#indexes.get(entry)
+    let blocks: number[] = []
+    const select = (all: readonly IndexEntry[]): IndexEntry[] => {
+      index = all
+      blocks = uncheckedBlocks(entry, all, spans)
+      return blocks.map((block) => all[block] as IndexEntry)
+    }
+    const flaws = await checkTable(this.#links.fileOf(table), table, { index, select, stepBytes: URGENT_STEP_BYTES })
+    if (flaws === undefined)
+      throw new DataStoreError('IO_ERROR', `${this.#links.fileOf(table)} was deleted while in use`)
+    entry.flaws = [...entry.flaws, ...flaws]
+    if (flaws.length > 0) this.#onFlaw(table)
+    if (index === undefined) return
+    entry.checked ??= new Uint8Array(index.length)
+    for (const block of blocks) entry.checked[block] = 1
+    this.#cache(entry, index)
+  }
+
+  #cache(entry: Unverified, index: readonly IndexEntry[]): void {
+    if (this.#indexes.has(entry)) return
+    this.#indexes.set(entry, index)
+    this.#indexBytes += bytesOf(index)
+    for (const oldest of this.#indexes.keys()) {
+      if (this.#indexBytes <= INDEX_CACHE_BYTES) break
+      this.#evict(oldest)
+    }
+  }
+
+  #evict(entry: Unverified): void {
+    this.#indexBytes -= bytesOf(this.#indexes.get(entry) ?? [])
+    this.#indexes.delete(entry)
+  }
+}
+
+function uncheckedBlocks(
+  { checked, isCompacted }: Unverified,
+  index: readonly IndexEntry[],
+  spans: readonly Span[],
+): number[] {
+  const blocks = new Set<number>(isCompacted ? index.keys() : [])
+  for (const { start, end } of spans) {
+    for (let block = partitionPoint(index, ({ upTo }) => start.compare(upTo) > 0); block < index.length; block++) {
+      blocks.add(block)
+      if (end.compare((index[block] as IndexEntry).upTo) <= 0) break
+    }
+  }
+  return [...blocks].filter((block) => checked?.[block] !== 1).sort((a, b) => a - b)
+}
+
+function affects(flaw: Flaw, { start, end }: Span): boolean {
+  if (flaw.kind !== 'block') return true
+  return start.compare(flaw.upTo) <= 0 && (flaw.after === undefined || end.compare(flaw.after) > 0)
+}
+
+function bytesOf(index: readonly IndexEntry[]): number {
+  return index.reduce((bytes, { upTo }) => bytes + upTo.length + INDEX_ENTRY_BYTES, 0)
+}
+
+/** Binary search for the number of leading items that satisfy `isBefore`. */
+function partitionPoint<T>(items: readonly T[], isBefore: (item: T) => boolean): number {
+  let low = 0
+  for (let high = items.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (isBefore(items[middle] as T)) low = middle + 1
+    else high = middle
+  }
+  return low
+}

@@ -1,0 +1,91 @@
+/**
+ * Checks LevelDB's tables before the engine opens, and excises corrupt blocks. Every table must exist with the right
+ * size, or LevelDB could start empty or crash. The data store's own records are verified, and so are the newest tables,
+ * which the engine is likely to compact at once.
+ */
+import { promises as fs } from 'node:fs'
+import path from 'node:path'
+import { DataStoreError } from '../../data-store.ts'
+import type { DamageNotes } from '../../integrity/damage-notes.ts'
+import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
+import { exciseBlocks } from './block-excision.ts'
+import { type LiveTable, Manifest, nameOf } from './manifest.ts'
+import { RecordCheck } from './record-check.ts'
+import { rangeBetween } from './stored-keys.ts'
+import { checkTable, type Flaw, type IndexEntry, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
+import { COMPACTED, describe, limited, whole } from './table-findings.ts'
+import type { TableLinks } from './table-links.ts'
+
+const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
+
+export interface StartupCheckOptions {
+  readonly directory: string
+  readonly notes: DamageNotes
+  readonly links: TableLinks
+  /** Limits the tables that are verified completely, unless corruption has been reported. */
+  readonly startupCheckBytes: number
+  readonly pace: Pace
+  readonly onFindings: (count: number) => void
+}
+
+/** Returns the tables that remain unverified, each with a link. Rejects with DAMAGED if own records are lost. */
+export async function checkAtStartup(options: StartupCheckOptions): Promise<LiveTable[]> {
+  const { directory, notes, links, pace } = options
+  const tables = await (await Manifest.find(directory)).readOn()
+  for (const orphan of await links.orphans(tables)) {
+    const flaws = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
+    if (flaws?.length !== 0) record(options, orphan, [COMPACTED])
+  }
+  await links.clear()
+  const unverified: LiveTable[] = []
+  let bytes = 0
+  for (const table of [...tables.values()].sort((a, b) => b.number - a.number)) {
+    const file = path.join(directory, nameOf(table))
+    bytes += table.bytes
+    const isDeferred = !notes.isDistrusted && bytes > options.startupCheckBytes && (await links.add(table))
+    if (isDeferred) unverified.push(table)
+    const flaws = limited((await findFlaws(options, file, table, isDeferred)) ?? [whole('is missing')])
+    if (flaws.length === 0) continue
+    record(options, table, flaws)
+    await exciseBlocks(file, table, flaws)
+  }
+  notes.distrust(false)
+  return unverified
+}
+
+function record({ notes, onFindings }: StartupCheckOptions, table: LiveTable, flaws: readonly Flaw[]): void {
+  const findings = flaws.map((flaw) => describe(table, flaw))
+  for (const { isOwn, reason } of findings) if (isOwn) throw new DataStoreError('DAMAGED', reason)
+  notes.add(findings.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))
+  onFindings(flaws.length)
+}
+
+/** Returns undefined if the file is missing. */
+async function findFlaws(
+  { notes, pace }: StartupCheckOptions,
+  file: string,
+  table: LiveTable,
+  isDeferred: boolean,
+): Promise<readonly Flaw[] | undefined> {
+  const stats = await fs.stat(file).catch(() => undefined)
+  if (stats === undefined) return undefined
+  if (stats.size !== table.bytes) return [whole(`has ${stats.size} bytes instead of ${table.bytes}`)]
+  const reading = { pace, stepBytes: URGENT_STEP_BYTES }
+  if (notes.isDistrusted || hasOwnKeys(rangeBetween(table.firstKey, table.lastKey))) {
+    const { visit, suspects } = new RecordCheck(true)
+    const flaws = await checkTable(file, table, {
+      ...reading,
+      visit,
+      select: notes.isDistrusted ? undefined : ownBlocks,
+    })
+    // Compaction may have re-sorted a corrupt key, so the lost record could belong to any group.
+    if (suspects.some(hasOwnKeys))
+      throw new DataStoreError('DAMAGED', `a record of the data store in ${nameOf(table)} fails its checksum`)
+    if (notes.isDistrusted || isDeferred || flaws?.some((flaw) => describe(table, flaw).isOwn)) return flaws
+  }
+  return isDeferred ? [] : await checkTable(file, table, reading)
+}
+
+function ownBlocks(index: readonly IndexEntry[]): IndexEntry[] {
+  return index.filter(({ after }) => after === undefined || FIRST_USER_KEY.compare(after) > 0)
+}

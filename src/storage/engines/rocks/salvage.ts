@@ -1,0 +1,74 @@
+/**
+ * Repairs a corrupt RocksDB database at startup. RocksDB can neither compact nor drop a corrupt block, so the readable
+ * records are copied to a new database. Only the replicas with keys in the lost ranges are then rebuilt from peers.
+ */
+import { promises as fs } from 'node:fs'
+import { DataStoreError } from '../../data-store.ts'
+import { findUnreadable, readUntilCorrupt } from '../../integrity/unreadable-range.ts'
+import type { EngineEntry, EngineRange, KvStore } from '../../kv-store.ts'
+import { hasOwnKeys, SECTIONS, userPart, WHOLE_ENGINE } from '../../layout.ts'
+import type { EngineFiles } from '../engine-files.ts'
+
+export interface SalvageOptions {
+  readonly directory: string
+  readonly files: EngineFiles
+  readonly open: (directory: string) => Promise<KvStore>
+  /** A larger database is verified only after corruption has been reported. */
+  readonly startupCheckBytes: number
+}
+
+/** Rejects with DAMAGED if the data store's own records are unreadable. The caller must sync the parent directory. */
+export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
+  const { directory, files, open } = options
+  const { notes } = files
+  const copy = `${directory}.salvage`
+  const removeCopy = (): Promise<void> => fs.rm(copy, { recursive: true, force: true })
+  const kv = await open(directory)
+  let lost: EngineRange[]
+  try {
+    await removeCopy()
+    if (!(await isCorrupt(kv, options))) {
+      notes.distrust(false)
+      return kv
+    }
+    const target = await open(copy)
+    lost = await copyReadable(kv, target).finally(() => target.close())
+  } catch (error) {
+    await Promise.allSettled([kv.close(), removeCopy()])
+    throw error
+  }
+  // After a failed compaction, closing reports the corruption again.
+  await Promise.allSettled([kv.close()])
+  const { where, move } = await files.planAside()
+  const reason = `a RocksDB table is corrupt; the readable data was copied, and the original files are in ${where}`
+  // Record the loss first, because the copy looks intact. A crash between the renames counts as a lost engine.
+  notes.add(lost.flatMap((keys) => userPart(keys) ?? []).map((range) => ({ range, reason })))
+  await move()
+  await fs.rename(copy, directory)
+  notes.distrust(false)
+  return await open(directory)
+}
+
+async function isCorrupt(kv: KvStore, { files, startupCheckBytes }: SalvageOptions): Promise<boolean> {
+  if (!files.notes.isDistrusted && (await kv.approximateBytes(WHOLE_ENGINE)) > startupCheckBytes) return false
+  return (await readUntilCorrupt(kv, WHOLE_ENGINE, false)) !== undefined
+}
+
+/** Returns the ranges that could not be copied. */
+async function copyReadable(source: KvStore, target: KvStore): Promise<EngineRange[]> {
+  const write = (page: readonly EngineEntry[]): Promise<void> => {
+    const batch = target.batch()
+    for (const [key, value] of page) batch.put(key, value)
+    return batch.write()
+  }
+  const lost: EngineRange[] = []
+  for (const section of SECTIONS) {
+    const range = await findUnreadable(source, section, write)
+    if (range === undefined) continue
+    if (hasOwnKeys(section)) throw new DataStoreError('DAMAGED', 'a RocksDB table with replica states is corrupt')
+    lost.push(range)
+  }
+  // The copied batch sequence markers could not reveal a loss in the new write-ahead log.
+  await target.settle()
+  return lost
+}
