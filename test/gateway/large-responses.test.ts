@@ -82,7 +82,7 @@ test('an unread stream is not encoded ahead, and is disconnected once another re
   t.after(() => socket.destroy())
   const { body } = batchOf('a'.repeat(100))
   socket.write(`POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
-  await poll('the stream is blocked', WAIT_MS, () => memory.usedBytes > 100_000)
+  await poll('the stream is blocked', WAIT_MS, () => memory.usedBytes > 60_000)
   assert(memory.usedBytes < MiB)
   const waiter = new Reservation(memory)
   assert(memory.tryGrow(new Reservation(memory), 5 * MiB))

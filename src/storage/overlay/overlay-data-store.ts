@@ -53,7 +53,7 @@ import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { ReadCache } from './read-cache.ts'
 import { SideRowFilter } from './side-row-filter.ts'
-import { readInSlices } from './sliced-read.ts'
+import { getInSlices } from './sliced-read.ts'
 
 /** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
 const SLICE_OPS_MAX = 1024
@@ -169,7 +169,7 @@ export class OverlayDataStore implements DataStore {
     // A range that is being installed or destroyed changes without a flush.
     const isSteady = this.#busy.size === 0
     const keys = missing.map(engineKey)
-    const read = await (bounds === undefined ? this.#kv.getMany(keys) : readInSlices(this.#kv.snapshot(), keys, bounds))
+    const read = await (bounds === undefined ? this.#kv.getMany(keys) : getInSlices(this.#kv.snapshot(), keys, bounds))
     // The keys that were not read must not appear to be absent.
     if (read.length < keys.length) values.length = positions[read.length] as number
     for (let i = 0; i < read.length; i++) {

@@ -6,7 +6,7 @@ import type { EngineKey, EngineSnapshot } from '../kv-store.ts'
 const FIRST_SLICE_KEYS = 10
 
 /** Returns the leading values, up to the slice that exceeds `bytesMax`. Closes the snapshot. */
-export async function readInSlices(
+export async function getInSlices(
   snapshot: EngineSnapshot,
   keys: readonly EngineKey[],
   { bytesMax, sliceKeys }: ReadBounds,

@@ -15,6 +15,9 @@ import type { SimulatedProcess } from './simulated-process.ts'
 
 export const CLUSTER_ID = 'sim'
 
+/** Every third process has so little memory that its reads queue, and gets read one key at a time. */
+const SCARCE_MEMORY_BYTES = 8 * 1024 * 1024
+
 export interface StoreSettings {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
   readonly raft: RaftSettings
@@ -112,6 +115,7 @@ export class SimulatedStore {
         labels: {},
         machines: machinesOf(process.number),
         overlayBytes,
+        ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
         bootstrap,
         raft,
         clock,

@@ -9,6 +9,7 @@ import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
 import { LOCK_MUTANTS } from './lock-mutants.ts'
+import { MEMORY_MUTANTS } from './memory-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
@@ -36,5 +37,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...SNAPSHOT_MUTANTS,
   ...BULK_MUTANTS,
   ...EXECUTOR_MUTANTS,
+  ...MEMORY_MUTANTS,
   ...TRANSFER_MUTANTS,
 ]

@@ -31,6 +31,7 @@ export type Area =
   | 'locks'
   | 'client'
   | 'executor'
+  | 'memory'
   | 'transactions'
   | 'snapshots'
   | 'bulk'
@@ -63,6 +64,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
+  memory: ['test/base/memory-pool.test.ts', 'test/store/read-server.test.ts', 'test/store/memory-budget.test.ts'],
   executor: ['test/executor/executor.test.ts'],
   client: ['test/client'],
   checker: ['test/check', 'test/sim'],

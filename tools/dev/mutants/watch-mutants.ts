@@ -76,8 +76,8 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     id: 'use the revision of the first page for all',
     area: 'watches',
     file: 'src/router/watch/initial-scan.ts',
-    before: 'this.#watcher.takePage({ start, end }, page.reply.items, page.reply.revision)',
-    after: 'this.#watcher.takePage({ start, end }, page.reply.items, polled.reply.sections[0]?.revision ?? 0)',
+    before: 'this.#watcher.takePage({ start, end }, items, revision)',
+    after: 'this.#watcher.takePage({ start, end }, items, (Object(this).firstRevision ??= revision))',
     breaks: 'a page of what is there meets the changes that follow it',
   },
   {
