@@ -10,8 +10,8 @@ import { ScanPosition } from './scan-position.ts'
 
 /** The time to skip roughly 10,000 tombstones. */
 const EXCESS_MS_MIN = 1
-/** Generous costs of live data. */
-const MS_PER_RECORD = 0.005
+/** Several times the cost of live data in the slowest binding. */
+const MS_PER_RECORD = 0.025
 const MS_PER_BYTE = 0.000_005
 const CONFIRMATIONS = 6
 const SUSPECTS_MAX = 16

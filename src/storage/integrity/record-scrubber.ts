@@ -113,7 +113,8 @@ export class RecordScrubber implements Scrubber {
     if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
     this.#findings++
     hooks.found(error.message)
-    const start = (await readUntilCorrupt(this.#kv(), { start: this.#next, end: DATA_RANGE.end }, false))?.start
+    const remaining = { start: this.#next, end: DATA_RANGE.end }
+    const start = (await readUntilCorrupt(this.#kv(), remaining, { reverse: false, recordsMax: PAGE_ITEMS }))?.start
     const range = start === undefined ? undefined : userPart({ start, end: `${start}\0` })
     if (range !== undefined) await hooks.settle({ range, reason: error.message })
     throw error

@@ -84,7 +84,7 @@ export class ReadVerifier {
   /** Records the result of a full check. The flaws fail reads until `contained` resolves. */
   async release(table: LiveTable, flaws: readonly Flaw[], contained: Promise<unknown>): Promise<void> {
     const entry = this.#pending.get(table.number)
-    if (entry !== undefined) entry.flaws = flaws
+    if (entry !== undefined) entry.flaws = [...entry.flaws, ...flaws]
     await contained
     if (entry === undefined || !this.#pending.delete(table.number)) return
     entry.releasedAt = ++this.#releases

@@ -9,6 +9,9 @@ import type { EngineEntry, EngineRange, KvStore } from '../../kv-store.ts'
 import { hasOwnKeys, SECTIONS, userPart, WHOLE_ENGINE } from '../../layout.ts'
 import type { EngineFiles } from '../engine-files.ts'
 
+/** Limits the routine check of a database with small records to about two seconds. */
+const STARTUP_RECORDS_MAX = 400_000
+
 export interface SalvageOptions {
   readonly directory: string
   readonly files: EngineFiles
@@ -51,7 +54,8 @@ export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
 
 async function isCorrupt(kv: KvStore, { files, startupCheckBytes }: SalvageOptions): Promise<boolean> {
   if (!files.notes.isDistrusted && (await kv.approximateBytes(WHOLE_ENGINE)) > startupCheckBytes) return false
-  return (await readUntilCorrupt(kv, WHOLE_ENGINE, false)) !== undefined
+  const recordsMax = files.notes.isDistrusted ? Number.POSITIVE_INFINITY : STARTUP_RECORDS_MAX
+  return (await readUntilCorrupt(kv, WHOLE_ENGINE, { reverse: false, recordsMax })) !== undefined
 }
 
 /** Returns the ranges that could not be copied. */
