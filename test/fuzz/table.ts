@@ -38,6 +38,8 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/base/bytes.ts#utf8Decode': 'answers any bytes with text or undefined; all that hold text go through it',
   'src/server/runtime/read-text-file.ts#readTextFile': 'hands what it reads to decodeTextFile',
   'src/storage/engines/read-all.ts#readAll': 'collects the pages of an engine',
+  'src/storage/integrity/unreadable-range.ts#readUntilCorrupt': 'iterates over an engine and decodes nothing',
+  'src/storage/engines/level/read-verifier.ts#ReadVerifier': 'leaves decoding to checkTable',
   'src/observe/rpc-log/row.ts#readTime': 'one field of a row that readRow has found whole',
   'src/store/replica/stored-record.ts#readRecord': 'insists on what decodeRecord answers',
   'src/testing/check/scans.ts#readsOfPage': 'makes reads of a page, which is no bytes',

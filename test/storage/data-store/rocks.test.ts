@@ -47,7 +47,8 @@ test('a scan of large values reads only a few of them ahead', async (t) => {
   const streams = t.mock.method(createRequire(import.meta.url)('rocksdb-native').prototype, 'iterator')
   const iterator = kv.iterate(ALL, { ...FORWARD, pageBytes: 100 })
   for (let page = 0; page < 3; page++) assert.equal((await iterator.next(1_000)).length, 1)
-  const count = streams.mock.calls.reduce((sum, call) => sum + (call.arguments[0] as { limit: number }).limit, 0)
+  let count = 0
+  for (const call of streams.mock.calls) count += (call.arguments[0] as { limit: number }).limit
   assert.ok(count >= 3 && count <= 10, `${count} records`)
 })
 

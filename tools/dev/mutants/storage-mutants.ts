@@ -361,8 +361,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'mend a table before the opening, and note nothing',
     area: 'data store',
-    file: 'src/storage/engines/level/table-scrubber.ts',
-    before: 'notes.add(losses.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))',
+    file: 'src/storage/engines/level/startup-check.ts',
+    before: 'notes.add(findings.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))',
     after: '',
     breaks: 'a replica with keys in a lost table stops serving',
   },
@@ -435,8 +435,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'keep what was deleted on disk',
     area: 'data store',
     file: 'src/storage/engines/range-compactor.ts',
-    before: 'if (this.#isRunning || !this.isDue(walked)) return undefined',
-    after: 'if (this.#isRunning || walked.engineBytes >= 0) return undefined',
+    before: 'return this.isDue(walked)',
+    after: 'return walked.engineBytes < 0',
     breaks: 'a shard from which most was deleted is as small as what is left of it',
   },
   {
