@@ -190,6 +190,7 @@ test('the StatefulSet gives each store a complete, distinct configuration', asyn
     const { config } = assertValid(yaml, env)
     assert.deepEqual(config.cluster.bootstrap.stores, founders)
     assert.equal(config.store.id, pod)
+    assert.equal(new Set(config.transport.servers).size, 3, 'each broker has its own address')
     assert.equal(config.store.labels.host, `node-of-${pod}`)
     assert.equal(config.gateway.listen.text, `${pod}.${spec.serviceName}.default.svc.cluster.local:8080`)
     const data = container.volumeMounts.find((each: Manifest) => each.name === 'data')
@@ -254,6 +255,36 @@ test('the nightly backup runs a valid command against the gateway service', asyn
   assert.equal(container.env[0].name, 'NAMESPACE')
   assert.deepEqual(job.spec.jobTemplate.spec.template.spec.volumes[1].secret.items, [{ key: 'ca.crt', path: 'ca.crt' }])
   assert.equal(container.image, manifest('StatefulSet').spec.template.spec.containers[0].image)
+})
+
+test('all pods meet the restricted Pod Security level, and use the image of this release', () => {
+  const { version } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
+  const job = manifests('kubernetes-backup.yaml').find(({ kind }) => kind === 'CronJob').spec.jobTemplate
+  assert(read('Containerfile').includes(`-t flotilla:${version} `))
+  for (const workload of [manifest('StatefulSet'), job]) {
+    const { securityContext: pod, containers, volumes } = workload.spec.template.spec
+    assert.deepEqual(
+      [pod.runAsNonRoot, pod.runAsUser > 0, pod.seccompProfile],
+      [true, true, { type: 'RuntimeDefault' }],
+    )
+    for (const volume of volumes) assert(volume.secret ?? volume.emptyDir ?? volume.persistentVolumeClaim, volume.name)
+    for (const { securityContext, image, imagePullPolicy } of containers) {
+      assert.deepEqual(
+        [securityContext.allowPrivilegeEscalation, securityContext.capabilities],
+        [false, { drop: ['ALL'] }],
+      )
+      assert.deepEqual([image, imagePullPolicy], [`flotilla:${version}`, 'IfNotPresent'])
+    }
+  }
+})
+
+test('the final image installs libatomic for RocksDB', () => {
+  assert.match(
+    read('Containerfile')
+      .split(/^FROM /m)
+      .at(-1) ?? '',
+    /^RUN .*apt-get install .* libatomic1 /m,
+  )
 })
 
 test('the README lists every file', () => {

@@ -33,7 +33,8 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: flotilla:latest
+              image: flotilla:0.3.0
+              imagePullPolicy: IfNotPresent
               args: [backup, /backups, --keep, "14"]
               env:
                 - name: NAMESPACE
@@ -44,6 +45,9 @@ spec:
                 # A token with the read role, from `flotilla token new`.
                 - name: FLOTILLA_TOKEN
                   valueFrom: { secretKeyRef: { name: flotilla-backup, key: token } }
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities: { drop: [ALL] }
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: tls, mountPath: /etc/flotilla-tls, readOnly: true }

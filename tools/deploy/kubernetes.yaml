@@ -1,5 +1,6 @@
-# Three stores on Kubernetes. Requires NATS at nats://nats:4222 with the permissions from nats.conf, for example a
-# three-server cluster from the nats/nats Helm chart.
+# Three stores on Kubernetes. Requires a cluster of three NATS servers with the permissions from nats.conf, as the pods
+# nats-0 to nats-2 of a headless service nats-headless. To encrypt their traffic, enable TLS for both clients and routes
+# as nats.conf describes. Build the image from Containerfile, and load it on the nodes or add your registry to its name.
 #
 #   kubectl create secret generic flotilla-tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt
 #     (or a cert-manager Certificate, whose secret has the same keys)
@@ -26,7 +27,11 @@ stringData:
     store:
       dir: /var/lib/flotilla/data
     transport:
-      servers: [nats://nats:4222]
+      # Listing the pods instead of their service lets each store choose a broker that reaches its peers.
+      servers:
+        - nats://nats-0.nats-headless:4222
+        - nats://nats-1.nats-headless:4222
+        - nats://nats-2.nats-headless:4222
       embedded: false
       user: flotilla
       password: change-me
@@ -120,7 +125,8 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:latest
+          image: flotilla:0.3.0
+          imagePullPolicy: IfNotPresent
           args: [start, -c, /etc/flotilla/flotilla.yaml]
           env:
             - name: POD_NAME

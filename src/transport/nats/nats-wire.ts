@@ -24,6 +24,9 @@ const STAGGER_MS = 250
 const RACE_MS = 25
 /** The head start of a selected server. It covers a TLS handshake at the longest supported round trip. */
 const WANTED_MS = 1_000
+/** A load balancer may pass an attempt to the same frozen server, so a redial makes several, this far apart. */
+const REDIAL_ATTEMPTS = 8
+const REDIAL_STAGGER_MS = 100
 /** The time allowed for the final flush. */
 const CLOSE_GRACE_MS = 500
 /** The wait for a no-responders status, which takes one round trip. */
@@ -65,6 +68,7 @@ export class NatsWire implements Wire {
   #broker: string | undefined
   /** The broker that `moveTo` has asked for. */
   #wanted: BrokerServer | undefined
+  #isRedial = false
   #searching = new AbortController()
   #isOpen = false
   #payloadBytesMax: number = LIMITS.frameBytesMax
@@ -116,7 +120,16 @@ export class NatsWire implements Wire {
 
   /** Reconnects to this server, or to any other if it does not respond. */
   moveTo(server: BrokerServer): void {
-    if (this.#client !== undefined && this.#broker === hostPort(server)) return
+    if (this.#client === undefined || this.#broker !== hostPort(server)) this.#reconnect(server, false)
+  }
+
+  /** Replaces the connection with a new one to the same address, which may lead to another server. */
+  redial(server: BrokerServer): void {
+    this.#reconnect(server, true)
+  }
+
+  #reconnect(server: BrokerServer, isRedial: boolean): void {
+    this.#isRedial = isRedial
     this.#wanted = server
     this.#searching.abort()
     this.#client?.socket.destroy()
@@ -219,6 +232,8 @@ export class NatsWire implements Wire {
     const wanted = this.#wanted
     const servers = only === undefined ? this.#servers.inTurn(wanted) : [only]
     const staggerMs = connection.random === undefined ? STAGGER_MS : RACE_MS
+    if (wanted !== undefined && this.#isRedial) servers.unshift(...Array(REDIAL_ATTEMPTS - 1).fill(wanted))
+    const wantedMs = this.#isRedial ? REDIAL_STAGGER_MS : WANTED_MS
     this.#wanted = undefined
     this.#searching = new AbortController()
     const { signal } = this.#searching
@@ -227,7 +242,7 @@ export class NatsWire implements Wire {
       (server, signal) => openSession(server, connection, this.#clock, signal),
       {
         clock: this.#clock,
-        staggerMs: wanted === undefined ? staggerMs : WANTED_MS,
+        staggerMs: wanted === undefined ? staggerMs : wantedMs,
         retryMs: () => this.#retryMs(),
         onAllFailed: (failures) => this.#onAllFailed(explainAll(servers, failures)),
         signal,

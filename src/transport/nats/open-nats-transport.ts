@@ -46,7 +46,7 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
     wires.push(wire)
     for (const channel of channels) wireOf[channel] = wire
   }
-  const transport = new FrameTransport(options, wireOf, await brokerPort(options, present(wires[0], 'main wire')))
+  const transport = new FrameTransport(options, wireOf, await brokerPort(options, wires))
   if (role === 'store') answerDiscovery(present(wireOf[CONTROL], 'control wire'), options.clusterId, address)
   const failure = await new Promise<Error | undefined>((resolve) => {
     const timer = clock.after(options.startWaitMsMax ?? START_WAIT_MS_DEFAULT, () => resolve(undefined))
@@ -64,7 +64,8 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
   throw failure
 }
 
-async function brokerPort(options: NatsTransportOptions, main: NatsWire): Promise<BrokerPort> {
+async function brokerPort(options: NatsTransportOptions, wires: readonly NatsWire[]): Promise<BrokerPort> {
+  const main = present(wires[0], 'main wire')
   const { clusterId, role, address, clock } = options
   const connection = await toConnectionOptions(options, `flotilla ${clusterId} ${role} ${address} probe`)
   // Remembered, because a broker stops announcing a server when its route is cut.
@@ -84,6 +85,10 @@ async function brokerPort(options: NatsTransportOptions, main: NatsWire): Promis
       void wire.connect()
       return wire
     },
-    moveTo: (broker) => main.moveTo(present(probed.get(broker), 'a probed broker')),
+    moveTo(broker) {
+      const server = present(probed.get(broker), 'a probed broker')
+      if (broker === main.broker) for (const wire of wires) wire.redial(server)
+      else main.moveTo(server)
+    },
   }
 }

@@ -14,7 +14,7 @@ export interface BrokerPort {
   activity(): number
   /** Opens a temporary connection to exactly this broker. */
   probe(broker: string): Wire
-  /** Moves all permanent connections to this broker. */
+  /** Moves all permanent connections to this broker. For the current one, it replaces them. */
   moveTo(broker: string): void
 }
 

@@ -4,6 +4,9 @@
  * Normally a store only pings its peers every two seconds. When a peer falls silent, the selector starts a survey: it
  * opens a probe connection to every broker and compares them in rounds. Evidence is counted in rounds rather than in
  * time, and is always relative to another broker, so a stalled process or a dead store causes no move.
+ *
+ * One address can stand for several brokers behind a load balancer. While its connection is silent, the selector
+ * therefore also dials its own address again, and reconnects if a new connection responds.
  */
 import { alignedDelayMs, type Logger, type Timer } from '../../base/index.ts'
 import type { Wire } from '../wire.ts'
@@ -42,8 +45,11 @@ const STORES_PER_ROUND = 16
 export class BrokerSelector implements NetworkMonitor {
   readonly #options: SelectorOptions
   readonly #main: Path
-  /** Empty outside a survey. */
+  /** Empty outside a survey, and if there is no choice of broker. */
   readonly #probes = new Map<string, Path>()
+  /** Further connections to the current address. Empty unless the main connection is silent. */
+  readonly #redials: Path[] = []
+  #isSurveying = false
   #timer: Timer | undefined
   #round = 0
   #surveyEndRound = 0
@@ -66,8 +72,10 @@ export class BrokerSelector implements NetworkMonitor {
   }
 
   suspect(): void {
-    const wasSurveying = this.#probes.size > 0
-    if (this.#timer === undefined || !this.#survey() || wasSurveying) return
+    if (this.#timer === undefined) return
+    const wasSurveying = this.#isSurveying
+    this.#survey()
+    if (wasSurveying) return
     this.#timer.cancel()
     this.#send()
   }
@@ -109,8 +117,10 @@ export class BrokerSelector implements NetworkMonitor {
     this.#brokers = Math.max(this.#brokers, port.list().length)
     this.#silentRounds = current !== undefined && port.activity() === this.#activity ? this.#silentRounds + 1 : 0
     for (const [store, { lastMs }] of this.#main.stores) if (nowMs - lastMs > FORGET_MS) this.#main.stores.delete(store)
-    if (this.#probes.size === 0) {
-      if (this.#silentRounds > 0 || nowMs - this.#surveyedMs >= this.#resurveyMs()) this.#survey()
+    if (this.#silentRounds === 0) void closeAll(this.#redials.splice(0))
+    if (!this.#isSurveying) {
+      const isDue = port.list().length > 1 && nowMs - this.#surveyedMs >= this.#resurveyMs()
+      if (this.#silentRounds > 0 || isDue) this.#survey()
     } else if (this.#round >= this.#surveyEndRound) void this.#endSurvey()
     else if (current !== undefined) this.#evaluate(current)
     this.#send()
@@ -118,10 +128,11 @@ export class BrokerSelector implements NetworkMonitor {
 
   #send(): void {
     const { port, clock } = this.#options
-    const isSurveying = this.#probes.size > 0
+    const isSurveying = this.#isSurveying
     const withPing = (isSurveying || port.role === 'store') && this.#round % this.#pingRounds === 0
     this.#activity = port.activity()
     for (const path of [this.#main, ...this.#probes.values()]) path.send(withPing)
+    for (const path of this.#redials) path.send(false)
     // Aligned with the store's other timers, but never too soon for a response.
     const beatMs = alignedDelayMs(clock, IDLE_ROUND_MS)
     const idleMs = beatMs < IDLE_ROUND_MS / 2 ? beatMs + IDLE_ROUND_MS / 2 : beatMs
@@ -135,27 +146,35 @@ export class BrokerSelector implements NetworkMonitor {
     return isStoreMissing || isNearer(this.#nearestMs, broker.rttMs) ? RESURVEY_MS : IDLE_RESURVEY_MS
   }
 
-  /** Starts or extends a survey. Returns false if there is no choice of broker. */
-  #survey(): boolean {
-    const { port, secure, session } = this.#options
-    const brokers = port.list().slice(0, PROBES_MAX)
-    if (brokers.length < 2) return false
+  /** Starts or extends a survey. */
+  #survey(): void {
+    const brokers = this.#options.port.list().slice(0, PROBES_MAX)
+    this.#isSurveying = true
     this.#surveyEndRound = this.#round + SURVEY_ROUNDS * this.#pingRounds
-    if (this.#probes.size > 0) return true
-    for (const [index, broker] of brokers.entries())
-      this.#probes.set(
-        broker,
-        new Path(this.#options, `${session}-${this.#round}-${index}`, secure(port.probe(broker))),
-      )
-    return true
+    if (this.#probes.size > 0 || brokers.length < 2) return
+    for (const [index, broker] of brokers.entries()) this.#probes.set(broker, this.#probe(broker, `${index}`))
+  }
+
+  #probe(broker: string, name: string): Path {
+    const { port, secure, session } = this.#options
+    return new Path(this.#options, `${session}-${this.#round}-${name}`, secure(port.probe(broker)))
   }
 
   async #endSurvey(): Promise<void> {
-    const probes = [...this.#probes.values()]
+    const probes = [...this.#probes.values(), ...this.#redials.splice(0)]
+    if (this.#probes.size > 0) this.#surveyedMs = this.#options.clock.nowMs()
     this.#probes.clear()
+    this.#isSurveying = false
     this.#proposal = undefined
-    this.#surveyedMs = this.#options.clock.nowMs()
-    await Promise.all(probes.map(({ wire }) => wire.close()))
+    await closeAll(probes)
+  }
+
+  /** Dials the silent address once more, and returns whether an earlier such connection has responded. */
+  #redial(broker: string): boolean {
+    if (this.#redials.some((path) => Number.isFinite(path.broker.lastMs))) return true
+    if (this.#redials.length < PROBES_MAX && this.#options.port.list().includes(broker))
+      this.#redials.push(this.#probe(broker, 'again'))
+    return false
   }
 
   #evaluate(broker: string): void {
@@ -170,6 +189,10 @@ export class BrokerSelector implements NetworkMonitor {
     const fallback = this.#silentRounds >= SILENT_ROUNDS ? bestOf(others) : undefined
     if (fallback !== undefined) {
       this.#move(fallback.broker, 'broker-silent')
+      return
+    }
+    if (others.length === 0 && this.#silentRounds > 0 && this.#redial(broker) && this.#silentRounds >= SILENT_ROUNDS) {
+      this.#move(broker, 'broker-silent')
       return
     }
     // The probe counts too, so that a backlog on the main connection is not blamed on its broker.
@@ -210,6 +233,7 @@ export class BrokerSelector implements NetworkMonitor {
       this.#forcedMs = clock.nowMs()
     }
     this.#switches++
+    void closeAll(this.#redials.splice(0))
     this.#silentRounds = 0
     this.#proposal = undefined
     this.#survey()
@@ -223,4 +247,8 @@ export class BrokerSelector implements NetworkMonitor {
   #freshSinceMs(roundMs: number): number {
     return this.#options.clock.nowMs() - FRESH_INTERVALS * roundMs * this.#pingRounds
   }
+}
+
+async function closeAll(paths: readonly Path[]): Promise<void> {
+  await Promise.all(paths.map(({ wire }) => wire.close()))
 }

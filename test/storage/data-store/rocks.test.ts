@@ -118,6 +118,14 @@ test('an unusable binding is rejected with ENGINE_UNAVAILABLE', async () => {
   }
 })
 
+test('a load error names the missing shared library', async () => {
+  const directory = temporaryDirectory()
+  const source = 'throw new Error("Cannot load addon", { cause: new Error("libatomic.so.1: cannot open") })'
+  fs.mkdirSync(path.join(directory, 'node_modules'))
+  fs.writeFileSync(path.join(directory, 'node_modules', 'rocksdb-native.js'), source)
+  await assert.rejects(openRocksKvStore(path.join(directory, 'rocks'), directory), /libatomic\.so\.1.*libatomic1/)
+})
+
 test('the legacy binding is rejected after Node 20', {
   skip: process.versions.node.startsWith('20.') && 'requires Node 22',
 }, async () => {

@@ -64,7 +64,11 @@ export function rocksError(error: unknown, doing: string): DataStoreError {
   return engineError(isCorruption ? new Error(`Corruption: ${cause.message}`, { cause }) : cause, doing)
 }
 
-export function bindingUnavailable(reason: string, cause?: unknown): DataStoreError {
-  const text = `the engine 'rocksdb' is unavailable: ${reason}; run: npm install rocksdb-native@3.18`
+export function bindingUnavailable(
+  reason: string,
+  cause?: unknown,
+  advice = 'run: npm install rocksdb-native@3.18',
+): DataStoreError {
+  const text = `the engine 'rocksdb' is unavailable: ${reason}; ${advice}`
   return new DataStoreError('ENGINE_UNAVAILABLE', text, { cause })
 }

@@ -41,8 +41,14 @@ function load(require: NodeJS.Require, file: string): RocksConstructor {
   try {
     binding = require(file)
   } catch (error) {
-    const [reason] = String(error).split('\n')
-    throw bindingUnavailable(`rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`, error)
+    // The package wraps the error of the dynamic linker.
+    const [reason = ''] = String((error instanceof Error && error.cause) || error).split('\n')
+    const advice = reason.includes('libatomic') ? 'install the system package libatomic1 or libatomic' : undefined
+    throw bindingUnavailable(
+      `rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`,
+      error,
+      advice,
+    )
   }
   if (typeof binding.prototype?.currentWalFile !== 'function')
     throw bindingUnavailable('the installed version of rocksdb-native is not supported')
