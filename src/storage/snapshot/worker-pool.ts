@@ -19,11 +19,13 @@ export class WorkerPool {
   #broken = false
 
   constructor() {
+    // Next to a bundle, `worker.js` could be one of the application's own files.
+    if (!/\/worker-pool\.[jt]s\b/.test(import.meta.url ?? '')) throw new Error('the package has been bundled')
     // Sources run as .ts, the compiled package as .js; a worker is started from the same kind of file as this one.
     const source = import.meta.url.endsWith('.ts')
     this.#pool = new Piscina({
       filename: fileURLToPath(new URL(source ? './worker.ts' : './worker.js', import.meta.url)),
-      ...(source ? sourceLoader() : {}),
+      ...(source ? sourceLoader() : withoutPreloads()),
       minThreads: 0,
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
@@ -58,6 +60,27 @@ export class WorkerPool {
   async close(): Promise<void> {
     await this.#pool.destroy()
   }
+}
+
+/** Starts a worker and stops it again. Resolves with the reason if that fails. */
+export async function checkSnapshotWorkers(): Promise<string | undefined> {
+  let pool: WorkerPool | undefined
+  try {
+    pool = new WorkerPool()
+    await pool.run('ping', {}, [])
+    return undefined
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error)
+  } finally {
+    await pool?.close()
+  }
+}
+
+/** A thread would run the process's preloaded modules again, which fails if one opens a port. */
+function withoutPreloads(): { execArgv?: string[]; env?: Record<string, string> } {
+  // Under Yarn Plug'n'Play, a preload resolves the packages.
+  if (process.versions.pnp !== undefined) return {}
+  return { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } }
 }
 
 /**

@@ -24,8 +24,8 @@ export class WorkerTasks {
     task: ExportTask | InstallTask | DestroyTask | EncodeTask,
     transferList: readonly object[],
   ): Promise<Result> {
-    if (this.#pool === undefined || this.#pool.broken) this.#pool = new WorkerPool()
     try {
+      if (this.#pool === undefined || this.#pool.broken) this.#pool = new WorkerPool()
       return await this.track(this.#pool.run<Result>(name, task, transferList))
     } catch (error) {
       // Tasks return their failures as values, so a rejection means that the worker died.

@@ -42,6 +42,9 @@ function proportionalPause(ratio: () => number): Pause {
   }
 }
 
+/** Shows that the thread has started and loaded its modules. */
+export function ping(): void {}
+
 export function encodeChunk({ records, encoding }: EncodeTask): EncodedChunk {
   return encodeRecords(records, encoding)
 }

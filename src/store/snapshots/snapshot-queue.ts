@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 
 /**
- * Backoff and fair queueing of snapshot attempts to a store that has rejected one.
+ * Backoff and fair queueing of snapshot attempts to a store after one was rejected or could not be exported.
  *
  * The backoff exists because each rejected attempt wastes a partial export. Waiting replicas keep retrying and are
  * admitted in FIFO order. Without that order, a split child could starve its parent: the receiver rejects the child

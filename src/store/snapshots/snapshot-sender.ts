@@ -141,6 +141,7 @@ export class SnapshotSender {
     this.#events.emit({ type: 'snapshot_created', group, index: message.snapshot.index, peer: store })
     this.#run(transfer, message).catch((error: unknown) => {
       // The export failed, for example because the worker died. Only corruption also stops the replica.
+      if (this.#transfers.has(transfer.id)) this.#queue.refused(store, this.#clock.nowMs())
       this.#end(transfer, error instanceof Error ? error.message : String(error))
       const reason = corruptionIn(error)
       if (reason !== undefined) this.#damaged(replica, reason)

@@ -43,11 +43,11 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: 'partial reservations cannot deadlock',
   },
   {
-    id: 'skip a watch page that does not fit',
+    id: 'skip the changes that do not fit',
     area: 'memory',
     file: 'src/router/watch/watcher.ts',
-    before: 'if (this.#memory?.tryReserve(bytes) === false) return false',
-    after: 'if (this.#memory?.tryReserve(bytes) === false) return true',
+    before: ' || this.#memory?.tryReserve(bytes) === false) return false',
+    after: ') return false; if (this.#memory?.tryReserve(bytes) === false) return true',
     breaks: 'a watch reads refused events again',
   },
   {

@@ -16,11 +16,15 @@ export interface ConsoleFile {
 }
 
 /**
- * Whether this runs from sources or from their build, the modules come from the build and all else from the sources.
+ * The modules come from the build, and all else from the sources. Not evaluated on import, because a CommonJS bundle has
+ * no `import.meta.url`.
  */
-const ROOT = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? '../../../..' : '../../../../..', import.meta.url))
-const MODULES = path.join(ROOT, 'dist', 'src', 'console')
-const STATIC = path.join(ROOT, 'src', 'console', 'static')
+function folders(): string[] {
+  const root = fileURLToPath(
+    new URL(import.meta.url.endsWith('.ts') ? '../../../..' : '../../../../..', import.meta.url),
+  )
+  return [path.join(root, 'dist', 'src', 'console'), path.join(root, 'src', 'console', 'static')]
+}
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.js': 'text/javascript; charset=utf-8',
@@ -34,7 +38,7 @@ const STYLES = ['base.css', 'controls.css', 'parts.css', 'dialogs.css', 'views.c
 /** Files by path below `/console/`, with the page under the empty path. Rejects if the console has not been built. */
 export async function consoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
   const files = new Map<string, ConsoleFile>()
-  for (const folder of [MODULES, STATIC]) {
+  for (const folder of folders()) {
     for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
       const contentType = CONTENT_TYPES[path.extname(entry.name)]
       if (!entry.isFile() || contentType === undefined) continue
