@@ -111,8 +111,6 @@ export const LIMITS = {
   commandMsDefault: 1_000,
   /** Queued commands of one machine instance: about a second of work. */
   instanceQueueMax: 10_000,
-  /** Queued commands of all instances on one store. */
-  commandQueuesBytesMax: 128 * MiB,
   /** Kept small, because waiting clients read the holder's name repeatedly. */
   lockHolderCharsMax: 1_000,
   storeIdCharsMax: 64,

@@ -10,6 +10,8 @@ import { SeenRange } from './seen-range.ts'
 import type { Bytes, Client, OwnedBytes, RequestOptions, ScanOptions, Tx, TxnCondition, TxnRequest } from './types.ts'
 import { TxBase } from './views/tx-base.ts'
 
+const WRITE_OVERHEAD_BYTES = 256
+
 /** The first read of a key, which later reads reuse. */
 interface CachedRead {
   readonly revision: number
@@ -41,6 +43,11 @@ export class Attempt extends TxBase {
   /** Whether one of its own reads failed. The function's error is then not caused by an inconsistent view. */
   get hasFailed(): boolean {
     return this.#hasFailed
+  }
+
+  /** The approximate memory of the buffered writes. */
+  get bufferedBytes(): number {
+    return this.#bytesWritten + WRITE_OVERHEAD_BYTES * this.#writeCount
   }
 
   async getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]> {

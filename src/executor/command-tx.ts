@@ -6,6 +6,7 @@ import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes } from '../base/index.ts'
 import { type Bytes, invalid, type OwnedBytes, type Tx, TxBase, toKey, toRange } from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
+import { outOfMemory } from './group-memory.ts'
 
 /** Errors in the application's own arguments or data, which it may handle. */
 const CATCHABLE: ReadonlySet<string> = new Set([
@@ -15,20 +16,25 @@ const CATCHABLE: ReadonlySet<string> = new Set([
   'VALUE_TOO_LARGE',
 ])
 
+export interface CommandLimits {
+  isOverdue(): boolean
+  exceedsMemory(): boolean
+}
+
 export class CommandTx extends TxBase {
   readonly #group: Tx
   readonly #prefixes: readonly Key[]
-  readonly #isOverdue: () => boolean
+  readonly #limits: CommandLimits
   readonly incremented: Bytes[] = []
   #isOver = false
   /** The first denied access, exceeded limit or failed read. It decides the command's outcome. */
   failure: FlotillaError | undefined
 
-  constructor(group: Tx, prefixes: readonly Key[], isOverdue: () => boolean) {
+  constructor(group: Tx, prefixes: readonly Key[], limits: CommandLimits) {
     super()
     this.#group = group
     this.#prefixes = prefixes
-    this.#isOverdue = isOverdue
+    this.#limits = limits
   }
 
   end(): void {
@@ -79,6 +85,7 @@ export class CommandTx extends TxBase {
       this.#checkOpen()
       this.#authorise(key)
       write()
+      if (this.#limits.exceedsMemory()) throw outOfMemory()
     } catch (error) {
       throw this.#record(error)
     }
@@ -86,7 +93,8 @@ export class CommandTx extends TxBase {
 
   /** Also checks the deadline, because a loop over cached reads never yields to timers. */
   #checkOpen(): void {
-    if (this.#isOver || this.#isOverdue())
+    if (this.failure !== undefined) throw this.failure
+    if (this.#isOver || this.#limits.isOverdue())
       throw invalid('INVALID_ARGUMENT', 'the command has ended or timed out, so its transaction must not be used')
   }
 

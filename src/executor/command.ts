@@ -1,6 +1,10 @@
 /** A command that waits in an instance's queue, or belongs to the group that is being evaluated. */
-import type { AnyMachine } from '../client/index.ts'
 import type { CommandOutcome, ErrorValue, ExecuteRequest, Reply } from '../protocol/index.ts'
+import { canonicalFingerprint } from './fingerprint.ts'
+import { type MachineHost, toPlainError, type Verdict } from './machine-host.ts'
+
+/** The approximate memory of a queued command, without its text. */
+const OVERHEAD_BYTES = 1024
 
 /** The part of a store's call that the executor needs. */
 export interface Caller {
@@ -10,7 +14,7 @@ export interface Caller {
 
 export class Command {
   readonly request: ExecuteRequest
-  readonly machine: AnyMachine
+  readonly host: MachineHost
   readonly deadlineMs: number
   /** True while its group is running, and may therefore commit. */
   isRunning = false
@@ -19,13 +23,14 @@ export class Command {
    * responsible command is rejected.
    */
   checksIncrements = false
-  /** Replaces the evaluation after a shard has rejected the command's writes, so that the failure gets a receipt. */
-  verdict: CommandOutcome | undefined
+  /** Replaces the evaluation of a command that ended its thread or has unacceptable writes, so it gets a receipt. */
+  verdict: Verdict | undefined
+  #canonical: number | undefined
   #caller: Caller | undefined
 
-  constructor(request: ExecuteRequest, machine: AnyMachine, caller: Caller) {
+  constructor(request: ExecuteRequest, host: MachineHost, caller: Caller) {
     this.request = request
-    this.machine = machine
+    this.host = host
     this.deadlineMs = caller.deadlineMs
     this.#caller = caller
   }
@@ -34,14 +39,22 @@ export class Command {
     return this.#caller === undefined
   }
 
+  get bytes(): number {
+    return OVERHEAD_BYTES + this.request.key.length + this.request.command.length
+  }
+
+  get canonicalFingerprint(): number {
+    this.#canonical ??= canonicalFingerprint(this.request)
+    return this.#canonical
+  }
+
   conclude(outcome: CommandOutcome): void {
     this.#answer({ kind: 'execute', outcome })
   }
 
-  /** Fails this attempt only. Routing hints are dropped, because they may describe another shard. */
-  fail({ code, message, outcome, retryable, hint, reason }: ErrorValue): void {
-    const details = { ...(hint === undefined ? {} : { hint }), ...(reason === undefined ? {} : { reason }) }
-    this.#answer({ kind: 'error', error: { code, message, outcome, retryable, ...details } })
+  /** Fails this attempt only. */
+  fail(error: ErrorValue): void {
+    this.#answer({ kind: 'error', error: toPlainError(error) })
   }
 
   #answer(reply: Reply): void {

@@ -1,83 +1,113 @@
-/** Runs the application's `apply` function for one command, within its time limit. */
+/** Runs the application's `apply` function for one command, within its limits of time and memory. */
 import { type Clock, LIMITS, latin1ToBytes, utf8Decode } from '../base/index.ts'
-import { PrefixedTx, type Tx, toJsonText } from '../client/index.ts'
-import type { CommandOutcome, FlotillaError } from '../protocol/index.ts'
-import type { Command } from './command.ts'
-import { CommandTx } from './command-tx.ts'
+import { type AnyMachine, type Attempt, PrefixedTx, toJsonText } from '../client/index.ts'
+import { FlotillaError } from '../protocol/index.ts'
+import { type CommandLimits, CommandTx } from './command-tx.ts'
+import { outOfMemory } from './group-memory.ts'
+import { HandledTx } from './handled-tx.ts'
+import type { CommandTask, Verdict } from './machine-host.ts'
+import { overdue, rejectionOf } from './rejection.ts'
 import type { TimedReader } from './timed-reader.ts'
 
-const MESSAGE_CHARS_MAX = 4096
 const WATCHDOG_MS = 25
+/** A longer gap between two checks is a pause of the thread, for which the command may not be responsible. */
+const GAP_MS_MAX = 100
+/** Further pauses count as `GAP_MS_MAX` each, so that a loop of long computations still ends. */
+const FREE_PAUSES = 2
+
+/** Wraps the start of a command, so that a host can attribute the resulting work to it. */
+export type CommandScope = (command: CommandTask, limitMs: number, start: () => Promise<Verdict>) => Promise<Verdict>
+
+interface EvaluatorOptions {
+  readonly tx: Attempt
+  readonly reader: TimedReader
+  readonly clock: Clock
+  readonly outputBytesMax: number
+  readonly scope: CommandScope | undefined
+}
 
 /** Evaluates the commands of one group, one at a time, with a single watchdog timer. */
-export class Evaluator {
-  readonly #group: Tx
-  readonly #reader: TimedReader
-  readonly #clock: Clock
+export class Evaluator implements CommandLimits {
+  resultChars = 0
+  /** The peak size of the group's writes and results. */
+  outputBytes = 0
+  readonly #options: EvaluatorOptions
   #timer: ReturnType<Clock['after']>
-  #deadlineMs = 0
-  #abandon: ((outcome: undefined) => void) | undefined
+  #checkedMs = 0
+  #leftMs = 0
+  #pauses = 0
+  #abandon: ((verdict: undefined) => void) | undefined
 
-  constructor(group: Tx, reader: TimedReader, clock: Clock) {
-    this.#group = group
-    this.#reader = reader
-    this.#clock = clock
-    this.#timer = clock.after(WATCHDOG_MS, this.#check)
+  constructor(options: EvaluatorOptions) {
+    this.#options = options
+    this.#timer = options.clock.after(WATCHDOG_MS, this.#check)
   }
 
-  /** Returns an error instead of an outcome if the transaction denied or failed one of the command's operations. */
-  async run(command: Command): Promise<CommandOutcome | FlotillaError> {
-    const { machine, request } = command
-    // Half of the caller's timeout leaves time to validate the reads and report the rejection.
-    const limitMs = Math.min(machine.timeout ?? LIMITS.commandMsDefault, request.timeoutMs / 2)
-    this.#deadlineMs = this.#reader.activeMs + limitMs
-    const tx = new CommandTx(this.#group, request.prefixes, this.#isOverdue)
-    const outcome = await new Promise<CommandOutcome | undefined>((resolve) => {
+  /** Returns an error instead of a verdict if the transaction denied or failed one of the command's operations. */
+  async run(machine: AnyMachine, command: CommandTask): Promise<Verdict | FlotillaError> {
+    const { tx: group, reader, scope } = this.#options
+    const { timeoutMs, prefixes } = command.request
+    // Half of the caller's timeout leaves time to validate the reads and report the rejection. The lower bound keeps a
+    // retry that is sent just before its deadline from being rejected for good.
+    const limitMs = Math.min(machine.timeout ?? LIMITS.commandMsDefault, Math.max(GAP_MS_MAX, timeoutMs / 2))
+    this.#checkedMs = reader.activeMs
+    this.#leftMs = limitMs
+    this.#pauses = 0
+    group.savepoint()
+    const tx = new CommandTx(group, prefixes, this)
+    const finished = await new Promise<Verdict | undefined>((resolve) => {
       this.#abandon = resolve
-      void apply(command, tx).then(resolve)
+      void (scope?.(command, limitMs, () => apply(machine, command, tx)) ?? apply(machine, command, tx)).then(resolve)
     })
     tx.end()
-    if (tx.failure !== undefined) return tx.failure
-    if (outcome !== undefined && !this.#isOverdue()) return outcome
-    return rejection(`the command did not finish within ${Math.round(limitMs)} ms`)
+    const verdict = finished === undefined || this.isOverdue() ? overdue(limitMs) : finished
+    this.resultChars += charsOf(verdict)
+    const result = tx.failure ?? (this.exceedsMemory() ? outOfMemory() : verdict)
+    // The reads stay in the read set, because a rejection depends on them.
+    if (result instanceof FlotillaError || result.kind !== 'result') group.rollback()
+    return result
   }
 
   close(): void {
     this.#timer.cancel()
   }
 
-  readonly #isOverdue = (): boolean => this.#reader.activeMs > this.#deadlineMs
+  isOverdue(): boolean {
+    const nowMs = this.#options.reader.activeMs
+    const gapMs = nowMs - this.#checkedMs
+    this.#checkedMs = nowMs
+    if (gapMs <= GAP_MS_MAX || ++this.#pauses > FREE_PAUSES) this.#leftMs -= Math.min(gapMs, GAP_MS_MAX)
+    return this.#leftMs < 0
+  }
+
+  exceedsMemory(): boolean {
+    const { tx, outputBytesMax } = this.#options
+    this.outputBytes = Math.max(this.outputBytes, tx.bufferedBytes + this.resultChars)
+    return this.outputBytes > outputBytesMax
+  }
 
   readonly #check = (): void => {
-    this.#timer = this.#clock.after(WATCHDOG_MS, this.#check)
-    if (this.#isOverdue()) this.#abandon?.(undefined)
+    this.#timer = this.#options.clock.after(WATCHDOG_MS, this.#check)
+    if (this.isOverdue()) this.#abandon?.(undefined)
   }
 }
 
 /** Never rejects. The command is parsed for each run, because an earlier run may have modified it. */
-async function apply({ machine, request, checksIncrements }: Command, tx: CommandTx): Promise<CommandOutcome> {
+async function apply(machine: AnyMachine, { request, checksIncrements }: CommandTask, tx: CommandTx): Promise<Verdict> {
   const { key, namespaceBytes, command } = request
   try {
     const instance = utf8Decode(latin1ToBytes(key.slice(namespaceBytes)))
-    if (instance === undefined) return rejection('the instance key must be valid UTF-8')
+    if (instance === undefined) return rejectionOf('the instance key must be valid UTF-8')
     const scoped = namespaceBytes === 0 ? tx : new PrefixedTx(tx, latin1ToBytes(key.slice(0, namespaceBytes)))
-    const result = await machine.apply(scoped, instance, JSON.parse(command) as never)
+    const result = await machine.apply(new HandledTx(scoped), instance, JSON.parse(command) as never)
     if (checksIncrements) await tx.getMany(tx.incremented)
     return { kind: 'result', json: toJsonText(result ?? null, 'the result') }
   } catch (error) {
-    return rejection(messageOf(error))
+    return rejectionOf(error)
   }
 }
 
-function rejection(message: string): CommandOutcome {
-  return { kind: 'failure', code: 'COMMAND_REJECTED', message: message.slice(0, MESSAGE_CHARS_MAX).toWellFormed() }
-}
-
-function messageOf(thrown: unknown): string {
-  try {
-    return String(thrown instanceof Error ? thrown.message : thrown)
-  } catch {
-    // Applications can throw values that have no string form.
-    return 'the command failed'
-  }
+function charsOf(verdict: Verdict): number {
+  if (verdict.kind === 'result') return verdict.json.length
+  return verdict.kind === 'failure' ? verdict.message.length + (verdict.detailsJson?.length ?? 0) : 0
 }

@@ -1,54 +1,83 @@
 /** Admits a store's application commands to bounded per-instance queues, and runs those outside the store loop. */
 import type { Key } from '../../shard-map/index.ts'
-import { LIMITS, type Timer } from '../base/index.ts'
+import { LIMITS, type Logger, MemoryPool, type Timer } from '../base/index.ts'
 import { RouterClient } from '../client/index.ts'
 import { draining, type ErrorValue, type ExecuteRequest, errorValue, type Outcome } from '../protocol/index.ts'
 import { type Caller, Command } from './command.ts'
 import type { ExecutorContext } from './group.ts'
 import { InstanceQueue } from './instance-queue.ts'
+import { LocalHost } from './local-host.ts'
+import type { IsolatedHost, MachineHost } from './machine-host.ts'
+import { MachineStats } from './machine-stats.ts'
 import type { MachineTable } from './machine-table.ts'
 
 const SWEEP_MS = 50
 const DRAIN_MS_MAX = 2_000
-/** The approximate memory of a queued command, without its text. */
-const COMMAND_OVERHEAD_BYTES = 1024
+/** Small groups never wait for the pool, so their number bounds their memory. */
+const RUNNING_GROUPS_MAX = 1024
+/** The limits of queued commands and of running groups, as fractions of `memoryBytes`. */
+const QUEUED_SHARE = 1 / 8
+const RUNNING_SHARE = 1 / 4
+/** Large commands may fill only this part of the queues, so that small ones are still accepted. */
+const LARGE_COMMANDS_SHARE = 3 / 4
 
-export interface ExecutorOptions extends Omit<ExecutorContext, 'client'> {
+export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random'> {
+  /** The machines that share the store's thread. */
   readonly machines: MachineTable
+  /** Runs further machines, with other names. The executor closes it. */
+  readonly modules?: IsolatedHost | undefined
+  /** The memory budget of the process, from which the executor's limits are derived. */
+  readonly memoryBytes: number
+  readonly logger: Logger
   /** Reports a bug in the executor. Errors of application code never reach it. */
   readonly onFatal: (error: Error) => void
 }
 
 export class Executor {
+  readonly stats: MachineStats
+  readonly #hosts: ReadonlyMap<string, MachineHost>
   readonly #context: ExecutorContext
   readonly #options: ExecutorOptions
   /** A queue exists, and is being run, exactly while it has commands. */
   readonly #queues = new Map<Key, InstanceQueue>()
+  /** Resumes the queues that wait for a running group to end, in arrival order. */
+  readonly #waiting = new Set<() => void>()
+  #runningGroups = 0
   #queuedBytes = 0
   #sweeper: Timer | undefined
   #isDraining = false
 
   constructor(options: ExecutorOptions) {
-    const { router, clock, random } = options
+    const { router, clock, random, machines, modules, memoryBytes, logger } = options
+    const hosts: MachineHost[] = [new LocalHost(machines, clock), ...(modules === undefined ? [] : [modules])]
+    this.#hosts = new Map(hosts.flatMap((host) => host.names.map((name) => [name, host])))
+    this.stats = new MachineStats([...this.#hosts.keys()], clock, logger)
+    if (modules !== undefined) modules.onStrayFault = (machine, stack) => this.stats.recordFault(machine, stack)
+    const pool = new MemoryPool(RUNNING_SHARE * memoryBytes, clock)
     this.#options = options
-    this.#context = { router, clock, random, client: new RouterClient(router, async () => {}) }
+    this.#context = { router, clock, random, pool, stats: this.stats, client: new RouterClient(router, async () => {}) }
   }
 
   submit(request: ExecuteRequest, caller: Caller): void {
-    const machine = this.#options.machines.get(request.machine)
-    if (machine === undefined) {
+    const host = this.#hosts.get(request.machine)
+    if (host === undefined) {
       caller.answer({ kind: 'execute', outcome: { kind: 'no-machine' } })
       return
     }
-    const command = new Command(request, machine, caller)
-    const error = this.#admissionError(request.key)
+    const command = new Command(request, host, caller)
+    const error = this.#admissionError(command)
     if (error !== undefined) {
       command.fail(error)
       return
     }
-    this.#queuedBytes += bytesOf(command)
+    this.#queuedBytes += command.bytes
     this.#queueOf(request.key).push(command)
     this.#sweeper ??= this.#context.clock.after(SWEEP_MS, this.#sweep)
+  }
+
+  /** The machines that had a fault in the last minute. */
+  failingMachines(): string[] {
+    return this.stats.failing
   }
 
   /** Rejects new commands, and waits briefly for the accepted ones. */
@@ -63,14 +92,18 @@ export class Executor {
     this.#isDraining = true
     this.#sweeper?.cancel()
     for (const queue of this.#queues.values()) queue.expire(Number.POSITIVE_INFINITY, draining)
+    this.#options.modules?.close()
   }
 
-  #admissionError(instance: Key): ErrorValue | undefined {
+  #admissionError({ request, bytes }: Command): ErrorValue | undefined {
     if (this.#isDraining) return draining()
-    if ((this.#queues.get(instance)?.length ?? 0) >= LIMITS.instanceQueueMax)
+    if ((this.#queues.get(request.key)?.length ?? 0) >= LIMITS.instanceQueueMax)
       return errorValue('OVERLOADED', `the machine instance already has ${LIMITS.instanceQueueMax} queued commands`)
-    if (this.#queuedBytes < LIMITS.commandQueuesBytesMax) return undefined
-    return errorValue('OVERLOADED', `the store already has ${LIMITS.commandQueuesBytesMax} bytes of queued commands`)
+    const share = QUEUED_SHARE * (bytes > LIMITS.smallRequestBytes ? LARGE_COMMANDS_SHARE : 1)
+    if (this.#queuedBytes < share * this.#options.memoryBytes) return undefined
+    return errorValue('OVERLOADED', `the store already has ${this.#queuedBytes} bytes of queued commands`, {
+      reason: 'memory',
+    })
   }
 
   #queueOf(instance: Key): InstanceQueue {
@@ -86,13 +119,23 @@ export class Executor {
     do {
       // Leaves the store's turn, and lets the commands that arrive in the same turn join the group.
       await new Promise<void>((resolve) => this.#context.clock.soon(resolve))
+      if (this.#runningGroups < RUNNING_GROUPS_MAX) this.#runningGroups++
+      else await new Promise<void>((resolve) => this.#waiting.add(resolve))
       await queue.step()
+      this.#startNextGroup()
     } while (queue.length > 0)
     this.#queues.delete(instance)
   }
 
+  #startNextGroup(): void {
+    const [resume] = this.#waiting
+    if (resume === undefined) this.#runningGroups--
+    else this.#waiting.delete(resume)
+    resume?.()
+  }
+
   readonly #removed = (command: Command): void => {
-    this.#queuedBytes -= bytesOf(command)
+    this.#queuedBytes -= command.bytes
   }
 
   readonly #sweep = (): void => {
@@ -100,10 +143,6 @@ export class Executor {
     this.#sweeper = this.#queues.size === 0 ? undefined : clock.after(SWEEP_MS, this.#sweep)
     for (const queue of this.#queues.values()) queue.expire(clock.nowMs(), timedOut)
   }
-}
-
-function bytesOf({ request }: Command): number {
-  return COMMAND_OVERHEAD_BYTES + request.key.length + request.command.length
 }
 
 function timedOut(outcome: Outcome): ErrorValue {

@@ -4,14 +4,15 @@
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { type Clock, LIMITS, latin1ToBytes, present, type Random } from '../base/index.ts'
-import { Attempt, type Client, toTxn } from '../client/index.ts'
+import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
+import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
-import type { CommitRequest, StoreRouter } from '../router/index.ts'
+import type { StoreRouter } from '../router/index.ts'
 import type { Command } from './command.ts'
-import { Evaluator } from './evaluate.ts'
-import { TimedReader } from './timed-reader.ts'
+import { GroupMemory, type MemoryEstimate, outOfMemory } from './group-memory.ts'
+import { asFlotillaError, type Evaluation, type Verdict } from './machine-host.ts'
+import type { MachineStats } from './machine-stats.ts'
 
 export interface ExecutorContext {
   readonly router: StoreRouter
@@ -19,12 +20,13 @@ export interface ExecutorContext {
   readonly client: Client
   readonly clock: Clock
   readonly random: Random
+  /** The memory of running groups. */
+  readonly pool: MemoryPool
+  readonly stats: MachineStats
 }
 
-/** A group ends after this much evaluation, which bounds the delay of its first command and of the store loop. */
-const EVALUATION_MS_MAX = 25
-/** A group also ends once its results have this size, because receipts are part of its log entry. */
-const RESULT_CHARS_MAX = 256 * 1024
+/** Bounds the text that is copied to the machine's thread for one group. */
+const COMMAND_BYTES_MAX = 2 * 1024 * 1024
 
 const KEY_REUSED: CommandOutcome = {
   kind: 'failure',
@@ -34,44 +36,52 @@ const KEY_REUSED: CommandOutcome = {
 
 interface Evaluated {
   readonly command: Command
-  readonly outcome: CommandOutcome
+  readonly verdict: Verdict
 }
 
 export class Group {
+  readonly memory: GroupMemory
   readonly #context: ExecutorContext
   readonly #instance: Key
-  readonly #candidates: readonly Command[]
+  /** Fixed before the first read: a command that arrived after a read must not be answered from that read. */
+  readonly #candidates: Command[] = []
   readonly #deadlineMs: number
-  readonly #reader: TimedReader
-  readonly #tx: Attempt
-  readonly #evaluated: Evaluated[] = []
-  /** The first command with each idempotency key. */
-  readonly #originals = new Map<string, Evaluated>()
+  #evaluated: Evaluated[] = []
+  /** Later commands with the idempotency key of a candidate. They share its outcome instead of running. */
+  readonly #duplicates = new Map<string | undefined, Command[]>()
 
-  /** `candidates` must not grow: a command that arrived after a read must not be answered from that read. */
-  constructor(context: ExecutorContext, instance: Key, candidates: readonly Command[]) {
+  /** Takes a prefix of `queued` whose machines run on one thread. */
+  constructor(context: ExecutorContext, instance: Key, queued: readonly Command[], estimate?: MemoryEstimate) {
     this.#context = context
     this.#instance = instance
-    this.#candidates = candidates
-    this.#deadlineMs = Math.max(...candidates.map(({ deadlineMs }) => deadlineMs))
-    this.#reader = new TimedReader(context.client, context.clock)
-    this.#tx = new Attempt(this.#reader, () => ({ timeout: this.#timeoutMs }))
+    let bytes = 0
+    for (const command of queued) {
+      if (command.host !== queued[0]?.host || bytes > COMMAND_BYTES_MAX) break
+      if (command.isAnswered || this.#addDuplicate(command)) continue
+      this.#candidates.push(command)
+      bytes += command.bytes
+    }
+    this.#deadlineMs = Math.max(0, ...this.#candidates.map(({ deadlineMs }) => deadlineMs))
+    this.memory = new GroupMemory(context.pool, bytes, estimate)
   }
 
   /** The commands that the commit covers. */
   get members(): Command[] {
-    return this.#evaluated.map(({ command }) => command)
+    return this.#evaluated.flatMap(({ command }) => this.#attemptsOf(command))
   }
 
   /** Answers the commands that reach a conclusion. Rejects if the commit fails, leaving its members unanswered. */
   async run(): Promise<void> {
-    const evaluator = new Evaluator(this.#tx, this.#reader, this.#context.clock)
-    await this.#evaluate(evaluator).finally(() => evaluator.close())
-    this.#tx.end()
-    if (this.#evaluated.length === 0) return
-    const conflicts = await this.#commit()
-    if (conflicts !== undefined) this.#answerRetries(conflicts)
-    else for (const { command, outcome } of this.#evaluated) command.conclude(outcome)
+    try {
+      const evaluation = await this.#evaluate()
+      if (evaluation === undefined || this.#evaluated.length === 0) return
+      const keyed = this.#evaluated.filter(({ command }) => command.request.once !== undefined)
+      const conflicts = await this.#commit(evaluation, keyed.map(receiptOf))
+      if (conflicts === undefined) for (const evaluated of this.#evaluated) this.#answer(evaluated)
+      else for (const [position, { command }] of keyed.entries()) this.#answerRetry(command, conflicts[position])
+    } finally {
+      this.memory.release()
+    }
   }
 
   /** Commits even shortly after the callers' deadline, so that the retry of a slow command finds its receipt. */
@@ -79,100 +89,99 @@ export class Group {
     return Math.min(LIMITS.requestTimeoutMsMax, Math.max(1_000, this.#deadlineMs - this.#context.clock.nowMs()))
   }
 
-  async #evaluate(evaluator: Evaluator): Promise<void> {
-    const { clock } = this.#context
-    const startedMs = this.#reader.activeMs
-    const firstDeadlineMs = Math.min(...this.#candidates.map(({ deadlineMs }) => deadlineMs))
-    const commitByMs = (clock.nowMs() + firstDeadlineMs) / 2
-    let resultChars = 0
-    for (const command of this.#candidates) {
-      if (command.isAnswered) continue
-      command.isRunning = true
-      const outcome = this.#asDuplicate(command) ?? (await this.#evaluateOne(evaluator, command))
-      if (outcome instanceof FlotillaError) {
-        command.isRunning = false
-        // A command that does not fit stays queued and starts the next group.
-        if (outcome.code !== 'BATCH_TOO_LARGE') command.fail(outcome)
-        return
-      }
-      const evaluated = { command, outcome }
-      this.#evaluated.push(evaluated)
-      const key = command.request.once?.key
-      if (key !== undefined && !this.#originals.has(key)) this.#originals.set(key, evaluated)
-      if (outcome.kind === 'result') resultChars += outcome.json.length
-      const isLong = this.#reader.activeMs - startedMs > EVALUATION_MS_MAX || clock.nowMs() > commitByMs
-      if (isLong || resultChars > RESULT_CHARS_MAX) return
-    }
+  #addDuplicate(command: Command): boolean {
+    const key = command.request.once?.key
+    const duplicates = this.#duplicates.get(key)
+    if (duplicates !== undefined) duplicates.push(command)
+    else if (key !== undefined) this.#duplicates.set(key, [])
+    return duplicates !== undefined
   }
 
-  #asDuplicate({ request: { once } }: Command): CommandOutcome | undefined {
-    const original = once && this.#originals.get(once.key)
-    if (original === undefined) return undefined
-    return original.command.request.once?.fingerprint === once?.fingerprint ? original.outcome : KEY_REUSED
+  #attemptsOf(command: Command): Command[] {
+    return [command, ...(this.#duplicates.get(command.request.once?.key) ?? [])]
   }
 
-  /** Returns an error if the command has no outcome in this group. */
-  async #evaluateOne(evaluator: Evaluator, command: Command): Promise<CommandOutcome | FlotillaError> {
-    // Receipts are stored by the shard of the instance key, so that key must be part of the transaction.
-    if (command.request.once !== undefined && this.#originals.size === 0) {
-      const failed = await this.#tx.include(latin1ToBytes(this.#instance)).catch(asFlotillaError)
-      if (failed !== undefined) return failed
-    }
-    if (command.verdict !== undefined) return command.verdict
-    this.#tx.savepoint()
-    const outcome = await evaluator.run(command)
-    // The reads stay in the read set, because a rejection depends on them.
-    if (outcome instanceof FlotillaError || outcome.kind !== 'result') this.#tx.rollback()
-    if (!(outcome instanceof FlotillaError)) return outcome
-    const { code, message } = outcome
-    const isFinal = code === 'PERMISSION_DENIED' || (code === 'BATCH_TOO_LARGE' && this.#evaluated.length === 0)
-    return isFinal ? { kind: 'failure', code, message } : outcome
+  #setRunning(commands: readonly Command[], isRunning: boolean): void {
+    for (const command of commands) for (const attempt of this.#attemptsOf(command)) attempt.isRunning = isRunning
   }
 
-  /** Returns the receipts' conflicts if they prevented the commit. */
-  async #commit(): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
-    const { router } = this.#context
-    const transaction = toCommitRequest(this.#tx)
-    const timeoutMs = this.#timeoutMs
-    if (this.#originals.size > 0) {
-      const items = [...this.#originals.values()].map(receiptOf)
-      return await router.commitReceipts(transaction, { instance: this.#instance, items }, { timeoutMs })
+  async #evaluate(): Promise<Evaluation | undefined> {
+    const { clock, client } = this.#context
+    if (!(await this.memory.reserve(this.#deadlineMs))) for (const each of this.#candidates) each.fail(outOfMemory())
+    // A command that expired during the wait was reported as having no effect.
+    const commands = this.#candidates.filter(({ isAnswered }) => !isAnswered)
+    const [first] = commands
+    if (first === undefined) return undefined
+    this.#setRunning(commands, true)
+    const task = {
+      instance: this.#instance,
+      commands: commands.map(({ request, checksIncrements, verdict }) => ({ request, checksIncrements, verdict })),
+      durationMsMax: (Math.min(...commands.map(({ deadlineMs }) => deadlineMs)) - clock.nowMs()) / 2,
+      outputBytesMax: this.memory.outputBytesMax,
     }
-    if (this.#tx.needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })
+    const reads = this.memory.reads(client, () => this.#timeoutMs)
+    const result = await first.host.evaluate(task, reads).catch(asFlotillaError)
+    if (result instanceof FlotillaError) for (const command of commands) command.fail(result)
+    else if (result.kind === 'evaluated') return this.#accept(commands, result)
+    else if (result.culprit !== undefined) this.#condemn(commands[result.culprit.position], result.culprit.verdict)
+    this.#setRunning(commands, false)
     return undefined
   }
 
-  /** Nothing was committed. Commands that had run before receive their stored outcome, and the others run again. */
-  #answerRetries(conflicts: readonly (ReceiptConflict | undefined)[]): void {
-    const byKey = new Map([...this.#originals.keys()].map((key, position) => [key, conflicts[position]]))
-    for (const { command } of this.#evaluated) {
+  /** The next group commits the verdict, unless the caller has already given up. */
+  #condemn(command: Command | undefined, verdict: Verdict): void {
+    if (command?.isAnswered === true) this.#context.stats.record(command.request.machine, verdict)
+    else if (command !== undefined) command.verdict = verdict
+  }
+
+  #accept(commands: readonly Command[], evaluation: Evaluation): Evaluation {
+    const { verdicts, error, outputBytes } = evaluation
+    this.memory.evaluated(outputBytes)
+    this.#evaluated = verdicts.map((verdict, i) => ({ command: present(commands[i], 'a command'), verdict }))
+    this.#setRunning(commands.slice(verdicts.length), false)
+    // A command that does not fit stays queued and starts the next group.
+    const fits = error?.code !== 'BATCH_TOO_LARGE' && !this.memory.isShort
+    if (error !== undefined && fits) commands[verdicts.length]?.fail(error)
+    return evaluation
+  }
+
+  /** Returns the receipts' conflicts if they prevented the commit. */
+  async #commit(
+    { transaction, needsCommit }: Evaluation,
+    items: readonly KvReceipt[],
+  ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
+    const { router } = this.#context
+    const timeoutMs = this.#timeoutMs
+    if (items.length > 0)
+      return await router.commitReceipts(transaction, { instance: this.#instance, items }, { timeoutMs })
+    if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })
+    return undefined
+  }
+
+  #answer({ command, verdict }: Evaluated): void {
+    this.#context.stats.record(command.request.machine, verdict)
+    command.conclude(verdict)
+    for (const duplicate of this.#duplicates.get(command.request.once?.key) ?? [])
+      duplicate.conclude(duplicate.canonicalFingerprint === command.canonicalFingerprint ? verdict : KEY_REUSED)
+  }
+
+  /** Nothing was committed. A command that had run before receives its stored outcome, and any other runs again. */
+  #answerRetry(original: Command, conflict: ReceiptConflict | undefined): void {
+    if (conflict === undefined) return
+    for (const command of this.#attemptsOf(original)) {
       const { once } = command.request
-      const conflict = once && byKey.get(once.key)
-      if (once === undefined || conflict === undefined) continue
       if (conflict.kind === 'late') {
-        if (once.askedMs === this.#originals.get(once.key)?.command.request.once?.askedMs) command.conclude(conflict)
-      } else if (conflict.fingerprint !== once.fingerprint) command.conclude(KEY_REUSED)
-      else command.conclude(present(decodeOutcome(conflict.outcome), 'a stored outcome in a supported format'))
+        if (once?.askedMs === original.request.once?.askedMs) command.conclude(conflict)
+        continue
+      }
+      const stored = present(decodeOutcome(conflict.outcome), 'a stored outcome in a supported format')
+      const isSame = conflict.fingerprint === once?.fingerprint || stored.canonical === command.canonicalFingerprint
+      command.conclude(isSame ? stored.outcome : KEY_REUSED)
     }
   }
 }
 
-function toCommitRequest(tx: Attempt): CommitRequest {
-  const { conditions, whenTrue } = toTxn(tx.toRequest())
-  return {
-    checks: conditions.filter((condition) => condition.kind === 'revision'),
-    ranges: conditions.filter((condition) => condition.kind === 'range'),
-    operations: whenTrue.filter((operation) => operation.kind !== 'get'),
-  }
-}
-
-function receiptOf({ command, outcome }: Evaluated): KvReceipt {
+function receiptOf({ command, verdict }: Evaluated): KvReceipt {
   const { key, fingerprint, askedMs } = present(command.request.once, 'the idempotency key of a command')
-  return { key, fingerprint, askedMs, outcome: encodeOutcome(outcome) }
-}
-
-/** Routers reject only with `FlotillaError`. Anything else is a bug and is rethrown. */
-export function asFlotillaError(error: unknown): FlotillaError {
-  if (error instanceof FlotillaError) return error
-  throw error
+  return { key, fingerprint, askedMs, outcome: encodeOutcome(verdict, command.canonicalFingerprint) }
 }

@@ -2,7 +2,9 @@
 import type { Key } from '../../shard-map/index.ts'
 import type { ErrorValue, FlotillaError, Outcome } from '../protocol/index.ts'
 import type { Command } from './command.ts'
-import { asFlotillaError, type ExecutorContext, Group } from './group.ts'
+import { type ExecutorContext, Group } from './group.ts'
+import type { MemoryEstimate } from './group-memory.ts'
+import { asFlotillaError } from './machine-host.ts'
 
 const GROUP_COMMANDS_MAX = 256
 /** After this many conflicts, groups are halved, so that one command's contended reads cannot starve the others. */
@@ -18,6 +20,7 @@ export class InstanceQueue {
   /** The size limit of the next group. A retry takes no new commands, which could make it fail again. */
   #limit = GROUP_COMMANDS_MAX
   #conflicts = 0
+  #estimate: MemoryEstimate | undefined
 
   constructor(context: ExecutorContext, instance: Key, removed: (command: Command) => void) {
     this.#context = context
@@ -42,8 +45,9 @@ export class InstanceQueue {
 
   /** Runs one group. The queue must not be empty, and calls must not overlap. */
   async step(): Promise<void> {
-    const group = new Group(this.#context, this.#instance, this.#commands.slice(0, this.#limit))
+    const group = new Group(this.#context, this.#instance, this.#commands.slice(0, this.#limit), this.#estimate)
     const error = await group.run().catch(asFlotillaError)
+    this.#estimate = group.memory.estimate
     const { members } = group
     const mustHalve = error !== undefined && this.#handle(error, members)
     for (const command of members) command.isRunning = false

@@ -4,18 +4,19 @@
  */
 import type { Clock } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
+import type { GroupReads } from './machine-host.ts'
 
 type Reads = Pick<Client, 'batch' | 'scan'>
 
 export class TimedReader implements Reads {
-  readonly #client: Reads
+  readonly #reads: GroupReads
   readonly #clock: Clock
   #pending = 0
   #stoppedAtMs = 0
   #waitedMs = 0
 
-  constructor(client: Reads, clock: Clock) {
-    this.#client = client
+  constructor(reads: GroupReads, clock: Clock) {
+    this.#reads = reads
     this.#clock = clock
   }
 
@@ -23,16 +24,18 @@ export class TimedReader implements Reads {
     return (this.#pending > 0 ? this.#stoppedAtMs : this.#clock.nowMs()) - this.#waitedMs
   }
 
-  batch(...call: Parameters<Reads['batch']>): ReturnType<Reads['batch']> {
-    return this.#wait(this.#client.batch(...call))
+  batch(gets: Parameters<Reads['batch']>[0]): ReturnType<Reads['batch']> {
+    return this.#wait(this.#reads.get(gets.map(({ key }) => key)))
   }
 
-  async *scan(...call: Parameters<Reads['scan']>): ReturnType<Reads['scan']> {
-    const entries = this.#client.scan(...call)
-    for (;;) {
-      const next = await this.#wait(entries.next())
-      if (next.done === true) return
-      yield next.value
+  async *scan(options: Parameters<Reads['scan']>[0] = {}): ReturnType<Reads['scan']> {
+    for (let range = options; range.limit !== 0; ) {
+      const { entries, isLast } = await this.#wait(this.#reads.page(range))
+      yield* entries
+      const last = entries.at(-1)?.key
+      if (isLast || last === undefined) return
+      const rest = range.reverse === true ? { end: last } : { start: Uint8Array.of(...last, 0) }
+      range = { ...range, ...rest, ...(range.limit === undefined ? {} : { limit: range.limit - entries.length }) }
     }
   }
 

@@ -55,6 +55,7 @@ export type ErrorCode =
  * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
  * - `memory`: other requests hold the memory budget of a store or gateway.
+ * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -63,6 +64,7 @@ export const ERROR_REASONS = [
   'not-an-integer',
   'out-of-range',
   'memory',
+  'machine-fault',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]
@@ -92,6 +94,10 @@ export interface ErrorValue {
   readonly lock?: LockConflict
   /** The size of a request or reply that was rejected for its size. It may be an estimate. */
   readonly bytes?: number
+  /** COMMAND_REJECTED: the `code` of what the machine threw. */
+  readonly applicationCode?: string
+  /** COMMAND_REJECTED: the `details` of what the machine threw, a JSON value. */
+  readonly details?: unknown
 }
 
 /**
@@ -117,6 +123,8 @@ export class FlotillaError extends Error implements ErrorValue {
   readonly index?: number
   readonly shards?: readonly Shard[]
   declare readonly bytes?: number
+  declare readonly applicationCode?: string
+  declare readonly details?: unknown
 
   constructor(value: ErrorValue, options?: ErrorOptions) {
     super(value.message, options)
@@ -125,6 +133,8 @@ export class FlotillaError extends Error implements ErrorValue {
     this.retryable = value.retryable
     if (value.reason !== undefined) this.reason = value.reason
     if (value.bytes !== undefined) this.bytes = value.bytes
+    if (value.applicationCode !== undefined) this.applicationCode = value.applicationCode
+    if (value.details !== undefined) this.details = value.details
     if (value.shard !== undefined) this.shard = value.shard
     if (value.leader !== undefined) this.leader = value.leader
     if (value.hint !== undefined) this.hint = value.hint

@@ -3,9 +3,11 @@
  *
  *   request  [shard, range epoch, machine, key, command, length of the namespace, [prefix, ...], timeout,
  *             [idempotency key, fingerprint, time of the first attempt] or null]
- *   outcome  [0, result] | [1, error code, message] | [2] (machine not found) | [3, cluster time] (late)
+ *   outcome  [0, result] | [1, error code, message, application code or null, details or null, is a fault]
+ *            | [2] (machine not found) | [3, cluster time] (late)
  *
- * The first two outcomes are also stored in receipts.
+ * The first two outcomes are also stored in receipts, with the command's canonical fingerprint as a further field. 0.3
+ * neither writes nor reads the fields after the result or message.
  */
 import type { Key, ShardId } from '../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../base/index.ts'
@@ -42,7 +44,15 @@ export const ANY_STORE = 0
 export type CommandOutcome =
   | { readonly kind: 'result'; readonly json: string }
   /** Conclusive for all attempts with the same idempotency key. */
-  | { readonly kind: 'failure'; readonly code: ErrorCode; readonly message: string }
+  | {
+      readonly kind: 'failure'
+      readonly code: ErrorCode
+      readonly message: string
+      readonly applicationCode?: string | undefined
+      readonly detailsJson?: string | undefined
+      /** Whether the cause is a bug in the machine. */
+      readonly isFault?: boolean | undefined
+    }
   | { readonly kind: 'no-machine' }
   | { readonly kind: 'late'; readonly clockMs: number }
 
@@ -88,7 +98,14 @@ export function outcomeToPlain(outcome: CommandOutcome): readonly unknown[] {
     case 'result':
       return [tag, outcome.json]
     case 'failure':
-      return [tag, outcome.code, outcome.message]
+      return [
+        tag,
+        outcome.code,
+        outcome.message,
+        outcome.applicationCode ?? null,
+        outcome.detailsJson ?? null,
+        outcome.isFault ?? null,
+      ]
     case 'no-machine':
       return [tag]
     case 'late':
@@ -104,17 +121,32 @@ export function readOutcome(fields: FieldReader): CommandOutcome {
   if (kind === 'late') return { kind, clockMs: fields.count() }
   if (kind === 'no-machine') return { kind }
   const code = fields.text()
-  return { kind, code: isErrorCode(code) ? code : 'COMMAND_REJECTED', message: fields.text() }
+  const message = fields.text()
+  const applicationCode = fields.optional(() => fields.text())
+  const detailsJson = fields.optional(() => fields.text())
+  const isFault = fields.optional(() => fields.flag())
+  return {
+    kind,
+    code: isErrorCode(code) ? code : 'COMMAND_REJECTED',
+    message,
+    ...(applicationCode === undefined ? {} : { applicationCode }),
+    ...(detailsJson === undefined ? {} : { detailsJson }),
+    ...(isFault === undefined ? {} : { isFault }),
+  }
 }
 
-export function encodeOutcome(outcome: CommandOutcome): Uint8Array {
-  return pack(outcomeToPlain(outcome))
+/** Encodes the content of a receipt. */
+export function encodeOutcome(outcome: CommandOutcome, canonical?: number): Uint8Array {
+  return pack([...outcomeToPlain(outcome), canonical ?? null])
 }
 
 /** Returns undefined if the bytes are malformed. */
-export function decodeOutcome(bytes: Uint8Array): CommandOutcome | undefined {
+export function decodeOutcome(
+  bytes: Uint8Array,
+): { outcome: CommandOutcome; canonical: number | undefined } | undefined {
   const unpacked = unpack(bytes)
   const fields = new FieldReader(unpacked.ok ? unpacked.value : undefined)
   const outcome = readOutcome(fields)
-  return fields.failed ? undefined : outcome
+  const canonical = fields.optional(() => fields.count())
+  return fields.failed ? undefined : { outcome, canonical }
 }

@@ -46,7 +46,7 @@ export class Execution {
     for (let isMapFresh = false; ; ) {
       const outcome = await this.#search()
       if (outcome.kind === 'result') return outcome.json
-      if (outcome.kind === 'failure') throw new FlotillaError(errorValue(outcome.code, outcome.message))
+      if (outcome.kind === 'failure') throw new FlotillaError(errorOf(outcome))
       const leftMs = this.#deadlineMs - clock.nowMs()
       if (outcome.kind === 'late') {
         if (this.#retry?.corrected(outcome.clockMs) === true && leftMs > 0) continue
@@ -110,6 +110,22 @@ export class Execution {
     const message = `no store has the machine ${this.#command.machine}${unreachable}`
     return errorValue('MACHINE_NOT_FOUND', message, { retryable: absent.length > 0 })
   }
+}
+
+function errorOf({
+  code,
+  message,
+  applicationCode,
+  detailsJson,
+  isFault,
+}: CommandOutcome & { kind: 'failure' }): ErrorValue {
+  return errorValue(code, message, {
+    ...(applicationCode === undefined ? {} : { applicationCode }),
+    ...(detailsJson === undefined ? {} : { details: JSON.parse(detailsJson) }),
+    ...(isFault === true
+      ? { reason: 'machine-fault', hint: 'Fix the machine. The store that ran it has logged the cause.' }
+      : {}),
+  })
 }
 
 /** Includes the token's prefixes, so that a stored result is never returned to a caller with different access. */

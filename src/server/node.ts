@@ -1,6 +1,6 @@
 import { planPlacementShard } from '../../shard-map/index.ts'
 import { type Clock, type EventSink, MemoryBudget, type RpcRecorder, type Tracer } from '../base/index.ts'
-import { Executor, type MachineTable } from '../executor/index.ts'
+import { Executor, type IsolatedHost, type MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
@@ -41,6 +41,8 @@ export interface NodeOptions extends StorageOptions {
   readonly events: EventSink
   /** The application state machines that this store evaluates. */
   readonly machines?: MachineTable
+  /** Runs further machines on another thread. The node closes it. */
+  readonly modules?: IsolatedHost | undefined
   /** Enables tracing. */
   readonly tracer?: Tracer
   /** Serves diagnostics queries; see `StoreOptions`. */
@@ -123,6 +125,9 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       clock,
       random: options.random,
       machines: options.machines ?? new Map(),
+      modules: options.modules,
+      memoryBytes: store.options.memory.limitBytes,
+      logger: options.logger,
       onFatal: (error) => store.fail(error),
     })
     store.executor = executor

@@ -1,3 +1,4 @@
+import { invalidOption } from '../client/index.ts'
 import { describeSnapshots, type Gateway, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
@@ -12,7 +13,7 @@ import { makeBundle } from './diagnostics/support-bundle.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
-import { loadMachines } from './load-machines.ts'
+import { ModuleHost } from './machine-modules/module-host.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
 import { nodeSettings, whereabouts } from './node-settings.ts'
@@ -47,8 +48,12 @@ export async function startNode(
 ): Promise<RunningStore> {
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
   const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
-  const machines = host?.machines ?? (await loadMachines(config.machines))
-  const services = await openProcessServices(config, host)
+  const memoryBytes = config.store.memoryBytes ?? defaultMemoryBytes(host === undefined ? 'dedicated' : 'embedded')
+  const modules = await startModules(config.machines, memoryBytes, host)
+  const services = await openProcessServices(config, host).catch((error: unknown) => {
+    modules?.close()
+    throw error
+  })
   const { events, processEvents } = services
   let node: Node | undefined
   let readiness: ReadinessEvents | undefined
@@ -58,8 +63,9 @@ export async function startNode(
       ...nodeSettings(config, sources),
       ...serviceOptions(config, services),
       ...(listens ? {} : { address: '' }),
-      memoryBytes: config.store.memoryBytes ?? defaultMemoryBytes(host === undefined ? 'dedicated' : 'embedded'),
-      machines,
+      memoryBytes,
+      machines: host?.machines ?? new Map(),
+      modules,
     })
     node = opened
     await processEvents.keepHistory(config.storage.engine === 'memory' ? undefined : config.store.dir)
@@ -74,6 +80,7 @@ export async function startNode(
     return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase })
   } catch (error) {
     readiness?.stop()
+    modules?.close()
     // The cause of the failed start takes precedence over an error during the cleanup.
     await runAll([
       () => gateway?.close(),
@@ -84,6 +91,15 @@ export async function startNode(
     ]).catch(() => {})
     throw error
   }
+}
+
+async function startModules(paths: readonly string[], heapBytes: number, host?: Host): Promise<ModuleHost | undefined> {
+  if (paths.length === 0) return undefined
+  const modules = await ModuleHost.start(paths, heapBytes, systemClock)
+  const repeated = modules.names.find((name) => host?.machines.has(name))
+  if (repeated === undefined) return modules
+  modules.close()
+  throw invalidOption(`machines must have unique names, but ${repeated} appears twice`)
 }
 
 /** Lets the gateway report "not ready" while it is still serving during shutdown. */

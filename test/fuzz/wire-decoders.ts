@@ -240,7 +240,10 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     decode: (bytes) => decodeOutcome(bytes) !== undefined,
     seeds: [
       encodeOutcome({ kind: 'result', json: '{"left":1}' }),
-      encodeOutcome({ kind: 'failure', code: 'COMMAND_REJECTED', message: 'sold out' }),
+      encodeOutcome(
+        { kind: 'failure', code: 'COMMAND_REJECTED', message: 'sold out', applicationCode: 'X', detailsJson: '1' },
+        7,
+      ),
       encodeOutcome({ kind: 'late', clockMs: 5 }),
     ],
   },

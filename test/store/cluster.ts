@@ -232,6 +232,8 @@ export class TestCluster {
       clock,
       random,
       onFatal,
+      logger: silentLogger,
+      memoryBytes: store.options.memory.limitBytes,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.unfinished.settler = this.router.locks

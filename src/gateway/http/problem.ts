@@ -20,6 +20,8 @@ export interface Problem {
   readonly hint: string
   readonly revision?: number | null
   readonly index?: number
+  readonly applicationCode?: string
+  readonly details?: unknown
   readonly requestId: string
 }
 
@@ -44,6 +46,8 @@ export function problemOf(
     hint: error.hint ?? meaning.cure,
     ...(error.revision === undefined ? {} : { revision: error.revision }),
     ...(error.index === undefined ? {} : { index: error.index }),
+    ...(error.applicationCode === undefined ? {} : { applicationCode: error.applicationCode }),
+    ...(error.details === undefined ? {} : { details: error.details }),
     ...extensions,
     requestId,
   }

@@ -26,6 +26,8 @@ export const problem = z
     hint: z.string().optional(),
     revision: revision.nullable().optional(),
     index: z.int().optional(),
+    applicationCode: z.string().optional().describe('The `code` of the error that a machine threw.'),
+    details: z.unknown().optional().describe('The `details` of the error that a machine threw.'),
     requestId: z.string(),
   })
   .meta({ id: 'Problem' })

@@ -32,6 +32,10 @@ function gauges<const Labels extends readonly string[]>(
   return { type: 'gauge', owner, help, unit, labels } as const
 }
 
+function machineCounter(help: string) {
+  return { ...counter('client', help), labels: ['machine'] } as const
+}
+
 function histogram(owner: MetricOwner, help: string, labels: readonly string[] = []) {
   return { type: 'histogram', owner, help, unit: 'seconds', labels } as const
 }
@@ -128,6 +132,9 @@ export const METRICS = {
     'feed',
   ]),
   flotilla_feed_resyncs: gauges('client', 'How often the feed has had to publish all keys again', 'none', ['feed']),
+  flotilla_machine_commands_total: machineCounter('Commands that this store evaluated to a result or rejection'),
+  flotilla_machine_rejections_total: machineCounter('Commands that were rejected, deliberately or by a fault'),
+  flotilla_machine_faults_total: machineCounter('Programming errors, timeouts and thread exits of the machine'),
   flotilla_memory_budget_bytes: gauge('client', 'The memory budget of client requests'),
   flotilla_memory_reserved_bytes: gauge('client', 'Memory reserved by client requests, except replies queued for NATS'),
   flotilla_memory_delays_total: counter('client', 'Times that a request had to wait or retry for lack of memory'),

@@ -37,6 +37,7 @@ export function readStore({ node, events, rpcLog, feeds, inflight }: MeteredPart
     ...readWatches(node),
     ...readMemory(node.store.options),
     ...readEvents({ events }),
+    ...readMachines(node),
     ...readFeeds({ feeds }),
     flotilla_http_requests_in_progress: inflight(),
     flotilla_reads_total: node.store.loop.stats.readsServed,
@@ -81,6 +82,16 @@ function readMemory({ memory }: { readonly memory: MemoryBudget }) {
     flotilla_memory_budget_bytes: memory.limitBytes,
     flotilla_memory_reserved_bytes: memory.requests.usedBytes + memory.reads.usedBytes + memory.calls.usedBytes,
     flotilla_memory_delays_total: memory.delays,
+  }
+}
+
+function readMachines({ executor }: Node) {
+  const series = (field: 'commands' | 'rejections' | 'faults') =>
+    [...executor.stats.counts].map(([name, counts]) => ({ labels: [name] as const, value: counts[field] }))
+  return {
+    flotilla_machine_commands_total: series('commands'),
+    flotilla_machine_rejections_total: series('rejections'),
+    flotilla_machine_faults_total: series('faults'),
   }
 }
 

@@ -29,10 +29,13 @@ import { untilReady } from './until-ready.ts'
 export async function startStore(options: StartStoreOptions): Promise<EmbeddedStore> {
   if (typeof options !== 'object' || options === null)
     throw invalidOption('the options of startStore must be an object')
-  const { logger, events, machines, signal, ...settings } = options
+  const { logger, events, machines = [], signal, ...settings } = options
   checkHostOptions(options)
-  const host = { logger, events, machines: toMachineTable(machines) }
-  const loaded = loadSettings(settings, 'startStore')
+  if (!Array.isArray(machines))
+    throw invalidOption('machines must be an array of module paths or results of defineMachine')
+  const paths = machines.filter((machine) => typeof machine === 'string')
+  const host = { logger, events, machines: toMachineTable(machines.filter((machine) => typeof machine !== 'string')) }
+  const loaded = loadSettings(paths.length === 0 ? settings : { ...settings, machines: paths }, 'startStore')
   if (!loaded.ok) throw invalidOption(loaded.errors.join('\n'))
   throwIfAborted(signal)
   const release = keepAlive()

@@ -12,8 +12,8 @@ export interface StartStoreOptions extends StoreSettings {
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
-  /** The state machines that this store can evaluate. */
-  readonly machines?: readonly AnyMachine[]
+  /** This store's state machines: paths of modules, which run on a worker thread, or definitions. */
+  readonly machines?: readonly (AnyMachine | string)[]
   /** Cancels the start, which then rejects with ABORTED. It has no effect on a started store. */
   readonly signal?: Signal
 }

@@ -1,8 +1,8 @@
-/** Loads the modules listed in the `machines` setting of a standalone store. */
+/** Loads the modules listed in the `machines` setting. */
 import { pathToFileURL } from 'node:url'
-import type { AnyMachine } from '../client/index.ts'
-import { invalidOption } from '../client/index.ts'
-import { type MachineTable, toMachineTable } from '../executor/index.ts'
+import type { AnyMachine } from '../../client/index.ts'
+import { invalidOption } from '../../client/index.ts'
+import { type MachineTable, toMachineTable } from '../../executor/index.ts'
 
 /** Collects every export that is a machine or an array of machines. Paths are relative to the working directory. */
 export async function loadMachines(paths: readonly string[]): Promise<MachineTable> {

@@ -1,0 +1,71 @@
+/** A cluster serves a checked workload, and other commands, while a machine module misbehaves. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { connect } from '../../src/index.ts'
+import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
+import { delay, poll } from '../../tools/dev/cluster/poll.ts'
+import { withCluster } from '../support/process-cluster.ts'
+
+const MODULE = fileURLToPath(new URL('../executor/faulty-machine.mjs', import.meta.url))
+const FAULT = { code: 'COMMAND_REJECTED', reason: 'machine-fault', outcome: 'none', retryable: false }
+const WAIT_MS = 60_000
+
+test('a faulty command affects neither its store nor other commands', async (t) => {
+  const config = { machines: [MODULE], store: { memoryBytes: '128MiB' } }
+  await withCluster(
+    { broker: ANY_BROKER, shards: 2, config, expectedErrors: [/a state machine failed|the command is waiting/] },
+    async (cluster) => {
+      const client = await connect(
+        cluster.addresses.map((address) => `http://${address}`),
+        { exactlyOnce: true },
+      )
+      t.after(() => client.close())
+      const run = (action: string, key = 'm/1', machine = 'faulty') =>
+        client.execute(machine, key, action, { timeout: WAIT_MS })
+      const load = cluster.load('machines', { keys: await cluster.keysPerShard(3), clients: 3, thinkMsMax: 50 })
+
+      let sum = 0
+      const causes = {
+        unawaited: /key/,
+        typeError: /not a function/,
+        loop: /1000 ms/,
+        promiseLoop: /1000 ms/,
+        exit: /exit code 3/,
+      }
+      for (const [action, message] of Object.entries(causes)) {
+        const results = await Promise.all([
+          run('add', 'm/2'),
+          assert.rejects(run(action), { ...FAULT, message }),
+          run('add'),
+        ])
+        assert.deepEqual(results, [++sum, undefined, sum], action)
+      }
+      await assert.rejects(run('', 'm/1', 'greedy'), { ...FAULT, message: /memory/ })
+      await assert.rejects(run('soldOut'), { reason: undefined, applicationCode: 'SOLD_OUT', details: { left: 0 } })
+      assert.equal(await run('stray'), null)
+      assert.match(cluster.logs(), /faulty-machine\.mjs:\d+/)
+      await poll('all faults are counted', WAIT_MS, async () => {
+        const pages = await Promise.all(
+          cluster.addresses.map(async (address) => (await fetch(`http://${address}/metrics`)).text()),
+        )
+        const counts = [...pages.join().matchAll(/^flotilla_machine_faults_total\{machine="faulty"\} (\d+)/gm)]
+        return counts.reduce((total, [, count]) => total + Number(count), 0) >= sum + 2
+      })
+
+      await client.put('large', new Uint8Array(1e6))
+      const sizes = await Promise.all(Array.from({ length: 40 }, (_, i) => run('copy', `m/copy/${i}`)))
+      assert.deepEqual(new Set(sizes), new Set([1e6]))
+
+      const paused = run('wait')
+      await poll('the command starts', WAIT_MS, async () => cluster.logs().includes('the command is waiting'))
+      for (const id of cluster.ids) process.kill(cluster.process(id).pid ?? assert.fail(), 'SIGSTOP')
+      await delay(1_500)
+      for (const id of cluster.ids) process.kill(cluster.process(id).pid ?? assert.fail(), 'SIGCONT')
+      assert.equal(await paused, 'done')
+
+      await load.succeed(50)
+      await load.verify(cluster.readers())
+    },
+  )
+})
