@@ -41,6 +41,8 @@ export const FORMAT_LOCKS = 6
 export const FORMAT_REVISIONS = 7
 /** Adds increments, puts that keep a TTL, large atomic batches, and receipts of machine commands. */
 export const FORMAT_EXTENDED = 8
+/** Adds receipts to `prepare` and to write intents. */
+export const FORMAT_STAGED_RECEIPTS = 9
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_LIFETIMES,
@@ -50,4 +52,5 @@ export const FORMAT_READ = Math.max(
   FORMAT_LOCKS,
   FORMAT_REVISIONS,
   FORMAT_EXTENDED,
+  FORMAT_STAGED_RECEIPTS,
 )

@@ -21,7 +21,7 @@ const RUNNING_SHARE = 1 / 4
 /** Large commands may fill only this part of the queues, so that small ones are still accepted. */
 const LARGE_COMMANDS_SHARE = 3 / 4
 
-export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random'> {
+export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random' | 'formats'> {
   /** The machines that share the store's thread. */
   readonly machines: MachineTable
   /** Runs further machines, with other names. The executor closes it. */
@@ -48,14 +48,22 @@ export class Executor {
   #isDraining = false
 
   constructor(options: ExecutorOptions) {
-    const { router, clock, random, machines, modules, memoryBytes, logger } = options
+    const { router, clock, random, formats, machines, modules, memoryBytes, logger } = options
     const hosts: MachineHost[] = [new LocalHost(machines, clock), ...(modules === undefined ? [] : [modules])]
     this.#hosts = new Map(hosts.flatMap((host) => host.names.map((name) => [name, host])))
     this.stats = new MachineStats([...this.#hosts.keys()], clock, logger)
     if (modules !== undefined) modules.onStrayFault = (machine, stack) => this.stats.recordFault(machine, stack)
     const pool = new MemoryPool(RUNNING_SHARE * memoryBytes, clock)
     this.#options = options
-    this.#context = { router, clock, random, pool, stats: this.stats, client: new RouterClient(router, async () => {}) }
+    this.#context = {
+      router,
+      clock,
+      random,
+      formats,
+      pool,
+      stats: this.stats,
+      client: new RouterClient(router, async () => {}),
+    }
   }
 
   submit(request: ExecuteRequest, caller: Caller): void {

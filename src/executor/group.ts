@@ -4,7 +4,15 @@
  * command's uncommitted write.
  */
 import type { Key } from '../../shard-map/index.ts'
-import { type Clock, LIMITS, type MemoryPool, present, type Random } from '../base/index.ts'
+import {
+  type Clock,
+  FORMAT_STAGED_RECEIPTS,
+  type FormatsInUse,
+  LIMITS,
+  type MemoryPool,
+  present,
+  type Random,
+} from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import type { KvReceipt, ReceiptConflict } from '../machine/index.ts'
 import { type CommandOutcome, decodeOutcome, encodeOutcome, FlotillaError } from '../protocol/index.ts'
@@ -20,6 +28,7 @@ export interface ExecutorContext {
   readonly client: Client
   readonly clock: Clock
   readonly random: Random
+  readonly formats: FormatsInUse
   /** The memory of running groups. */
   readonly pool: MemoryPool
   readonly stats: MachineStats
@@ -150,10 +159,11 @@ export class Group {
     { transaction, needsCommit }: Evaluation,
     items: readonly KvReceipt[],
   ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
-    const { router } = this.#context
+    const { router, formats } = this.#context
+    const canStage = (): boolean => formats.whyNotYet(FORMAT_STAGED_RECEIPTS) === undefined
     const timeoutMs = this.#timeoutMs
     if (items.length > 0)
-      return await router.commitReceipts(transaction, { instance: this.#instance, items }, { timeoutMs })
+      return await router.commitReceipts(transaction, { instance: this.#instance, items, canStage }, { timeoutMs })
     if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })
     return undefined
   }

@@ -37,6 +37,7 @@ export {
 } from './kv/txn/transaction-record.ts'
 export type {
   Comparison,
+  InstanceReceipts,
   KvCheck,
   KvCommand,
   KvCommit,

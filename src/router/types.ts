@@ -1,11 +1,11 @@
 import type { Epoch, Key, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
 import type { CancelSignal, Reservation, TraceContext } from '../base/index.ts'
 import type {
+  InstanceReceipts,
   KvCondition,
   KvOperation,
   KvOperationResult,
   KvRangeCheck,
-  KvReceipt,
   KvTransaction,
   ReceiptConflict,
 } from '../machine/index.ts'
@@ -354,10 +354,9 @@ export interface Router {
   close(): Promise<void>
 }
 
-/** The receipts of a group of commands. The transaction must include `instance`, at which they are stored. */
-export interface Receipts {
-  readonly instance: Key
-  readonly items: readonly KvReceipt[]
+export interface Receipts extends InstanceReceipts {
+  /** Whether the cluster format lets a participant other than the primary store them. Requests that format if not. */
+  canStage(): boolean
 }
 
 /** The additional operations that a store needs from its local router. */

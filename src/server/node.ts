@@ -125,6 +125,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       clock,
       random: options.random,
       machines: options.machines ?? new Map(),
+      formats: store.formats,
       modules: options.modules,
       memoryBytes: store.options.memory.limitBytes,
       logger: options.logger,

@@ -31,8 +31,9 @@ import {
 import { decodeDedupRecord, encodeDedupRecord } from '../../src/machine/kv/idempotency/dedup-record.ts'
 import { encodeState } from '../../src/machine/kv/machine-state.ts'
 import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
+import { decodeStaged, encodeReceiptsIntent } from '../../src/machine/kv/txn/receipts-intent.ts'
 import { decodeTransactionRecord, encodeTransactionRecord } from '../../src/machine/kv/txn/transaction-record.ts'
-import { decodeIntent, encodeIntent } from '../../src/machine/kv/txn/write-intent.ts'
+import { encodeIntent } from '../../src/machine/kv/txn/write-intent.ts'
 import type { KvCommand } from '../../src/machine/kv/types.ts'
 import { decodePlacementCommand, encodePlacementCommand } from '../../src/machine/placement/command.ts'
 import type { Entry } from '../../src/raft/index.ts'
@@ -278,9 +279,13 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'staged write',
-    covers: ['src/machine/kv/txn/write-intent.ts#decodeIntent'],
-    decode: (bytes) => decodeIntent(bytes) !== undefined,
-    seeds: [encodeIntent({ kind: 'delete' }), encodeIntent({ kind: 'put', record: encodeRecord(1, BODY) })],
+    covers: ['src/machine/kv/txn/write-intent.ts#decodeIntent', 'src/machine/kv/txn/receipts-intent.ts#decodeStaged'],
+    decode: (bytes) => decodeStaged(bytes) !== undefined,
+    seeds: [
+      encodeReceiptsIntent([{ key: 'k', fingerprint: 1, askedMs: 1, outcome: BODY }], { kind: 'delete' }),
+      encodeIntent({ kind: 'delete' }),
+      encodeIntent({ kind: 'put', record: encodeRecord(1, BODY) }),
+    ],
     allows: (error) => error instanceof AssertionFailure,
   },
   {

@@ -545,3 +545,25 @@ test('no step has an effect with a stale epoch', () => {
     assert.deepEqual(cluster.data, rows)
   }
 })
+
+for (const isCommitted of [true, false]) {
+  test(`staged receipts block a retry until they are ${isCommitted ? 'stored' : 'discarded'}`, () => {
+    const cluster = new Cluster()
+    const items = [{ key: 'k', fingerprint: 1, askedMs: TEN_MINUTES_MS, outcome: Uint8Array.of(1) }]
+    const transaction = { checks: [{ key: 'a', revision: 0 }], ranges: [], operations: [] }
+    const step = (id: string, home: string) => ({
+      rangeEpoch: 1,
+      proposedMs: TEN_MINUTES_MS,
+      attempt: { id: id.repeat(16), home, deadlineMs: TEN_MINUTES_MS + LASTS_MS },
+    })
+    const prepare = (id: string) =>
+      cluster.run('a', { kind: 'prepare', ...step(id, 'z'), part: 0, transaction, receipts: { instance: 'a', items } })
+    const decide = () =>
+      cluster.run('a', { kind: 'decide', ...step('d', 'a'), commit: { parts: [], transaction, receipts: items } })
+    const first = prepare('1')
+    assert.ok(first.kind === 'prepared')
+    assert.deepEqual([prepare('1'), prepare('2').kind, decide().kind], [first, 'busy', 'busy'])
+    cluster.run('a', { kind: 'finish', rangeEpoch: 1, id: '1'.repeat(16), part: 0, number: first.number, isCommitted })
+    assert.deepEqual([decide().kind, prepare('2').kind], [isCommitted ? 'operations' : 'decided', 'operations'])
+  })
+}

@@ -1,13 +1,13 @@
 /** A cluster serves a checked workload, and other commands, while a machine module misbehaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { connect } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
+import { ROOT } from '../support/places.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-const MODULE = fileURLToPath(new URL('../executor/faulty-machine.mjs', import.meta.url))
+const MODULE = `${ROOT}/test/executor/faulty-machine.mjs`
 const FAULT = { code: 'COMMAND_REJECTED', reason: 'machine-fault', outcome: 'none', retryable: false }
 const WAIT_MS = 60_000
 

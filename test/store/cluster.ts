@@ -234,6 +234,7 @@ export class TestCluster {
       onFatal,
       logger: silentLogger,
       memoryBytes: store.options.memory.limitBytes,
+      formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.unfinished.settler = this.router.locks

@@ -61,6 +61,8 @@ export interface Problem {
   readonly outcome: 'none' | 'applied' | 'unknown'
   readonly hint?: string
   readonly reason?: string | undefined
+  readonly applicationCode?: string | undefined
+  readonly details?: unknown
 }
 
 /** Returns the message suffix for a request to `path` whose outcome is unknown. */
@@ -79,7 +81,10 @@ function isAdminPath(path: string): boolean {
 }
 
 export function errorOfProblem(problem: Problem, status: number, path: string): CliError {
-  const sentence = `${printable(problem.detail)}${problem.outcome === 'unknown' ? unknownOutcome(path) : ''}`
+  const { applicationCode, details } = problem
+  const thrown = JSON.stringify({ applicationCode, details })
+  const detail = thrown === '{}' ? problem.detail : `${problem.detail} ${thrown}`
+  const sentence = `${printable(detail)}${problem.outcome === 'unknown' ? unknownOutcome(path) : ''}`
   return new CliError(
     exitCodeOf(problem, status),
     problem.code,

@@ -102,7 +102,8 @@ function parseProblem({ headers, body }: Answer): Problem | undefined {
     const parsed = JSON.parse(body.toString('utf8')) as Partial<Problem> & { readonly title?: string }
     if (typeof parsed.code !== 'string') return undefined
     const detail = parsed.detail ?? parsed.title ?? 'the gateway gave no reason'
-    const problem = { code: parsed.code, detail, outcome: parsed.outcome ?? 'none', reason: parsed.reason }
+    const { code, outcome = 'none', reason, applicationCode, details } = parsed
+    const problem = { code, detail, outcome, reason, applicationCode, details }
     return parsed.hint === undefined ? problem : { ...problem, hint: parsed.hint }
   } catch {
     // A malformed problem document does not come from a gateway.

@@ -17,6 +17,7 @@ import {
   FORMAT_LOCKS,
   FORMAT_OUTCOMES,
   FORMAT_REVISIONS,
+  FORMAT_STAGED_RECEIPTS,
   FORMAT_TRANSACTIONS,
   FORMAT_WATCH,
   LIMITS,
@@ -59,6 +60,7 @@ import {
   encodePrepare,
   FLAG_COMMIT,
   FLAG_RECEIPTS,
+  FLAG_STAGED_RECEIPTS,
   FORMAT_DECIDE,
   FORMAT_FINISH,
   FORMAT_PREPARE,
@@ -118,8 +120,8 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   },
   [FORMAT_PREPARE]: {
     isExtensible: true,
-    flagsMax: 0,
-    clusterFormat: () => FORMAT_LOCKS,
+    flagsMax: FLAG_STAGED_RECEIPTS,
+    clusterFormat: (flags) => (flags === 0 ? FORMAT_LOCKS : FORMAT_STAGED_RECEIPTS),
     needsTime: always,
     mayPut: true,
     decode: decodePrepare,
@@ -254,8 +256,9 @@ export function isForeignCommand(bytes: Uint8Array): boolean {
 
 /** The cluster format version that must be enabled before the command is proposed. */
 export function commandFormat(command: Uint8Array): number {
-  if (hasExtendedFlag(command)) return FORMAT_EXTENDED
-  return COMMANDS[command[0] as number]?.clusterFormat(command[1] as number) ?? FORMAT_FIRST
+  const format = COMMANDS[command[0] as number]?.clusterFormat(flagsOf(command)) ?? FORMAT_FIRST
+  if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)
+  return format
 }
 
 /** Whether the leader must add cluster time to the command. */

@@ -181,6 +181,8 @@ export class KvMachine implements StateMachine<KvResult> {
         return
       case 'prepare':
         needTransaction(decoded.transaction, needs)
+        if (decoded.receipts !== undefined)
+          for (const receipt of decoded.receipts.items) needs.keys.push(receiptRow(decoded.receipts.instance, receipt))
         return
       case 'decide':
         needs.keys.push(transactionRecordRow(decoded.attempt))
@@ -219,7 +221,9 @@ export class KvMachine implements StateMachine<KvResult> {
       case 'decide':
         return this.#twoPhaseStep(decoded, data)
       case 'finish':
-        return decoded.rangeEpoch === this.#shard.epoch.range ? this.#participant.finish(decoded, data) : STALE_EPOCH
+        return decoded.rangeEpoch === this.#shard.epoch.range
+          ? this.#participant.finish(decoded, this.#clockMs, data)
+          : STALE_EPOCH
       case 'expire':
         return this.#expire(decoded, data)
       case 'watched':

@@ -112,6 +112,7 @@ export type KvCommand =
       readonly part: number
       readonly proposedMs: number
       readonly transaction: KvTransaction
+      readonly receipts?: InstanceReceipts | undefined
     }
   /** Sent to the primary shard. Commits the attempt, or aborts it if `commit` is undefined. The first decision wins. */
   | {
@@ -229,4 +230,10 @@ export interface KvRecord {
 export interface Comparison {
   readonly checks: readonly KvCheck[]
   readonly written: readonly Key[]
+}
+
+/** The receipts of a group of commands. The transaction must include `instance`, at which they are stored. */
+export interface InstanceReceipts {
+  readonly instance: Key
+  readonly items: readonly KvReceipt[]
 }

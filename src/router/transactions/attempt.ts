@@ -98,30 +98,37 @@ class AttemptAborted {
 export class Attempt {
   readonly #context: RoutingContext
   readonly #shared: Shared
+  /** The transaction, partitioned by shard. */
+  readonly #pieces: readonly Piece[]
   readonly #attempt: KvAttempt
   #prepared: Prepared[] = []
   readonly #defersFinish: boolean
+  /** The receipts, if `prepare` carries them instead of `decide`. */
+  readonly #staged: Receipts | undefined
   #parts = 0
 
   /** With `defersFinish`, leaders may batch the `finish` of a committed attempt with their store's next write. */
-  constructor(context: RoutingContext, shared: Shared, defersFinish: boolean) {
+  constructor(context: RoutingContext, shared: Shared, pieces: readonly Piece[], defersFinish: boolean) {
     const { operations, checks, ranges } = shared.transaction
     const { random, time } = context
     this.#context = context
     this.#shared = shared
+    this.#pieces = pieces
     this.#defersFinish = defersFinish
     let id = ''
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
-    const home = shared.receipts?.instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
+    this.#staged = receiptsToStage(shared, pieces)
+    const instance = this.#staged === undefined ? shared.receipts?.instance : undefined
+    const home = instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
     this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
   }
 
   /**
-   * Runs the attempt on `pieces`, the transaction partitioned by shard. With `isOrdered`, shards are prepared one at a
-   * time in key order, so that one of several conflicting transactions makes progress. Rejects if a shard is
-   * unreachable or the outcome is unknown.
+   * With `isOrdered`, shards are prepared one at a time in key order, so that one of several conflicting transactions
+   * makes progress. Rejects if a shard is unreachable or the outcome is unknown.
    */
-  async run(pieces: readonly Piece[], isOrdered: boolean): Promise<AttemptResult> {
+  async run(isOrdered: boolean): Promise<AttemptResult> {
+    const pieces = this.#pieces
     const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
     const home = present(
       pieces.find(({ span }) => isWithin(this.#attempt.home, span)),
@@ -151,6 +158,7 @@ export class Attempt {
       part,
       proposedMs: 0,
       transaction,
+      receipts: this.#staged && isWithin(this.#staged.instance, piece.span) ? this.#staged : undefined,
     }))
     if (answer === undefined) {
       await all(repartition(piece, this.#context.view).map((smaller) => this.#prepare(smaller, isHome)))
@@ -178,7 +186,8 @@ export class Attempt {
     const elsewhere = this.#prepared.filter(({ isPrimary: isHome }) => !isHome)
     const parts = elsewhere.map(({ name: { part, number }, piece: { span } }) => ({ part, number, span }))
     const once = repetition && extended(repetition.once(), { results: this.#resultsToStore(elsewhere) })
-    const commit = { parts, transaction: home.transaction, once, receipts: this.#shared.receipts?.items }
+    const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
+    const commit = { parts, transaction: home.transaction, once, receipts }
     const attempt = this.#attempt
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
     const decision = this.#send(home.span, false, decide(attempt, commit), timeoutMs)
@@ -188,7 +197,6 @@ export class Attempt {
     })
     if (answer === undefined) throw new AttemptAborted(again('its primary shard was split'))
     const { result } = answer
-    if (result.kind === 'operations') throw new AttemptAborted({ kind: 'remembered', results: result.results })
     if (result.kind !== 'decided') throw this.#failureOf(answer, home)
     if (!result.isCommitted) throw new AttemptAborted(again(ENDED))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
@@ -277,6 +285,8 @@ export class Attempt {
         const index = piece.operations[result.index] ?? 0
         return new AttemptAborted({ kind: 'refused', result: { ...result, index }, shard })
       }
+      case 'operations':
+        return new AttemptAborted({ kind: 'remembered', results: result.results })
       case 'busy':
         meet(result)
         return new AttemptAborted(again('other transactions have locked its keys', result.key))
@@ -298,6 +308,18 @@ export class Attempt {
 const ENDED = 'it took too long and was aborted'
 const READ: KvOperationResult = { kind: 'get', found: false }
 const UNKNOWN: KvOperationResult = { kind: 'put', revision: 0 }
+
+/** The primary shard takes no locks, so a counter that many instances share is a better primary than the instance. */
+function receiptsToStage(
+  { receipts, transaction: { operations } }: Shared,
+  pieces: readonly Piece[],
+): Receipts | undefined {
+  if (receipts === undefined) return undefined
+  const [first] = operations
+  if (first?.kind !== 'increment') return undefined
+  const isTogether = pieces.some(({ span }) => isWithin(first.key, span) && isWithin(receipts.instance, span))
+  return !isTogether && receipts.canStage() ? receipts : undefined
+}
 
 function decide(attempt: KvAttempt, commit: KvCommit | undefined): Step {
   return (rangeEpoch) => ({ kind: 'decide', rangeEpoch, attempt, proposedMs: 0, commit })

@@ -1,6 +1,5 @@
 /**
- * Commits a group of application commands together with its receipts. It always uses `decide`, even within one shard,
- * with the instance key as the primary key.
+ * Commits a group of application commands together with its receipts. It always uses `decide`, even within one shard.
  */
 import { type ReceiptConflict, receiptConflictOf, transactionExcess } from '../../machine/index.ts'
 import { deadlineOf } from '../route.ts'

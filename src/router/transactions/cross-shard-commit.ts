@@ -45,7 +45,7 @@ export async function commitCrossShard(context: RoutingContext, across: CrossSha
     const isOrdered = attempts > ORDERED_FROM
     // An ordered attempt also locks the primary's keys, and only `finish` releases them.
     const handsOver = !across.wantsRevisions && !isOrdered && ticket.endsWithDecision(pieces)
-    const ending = outdated ?? (await new Attempt(context, across, handsOver).run(pieces, isOrdered))
+    const ending = outdated ?? (await new Attempt(context, across, pieces, handsOver).run(isOrdered))
     noteContended(context, across, ending)
     if (ending.kind === 'refused' && outdated === undefined) ticket.release()
     switch (ending.kind) {

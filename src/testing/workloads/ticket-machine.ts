@@ -9,6 +9,7 @@ import { reservedKey } from './reserved-keys.ts'
 export const TICKETS = 'tickets'
 export const INSTANCE = reservedKey(0, TICKETS)
 const COPY = reservedKey(1, TICKETS)
+const TALLY = reservedKey(2, TICKETS)
 
 export interface TicketCommand {
   readonly id: string
@@ -49,6 +50,8 @@ function ticketMachine(version: number): Machine<TicketCommand, Ticket> {
       if (kind === 'peek') return { ...last, violation }
       const ticket = { number: last.number + 1, holder: id, previous: last.holder, version, violation }
       for (const target of [key, COPY, marker]) view.put(target, ticket)
+      // Makes another shard the primary, so that attempts with staged and directly stored receipts meet.
+      if (version % 2 === 1) tx.increment(TALLY)
       if (kind === 'fail') throw new Error('rejected as requested')
       return ticket
     },

@@ -98,4 +98,28 @@ export const EXECUTOR_MUTANTS: readonly Mutant[] = [
     after: 'isCovered',
     breaks: "the token's prefixes apply to a machine's scans",
   },
+  {
+    id: 'stage a receipt that exists',
+    area: 'executor',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: 'checkReceipts(instance, items, clockMs, data) ?? ',
+    after: '',
+    breaks: 'prepare validates the absence of its receipts',
+  },
+  {
+    id: 'stage receipts under a shared lock',
+    area: 'executor',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: "modes.set(instance, 'write')",
+    after: "modes.set(instance, modes.get(instance) ?? 'read')",
+    breaks: 'staged receipts lock the instance key until they are stored',
+  },
+  {
+    id: 'drop staged receipts',
+    area: 'executor',
+    file: 'src/machine/kv/txn/participant.ts',
+    before: 'storeReceipts(key, intent.receipts,',
+    after: 'storeReceipts(key, [],',
+    breaks: 'finish stores the receipts of a committed group',
+  },
 ]

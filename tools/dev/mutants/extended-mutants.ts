@@ -6,7 +6,7 @@ export const EXTENDED_MUTANTS: readonly Mutant[] = [
     id: 'propose an extended command before format 8',
     area: 'machine',
     file: 'src/machine/kv/command.ts',
-    before: '  if (hasExtendedFlag(command)) return FORMAT_EXTENDED\n',
+    before: '  if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)\n',
     after: '',
     breaks: 'no log contains a command that a store cannot apply',
   },

@@ -65,7 +65,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch-rules.test.ts',
   ],
   memory: ['test/base/memory-pool.test.ts', 'test/store/read-server.test.ts', 'test/store/memory-budget.test.ts'],
-  executor: ['test/executor/executor.test.ts'],
+  executor: ['test/executor/executor.test.ts', 'test/executor/containment.test.ts'],
   client: ['test/client'],
   checker: ['test/check', 'test/sim'],
   transactions: [

@@ -147,9 +147,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'finish a part in a shard that has changed its range since',
     area: 'transactions',
     file: 'src/machine/kv/kv-machine.ts',
-    before:
-      'return decoded.rangeEpoch === this.#shard.epoch.range ? this.#participant.finish(decoded, data) : STALE_EPOCH',
-    after: 'return this.#participant.finish(decoded, data)',
+    before: 'decoded.rangeEpoch === this.#shard.epoch.range\n          ? this.#participant.finish',
+    after: 'decoded.rangeEpoch >= 0 ? this.#participant.finish',
     breaks: 'nothing is written behind the moment at which a neighbour takes the keys over',
   },
   {

@@ -1,6 +1,7 @@
 /**
- * Receipts: the deduplication records of application commands. A group of commands commits with one `decide`, whose
- * primary key is the instance key. It takes effect only if none of its receipts exists, and then stores all of them.
+ * Receipts: the deduplication records of application commands. A group of commands takes effect only if none of its
+ * receipts exists, and then stores all of them at its instance key. If that is the primary key, `decide` does both.
+ * Otherwise `prepare` checks them and stages them in the key's write intent, and `finish` stores them.
  *
  *   in the command   2 count, each: 6 time of the first attempt, 8 fingerprint, 2 length of the idempotency key,
  *                    4 length of the outcome, idempotency key, outcome

@@ -19,15 +19,24 @@ import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/d
 import { checkReceipts, storeReceipts } from '../idempotency/receipts.ts'
 import { currentRevision, recordExpiry, withRevision } from '../record.ts'
 import { forgetDue, type RecordWriter } from '../record-writer.ts'
-import type { KvCheck, KvCommand, KvCommit, KvOperationResult, KvResult, KvTransaction } from '../types.ts'
+import type {
+  InstanceReceipts,
+  KvCheck,
+  KvCommand,
+  KvCommit,
+  KvOperationResult,
+  KvResult,
+  KvTransaction,
+} from '../types.ts'
 import { CachedIntent } from './cached-intent.ts'
 import { modesOf, transactionConflict } from './lock-conflicts.ts'
 import { type LockSet, newLockSet } from './lock-set.ts'
 import { hasRoomFor, LockTable } from './lock-table.ts'
 import type { KvAttempt, KvHolder, ParticipantId } from './lock-types.ts'
 import { firstInvalidRead } from './read-set.ts'
+import { decodeStaged, encodeReceiptsIntent } from './receipts-intent.ts'
 import { decodeTransactionRecord, encodeTransactionRecord, transactionRecordRow } from './transaction-record.ts'
-import { decodeIntent, encodeIntent, intentRow, type WriteIntent } from './write-intent.ts'
+import { encodeIntent, intentRow, type WriteIntent } from './write-intent.ts'
 
 /**
  * Attempts last ten seconds. A much later deadline indicates a wrong clock and would retain its record for too long.
@@ -52,10 +61,13 @@ export class Participant {
     this.locks = locks
   }
 
-  prepare({ attempt, part, transaction }: Prepare, clockMs: number, data: MachineData): KvResult {
+  prepare({ attempt, part, transaction, receipts }: Prepare, clockMs: number, data: MachineData): KvResult {
     const held = this.locks?.lockSetOf(attempt.id, part)
     if (held === undefined) {
-      const refusal = checkDeadline(attempt, clockMs) ?? this.#busy(transaction, attempt)
+      const refusal =
+        checkDeadline(attempt, clockMs) ??
+        (receipts && this.#refuseReceipts(receipts, attempt, clockMs, data)) ??
+        this.#busy(transaction, attempt)
       if (refusal !== undefined) return refusal
     }
     const broken = firstInvalidRead(transaction, data)
@@ -68,7 +80,7 @@ export class Participant {
     const before = this.#writer.revision
     const { id, home, deadlineMs } = attempt
     const holder: KvHolder = { id, home, deadlineMs, part, number: before + 1 }
-    const lockSet = lockSetFor(holder, transaction)
+    const lockSet = lockSetFor(holder, transaction, receipts?.instance)
     if (!hasRoomFor(lockSet, this.locks)) return { kind: 'locks-full' }
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
@@ -77,8 +89,12 @@ export class Participant {
     for (const written of lockSet.written) {
       const { key } = written
       const drafted = draft.records.get(key)
-      if (drafted === undefined) continue
-      const write = intentOf(drafted, before)
+      const write = drafted === undefined ? undefined : intentOf(drafted, before)
+      if (key === receipts?.instance) {
+        data.putMetadata(intentRow(key, holder), encodeReceiptsIntent(receipts.items, write))
+        continue
+      }
+      if (write === undefined) continue
       const record = keepsRecords ? recordToCache(key, write, transaction.checks, data) : undefined
       if (record === undefined) data.putMetadata(intentRow(key, holder), encodeIntent(write))
       else written.cached = new CachedIntent(key, holder, record, data)
@@ -121,12 +137,13 @@ export class Participant {
     return { kind: 'decided', isCommitted: true, clockMs, results: result.results }
   }
 
-  finish(part: Finish, data: MachineData): KvResult {
+  finish(part: Finish, clockMs: number, data: MachineData): KvResult {
     const lockSet = this.locks?.get(part)
     if (lockSet === undefined) return { kind: 'finished', isHeld: false, written: [] }
     let written: KvCheck[] = []
     for (const { key, cached } of lockSet.written) {
-      const revision = cached === undefined ? this.#finishRow(key, part, data) : this.#finishCached(cached, part, data)
+      const revision =
+        cached === undefined ? this.#finishRow(key, part, clockMs, data) : this.#finishCached(cached, part, data)
       if (revision !== undefined) written = appended(written, { key, revision })
     }
     this.locks?.release(part)
@@ -155,12 +172,25 @@ export class Participant {
     return conflict && { kind: 'busy', ...conflict }
   }
 
+  /** Staged receipts need an exclusive lock on the instance key, even if the transaction only reads it. */
+  #refuseReceipts(
+    { instance, items }: InstanceReceipts,
+    { id }: KvAttempt,
+    clockMs: number,
+    data: MachineData,
+  ): KvResult | undefined {
+    const holder = this.locks?.against(instance, 'write', id)
+    return checkReceipts(instance, items, clockMs, data) ?? (holder && { kind: 'busy', key: instance, holder })
+  }
+
   /** Resolves a stored intent. Returns the key's revision if it was written. */
-  #finishRow(key: Key, part: Finish, data: MachineData): number | undefined {
+  #finishRow(key: Key, part: Finish, clockMs: number, data: MachineData): number | undefined {
     const row = intentRow(key, part)
     const staged = data.get(row)
     if (staged === undefined) return undefined
-    const revision = part.isCommitted ? this.#write(key, staged, data) : undefined
+    const intent = part.isCommitted ? decodeStaged(staged) : undefined
+    if (intent?.receipts !== undefined) storeReceipts(key, intent.receipts, clockMs, data)
+    const revision = intent?.write && this.#write(key, intent.write, data)
     data.deleteMetadata(row)
     return revision
   }
@@ -174,8 +204,7 @@ export class Participant {
   }
 
   /** Applies a committed intent to its key. */
-  #write(key: Key, staged: Uint8Array, data: MachineData): number {
-    const write = decodeIntent(staged)
+  #write(key: Key, write: WriteIntent, data: MachineData): number {
     forgetDue(key, data.get(key), data)
     if (write.kind === 'touch') {
       data.put(key, write.record)
@@ -236,9 +265,11 @@ function checkDeadline({ deadlineMs }: KvAttempt, clockMs: number): KvResult | u
   return clockMs >= deadlineMs || deadlineMs > clockMs + AHEAD_MS_MAX ? { kind: 'late', clockMs } : undefined
 }
 
-function lockSetFor(holder: KvHolder, transaction: KvTransaction): LockSet {
+function lockSetFor(holder: KvHolder, transaction: KvTransaction, instance: Key | undefined): LockSet {
   const ranges = transaction.ranges.length === 0 ? NONE : transaction.ranges.map(({ start, end }) => ({ start, end }))
-  return newLockSet(holder, modesOf(transaction), ranges)
+  const modes = modesOf(transaction)
+  if (instance !== undefined) modes.set(instance, 'write')
+  return newLockSet(holder, modes, ranges)
 }
 
 /** Revisions are assigned by `finish`, so prepare results have none. */

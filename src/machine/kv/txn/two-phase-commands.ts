@@ -3,13 +3,15 @@
  * `lock-codec.ts`, and read and write sets in `transaction-codec.ts`.
  *
  *   0   1   format: 5 prepare, 6 decide, 7 finish
- *   1   1   flags: 1 commit (decide, finish), 2 idempotent (decide), 4 receipts (decide)
+ *   1   1   flags: 1 commit (decide, finish) or receipts (prepare), 2 idempotent (decide), 4 receipts (decide)
  *   2   4   range epoch
  *
  *   prepare
  *   6   2   participant
  *   8   6   cluster time of the proposal, set by the leader
- *   14      attempt, then the participant's read and write sets
+ *   14      attempt
+ *           with flag 1: 2 length, instance key, receipts (`receipts.ts`)
+ *           the participant's read and write sets
  *
  *   decide
  *   6   2   number of other participants
@@ -44,6 +46,7 @@ export const FORMAT_FINISH = 7
 export const FLAG_COMMIT = 1
 export const FLAG_ONCE = 2
 export const FLAG_RECEIPTS = 4
+export const FLAG_STAGED_RECEIPTS = 1
 const HEADER_BYTES = 14
 const PART_BYTES = 10
 const FINISH_BYTES = 32
@@ -54,29 +57,37 @@ type Prepare = KvCommand & { kind: 'prepare' }
 type Decide = KvCommand & { kind: 'decide' }
 type Finish = KvCommand & { kind: 'finish' }
 
-export function encodePrepare({ rangeEpoch, part, proposedMs, attempt, transaction }: Prepare): Uint8Array {
-  const writer = new ByteWriter(HEADER_BYTES + attemptBytes(attempt) + transactionBytes(transaction))
+export function encodePrepare({ rangeEpoch, part, proposedMs, attempt, transaction, receipts }: Prepare): Uint8Array {
+  const stagedBytes = receipts === undefined ? 0 : 2 + receipts.instance.length + receiptsBytes(receipts.items)
+  const writer = new ByteWriter(HEADER_BYTES + attemptBytes(attempt) + stagedBytes + transactionBytes(transaction))
     .u8(FORMAT_PREPARE)
-    .u8(0)
+    .u8(receipts === undefined ? 0 : FLAG_STAGED_RECEIPTS)
     .u32(rangeEpoch)
     .u16(part)
     .u48(proposedMs)
-  writeTransaction(writeAttempt(writer, attempt), transaction)
+  writeAttempt(writer, attempt)
+  if (receipts !== undefined)
+    writeReceipts(writer.u16(receipts.instance.length).latin1(receipts.instance), receipts.items)
+  writeTransaction(writer, transaction)
   return writer.finish()
 }
 
 /** Like the other decoders in this file, returns the command or an error message. */
 export function decodePrepare(bytes: Uint8Array): Prepare | string {
-  if (flagsOf(bytes) !== 0) return `unknown flags ${bytes[1]}`
+  if (flagsOf(bytes) > FLAG_STAGED_RECEIPTS) return `unknown flags ${bytes[1]}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const part = reader.u16()
   const proposedMs = reader.u48()
   const attempt = readAttempt(reader)
+  const receipts =
+    flagsOf(bytes) === 0 ? undefined : { instance: reader.latin1(reader.u16()), items: readReceipts(reader) }
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
   if (!reader.isComplete) return 'the length does not match the contents'
-  return { kind: 'prepare', rangeEpoch, part, proposedMs, attempt, transaction }
+  if (receipts === undefined) return { kind: 'prepare', rangeEpoch, part, proposedMs, attempt, transaction }
+  if (!transaction.checks.some(({ key }) => key === receipts.instance)) return 'the instance key is not in the read set'
+  return { kind: 'prepare', rangeEpoch, part, proposedMs, attempt, transaction, receipts }
 }
 
 export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide): Uint8Array {

@@ -4,6 +4,7 @@
  *
  *   id      16 attempt id, 2 participant, 7 prepare revision
  *   value   1 kind (16 put with the next revision, 17 touch with the same revision, 18 delete), record
+ *           For kind 19, see `receipts-intent.ts`.
  */
 import { AssertionFailure, SIDE_ROW_STAGED, sideRowOf } from '../../../base/index.ts'
 import type { ParticipantId } from './lock-types.ts'
