@@ -16,10 +16,9 @@ test('a faulty command affects neither its store nor other commands', async (t) 
   await withCluster(
     { broker: ANY_BROKER, shards: 2, config, expectedErrors: [/a state machine failed|the command is waiting/] },
     async (cluster) => {
-      const client = await connect(
-        cluster.addresses.map((address) => `http://${address}`),
-        { exactlyOnce: true },
-      )
+      const client = await connect(cluster.addresses.map((address) => `http://${address}`).join(), {
+        exactlyOnce: true,
+      })
       t.after(() => client.close())
       const run = (action: string, key = 'm/1', machine = 'faulty') =>
         client.execute(machine, key, action, { timeout: WAIT_MS })

@@ -1,4 +1,4 @@
-/** An embedded member either has working snapshot workers, or fails to start with instructions. */
+/** An embedded member either has working snapshot and machine workers, or fails to start with instructions. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { ROOT } from '../support/places.ts'
 
 /** The application prints the status of a backup chunk, which a worker encodes. */
-async function createApplication(t: TestContext) {
+async function createApplication(t: TestContext, machines: readonly string[] = []) {
   const cwd = mkdtempSync(path.join(tmpdir(), 'flotilla-application-'))
   t.after(() => rmSync(cwd, { recursive: true, force: true }))
   mkdirSync(path.join(cwd, 'node_modules'))
@@ -25,8 +25,10 @@ async function createApplication(t: TestContext) {
       cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
       transport: { servers: ['nats://127.0.0.1:${await freePort()}'], embedded: true },
       gateway: { allowAnonymous: true },
+      machines: ${JSON.stringify(machines)},
     }).then(async (store) => {
       await store.put('k', 'v'.repeat(100000))
+      if (${machines.length > 0}) await store.execute('faulty', 'sum', 'add')
       const send = (path, init) => store.fetch(new Request('http://localhost' + path, init))
       const { id } = await (await send('/snapshots', { method: 'POST' })).json()
       console.log((await send('/snapshots/' + id + '/chunk')).status)
@@ -39,9 +41,14 @@ async function createApplication(t: TestContext) {
 }
 
 test('workers run although a preloaded module opens a port', async (t) => {
-  const { run } = await createApplication(t)
+  const { run } = await createApplication(t, [path.join(ROOT, 'test/executor/faulty-machine.mjs')])
   for (const flag of ['--require', '--import']) assert.equal(await run([flag, './preload.cjs', 'app.mjs']), '200')
   assert.equal(await run(['app.mjs'], { NODE_OPTIONS: '--require ./preload.cjs' }), '200')
+})
+
+test('a machine module that cannot be loaded fails the start', async (t) => {
+  const { run } = await createApplication(t, ['./missing.mjs'])
+  assert.match(await run(['app.mjs']), /^INVALID_ARGUMENT .*missing\.mjs cannot be loaded/)
 })
 
 for (const [format, outfile] of [
