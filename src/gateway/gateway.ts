@@ -23,6 +23,8 @@ export interface Gateway {
   /** `host:port`, as others reach it. Empty without a listener. */
   readonly address: string
   readonly inflight: number
+  /** The certificates in use. */
+  readonly tls: GatewayTls | undefined
   /** Serves a request whose path is relative to the gateway's root. */
   fetch(request: Request): Promise<Response>
   /** Applies to new requests. The header timeout keeps its initial value. */
@@ -53,10 +55,12 @@ class RunningGateway implements Gateway {
   #closed: Promise<void> | undefined
   host = ''
   port = 0
+  tls: GatewayTls | undefined
 
   constructor(options: GatewayOptions) {
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     const limits = this.#limits
+    this.tls = options.tls
     this.#services = {
       router: options.router,
       storeId: options.storeId,
@@ -120,6 +124,7 @@ class RunningGateway implements Gateway {
 
   setTls(tls: GatewayTls): void {
     if (this.#listener !== undefined) replaceCertificates(this.#listener.server, tls)
+    this.tls &&= tls
   }
 
   close(): Promise<void> {

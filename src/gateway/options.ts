@@ -1,8 +1,9 @@
 /** The gateway's dependencies and limits, supplied by the composition root. */
 
 import type { Clock, EventSink, Logger, MemoryPool, Random, Tracer } from '../base/index.ts'
+import type { Condition } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
-import type { FeedDocument, StoreNetworkDocument } from './documents/index.ts'
+import type { FeedDocument, StatusDocument, StoreNetworkDocument } from './documents/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import type { AccessToken } from './middleware/access.ts'
 import type { DebugPort } from './ports/debug-port.ts'
@@ -25,7 +26,7 @@ export interface GatewayMetrics {
 /** The metrics page of the process, as `prom-client` registries offer it. */
 export interface MetricsPage {
   readonly contentType: string
-  metrics(): Promise<string>
+  metrics(health?: Pick<StatusDocument, 'findings' | 'tolerance'>): Promise<string>
 }
 
 /** Defaults and reasons are in `limits.ts`. */
@@ -76,6 +77,8 @@ export interface GatewayOptions {
   /** The network as this process sees it. */
   readonly network?: () => Omit<StoreNetworkDocument, 'store'> | undefined
   readonly feeds?: () => readonly FeedDocument[]
+  /** The problems of a storeless gateway. A store reports its own. */
+  readonly conditions?: () => readonly Condition[]
   readonly readiness: () => Readiness
   readonly clock: Clock
   /** Makes request ids and span ids; nothing secret depends on it. */

@@ -304,13 +304,14 @@ export class PlacementService implements PlacementHandler {
   }
 
   #status(replica: Replica): PlacementStatus {
-    const { downAfterMs } = this.#driver.settings(this.#machine(replica))
+    const { downAfterMs, plan } = this.#driver.settings(this.#machine(replica))
     const nowMs = this.#options.clock.nowMs()
     const map = this.#map(replica)
     return {
       term: replica.raft.term,
       leader: this.#store?.id ?? '',
       map,
+      replicas: plan.replicas,
       leaders: this.#leaders(),
       stores: map.stores.map(({ id, state }) => {
         const report = this.#liveness.store(id)

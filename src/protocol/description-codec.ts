@@ -3,14 +3,15 @@
  *
  *   describe          [store, [led, ...], [followed, ...]]
  *   store             [store, replicas, leaders, bytes, load, [store id, lag, ...], uptimeSeconds,
- *                      [not-ready reason, ...], disk or null, isSized]
+ *                      [not-ready reason, ...], disk or null, isSized, [condition, ...] or null]
+ *   condition         [code, detail, [shard id, ...]]
  *   led               [shard, leader or null, term, commitIndex, appliedIndex, [replica, ...], bytes, keys, load,
  *                      merge target or null, [absorbed shard id, ...], isSized]
  *   followed          [shard id, term, commitIndex, appliedIndex, bytes or null, keys or null, leaderlessMs]
  *   replica           [store id, role, matchIndex or null, state or null]
  *   load              [readsPerSecond, writesPerSecond]
  *   disk              [capacityBytes, availableBytes, reserveBytes, state]; omitted by older stores
- *   placement-status  [term, leader, map, [shard id, leader, ...], [store status, ...]]
+ *   placement-status  [term, leader, map, [shard id, leader, ...], [store status, ...], replication factor or null]
  *   store status      [store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null]
  */
 import {
@@ -25,6 +26,7 @@ import { DISK_STATES, type DiskFigures } from '../base/index.ts'
 import type { FieldReader } from './field-reader.ts'
 import { defined, leadersToPlain, readLeaders } from './heartbeat-codec.ts'
 import type {
+  Condition,
   FollowedShard,
   Load,
   PlacementStatus,
@@ -53,6 +55,7 @@ export function descriptionToPlain(reply: Reply & { kind: 'describe' }): readonl
       store.notReady,
       diskToPlain(store.disk),
       store.isSized ?? true,
+      store.conditions?.map(({ code, detail, shards = [] }) => [code, detail, shards]) ?? null,
     ],
     reply.shards.map(shardDescriptionToPlain),
     (reply.followed ?? []).map(({ shard, term, commitIndex, appliedIndex, size, leaderlessMs }) => [
@@ -119,7 +122,12 @@ function readStoreDescription(fields: FieldReader): StoreDescription | undefined
     notReady: fields.flat(1, (reasons) => reasons.text()),
     disk: readDisk(fields),
     isSized: fields.optional(() => fields.flag()) ?? true,
+    ...fields.optional(() => ({ conditions: fields.list(readCondition) })),
   }
+}
+
+function readCondition(fields: FieldReader): Condition {
+  return { code: fields.text(), detail: fields.text(), shards: fields.flat(1, (ids) => ids.count()) }
 }
 
 function readShardDescription(fields: FieldReader): ShardDescription | undefined {
@@ -164,6 +172,7 @@ export function placementStatusToPlain(status: PlacementStatus): readonly unknow
       uptimeSeconds,
       diskToPlain(disk),
     ]),
+    status.replicas ?? null,
   ]
 }
 
@@ -184,7 +193,8 @@ export function readPlacementStatus(fields: FieldReader): (Reply & { kind: 'plac
     uptimeSeconds: store.measure(),
     disk: readDisk(store),
   }))
-  return { kind: 'placement-status', status: { term, leader, map, leaders, stores } }
+  const target = fields.optional(() => ({ replicas: fields.count() }))
+  return { kind: 'placement-status', status: { term, leader, map, leaders, stores, ...target } }
 }
 
 function diskToPlain(disk: DiskFigures | undefined): readonly number[] | null {

@@ -49,6 +49,7 @@ export type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './r
 export { decodeReply, encodeReply } from './reply-codec.ts'
 export { bytesOfItems, storedBytesOf } from './reply-size.ts'
 export type {
+  Condition,
   FollowedShard,
   FormatsAnswer,
   HotKey,

@@ -48,7 +48,18 @@ export interface ShardDescription {
   readonly lastKnown?: (FollowedShard & { readonly store: StoreId }) | undefined
 }
 
+/** A problem that only the process itself can observe. The health model turns it into a finding. */
+export interface Condition {
+  /** A finding code. A newer release may send unknown ones. */
+  readonly code: string
+  readonly detail: string
+  /** The affected replicas, if the problem is confined to some. */
+  readonly shards?: readonly ShardId[]
+}
+
 export interface StoreDescription {
+  /** Omitted by older releases. */
+  readonly conditions?: readonly Condition[]
   readonly info: StoreInfo
   readonly replicas: number
   readonly leaders: number
@@ -171,6 +182,8 @@ export interface FormatsAnswer {
 }
 
 export interface PlacementStatus {
+  /** The configured replication factor. Omitted by older releases. */
+  readonly replicas?: number
   readonly term: number
   readonly leader: StoreId
   readonly map: ShardMap

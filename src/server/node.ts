@@ -132,6 +132,11 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       onFatal: (error) => store.fail(error),
     })
     store.executor = executor
+    store.conditions.sources.push(() =>
+      executor
+        .failingMachines()
+        .map((name) => ({ code: 'machine-failing', detail: `the machine ${name} has failed recently` })),
+    )
     closers.add(async () => executor.close())
     const notReady = (): string[] => store.readiness.reasons()
     return { id, store, router, executor, log, data, transport, failed, notReady, close: () => closers.closeAll() }

@@ -11,6 +11,7 @@ import { SettingsCache } from '../store/index.ts'
 import { discoverCluster, openNatsTransport, type Transport } from '../transport/index.ts'
 import { ClusterContact } from './cluster-contact.ts'
 import { type Config, SETTINGS_WITHOUT_STORE, type SettingSource, unusedWithoutStore } from './config/index.ts'
+import { Certificates } from './diagnostics/certificates.ts'
 import { eventsPort, openProcessEvents, type ProcessEvents } from './diagnostics/events.ts'
 import { logFormat } from './diagnostics/log-format.ts'
 import { LoopDelay } from './diagnostics/loop-delay.ts'
@@ -187,9 +188,11 @@ async function openGateway(parts: {
   const history = eventsPort(telemetry.processEvents)
   const slow = await SlowRequests.open(config.store.id, undefined, clock, router)
   settings.follow((now) => slow.adjust(now))
+  const certificates: Certificates = new Certificates(config.transport.tls, () => gateway.tls, clock)
   const metrics = createMetrics(
-    () =>
-      readGatewayMetrics({
+    () => ({
+      ...certificates.metrics(),
+      ...readGatewayMetrics({
         router,
         transport,
         memory,
@@ -198,6 +201,7 @@ async function openGateway(parts: {
         isReady: notReady().length === 0,
         inflight: gateway.inflight,
       }),
+    }),
     new LoopDelay(clock),
   )
   const gateway = await startGateway({
@@ -205,6 +209,7 @@ async function openGateway(parts: {
     router,
     storeId: config.store.id,
     hasStore: false,
+    conditions: () => certificates.conditions(),
     memory: memory.requests,
     version: VERSION,
     commit: COMMIT,

@@ -3,6 +3,7 @@ import { describeSnapshots, type Gateway, startGateway } from '../gateway/index.
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
+import { Certificates } from './diagnostics/certificates.ts'
 import { eventsPort } from './diagnostics/events.ts'
 import { logFormat } from './diagnostics/log-format.ts'
 import { LoopDelay } from './diagnostics/loop-delay.ts'
@@ -153,8 +154,10 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   const clock = systemClock
   let gateway: Gateway | undefined
   const metered = { node, events, rpcLog, feeds, inflight: () => gateway?.inflight ?? 0 }
+  const certificates = new Certificates(config.transport.tls, () => gateway?.tls, clock)
+  node.store.conditions.sources.push(() => certificates.conditions())
   const metrics = createMetrics(
-    () => readMetrics(metered),
+    () => ({ ...readMetrics(metered), ...certificates.metrics() }),
     served.host === undefined ? new LoopDelay(clock) : undefined,
   )
   const history = eventsPort(processEvents)

@@ -24,6 +24,7 @@ import { Loop } from './turn/loop.ts'
 import type { LoopHooks } from './turn/loop-hooks.ts'
 import type { StoreOptions } from './turn/store-context.ts'
 import { ClusterClock } from './upkeep/cluster-clock.ts'
+import { Conditions } from './upkeep/conditions.ts'
 import { DiskMonitor } from './upkeep/disk-monitor.ts'
 import { DiskReserve } from './upkeep/disk-reserve.ts'
 import { Expiry } from './upkeep/expiry.ts'
@@ -63,6 +64,7 @@ export class Store implements RequestContext {
   readonly reserve = new DiskReserve(this)
   readonly readiness: Readiness
   readonly views: PinnedViews
+  readonly conditions: Conditions
   /** Set by the composition root once the local router exists. */
   executor: CommandExecutor | undefined
   /** Called within a turn when a replica is added or removed, or may have changed its range or role. */
@@ -155,6 +157,7 @@ export class Store implements RequestContext {
       diskState: () => this.disk.state,
       flush: () => this.#maintenance.upkeep(undefined),
     })
+    this.conditions = new Conditions(this, [this.#sender.failures, this.#receiver.failures])
     this.#heartbeats = new HeartbeatSender(this)
     this.#requests = new RequestHandler(this, this.#maintenance)
     this.readiness = this.#createReadiness()
@@ -254,6 +257,7 @@ export class Store implements RequestContext {
       this.#requests.sweep(nowMs)
       this.reserve.sweep(nowMs)
       this.views.sweep(nowMs)
+      this.conditions.sweep(nowMs)
       this.bulk.sweep(this.loop.stats.entriesApplied)
       this.#expiry.sweep(nowMs)
       this.unfinished.sweep(nowMs)

@@ -10,5 +10,6 @@ export class Counters {
   reconnects = 0
   malformedFrames = 0
   staleFrames = 0
+  gaps = 0
   creditStalls = 0
 }

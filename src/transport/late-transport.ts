@@ -16,6 +16,7 @@ const NOTHING_YET: TransportStats = {
   reconnects: 0,
   malformedFrames: 0,
   staleFrames: 0,
+  gaps: 0,
   fragmentsDropped: 0,
   creditStalls: 0,
   requestsPending: 0,

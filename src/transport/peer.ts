@@ -192,6 +192,11 @@ export class Stream {
     this.isGrantDue = true
   }
 
+  /** Whether frames are missing between the previous one and this one. */
+  skips(sent: number, cost: number): boolean {
+    return this.#received !== undefined && sent > this.#received + cost
+  }
+
   /** Records a gap if the peer has sent more than has arrived. */
   noteGap(sent: number, nowMs: number): void {
     if (sent > (this.#received ?? 0)) this.gapMs = nowMs

@@ -66,6 +66,8 @@ export interface TransportStats {
   readonly malformedFrames: number
   /** Duplicate or out-of-order frames. */
   readonly staleFrames: number
+  /** How often a frame showed that earlier ones were lost. */
+  readonly gaps: number
   /** Messages with a missing fragment. */
   readonly fragmentsDropped: number
   /** How often a destination ran out of credit. */

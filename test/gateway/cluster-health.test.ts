@@ -1,8 +1,16 @@
 /** The cluster health summary and its recommended action. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
-import { judgeCluster } from '../../src/gateway/routes/cluster/cluster-health.ts'
+import type { StatusDocument } from '../../src/gateway/documents/index.ts'
+import type { ClusterState, StoreState } from '../../src/gateway/health/cluster-state.ts'
+import { evaluateHealth } from '../../src/gateway/health/evaluate.ts'
+import { FINDINGS } from '../../src/gateway/health/findings.ts'
+import { Certificates } from '../../src/server/diagnostics/certificates.ts'
+import { SERVER } from '../support/certificates.ts'
+import { ROOT } from '../support/places.ts'
+import { realClock } from './harness.ts'
 
 function shard(id: number, stores: readonly string[]): Shard {
   const replicas = stores.map((store, i) => ({ id: id * 10 + i, store, role: 'voter' as const }))
@@ -10,7 +18,12 @@ function shard(id: number, stores: readonly string[]): Shard {
 }
 
 /** `places`: the stores of each shard, from shard 2 on; the placement driver is on the first three stores. */
-function judge(places: readonly string[], present: string, leaderless: readonly number[], isDriven = true) {
+function stateOf(
+  places: readonly string[],
+  present: string,
+  leaderless: readonly number[],
+  isDriven = true,
+): ClusterState {
   const stores = [...new Set(places.join('').replaceAll(' ', ''))].sort()
   const on = (letters: string): string[] => [...letters].map((letter) => `s-${letter}`)
   const map = {
@@ -19,8 +32,31 @@ function judge(places: readonly string[], present: string, leaderless: readonly 
     shards: places.map((letters, i) => shard(i + 2, on(letters))),
     stores: [],
   } as ShardMap
-  const answers = stores.map((letter) => ({ id: `s-${letter}`, answers: present.includes(letter) }))
-  return judgeCluster(map, answers, leaderless, isDriven)
+  const answers = stores.map((letter) => ({
+    id: `s-${letter}`,
+    answers: present.includes(letter),
+    labels: {},
+    disk: null,
+    conditions: [],
+  }))
+  const observer = { id: 's-a', hasStore: true, network: undefined, conditions: [] }
+  return { map, stores: answers, leaderless, driver: isDriven ? {} : undefined, network: [], feeds: [], observer }
+}
+
+function judge(...state: Parameters<typeof stateOf>) {
+  return evaluateHealth(stateOf(...state))
+}
+
+/** Returns the finding codes and the tolerance of a cluster whose stores are in these zones; `-` is none. */
+function inZones(places: readonly string[], zones: string, first: Partial<StoreState> = {}) {
+  const state = stateOf(places, 'abcde', [])
+  const stores = state.stores.map((store, i) => ({
+    ...store,
+    labels: zones[i] === '-' ? {} : { zone: zones.charAt(i) },
+    ...(i === 0 && first),
+  }))
+  const { findings, tolerance }: Pick<StatusDocument, 'findings' | 'tolerance'> = evaluateHealth({ ...state, stores })
+  return [findings?.map(({ code }) => code), tolerance?.stores, tolerance?.zone]
 }
 
 test('a complete cluster is healthy and needs no action', () => {
@@ -28,6 +64,8 @@ test('a complete cluster is healthy and needs no action', () => {
     ok: true,
     health: 'healthy: every store answers and every shard has a leader',
     next: null,
+    findings: [],
+    tolerance: { stores: 1, zone: false, summary: 'tolerates the loss of any one store' },
     missing: [],
     underReplicated: [],
   })
@@ -93,4 +131,41 @@ test('truncates long lists', () => {
   const { health } = judge(places, '', odd)
   assert.match(health, /s-a, s-b, s-c, s-d, s-e, s-f, s-g, s-h and 12 more do not answer/)
   assert.match(health, /20 of 40 shards \(3, 5, 7, 9, 11, 13, 15, 17 and more\) have no leader/)
+})
+
+test('the replication target is the configured one, not that of the existing voter sets', () => {
+  assert.deepEqual(evaluateHealth({ ...stateOf(['a'], 'a', []), driver: { replicas: 3 } }).underReplicated, [1, 2])
+  assert.equal(evaluateHealth({ ...stateOf(['abc', 'abcd'], 'abcd', []), driver: { replicas: 3 } }).ok, true)
+})
+
+test('a majority in one zone is a finding only if there are three zones', () => {
+  assert.deepEqual(inZones(['abc', 'bcd'], 'xyzx'), [[], 1, true])
+  assert.deepEqual(inZones(['abc', 'abd'], 'xyzx'), [['zone-majority'], 1, false])
+  assert.deepEqual(inZones(['abc'], 'xxy'), [[], 1, false])
+  assert.deepEqual(inZones(['abc'], 'xy-'), [[], 1, false])
+})
+
+test('a stalled or corrupt replica does not count towards the fault tolerance', () => {
+  const having = (code: string, shards: number[] = []) =>
+    inZones(['abc'], 'xyz', { conditions: [{ code, detail: '', shards }] })
+  assert.deepEqual(having('disk-stalled'), [['disk-stalled'], 0, false])
+  assert.deepEqual(having('replica-corrupt', [2]), [['replica-corrupt'], 0, false])
+  assert.deepEqual(having('constructor'), [['constructor'], 1, true])
+})
+
+test('a certificate is reported before and after its expiry', () => {
+  const daysBefore = (days: number) => {
+    const clock = { ...realClock, wallMs: () => Date.UTC(2120, 0, 1 - days) }
+    const certificates = new Certificates(undefined, () => SERVER, clock)
+    return [certificates.metrics().flotilla_certificate_expiry_seconds[0]?.value, certificates.conditions()[0]?.code]
+  }
+  assert.deepEqual(daysBefore(15), [15 * 86_400, undefined])
+  assert.deepEqual(daysBefore(1), [86_400, 'certificate-expiring'])
+  assert.deepEqual(daysBefore(-1), [-86_400, 'certificate-expired'])
+})
+
+test('the manual lists each finding with its severity', () => {
+  const page = readFileSync(`${ROOT}/docs/operations/health.md`, 'utf8')
+  for (const [code, [severity]] of Object.entries(FINDINGS))
+    assert(page.includes(`| \`${code}\` | ${severity} |`), code)
 })

@@ -131,6 +131,7 @@ test('stores behind one balanced address leave a frozen broker', { skip }, async
     await poll('every store has switched', WAIT_MS, () =>
       cluster.ids.every((id) => cluster.logged(id, 'broker-silent').length > 0),
     )
+    await cluster.untilReported('broker-failover')
     await load.verify(cluster.readers())
   })
 })

@@ -44,6 +44,7 @@ test('a faulty command affects neither its store nor other commands', async (t) 
       await assert.rejects(run('soldOut'), { reason: undefined, applicationCode: 'SOLD_OUT', details: { left: 0 } })
       assert.equal(await run('stray'), null)
       assert.match(cluster.logs(), /faulty-machine\.mjs:\d+/)
+      await cluster.untilReported('machine-failing')
       await poll('all faults are counted', WAIT_MS, async () => {
         const pages = await Promise.all(
           cluster.addresses.map(async (address) => (await fetch(`http://${address}/metrics`)).text()),

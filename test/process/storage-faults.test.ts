@@ -14,11 +14,16 @@ import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 const WAIT_MS = 60_000
 const valueFor = (key: string): string => `value of ${key};`.padEnd(40_000)
 
-/** Waits until the store's readiness check names the problem. */
-async function reported(cluster: ProcessCluster, store: string, cause: string): Promise<void> {
-  await poll(`${store} reports ${cause}`, WAIT_MS, async () =>
+/** Waits until the store's readiness check and a peer's status name the problem. */
+async function reported(cluster: ProcessCluster, store: string, cause: string, finding = cause): Promise<void> {
+  const status = cluster.untilReported(
+    finding,
+    cluster.ids.find((id) => id !== store),
+  )
+  const readiness = poll(`${store} reports ${cause}`, WAIT_MS, async () =>
     problem(await cluster.http(store, { method: 'GET', path: '/readyz' }))?.causes?.some(({ code }) => code === cause),
   )
+  await Promise.all([status, readiness])
 }
 
 /** Flips a bit in each copy of the value, and returns their number. */
@@ -79,13 +84,14 @@ describe('storage faults', { concurrency: true, skip: whyNoDiskStall() ?? false 
           cluster.start(victim)
           return copies > 0
         })
-        await reported(cluster, victim, 'corrupt')
+        await reported(cluster, victim, 'corrupt', 'replica-corrupt')
         await poll('the replica is rebuilt', 2 * WAIT_MS, () => cluster.logged(victim, 'snapshot_installed').length > 0)
         await cluster.waitReady(victim)
         for (const key of keys) {
           const { body } = await cluster.http(victim, { method: 'GET', path: `/kv/${key}?consistency=stale` })
           assert.ok(body.toString() === valueFor(key), key)
         }
+        for (const code of ['disk-stalled', 'replica-corrupt']) await cluster.untilCleared(code)
         await load.verify(cluster.readers())
       })
     })

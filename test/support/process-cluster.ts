@@ -2,9 +2,13 @@
  * A cluster of real processes with checked workloads. `withCluster` always cleans up, prints the store logs on failure,
  * and fails the test if a store logged an unexpected error.
  */
+
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { type ClusterOptions, ProcessCluster as PlainCluster } from '../../tools/dev/cluster/process-cluster.ts'
 import { HttpTarget } from './http-target.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
+
+const FINDING_MS = 90_000
 
 export async function withCluster(
   options: ClusterOptions,
@@ -32,6 +36,14 @@ export class ProcessCluster extends PlainCluster {
     const load = new Workload(name, target, options)
     this.#loads.push(load)
     return load.start()
+  }
+
+  async untilReported(code: string, via?: string): Promise<void> {
+    await poll(`the status reports ${code}`, FINDING_MS, async () => (await this.findings(via)).includes(code))
+  }
+
+  async untilCleared(code: string): Promise<void> {
+    await poll(`${code} has cleared`, FINDING_MS, async () => !(await this.findings()).includes(code))
   }
 
   /** One target per store, for the final reads of a workload. */

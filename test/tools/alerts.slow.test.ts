@@ -266,6 +266,8 @@ const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   FlotillaFilesRunOut: { 'process_open_fds{instance="a"}': '900x100' },
   FlotillaFramesMalformed: { 'transport_malformed_frames_total{instance="a"}': '0+1x100' },
   FlotillaEventsLost: { 'flotilla_events_dropped_total{instance="a"}': '0+1x100' },
+  FlotillaHealthCritical: { 'flotilla_health_finding{code="disk-stalled",severity="critical",subject="a"}': '1x100' },
+  FlotillaHealthWarning: { 'flotilla_health_finding{code="zone-majority",severity="warning"}': '1x100' },
   FlotillaFeedFailing: { 'flotilla_feed_failing{instance="a",feed="orders"}': '1x100' },
   FlotillaFeedLagging: { 'flotilla_feed_lag_seconds{instance="a",feed="orders"}': '90x100' },
   FlotillaVersionsDiffer: { 'flotilla_build_info{instance="c",version="2"}': '1x100' },

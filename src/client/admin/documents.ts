@@ -26,6 +26,16 @@ export interface ClusterStatus {
   readonly leaders: Readonly<Record<string, number>>
   readonly operators: { readonly running: number | null }
   readonly placement: { readonly leader: string | null; readonly term: number | null }
+  /** The problems behind `health`. Absent before release 0.4.0. */
+  readonly findings?: readonly {
+    readonly code: string
+    readonly severity: 'critical' | 'warning' | 'info'
+    readonly subject: string
+    readonly message: string
+    readonly advice: string
+  }[]
+  /** How many stores, and whether any one zone, can fail now while every shard keeps its majority. */
+  readonly tolerance?: { readonly stores: number; readonly zone: boolean; readonly summary: string }
   /** True if the responding process is cut off from the cluster. */
   readonly isolated?: boolean
   readonly network?: readonly {

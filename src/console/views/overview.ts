@@ -94,6 +94,7 @@ class Overview implements Page {
         card(
           'Stores',
           shown(this.#stores, (stores) => this.#storeRows(stores)),
+          zoneSummary(this.#stores.value ?? []),
           h('p.muted', 'The counts include the placement group.'),
         ),
         card(
@@ -171,6 +172,7 @@ class Overview implements Page {
           storeState(store.state),
           h(
             'span.muted',
+            store.labels.zone !== undefined && `zone ${visible(store.labels.zone)}, `,
             store.leaders !== null && `${plural(store.leaders, 'leader')}, `,
             plural(store.replicas, 'replica'),
           ),
@@ -192,6 +194,15 @@ function sentence(status: Status): VirtualNode {
       'div',
       h('p', h('b', capitalized(visible(status.health)), '.')),
       status.next !== null && h('p.next', withCommands(status.next)),
+      (status.findings ?? []).map(({ severity, code, message, advice }) =>
+        h(
+          'p.finding',
+          h('code', visible(code)),
+          ` ${severity}: ${visible(message)}. `,
+          advice !== status.next && withCommands(advice),
+        ),
+      ),
+      status.tolerance !== undefined && h('p', `The cluster ${visible(status.tolerance.summary)}.`),
       h(
         'p.muted',
         `${status.stores.up} of ${plural(status.stores.total, 'store')} up · ${plural(shards.total, 'data shard')} and the placement group · `,
@@ -205,6 +216,15 @@ function sentence(status: Status): VirtualNode {
       shards.underReplicated.length > 0 && h('p', 'Under-replicated: ', shardLinks(shards.underReplicated)),
     ),
   )
+}
+
+function zoneSummary(stores: readonly Store[]): Child {
+  const members = stores.filter(({ state }) => state !== 'gone' && state !== 'registered')
+  const zones = [...new Set(members.flatMap(({ labels }) => labels.zone ?? []))].sort().map((zone) => {
+    const own = members.filter(({ labels }) => labels.zone === zone)
+    return `${visible(zone)} (${own.filter(({ answers }) => answers).length} of ${own.length} up)`
+  })
+  return zones.length > 0 && h('p', `Zones: ${zones.join(' · ')}`)
 }
 
 const LINKS_MAX = 20

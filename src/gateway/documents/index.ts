@@ -42,3 +42,4 @@ export type RecoveryDocument = Given<typeof cluster.recovery>
 export type HeatMapDocument = Given<typeof cluster.heatMap>
 export type FeedDocument = Given<typeof cluster.feed>
 export type StoreNetworkDocument = Given<typeof cluster.storeNetwork>
+export type FindingDocument = Given<typeof cluster.finding>

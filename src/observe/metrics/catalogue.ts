@@ -145,6 +145,15 @@ export const METRICS = {
 
   // The process.
   flotilla_ready: gauge('process', '1 if the process is ready, else 0'),
+  flotilla_health_finding: gauges('process', '1 for each finding of `flotilla status`', 'none', [
+    'code',
+    'severity',
+    'subject',
+  ]),
+  flotilla_tolerated_store_losses: gauge('process', 'Stores that can fail while every shard keeps its majority'),
+  flotilla_certificate_expiry_seconds: gauges('process', 'Time until a configured certificate expires', 'seconds', [
+    'setting',
+  ]),
   flotilla_replicas: gauge('process', 'Replicas on this store'),
   flotilla_leaders: gauge('process', 'Groups led by this store'),
   flotilla_uptime_seconds: gauge('process', 'Seconds since the store started', 'seconds'),

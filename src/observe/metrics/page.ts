@@ -9,11 +9,20 @@ import { exposition, type HistogramSample, type MetricsReading } from './exposit
 import { type LoopDelayStats, replaceLoopLag } from './loop-lag.ts'
 
 /** The metrics supplied by the caller. HTTP latency is recorded here. */
-export type PartReading = Omit<MetricsReading, 'flotilla_http_request_duration_seconds'>
+export type PartReading = Omit<
+  MetricsReading,
+  'flotilla_http_request_duration_seconds' | keyof ReturnType<typeof readHealth>
+>
+
+/** The result of the health model. */
+interface Health {
+  readonly findings?: readonly { readonly code: string; readonly severity: string; readonly subject: string }[]
+  readonly tolerance?: { readonly stores: number }
+}
 
 export interface MetricsPage {
   readonly contentType: string
-  metrics(): Promise<string>
+  metrics(health?: Health): Promise<string>
   /** Records a completed HTTP request. */
   observe(route: string, method: string, status: number, seconds: number): void
   /** Returns the latency histograms since startup, by route, method and status. */
@@ -39,8 +48,12 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
   const byStatus: HistogramSample[][] = []
   return {
     contentType: registry.contentType,
-    async metrics() {
-      const text = exposition({ ...read(), flotilla_http_request_duration_seconds: requests.values() })
+    async metrics(health) {
+      const text = exposition({
+        ...read(),
+        ...readHealth(health),
+        flotilla_http_request_duration_seconds: requests.values(),
+      })
       return text + (await registry.metrics())
     },
     requests: () => requests.values(),
@@ -55,6 +68,18 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
       }
       sample.histogram.observe(seconds)
     },
+  }
+}
+
+function readHealth({ findings = [], tolerance }: Health = {}) {
+  // A store can have several findings of one kind, but a series must be unique.
+  const unique = new Map(findings.map((each) => [`${each.code} ${each.subject}`, each]))
+  return {
+    flotilla_health_finding: [...unique.values()].map(({ code, severity, subject }) => ({
+      labels: [code, severity, subject] as const,
+      value: 1,
+    })),
+    flotilla_tolerated_store_losses: tolerance?.stores ?? Number.NaN,
   }
 }
 

@@ -18,10 +18,12 @@ export interface MeteredParts {
   readonly inflight: () => number
 }
 
-/** Omits the per-group series, which require sorting all groups. */
-export type StoreReading = Omit<PartReading, keyof ReturnType<typeof readGroups>>
+type NodeReading = Omit<PartReading, 'flotilla_certificate_expiry_seconds'>
 
-export function readMetrics(parts: MeteredParts): PartReading {
+/** Omits the per-group series, which require sorting all groups. */
+export type StoreReading = Omit<NodeReading, keyof ReturnType<typeof readGroups>>
+
+export function readMetrics(parts: MeteredParts): NodeReading {
   return { ...readGroups([...parts.node.store.replicas.values()]), ...readStore(parts) }
 }
 

@@ -94,6 +94,7 @@ function describeStore(store: RequestContext): StoreDescription {
     uptimeSeconds: store.uptimeSeconds,
     notReady: store.readiness.reasons(),
     disk: store.disk.figures,
+    conditions: store.conditions.list(),
     isSized: store.isSized,
   }
 }

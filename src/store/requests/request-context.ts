@@ -5,6 +5,7 @@ import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { BulkService } from '../snapshots/bulk-service.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import type { Conditions } from '../upkeep/conditions.ts'
 import type { DiskMonitor } from '../upkeep/disk-monitor.ts'
 import type { DiskReserve } from '../upkeep/disk-reserve.ts'
 import type { Readiness } from '../upkeep/readiness.ts'
@@ -21,6 +22,7 @@ export interface RequestContext extends StoreContext {
   readonly disk: DiskMonitor
   readonly reserve: DiskReserve
   readonly readiness: Readiness
+  readonly conditions: Conditions
   readonly views: PinnedViews
   readonly bulk: BulkService
   /** False after startup until replica sizes have been estimated. */

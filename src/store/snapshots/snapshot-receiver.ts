@@ -11,6 +11,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecord } from '../replica/state-record.ts'
 import type { ByteBudget } from './byte-budget.ts'
+import { FailureStreak } from './failure-streak.ts'
 
 /**
  * Receives Raft snapshots. Chunks are written to a staging area. The complete, verified snapshot is offered to the Raft
@@ -61,11 +62,13 @@ export interface SnapshotReceiverOptions {
 }
 
 export class SnapshotReceiver {
+  readonly failures: FailureStreak
   readonly #options: SnapshotReceiverOptions
   readonly #incoming = new Map<number, Incoming>()
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options
+    this.failures = new FailureStreak(options.clock)
   }
 
   /** The number of incoming transfers. */
@@ -214,6 +217,7 @@ export class SnapshotReceiver {
       } catch (error) {
         // A corrupt chunk or a full disk aborts the transfer, and the leader retries. Any other error is a bug.
         if (!(error instanceof DataStoreError)) throw error
+        this.failures.fail(`receiving from ${incoming.store}: ${error.message}`)
         this.#drop(incoming, error.message)
       }
     })
@@ -250,6 +254,7 @@ export class SnapshotReceiver {
         buryDisplaced()
       },
       confirm: () => {
+        this.failures.succeed()
         table.release(claim)
         this.#options.events.emit({
           type: 'snapshot_installed',

@@ -10,6 +10,7 @@ import { sameRange } from '../replica/ranges.ts'
 import type { Replica } from '../replica/replica.ts'
 import { decodeStateRecord } from '../replica/state-record.ts'
 import type { ByteBudget } from './byte-budget.ts'
+import { FailureStreak } from './failure-streak.ts'
 import { SnapshotQueue } from './snapshot-queue.ts'
 
 /**
@@ -61,6 +62,7 @@ interface Transfer {
 }
 
 export class SnapshotSender {
+  readonly failures: FailureStreak
   readonly #data: DataStore
   readonly #transport: Transport
   readonly #clock: Clock
@@ -84,6 +86,7 @@ export class SnapshotSender {
     firstId: number,
   ) {
     this.#budget = budget
+    this.failures = new FailureStreak(clock)
     this.#lastId = firstId
     this.#data = data
     this.#transport = transport
@@ -141,8 +144,7 @@ export class SnapshotSender {
     this.#events.emit({ type: 'snapshot_created', group, index: message.snapshot.index, peer: store })
     this.#run(transfer, message).catch((error: unknown) => {
       // The export failed, for example because the worker died. Only corruption also stops the replica.
-      if (this.#transfers.has(transfer.id)) this.#queue.refused(store, this.#clock.nowMs())
-      this.#end(transfer, error instanceof Error ? error.message : String(error))
+      this.#fail(transfer, error instanceof Error ? error.message : String(error))
       const reason = corruptionIn(error)
       if (reason !== undefined) this.#damaged(replica, reason)
     })
@@ -155,6 +157,7 @@ export class SnapshotSender {
     this.#expectProgress(transfer)
     transfer.acknowledged = Math.max(transfer.acknowledged, sequence + 1)
     if (transfer.ended && transfer.acknowledged > transfer.sent) {
+      this.failures.succeed()
       this.#end(transfer, undefined)
     } else {
       transfer.wakeUp?.()
@@ -256,7 +259,14 @@ export class SnapshotSender {
     // Allow for the delay that bandwidth limits can add on both sides.
     const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
     const timeoutMs = PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / this.#budget.bytesPerSecond
-    transfer.timer = this.#clock.after(timeoutMs, () => this.#end(transfer, 'no progress'))
+    transfer.timer = this.#clock.after(timeoutMs, () => this.#fail(transfer, 'no progress'))
+  }
+
+  #fail(transfer: Transfer, reason: string): void {
+    if (!this.#transfers.has(transfer.id)) return
+    this.failures.fail(`sending to ${transfer.store}: ${reason}`)
+    this.#queue.refused(transfer.store, this.#clock.nowMs())
+    this.#end(transfer, reason)
   }
 
   /** Ends the transfer and reports the result to the core. An undefined `failure` means success. */

@@ -31,6 +31,8 @@ export interface NetworkReport {
 
 /** The selector as the rest of the process sees it. */
 export interface NetworkMonitor {
+  /** The broker that the process has recently been forced to leave, if any. */
+  readonly abandonedBroker: string | undefined
   /** Reports that a peer has fallen silent. */
   suspect(): void
   /** Returns the round-trip time to a store, or 0 if it is unknown. */

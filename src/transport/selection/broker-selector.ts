@@ -38,6 +38,8 @@ const IDLE_RESURVEY_MS = 300_000
 const HOLD_MS_MIN = 10_000
 const HOLD_MS_MAX = 300_000
 const FORGET_MS = 600_000
+/** How long a forced move is reported. */
+const ABANDONED_MS = 30_000
 const PROBES_MAX = 9
 /** Every store answers a ping, so the ping interval grows by one round for each this many stores. */
 const STORES_PER_ROUND = 16
@@ -62,6 +64,7 @@ export class BrokerSelector implements NetworkMonitor {
   #forcedMs = Number.NEGATIVE_INFINITY
   #holdMs = HOLD_MS_MIN
   #brokers = 0
+  #abandoned: string | undefined
   #switches = 0
 
   constructor(options: SelectorOptions) {
@@ -69,6 +72,10 @@ export class BrokerSelector implements NetworkMonitor {
     this.#main = new Path(options, `${options.session}`, options.main)
     if (options.port.role === 'store') this.#main.answerPings(() => this.#proposal !== undefined)
     this.#timer = options.clock.after(ROUND_MS, () => this.#tick())
+  }
+
+  get abandonedBroker(): string | undefined {
+    return this.#options.clock.nowMs() - this.#forcedMs < ABANDONED_MS ? this.#abandoned : undefined
   }
 
   suspect(): void {
@@ -231,6 +238,7 @@ export class BrokerSelector implements NetworkMonitor {
       this.#holdMs =
         clock.nowMs() - this.#forcedMs < 2 * HOLD_MS_MAX ? Math.min(HOLD_MS_MAX, 2 * this.#holdMs) : HOLD_MS_MIN
       this.#forcedMs = clock.nowMs()
+      this.#abandoned = port.current()
     }
     this.#switches++
     void closeAll(this.#redials.splice(0))

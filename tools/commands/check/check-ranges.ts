@@ -1,4 +1,6 @@
 /** `flotilla check ranges`: checks key coverage, leaders and replicas, and that all stores have the same shard map. */
+
+import { callAdmin } from '../../cli/admin.ts'
 import { CliError, type Session } from '../../cli/index.ts'
 import { clusterMembers, unreachableMember } from '../../cli/members.ts'
 import { allShards, boundBytes, type ShardRange } from '../../cli/shard-ranges.ts'
@@ -42,7 +44,14 @@ async function checkOnce(session: Session): Promise<readonly Finding[]> {
     ),
     finding('replicas', replicaProblems(all, stores), 'the replicas of each shard are on distinct, known stores'),
     finding('agreement', disagreeing, `${members.length} stores have the same map`),
+    ...(await healthFindings(session)),
   ]
+}
+
+/** The findings of the health model. An older gateway reports none. */
+async function healthFindings({ client }: Session): Promise<Finding[]> {
+  const { findings = [] } = (await callAdmin(client, (admin) => admin.status())).document
+  return findings.map(({ code, severity, message }) => ({ what: code, ok: severity === 'info', detail: message }))
 }
 
 /** Lists gaps, overlaps and empty ranges in key order. */

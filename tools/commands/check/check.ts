@@ -16,7 +16,7 @@ export function addCheck(parent: Command, registry: Registry): void {
   const check = parent.command('check').description('verify a running cluster; exit code 1 if a check fails')
   check
     .command('ranges')
-    .description('check that shards cover all keys, have leaders and replicas, and match on all stores')
+    .description('check that shards cover all keys and match on all stores, and that the cluster is healthy')
     .addHelpText('after', examples('flotilla check ranges'))
     .action((_flags: object, command: Command) => runCheck(registry, command, 'ranges', checkRanges))
   check

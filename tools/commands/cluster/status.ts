@@ -98,6 +98,9 @@ function statusTable(status: Status): string {
   const leaders = Object.entries(status.leaders).map(([store, count]) => `${store} ${count}`)
   const details = formatDetails([
     ['stores', `${stores.up} of ${stores.total} up${missing.length === 0 ? '' : `, missing: ${missing.join(', ')}`}`],
+    ...(status.tolerance === undefined
+      ? []
+      : [['fault tolerance', printable(status.tolerance.summary)] as [string, string]]),
     ['shards', String(shards.total)],
     ['leaderless', listed(shards.leaderless)],
     ['under-replicated', listed(shards.underReplicated)],
@@ -114,8 +117,12 @@ function statusTable(status: Status): string {
     ['version', printable(status.version)],
   ])
   const next = status.next ? `\n${printable(status.next)}` : ''
+  const findings = (status.findings ?? []).map(
+    ({ severity, code, message, advice }) =>
+      `\n${printable(`${severity} ${code}: ${message}${advice === status.next ? '' : `. ${advice}`}`)}`,
+  )
   const network = status.network?.length ? `\n\n${formatTable(status.network, NETWORK_COLUMNS)}` : ''
-  return `${printable(status.health)}${next}${status.isolated === true ? '' : `\n\n${details}`}${network}`
+  return `${printable(status.health)}${next}${status.isolated === true ? '' : `\n\n${details}`}${findings.length === 0 ? '' : '\n'}${findings.join('')}${network}`
 }
 
 const LISTED_MAX = 20

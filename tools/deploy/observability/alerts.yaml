@@ -200,6 +200,24 @@ groups:
           summary: Store {{ $labels.instance }} is dropping events.
           action: "An output cannot keep up: see the events of type events_dropped."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaeventslost"
+      - alert: FlotillaHealthCritical
+        expr: max by (code, subject) (flotilla_health_finding{severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The cluster reports {{ $labels.code }} for {{ $labels.subject }}.
+          action: Run flotilla status for the details and the advice.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillahealthcritical"
+      - alert: FlotillaHealthWarning
+        expr: max by (code, subject) (flotilla_health_finding{severity="warning"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster reports {{ $labels.code }} for {{ $labels.subject }}.
+          action: Run flotilla status for the details and the advice.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillahealthwarning"
       - alert: FlotillaFeedFailing
         expr: max by (feed) (flotilla_feed_failing) > 0
         for: 2m

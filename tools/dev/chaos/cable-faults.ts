@@ -7,7 +7,7 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import { type Deafness, NO_NAMESPACES } from '../cluster/network-namespace.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
-import { hold, oneStore } from './fault.ts'
+import { oneStore } from './fault.ts'
 import { CUT_MS, mustNotBeReady, UNREADY_AFTER_MS } from './network-faults.ts'
 
 function cableFault(name: string, weight: number, deafOf: (random: SeededRandom) => Deafness | undefined): Fault {
@@ -25,8 +25,7 @@ function cableFault(name: string, weight: number, deafOf: (random: SeededRandom)
       mark.begins(`the cable of ${id} ${deaf === undefined ? 'is pulled' : `loses what is sent to the ${deaf}`}`)
       if (deaf === undefined) network.pull()
       else network.deafen(deaf)
-      const heldMs = random.between(...CUT_MS)
-      await hold(random, heldMs, heldMs)
+      const heldMs = await mark.lasts(random.between(...CUT_MS), 'store-unreachable')
       if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
       network.mend()
       mark.ends()

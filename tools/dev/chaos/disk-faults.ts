@@ -9,7 +9,6 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import { poll } from '../cluster/poll.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
-import { hold } from './fault.ts'
 import { NO_SMALL_DISK } from './small-disk.ts'
 
 const FULL_MS_MAX = 20_000
@@ -37,6 +36,7 @@ const full: Fault = {
     }
     if (scene.cluster.running.includes(id)) {
       scene.timeline.note(`${id} needed no more room within ${FULL_MS_MAX} ms`)
+      await mark.lasts(0, 'disk-full')
       smallDisk.free()
       mark.ends()
     } else {
@@ -46,7 +46,7 @@ const full: Fault = {
         scene.fail(
           `${id} exited on a full disk with ${signal ?? `code ${code}`}, but must exit with code 1 and report the cause`,
         )
-      await hold(random, 0, 2_000)
+      await mark.lasts(random.between(0, 2_000), 'store-unreachable')
       smallDisk.free()
       mark.ends()
       scene.cluster.start(id)
@@ -70,6 +70,7 @@ const damage: Fault = {
     await scene.cluster.kill9(id)
     const where = flipBit(scene, id, random)
     scene.timeline.note(where)
+    await mark.lasts(0, 'store-unreachable')
     mark.ends()
     scene.cluster.start(id)
     await learnDamage(scene, id)

@@ -19,6 +19,11 @@ export interface Fault {
 /** Records the start and end of a fault for the report. */
 export interface Mark {
   begins(what: string): void
+  /**
+   * Keeps the fault active, and resolves with the time that has passed. The nemesis waits for `durationMs`. The health
+   * test waits until a store reports one of the `findings`.
+   */
+  lasts(durationMs: number, ...findings: readonly string[]): Promise<number>
   ends(): void
 }
 

@@ -72,6 +72,7 @@ export class Nemesis {
         happened = { fault: fault.name, what, beganMs: recorder.nowMs(), endedMs: undefined, recoveredMs: undefined }
         this.happened.push(happened)
       },
+      lasts: (durationMs) => delay(durationMs, durationMs),
       ends: () => {
         if (happened === undefined) return
         happened.endedMs = recorder.nowMs()

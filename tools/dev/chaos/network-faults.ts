@@ -4,7 +4,7 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault, Mark } from './fault.ts'
-import { hold, oneStore } from './fault.ts'
+import { oneStore } from './fault.ts'
 import type { Direction, ProxyFaults } from './tcp-proxy.ts'
 
 export const CUT_MS = [500, 8_000] as const
@@ -21,7 +21,7 @@ async function withProxyFault(
   ids: readonly string[],
   mark: Mark,
   change: Partial<ProxyFaults>,
-  hold: () => Promise<void>,
+  hold: () => Promise<unknown>,
   resets: boolean,
 ): Promise<void> {
   const good = { stalled: new Set<Direction>(), delayMs: 0, refuses: false, isLost: () => false }
@@ -48,8 +48,7 @@ function cutFault(name: string, weight: number, directions: readonly Direction[]
       mark.begins(`${id} is cut off (${directions.join(' and ')}${resets ? ', then its connections break' : ''})`)
       const heldMs = random.between(...CUT_MS)
       const held = async (): Promise<void> => {
-        await hold(random, heldMs, heldMs)
-        if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
+        if ((await mark.lasts(heldMs, 'store-unreachable')) > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
       }
       await withProxyFault(scene, ids, mark, { stalled: new Set(directions) }, held, resets)
       scene.release(ids)
@@ -76,7 +75,7 @@ const pair: Fault = {
     mark.begins(`messages from ${from} to ${to}${isOneWay ? '' : ' and back'} are dropped`)
     scene.proxy(from).behave({ isLost: (subject) => subject.endsWith(`.${to}`) })
     if (!isOneWay) scene.proxy(to).behave({ isLost: (subject) => subject.endsWith(`.${from}`) })
-    await hold(random, ...CUT_MS)
+    await mark.lasts(random.between(...CUT_MS), 'store-unreachable')
     for (const id of ids) scene.proxy(id).behave({ isLost: () => false })
     mark.ends()
     await Promise.all(ids.map((id) => scene.waitServing(id)))
@@ -93,7 +92,14 @@ const slow: Fault = {
     if (ids.length === 0) return 'not now'
     const delayMs = random.between(...DELAY_MS)
     mark.begins(`broker traffic of ${ids.join()} is delayed by ${delayMs} ms`)
-    await withProxyFault(scene, ids, mark, { delayMs }, () => hold(random, ...SLOW_MS), false)
+    await withProxyFault(
+      scene,
+      ids,
+      mark,
+      { delayMs },
+      () => mark.lasts(random.between(...SLOW_MS), 'slow-network'),
+      false,
+    )
     scene.release(ids)
     return 'done'
   },
@@ -110,7 +116,14 @@ const lossy: Fault = {
     mark.begins(`${perMille} of 1000 messages of ${ids.join()} are lost`)
     // Drop only Flotilla's messages. TCP would not lose an individual protocol ping.
     const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && chance.below(1_000) < perMille
-    await withProxyFault(scene, ids, mark, { isLost }, () => hold(random, ...SLOW_MS), false)
+    await withProxyFault(
+      scene,
+      ids,
+      mark,
+      { isLost },
+      () => mark.lasts(random.between(...SLOW_MS), 'messages-lost'),
+      false,
+    )
     scene.release(ids)
     return 'done'
   },
@@ -125,7 +138,14 @@ const reset: Fault = {
     const refuses = random.chance(500)
     mark.begins(`the connections of ${ids.join()} break${refuses ? ' and are refused' : ''}`)
     for (const id of ids) scene.proxy(id).breakConnections()
-    await withProxyFault(scene, ids, mark, { refuses }, () => hold(random, 0, refuses ? 4_000 : 0), false)
+    await withProxyFault(
+      scene,
+      ids,
+      mark,
+      { refuses },
+      () => mark.lasts(random.between(0, refuses ? 4_000 : 0), refuses ? 'store-unreachable' : 'messages-lost'),
+      false,
+    )
     scene.release(ids)
     return 'done'
   },
@@ -147,7 +167,7 @@ function brokerFault(
       if (ids.length === 0) return 'not now'
       mark.begins(what)
       await away(scene.broker)
-      await hold(random, ...BROKER_AWAY_MS)
+      await mark.lasts(random.between(...BROKER_AWAY_MS), 'isolated')
       await back(scene.broker)
       mark.ends()
       await Promise.all(ids.map((id) => scene.waitServing(id)))

@@ -1,6 +1,5 @@
 /** Process faults: kill, pause, graceful restart, and kill during a Raft snapshot. */
 
-import type { SeededRandom } from '../../../src/base/index.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { hold, oneStore } from './fault.ts'
@@ -16,9 +15,10 @@ function majority(scene: ChaosCluster): number {
   return Math.floor(scene.cluster.ids.length / 2) + 1
 }
 
-async function killAndStart(scene: ChaosCluster, ids: readonly string[], random: SeededRandom): Promise<void> {
-  await scene.cluster.kill9(...ids)
-  await hold(random, ...DOWN_MS)
+/** The findings while these stores are down. There are none if no store is left to report them. */
+function findingsWithout(scene: ChaosCluster, ids: readonly string[]): string[] {
+  if (ids.length === scene.cluster.ids.length) return []
+  return [ids.length === 1 ? 'store-unreachable' : 'shard-leaderless']
 }
 
 async function startAll(scene: ChaosCluster, ids: readonly string[]): Promise<void> {
@@ -36,7 +36,8 @@ function killFault(name: string, weight: number, count: (scene: ChaosCluster) =>
       const ids = wanted === 1 ? await oneStore(scene, random) : scene.reserve(wanted, random)
       if (ids.length === 0) return 'not now'
       mark.begins(`kill -9 of ${ids.join(', ')}`)
-      await killAndStart(scene, ids, random)
+      await scene.cluster.kill9(...ids)
+      await mark.lasts(random.between(...DOWN_MS), ...findingsWithout(scene, ids))
       mark.ends()
       await startAll(scene, ids)
       return 'done'
@@ -54,7 +55,7 @@ function pauseFault(name: string, weight: number, count: (scene: ChaosCluster) =
       if (ids.length === 0) return 'not now'
       mark.begins(`SIGSTOP of ${ids.join(', ')}`)
       for (const id of ids) scene.cluster.pause(id)
-      await hold(random, ...PAUSED_MS)
+      await mark.lasts(random.between(...PAUSED_MS), ...findingsWithout(scene, ids))
       for (const id of ids) scene.cluster.continue(id)
       mark.ends()
       await Promise.all(ids.map((id) => scene.waitServing(id)))
@@ -74,7 +75,7 @@ const restart: Fault = {
     mark.begins(`graceful shutdown of ${id}`)
     const exit = await scene.cluster.stop(id)
     if (exit.code !== 0) scene.fail(`${id} exited with ${exit.signal ?? `code ${exit.code}`} on a graceful shutdown`)
-    await hold(random, ...DOWN_MS)
+    await mark.lasts(random.between(...DOWN_MS), 'store-unreachable')
     mark.ends()
     await scene.start(id)
     scene.release(ids)
@@ -91,7 +92,7 @@ const snapshotRestart: Fault = {
     if (id === undefined) return 'not now'
     mark.begins(`kill -9 of ${id} until it needs snapshots, and again while it gets them`)
     await scene.cluster.kill9(id)
-    await Promise.all([hold(random, ...SNAPSHOT_DOWN_MS), scene.writeBulk(random)])
+    await Promise.all([mark.lasts(random.between(...SNAPSHOT_DOWN_MS), 'store-unreachable'), scene.writeBulk(random)])
     for (let round = random.between(1, 2); round > 0; round--) {
       scene.cluster.start(id)
       await hold(random, ...SNAPSHOT_BEGINS_MS)

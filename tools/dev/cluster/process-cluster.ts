@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import type { StatusDocument } from '../../../src/gateway/documents/index.ts'
 import { STORE_ENVIRONMENT } from '../../store-environment.ts'
 import { type BrokerKind, type BrokerProcess, startBrokerProcess } from './broker-process.ts'
 import { type HttpAnswer, type HttpRequest, http, json } from './http.ts'
@@ -208,6 +209,12 @@ export class ProcessCluster {
   async shards(via = this.#anyRunning()): Promise<readonly ShardView[]> {
     const { shards } = (await this.json(via, '/admin/shards')) as { shards: ShardView[] }
     return shards
+  }
+
+  /** The codes of the health findings, as one store sees them. */
+  async findings(via = this.#anyRunning()): Promise<readonly string[]> {
+    const { findings = [] } = (await this.json(via, '/admin/status')) as StatusDocument
+    return findings.map(({ code }) => code)
   }
 
   async dataShards(via?: string): Promise<readonly ShardView[]> {

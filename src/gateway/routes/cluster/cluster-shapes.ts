@@ -6,7 +6,8 @@ import { PLACEMENT_SHARD, type ShardMap, type StoreId, type StoreInfo } from '..
 import type { PlacementStatus, ShardDescription, StoreDescription } from '../../../protocol/index.ts'
 import type { ShardDocument, StatusDocument, StoreDocument } from '../../documents/index.ts'
 import { percentEncode } from '../../encoding/percent.ts'
-import { allShards, judgeCluster } from './cluster-health.ts'
+import { allShards, type ClusterState } from '../../health/cluster-state.ts'
+import { evaluateHealth } from '../../health/evaluate.ts'
 
 type PlacementView = PlacementStatus['stores'][number]
 
@@ -112,35 +113,29 @@ function lastKnownOf({ lastKnown }: ShardDescription): NonNullable<ShardDocument
 /** `operatorsRunning` is undefined if the placement driver did not respond. */
 export function statusShape(
   version: string,
-  map: ShardMap,
+  state: ClusterState,
   stores: readonly StoreDocument[],
   shards: readonly ShardDescription[],
   placement: PlacementStatus | undefined,
   operatorsRunning: number | undefined,
 ): StatusDocument {
-  const leaderless = shards.filter((shard) => shard.leader === undefined).map(({ shard }) => shard.id)
-  const expected = stores.filter(isExpected)
-  const { ok, health, next, missing, underReplicated } = judgeCluster(
-    map,
-    expected,
-    leaderless,
-    placement !== undefined,
-  )
+  const { map, leaderless, stores: expected, observer, network, feeds } = state
+  const { missing, underReplicated, ...health } = evaluateHealth(state)
   return {
-    health,
-    ok,
-    next,
+    ...health,
     version,
     stores: { total: expected.length, up: expected.length - missing.length, missing },
     shards: { total: map.shards.length, leaderless, underReplicated },
     leaders: leadersPerStore(stores, shards),
     operators: { running: operatorsRunning ?? null },
     placement: { leader: placement?.leader ?? null, term: placement?.term ?? null },
+    ...(observer.network === undefined ? {} : { network }),
+    ...(feeds.length === 0 ? {} : { feeds }),
   }
 }
 
 /** Excludes stores that have not joined yet or have left. */
-function isExpected({ state }: StoreDocument): boolean {
+export function isExpected({ state }: StoreDocument): boolean {
   return state !== 'registered' && state !== 'gone'
 }
 

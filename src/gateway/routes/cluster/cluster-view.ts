@@ -4,14 +4,14 @@
  */
 
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
-import type { PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
+import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
 import type { CallOptions } from '../../../router/index.ts'
-import type { StatusDocument, StoreDocument } from '../../documents/index.ts'
+import type { StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
+import { allShards, type ClusterState } from '../../health/cluster-state.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { GatewayOptions } from '../../options.ts'
-import { allShards, withFeeds } from './cluster-health.ts'
-import { withNetwork } from './cluster-network.ts'
-import { statusShape, storeShape } from './cluster-shapes.ts'
+import { askEverywhere } from '../diagnostics/fan-out.ts'
+import { isExpected, statusShape, storeShape } from './cluster-shapes.ts'
 
 /** After this timeout, a store is described from what other stores know. */
 const PART_TIMEOUT_MS = 2000
@@ -25,22 +25,29 @@ const MOMENT_MS = 500
 const LOOKS_MAX = 4
 const LOOK_AGAIN_MS = 100
 
+/** The part of an exchange that these queries need. Metrics also run them in the background. */
+type Inquiry = Pick<Exchange, 'services' | 'remainingMs' | 'signal'>
+
 export interface ClusterView {
   readonly map: ShardMap
   readonly placement: PlacementStatus | undefined
 }
 
-export async function viewCluster(exchange: Exchange): Promise<ClusterView> {
+export async function viewCluster(exchange: Inquiry): Promise<ClusterView> {
   const { admin } = exchange.services.router
   const placement = await unlessUnreachable(admin.placementStatus(partOptions(exchange)))
   return { map: placement?.map ?? (await admin.map({ ...wholeOptions(exchange), isHeardEnough: true })), placement }
 }
 
-export async function viewStore(
-  exchange: Exchange,
+export async function viewStore(exchange: Inquiry, view: ClusterView, info: StoreInfo): Promise<StoreDocument> {
+  return (await queryStore(exchange, view, info)).document
+}
+
+async function queryStore(
+  exchange: Inquiry,
   { map, placement }: ClusterView,
   info: StoreInfo,
-): Promise<StoreDocument> {
+): Promise<{ readonly document: StoreDocument; readonly conditions: readonly Condition[] }> {
   const heard = placement?.stores.find((store) => store.id === info.id)
   // Querying these stores would only wait for the timeout.
   const isSilent = info.state === 'gone' || info.state === 'registered' || heard?.liveness === 'down'
@@ -48,29 +55,60 @@ export async function viewStore(
   const description = isSilent
     ? undefined
     : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, patienceMs)))
-  return storeShape(info, map, heard, description)
+  return { document: storeShape(info, map, heard, description), conditions: description?.conditions ?? [] }
 }
 
-export function viewStores(exchange: Exchange, view: ClusterView): Promise<StoreDocument[]> {
+export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreDocument[]> {
   return Promise.all(view.map.stores.map((info) => viewStore(exchange, view, info)))
 }
 
-export async function viewStatus(exchange: Exchange, options: GatewayOptions): Promise<StatusDocument> {
+export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
-  const [stores, shards, operators] = await Promise.all([
-    viewStores(exchange, view),
+  const [queried, shards, operators] = await Promise.all([
+    Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
     describeSettled(exchange, allShards(view.map), patienceOf(view.placement)),
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
   ])
-  const status = statusShape(options.version, view.map, stores, shards, view.placement, runningOf(operators))
-  return withFeeds(await withNetwork(exchange, status, stores, options), options.feeds?.() ?? [])
+  const stores = queried.map(({ document, conditions }) => ({ ...document, conditions }))
+  const network = options.network?.()
+  const state: ClusterState = {
+    map: view.map,
+    stores: stores.filter(isExpected),
+    leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
+    driver: view.placement,
+    network: network === undefined ? [] : await viewNetwork(exchange, stores, network),
+    feeds: options.feeds?.() ?? [],
+    observer: {
+      id: options.storeId,
+      hasStore: options.hasStore !== false,
+      network,
+      conditions: options.conditions?.() ?? [],
+    },
+  }
+  return statusShape(options.version, state, stores, shards, view.placement, runningOf(operators))
+}
+
+/** The broker and the peers of each store that responds. `own` is the report of this process. */
+async function viewNetwork(
+  exchange: Inquiry,
+  stores: readonly StoreDocument[],
+  own: object,
+): Promise<StoreNetworkDocument[]> {
+  const replies = await Promise.all(
+    stores
+      .filter(({ answers }) => answers)
+      .map(({ id }) => askEverywhere(exchange, async () => own, 'network', null, id)),
+  )
+  return replies.flatMap(({ answers }) =>
+    answers.map(({ store, document }) => ({ store, ...document }) as StoreNetworkDocument),
+  )
 }
 
 /** Retries shards that have only just lost their leader, so that a leadership transfer is not reported as an outage. */
 async function describeSettled(
-  exchange: Exchange,
+  exchange: Inquiry,
   shards: readonly Shard[],
   patienceMs: number,
 ): Promise<readonly ShardDescription[]> {
@@ -95,12 +133,12 @@ function runningOf(list: unknown): number | undefined {
   return operators.filter(({ state }) => state === 'running').length
 }
 
-export async function viewMap(exchange: Exchange): Promise<ShardMap> {
+export async function viewMap(exchange: Inquiry): Promise<ShardMap> {
   return exchange.services.router.admin.map(wholeOptions(exchange))
 }
 
 export function describeShards(
-  exchange: Exchange,
+  exchange: Inquiry,
   shards: readonly ShardMap['shards'][number][],
 ): Promise<ShardDescription[]> {
   return exchange.services.router.admin.describeShards(shards, wholeOptions(exchange))
@@ -110,11 +148,11 @@ function patienceOf(placement: PlacementStatus | undefined): number {
   return placement === undefined ? TROUBLE_TIMEOUT_MS : PART_TIMEOUT_MS
 }
 
-function wholeOptions(exchange: Exchange): CallOptions {
+function wholeOptions(exchange: Inquiry): CallOptions {
   return { timeoutMs: exchange.remainingMs, signal: exchange.signal }
 }
 
-function partOptions(exchange: Exchange, patienceMs = PART_TIMEOUT_MS): CallOptions {
+function partOptions(exchange: Inquiry, patienceMs = PART_TIMEOUT_MS): CallOptions {
   return { timeoutMs: Math.min(patienceMs, exchange.remainingMs), signal: exchange.signal }
 }
 

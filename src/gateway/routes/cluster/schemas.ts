@@ -317,6 +317,18 @@ export const storeNetwork = z
   })
   .meta({ id: 'StoreNetwork' })
 
+export const finding = z
+  .object({
+    code: z.string().describe('A stable name for the kind of finding.'),
+    severity: z
+      .enum(['critical', 'warning', 'info'])
+      .describe('A finding of severity info leaves the cluster healthy.'),
+    subject: z.string().describe('Store ids, a gateway, a feed, `shards` or `placement`.'),
+    message: z.string(),
+    advice: z.string(),
+  })
+  .meta({ id: 'Finding' })
+
 export const status = z
   .looseObject({
     health: z.string().describe('A one-sentence summary of cluster health.'),
@@ -332,6 +344,11 @@ export const status = z
     leaders: z.record(z.string(), z.int()),
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver is unreachable.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
+    findings: z.array(finding).optional().describe('Absent before release 0.4.0.'),
+    tolerance: z
+      .object({ stores: z.int(), zone: z.boolean(), summary: z.string() })
+      .optional()
+      .describe('How many stores, and whether any one zone, can fail now while every shard keeps its majority.'),
     isolated: z
       .boolean()
       .optional()

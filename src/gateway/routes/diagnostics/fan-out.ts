@@ -20,7 +20,7 @@ const PATIENCE_MS = 1_000
 
 /** `only` restricts the query to one store. `mine` queries the local history, if there is one. */
 export async function askEverywhere(
-  exchange: Exchange,
+  exchange: Pick<Exchange, 'services' | 'remainingMs'>,
   mine: Recall | undefined,
   what: Recalled,
   query: unknown,
@@ -48,7 +48,10 @@ export async function askEverywhere(
 }
 
 /** All member stores, plus this process if it has its own history. */
-export async function storesToAsk(exchange: Exchange, mine: unknown): Promise<string[]> {
+export async function storesToAsk(
+  exchange: Pick<Exchange, 'services' | 'remainingMs'>,
+  mine: unknown,
+): Promise<string[]> {
   const { storeId, router } = exchange.services
   const timeoutMs = Math.min(PATIENCE_MS, exchange.remainingMs)
   // Without a map only this process is known.

@@ -12,6 +12,7 @@ import type { GatewayOptions } from '../../options.ts'
 import { namedShard, shardId } from '../cluster/cluster.ts'
 import { describeShards, viewMap, viewStatus } from '../cluster/cluster-view.ts'
 import * as schemas from './schemas.ts'
+import { StatusCache } from './status-cache.ts'
 
 const notReady: ResponseDefinition = { status: 503, description: 'Not ready; see `reasons`' }
 
@@ -201,10 +202,11 @@ export async function showIdentity(exchange: Exchange): Promise<void> {
 }
 
 export function showMetrics(options: GatewayOptions): Handler {
+  const status = new StatusCache(options)
   return async (exchange) => {
     const page = options.metricsPage
     if (page === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no metrics')
-    exchange.sendText(200, page.contentType, await page.metrics())
+    exchange.sendText(200, page.contentType, await page.metrics(await status.read(exchange.services)))
   }
 }
 

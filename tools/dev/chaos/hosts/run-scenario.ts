@@ -7,13 +7,14 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { SCHEDULERS } from '../../../../shard-map/index.ts'
 import { present, SeededRandom } from '../../../../src/base/index.ts'
 import { connect } from '../../../../src/server/index.ts'
+import { poll } from '../../cluster/poll.ts'
 import { checkRecordedHistory, readEverything, readLists } from '../final-checks.ts'
 import { HttpTarget } from '../http-target.ts'
 import { keyBytes, keyOfBound } from '../keys.ts'
 import { KeySpace, LoadClient } from '../load.ts'
 import { NativeTarget } from '../native-target.ts'
 import { Recorder } from '../recorder.ts'
-import { Deployment } from './deployment.ts'
+import { Deployment, WAIT_MS } from './deployment.ts'
 import { SCENARIOS } from './scenarios.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000
@@ -73,6 +74,7 @@ async function play(): Promise<string> {
   for (const child of deployment.processes.values()) child.signal('SIGCONT')
   await deployment.untilHealthy()
   await Promise.all(loads.map((load) => load.stop()))
+  await poll('all findings have cleared', WAIT_MS, async () => (await deployment.status('a')).findings?.length === 0)
   const checked = { cluster: deployment, recorder, fail }
   await readEverything(checked, [...space.used])
   await readLists(checked, [...space.lists])

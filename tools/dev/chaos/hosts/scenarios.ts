@@ -81,7 +81,14 @@ async function outage(
   await delay(500)
   inject(deployment)
   await delay(FAULT_MS)
-  return verdict(meter, targetMs)
+  const result = verdict(meter, targetMs)
+  const expected = lost === undefined ? 'broker-failover' : 'store-unreachable'
+  const { findings = [] } = await deployment.status('a')
+  assert.ok(
+    findings.some(({ code }) => code === expected),
+    `the status lacks the finding ${expected}`,
+  )
+  return result
 }
 
 function verdict(meter: OutageMeter, targetMs: number): string {

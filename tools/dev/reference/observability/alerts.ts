@@ -197,6 +197,22 @@ export const ALERTS = [
     action: 'An output cannot keep up: see the events of type events_dropped.',
   },
   {
+    name: 'FlotillaHealthCritical',
+    expr: `max by (code, subject) (${series('flotilla_health_finding', 'severity="critical"')}) > 0`,
+    for: '1m',
+    severity: 'critical',
+    summary: 'The cluster reports {{ $labels.code }} for {{ $labels.subject }}.',
+    action: 'Run flotilla status for the details and the advice.',
+  },
+  {
+    name: 'FlotillaHealthWarning',
+    expr: `max by (code, subject) (${series('flotilla_health_finding', 'severity="warning"')}) > 0`,
+    for: '5m',
+    severity: 'warning',
+    summary: 'The cluster reports {{ $labels.code }} for {{ $labels.subject }}.',
+    action: 'Run flotilla status for the details and the advice.',
+  },
+  {
     name: 'FlotillaFeedFailing',
     expr: `max by (feed) (${series('flotilla_feed_failing')}) > 0`,
     for: '2m',

@@ -227,6 +227,10 @@ const PERFORMANCE: Dashboard = {
       ],
     },
     {
+      title: 'Health',
+      panels: ['flotilla_health_finding', 'flotilla_tolerated_store_losses', 'flotilla_certificate_expiry_seconds'],
+    },
+    {
       title: 'Watches',
       panels: [
         'flotilla_watches',

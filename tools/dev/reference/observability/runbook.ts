@@ -11,6 +11,11 @@ export interface Runbook {
 
 const LOST = '[failures.md](failures.md#when-something-is-lost)'
 
+const FINDING_STEPS = [
+  'Run `flotilla status`, which prints each finding with its advice.',
+  'Look up the code in [health.md](health.md#findings), and check `flotilla events` for its cause.',
+]
+
 export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
   FlotillaStoreUnreachable: {
     meaning:
@@ -189,6 +194,14 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
       'Run `flotilla events --type events_dropped,event_output_failed` to identify the output. The usual cause is a slow disk or log collector.',
       'Reduce the volume by setting `observability.events.level` to `info`.',
     ],
+  },
+  FlotillaHealthCritical: {
+    meaning: 'Requests fail, or a store has lost the use of its disk or data.',
+    steps: FINDING_STEPS,
+  },
+  FlotillaHealthWarning: {
+    meaning: 'The cluster serves requests, but has less redundancy than configured, or a component is failing.',
+    steps: FINDING_STEPS,
   },
   FlotillaFeedFailing: {
     meaning: 'Subscribers receive no changes. The feed retries from its checkpoint, so it skips none.',

@@ -1,0 +1,41 @@
+/** The input of the health model: what one process could learn about the cluster. */
+import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
+import type { Condition } from '../../protocol/index.ts'
+import type { FeedDocument, StoreDocument, StoreNetworkDocument } from '../documents/index.ts'
+
+export interface ClusterState {
+  readonly map: ShardMap
+  /** The stores that are expected to be running. */
+  readonly stores: readonly StoreState[]
+  /** May include the placement group. */
+  readonly leaderless: readonly ShardId[]
+  /** Undefined if the placement driver did not respond. */
+  readonly driver: { readonly replicas?: number } | undefined
+  readonly network: readonly StoreNetworkDocument[]
+  readonly feeds: readonly FeedDocument[]
+  readonly observer: {
+    readonly id: string
+    readonly hasStore: boolean
+    readonly network: Omit<StoreNetworkDocument, 'store'> | undefined
+    /** The conditions of a storeless gateway. */
+    readonly conditions: readonly Condition[]
+  }
+}
+
+export interface StoreState extends Pick<StoreDocument, 'answers' | 'labels' | 'disk'> {
+  readonly id: StoreId
+  readonly conditions: readonly Condition[]
+}
+
+/** Every shard, the placement driver's own first. */
+export function allShards(map: ShardMap): readonly Shard[] {
+  return map.placement === undefined ? map.shards : [map.placement, ...map.shards]
+}
+
+export function isVoter(replica: Replica): boolean {
+  return replica.role === 'voter' || replica.role === 'incoming'
+}
+
+export function majorityOf(voters: number): number {
+  return Math.floor(voters / 2) + 1
+}

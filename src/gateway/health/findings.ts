@@ -1,0 +1,52 @@
+/** The kinds of findings. docs/operations/health.md explains each. */
+import type { FindingDocument } from '../documents/index.ts'
+
+type Kind = readonly [severity: FindingDocument['severity'], advice: string]
+
+export const FINDINGS = {
+  isolated: [
+    'critical',
+    "Ask another store with `flotilla status -e ADDRESS`, and check this host's network and the brokers' routes.",
+  ],
+  'store-unreachable': ['warning', 'Start the store again, with its existing data.'],
+  'shard-leaderless': ['critical', "Start a majority of the shard's stores."],
+  'under-replicated': ['warning', 'Add stores until there is one for each replica, or lower `placement.replicas`.'],
+  'driver-unreachable': [
+    'warning',
+    'Reads and writes go on. Look again in a few seconds; if it lasts, see whether the stores that hold shard 1 reach each other.',
+  ],
+  'zone-majority': ['warning', 'The placement driver spreads the replicas if the other zones have space.'],
+  'disk-stalled': [
+    'critical',
+    'Check the volume and the kernel log. The store hands over its shards, and recovers when the disk does.',
+  ],
+  'disk-full': ['critical', 'Free space, enlarge the volume or delete keys.'],
+  'replica-corrupt': [
+    'critical',
+    'The replicas are rebuilt from their peers. Check the disk and `flotilla events --type corruption_detected`.',
+  ],
+  'snapshots-failing': [
+    'warning',
+    'Replicas cannot be added or repaired. `flotilla events --type snapshot_failed` shows the reasons.',
+  ],
+  'machine-failing': ['warning', "The store's log has the stack. Fix the machine, or the commands that it receives."],
+  'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
+  'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],
+  'slow-network': ['warning', "Check that each store can reach a nearby broker, and the brokers' routes."],
+  'feed-failing': ['warning', "Check the broker's permissions and the feed's stream. The feed resumes by itself."],
+  'feed-lagging': ['warning', "Check the feed's stream. The feed catches up by itself."],
+  'peer-unreachable': ['info', "If it lasts, check the network between the stores and the brokers' routes."],
+  'broker-failover': ['info', 'Check that broker and its routes.'],
+  'messages-lost': ['info', "If it lasts, check the network and the brokers' logs."],
+  'memory-pressure': ['info', 'If it lasts, send fewer large requests at once, or raise `store.memoryBytes`.'],
+} as const satisfies Readonly<Record<string, Kind>>
+
+export type FindingCode = keyof typeof FINDINGS
+
+const OF_NEWER_RELEASE: Kind = ['warning', 'Ask that store with `flotilla status -e ADDRESS`.']
+
+/** `advice` replaces the general advice of the kind. */
+export function finding(code: string, subject: string, message: string, advice?: string): FindingDocument {
+  const [severity, general] = Object.hasOwn(FINDINGS, code) ? FINDINGS[code as FindingCode] : OF_NEWER_RELEASE
+  return { code, severity, subject, message, advice: advice ?? general }
+}

@@ -1,0 +1,71 @@
+/** Collects the problems that a store reports about itself. Reading them needs no disk access. */
+import type { Condition } from '../../protocol/index.ts'
+import type { FailureStreak } from '../snapshots/failure-streak.ts'
+import type { StoreContext } from '../turn/store-context.ts'
+import type { DiskMonitor } from './disk-monitor.ts'
+
+const SAMPLE_MS = 1_000
+/** How long a counter's growth is reported. */
+const RECENT_MS = 15_000
+
+type Observed = Pick<StoreContext, 'options' | 'damaged'> & { readonly disk: DiskMonitor }
+
+export class Conditions {
+  /** The composition root adds the components outside the store. */
+  readonly sources: (() => readonly Condition[])[] = []
+  readonly #store: Observed
+  readonly #snapshots: readonly FailureStreak[]
+  readonly #delays = new Growth()
+  readonly #losses = new Growth()
+  #sampledMs = 0
+
+  constructor(store: Observed, snapshots: readonly FailureStreak[]) {
+    this.#store = store
+    this.#snapshots = snapshots
+  }
+
+  sweep(nowMs: number): void {
+    if (nowMs - this.#sampledMs < SAMPLE_MS) return
+    this.#sampledMs = nowMs
+    const { memory, transport } = this.#store.options
+    const { reconnects, gaps } = transport.stats()
+    this.#delays.sample(memory.delays, nowMs)
+    this.#losses.sample(reconnects + gaps, nowMs)
+  }
+
+  list(): Condition[] {
+    const { disk, damaged, options } = this.#store
+    const sinceMs = options.clock.nowMs() - RECENT_MS
+    const conditions = this.sources.flatMap((source) => source())
+    const add = (code: string, detail: string): unknown => conditions.push({ code, detail })
+    if (disk.stall !== undefined)
+      add(
+        'disk-stalled',
+        `a write to the ${disk.stall.disk} has hung for ${Math.round(disk.stall.durationMs / 1000)} s`,
+      )
+    if (damaged.size > 0) {
+      const detail = damaged.size === 1 ? '1 replica is corrupt' : `${damaged.size} replicas are corrupt`
+      conditions.push({ code: 'replica-corrupt', detail, shards: [...damaged.keys()] })
+    }
+    for (const { reason } of this.#snapshots)
+      if (reason !== undefined) add('snapshots-failing', `Raft snapshots keep failing (${reason})`)
+    if (options.memory.requests.hasWaiters || this.#delays.lastMs > sinceMs)
+      add('memory-pressure', 'large requests wait for the memory budget')
+    if (this.#losses.lastMs > sinceMs) add('messages-lost', 'messages or broker connections were lost recently')
+    const abandoned = options.transport.selector?.abandonedBroker
+    if (abandoned !== undefined)
+      add('broker-failover', `the broker ${abandoned} was silent or cut off, and another is in use`)
+    return conditions
+  }
+}
+
+/** Records when a counter last grew. */
+class Growth {
+  lastMs = Number.NEGATIVE_INFINITY
+  #count = 0
+
+  sample(count: number, nowMs: number): void {
+    if (count > this.#count) this.lastMs = nowMs
+    this.#count = count
+  }
+}
