@@ -10,6 +10,8 @@ test('GET /admin/status summarises the cluster', async (t) => {
     health: 'healthy: every store answers and every shard has a leader',
     ok: true,
     next: null,
+    findings: [],
+    tolerance: { stores: 1, zone: false, summary: 'tolerates the loss of any one store, but not of a zone' },
     version: '0.1.0',
     stores: { total: 3, up: 3, missing: [] },
     shards: { total: 4, leaderless: [], underReplicated: [] },

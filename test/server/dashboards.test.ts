@@ -11,7 +11,7 @@ import { observabilityFiles } from '../../tools/dev/reference/observability/file
 import { grafanaDocument } from '../../tools/dev/reference/observability/grafana.ts'
 import { type Family, parseExposition } from '../observe/exposition.ts'
 import { ROOT } from '../support/places.ts'
-import { startStore } from './running-store.ts'
+import { startObservedStore, TLS_METRIC } from './running-store.ts'
 
 const FOLDER = path.join(ROOT, 'tools/deploy/observability')
 const PROMTOOL = process.env.PROMTOOL_BIN ?? 'promtool'
@@ -83,7 +83,7 @@ test('extracts metrics and labels from queries', () => {
 })
 
 test('a running store exports every metric and label that dashboards and alerts use', async (t) => {
-  const { base } = await startStore(t, { feeds: '[{ name: orders, prefix: orders/, subject: changes }]' })
+  const { base } = await startObservedStore(t)
   await fetch(`${base}/kv/a`, { method: 'PUT', body: 'v' })
   let families = parseExposition(await (await fetch(`${base}/metrics`)).text())
   // GC metrics appear only after the first collection.
@@ -95,7 +95,7 @@ test('a running store exports every metric and label that dashboards and alerts 
   }
   assert.ok(ASKED.length > 100, `${ASKED.length} metrics are asked for`)
   for (const { where, name, labels } of ASKED) {
-    if (OF_PROMETHEUS.includes(name)) continue
+    if (OF_PROMETHEUS.includes(name) || name === TLS_METRIC) continue
     const family = familyOf(families, name)
     assert.ok(family !== undefined && family.samples.length > 0, `${where} asks for ${name}, which is not exported`)
     assert.ok(

@@ -6,17 +6,17 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { METRICS } from '../../src/observe/index.ts'
 import { parseExposition } from '../observe/exposition.ts'
-import { startStore } from './running-store.ts'
+import { startObservedStore, TLS_METRIC } from './running-store.ts'
 
 const hasPromtool = spawnSync('promtool', ['--version']).error === undefined
 
 test('a running store exports every metric of the catalogue, and keeps its events', async (t) => {
-  const { base, dir } = await startStore(t, { feeds: '[{ name: orders, prefix: orders/, subject: changes }]' })
+  const { base, dir } = await startObservedStore(t)
   for (let i = 0; i < 20; i++) await fetch(`${base}/kv/k${i}`, { method: 'PUT', body: 'v' })
   assert.equal(await (await fetch(`${base}/kv/k3`)).text(), 'v')
   const text = await (await fetch(`${base}/metrics`)).text()
   const families = parseExposition(text)
-  for (const name of Object.keys(METRICS))
+  for (const name of Object.keys(METRICS).filter((each) => each !== TLS_METRIC))
     assert.ok((families.get(name)?.samples.length ?? 0) > 0, `${name} has no value`)
   const value = (name: string): number => families.get(name)?.samples[0]?.value ?? Number.NaN
   assert.ok(value('raft_proposals_total') >= 20 && value('raft_commits_total') >= 20)

@@ -1,11 +1,15 @@
 /** An in-process store with its gateway and an embedded broker, for HTTP tests. */
+import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
+import { connect } from '../../src/index.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { type RunningNode, startNode } from '../../src/server/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { ROOT } from '../support/places.ts'
 
 export interface RunningStore {
   readonly node: RunningNode
@@ -46,4 +50,22 @@ export async function startStore(
   const base = `http://${node.address}`
   while (!(await fetch(`${base}/readyz`)).ok) await new Promise((resolve) => setTimeout(resolve, 20))
   return { node, base, dir }
+}
+
+/** Has no series without TLS. `cluster-health.test.ts` covers it. */
+export const TLS_METRIC = 'flotilla_certificate_expiry_seconds'
+
+/** A store with a feed, a machine and a health finding, so that their metrics have series. */
+export async function startObservedStore(t: TestContext): Promise<RunningStore> {
+  const store = await startStore(t, {
+    feeds: '[{ name: orders, prefix: orders/, subject: changes }]',
+    machines: `${ROOT}/test/executor/faulty-machine.mjs`,
+  })
+  const client = await connect(store.base)
+  await assert.rejects(client.execute('faulty', 'm', 'typeError'), { reason: 'machine-fault' })
+  await client.close()
+  await poll('the finding is exported', 60_000, async () =>
+    (await (await fetch(`${store.base}/metrics`)).text()).includes('code="machine-failing"'),
+  )
+  return store
 }

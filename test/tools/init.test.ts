@@ -40,7 +40,7 @@ test('by default, writes a valid, commented single-store configuration and print
   assert.ok(ran.stdout.endsWith(`Next:\n  flotilla start -c ${file}\n`), ran.stdout)
   const { cluster, store, transport, gateway } = configOf(file)
   assert.deepEqual(cluster, { id: 'dev', bootstrap: { stores: ['s1'], replicas: 1, shards: 8 } })
-  assert.deepEqual(store, { id: 's1', dir: './data/s1', labels: {} })
+  assert.deepEqual(store, { id: 's1', dir: './data/s1', labels: {}, memoryBytes: undefined })
   assert.deepEqual([transport.servers, transport.embedded], [['nats://127.0.0.1:4222'], 'auto'])
   assert.equal(gateway.listen.text, '127.0.0.1:8080')
   const validated = await run(['config', 'validate', file])
@@ -68,7 +68,12 @@ test('flags become settings, -c names the file, and --set takes precedence', asy
   assert.match(answer.others[0], /^flotilla init '.*' --id s1 --cluster shop .* --listen HOST:PORT$/)
   const { cluster, store, transport, gateway, raft, placement } = configOf(file)
   assert.deepEqual(cluster, { id: 'shop', bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 32 } })
-  assert.deepEqual(store, { id: 's2', dir: '/var/lib/x', labels: { host: 'b', zone: 'a,b', rack: '7' } })
+  assert.deepEqual(store, {
+    id: 's2',
+    dir: '/var/lib/x',
+    labels: { host: 'b', zone: 'a,b', rack: '7' },
+    memoryBytes: undefined,
+  })
   assert.deepEqual([transport.servers, transport.embedded], [['nats://10.0.0.1', 'nats://10.0.0.2'], false])
   assert.deepEqual(gateway.tokens, [{ name: 'admin', role: 'admin', hash: HASH }])
   assert.deepEqual([raft.tickMs, placement.downAfter], [20, 90_000])

@@ -34,6 +34,6 @@ test('shows its own settings and the cluster-wide settings', () => {
     assert(shown.includes(name), name)
   assert.deepEqual(
     shown.filter((name) => /^(?:store|raft|cluster\.bootstrap)\.|segmentBytes|embedded/.test(name)),
-    [],
+    ['store.memoryBytes'],
   )
 })

@@ -51,6 +51,10 @@ const OVERVIEW: Dashboard = {
   scope: 'cluster',
   rows: [
     {
+      title: 'State machines',
+      panels: ['flotilla_machine_commands_total', 'flotilla_machine_rejections_total', 'flotilla_machine_faults_total'],
+    },
+    {
       title: 'Health',
       panels: [
         stat('Stores ready', 'Stores that can serve', sumBy([], STORES_READY)),
