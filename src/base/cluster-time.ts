@@ -43,6 +43,8 @@ export const FORMAT_REVISIONS = 7
 export const FORMAT_EXTENDED = 8
 /** Adds receipts to `prepare` and to write intents. */
 export const FORMAT_STAGED_RECEIPTS = 9
+/** Adds the limit on the stored bytes that a command reads. */
+export const FORMAT_READ_LIMIT = 9
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_LIFETIMES,
@@ -53,4 +55,5 @@ export const FORMAT_READ = Math.max(
   FORMAT_REVISIONS,
   FORMAT_EXTENDED,
   FORMAT_STAGED_RECEIPTS,
+  FORMAT_READ_LIMIT,
 )

@@ -31,6 +31,8 @@ export const LIMITS = {
   answerValuesBytesMax: 8 * MiB,
   /** Total values returned by one batch. Bounds the memory of the router that assembles the response. */
   batchAnswerBytesMax: 64 * MiB,
+  /** The stored values that the gets, touches and increments of one log entry may read. Part of cluster format 9. */
+  commandReadBytesMax: 64 * MiB,
   /** Bounds the memory of a scan page, together with `scanPageBytesMax`. */
   scanPageItemsMax: 1000,
   scanPageItemsDefault: 100,

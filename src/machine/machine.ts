@@ -23,6 +23,8 @@ export interface Needs {
    * Set by the store if watchers want previous values. The machine must then also list keys that it writes implicitly.
    */
   wantsPrevious?: boolean
+  /** Set if the command is rejected once `keys` exceed the read limit. Headers suffice for user keys beyond it. */
+  isLimited?: boolean
 }
 
 export interface NeededRange extends KeyRange {
@@ -73,6 +75,8 @@ export interface StateMachine<Result = unknown> {
   format?(command: Uint8Array): number
   /** Returns a copy of the command that includes the leader's cluster time. */
   stamped?(command: Uint8Array, lifetimesFromMs: number): Uint8Array
+  /** Returns a copy of the command with a limit on the bytes that it reads, or undefined if it needs none. */
+  withReadLimit?(command: Uint8Array): Uint8Array | undefined
   /** The highest cluster time in any applied command, or 0. */
   readonly clockMs?: number
   /** The locks of cross-shard transactions, which reads must respect. Undefined if there are none. */

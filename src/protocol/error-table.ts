@@ -187,7 +187,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Batch too large',
-    'A batch is limited to 1,000 operations (50,000 if it is atomic, of which 1,000 may be gets), 4 MiB of keys and values, and a 64 MiB response.',
+    'A batch is limited to 1,000 operations (50,000 if it is atomic, of which 1,000 may be gets), 4 MiB of keys and values, and a 64 MiB response. An atomic batch or transaction may touch, increment or get 64 MiB of stored values per shard.',
     'Send several smaller batches.',
   ),
   CROSS_SHARD: meaning(

@@ -49,6 +49,8 @@ interface Job<Item, Result> {
   /** Shared by all parts, including time spent on map refreshes and repartitioning. */
   readonly deadlineMs: number
   readonly results: Result[]
+  /** The error of a write that may still be applied. Later pieces are not sent, because they could overtake it. */
+  unresolved?: FlotillaError
 }
 
 /** Partitions the items by the current map. */
@@ -113,8 +115,10 @@ function take<Item, Result>(
   const { positions } = part
   if (reply instanceof FlotillaError) {
     if (reply.code === 'STALE_EPOCH') return sendParts(job, cut(job, part))
-    if (reply.code === 'BATCH_TOO_LARGE' && work.isRead && positions.length > 1)
-      return sendPieces(job, part, reply.bytes)
+    const canRepeat =
+      work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.repetition !== undefined)
+    if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendPieces(job, part, reply.bytes)
+    if (reply.outcome === 'unknown') job.unresolved = reply
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
   for (let i = 0; i < positions.length; i++) {
@@ -124,7 +128,7 @@ function take<Item, Result>(
   return undefined
 }
 
-/** Divides a part whose reply would have had `bytes`. The pieces run in sequence to limit memory use. */
+/** Divides a part that reads too many `bytes`. The pieces run in sequence, which keeps their order and limits memory. */
 async function sendPieces<Item, Result>(
   job: Job<Item, Result>,
   { positions, repetition }: Part,
@@ -132,8 +136,13 @@ async function sendPieces<Item, Result>(
 ): Promise<void> {
   const pieces = Math.max(2, bytes / LIMITS.answerValuesBytesMax)
   const size = Math.max(1, Math.floor(positions.length / pieces))
-  for (let from = 0; from < positions.length; from += size)
-    await sendParts(job, [{ positions: positions.slice(from, from + size), repetition }])
+  for (let from = 0; from < positions.length; from += size) {
+    const piece = positions.slice(from, from + size)
+    const { unresolved } = job
+    if (unresolved === undefined || from === 0)
+      await sendParts(job, [{ positions: piece, repetition: repetition?.part() }])
+    else for (const position of piece) job.results[position] = job.work.failed(unresolved)
+  }
 }
 
 /** Routes a part to the shard of its first item, provided that this shard still has all items. */

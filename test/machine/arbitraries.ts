@@ -16,6 +16,7 @@ import type {
   KvWrite,
   PreparedParticipant,
 } from '../../src/machine/index.ts'
+import { FLAG_READ_LIMIT } from '../../src/machine/kv/extended-commands.ts'
 
 export const key: fc.Arbitrary<string> = fc.oneof(
   fc.constantFrom('a', 'b', 'c', 'd'),
@@ -240,4 +241,9 @@ export const command: fc.Arbitrary<KvCommand> = fc.oneof(
 function isRepeatable(command: KvCommand): command is KvRepeatable {
   if (command.kind === 'delete-range') return command.end === undefined || command.end > command.start
   return command.kind === 'operations' || command.kind === 'transaction'
+}
+
+/** Clears the flag that the leader sets, which is not part of a decoded command. */
+export function withoutReadLimit(command: Uint8Array): Buffer {
+  return Buffer.from(command.map((byte, i) => (i === 1 ? byte & ~FLAG_READ_LIMIT : byte)))
 }

@@ -1,79 +1,62 @@
-/** Memory stays bounded under many connections. Runs for 30 seconds, or two minutes with FLOTILLA_LONG=1. */
+/** Requests that refer to gigabytes of stored values leave three stores within 1 GiB each, serving a checked workload. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import net from 'node:net'
 import { test } from 'node:test'
+import { connect, FlotillaError } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { http, keptConnections, NoAnswer } from '../../tools/dev/cluster/http.ts'
-import { delay } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-const SECONDS = process.env.FLOTILLA_LONG === '1' ? 120 : 30
-const CONNECTIONS = 64
-const KEYS = 2_000
-const VALUE_BYTES = 256
-/**
- * Caches and the young generation of the heap go up and down by some tens of MiB; a leak at this load grows by
- * hundreds.
- */
-const GROWTH_MIB_MAX = 96
+const MiB = 1024 * 1024
+const PATIENT = { timeout: 60_000 }
+const SCAN = 'GET /kv?prefix=big/ HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n'
+/** The default for a process that is limited to 1 GiB. */
+const config = { store: { memoryBytes: '256MiB' } }
 
-function residentMiB(pid: number): number {
-  const [, pages = '0'] = readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')
-  return (Number(pages) * 4096) / 1024 / 1024
+function peakBytes(pid: number | undefined): number {
+  return 1024 * Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
 }
 
-function mean(values: readonly number[]): number {
-  return values.reduce((sum, value) => sum + value, 0) / values.length
-}
+test('touches, gets and unread scans of large values', { skip: process.platform !== 'linux' }, (t) =>
+  withCluster({ broker: ANY_BROKER, shards: 2, config }, async (cluster) => {
+    const url = new URL(`http://${cluster.address('s1')}`)
+    const client = await connect(url.origin)
+    t.after(() => client.close())
+    const value = randomBytes(MiB)
+    for (let i = 0; i < 64; i++) await client.put(`big/${i}`, value, PATIENT)
+    const load = cluster.load('memory', { keys: await cluster.keysPerShard(3), clients: 3, thinkMsMax: 100 })
 
-test(`${CONNECTIONS} connections for ${SECONDS} s: memory does not keep growing`, async (context) => {
-  if (process.platform !== 'linux') {
-    context.skip('SKIPPED: resident memory is read from /proc, which only Linux has')
-    return
-  }
-  await withCluster({ broker: ANY_BROKER, shards: 8 }, async (cluster) => {
-    await cluster.leaders()
-    const agent = keptConnections(CONNECTIONS)
-    const counts = { ok: 0, failed: 0 }
-    const failures: string[] = []
-    let isOver = false
-    const client = async (number: number): Promise<void> => {
-      const address = cluster.address(cluster.ids[number % 3] ?? 's1')
-      for (let turn = number; !isOver; turn += 7) {
-        const path = `/kv/${(turn % KEYS).toString(36)}`
-        const body = { body: String(turn).padEnd(VALUE_BYTES, '.') }
-        try {
-          const { status } = await http(address, {
-            method: turn % 2 === 0 ? 'PUT' : 'GET',
-            path,
-            agent,
-            ...(turn % 2 === 0 ? body : {}),
-          })
-          if (status === 204 || status === 200 || status === 404) counts.ok++
-          else failures.push(`${status} for ${path}`)
-        } catch (error) {
-          if (!(error instanceof NoAnswer)) throw error
-          failures.push(error.message)
-        }
+    const touches = Array.from({ length: 3000 }, (_, i) => ({ op: 'touch', key: 'big/0', ttl: 3600 + i }) as const)
+    await client.batch(touches, { ...PATIENT, atomic: true })
+    await cluster.kill9('s2')
+    await cluster.start('s2')
+    await cluster.waitReady('s2')
+
+    const get = async (key: string): Promise<void> => {
+      try {
+        assert(value.equals((await client.get(key, PATIENT)) ?? assert.fail(key)))
+      } catch (error) {
+        // A slow machine needs more than the longest timeout.
+        if (!(error instanceof FlotillaError && error.retryable)) throw error
+        await get(key)
       }
     }
-    const clients = Array.from({ length: CONNECTIONS }, (_, number) => client(number))
-    const samples = new Map<string, number[]>(cluster.ids.map((id) => [id, []]))
-    for (let second = 0; second < SECONDS; second++) {
-      await delay(1_000)
-      for (const id of cluster.ids) samples.get(id)?.push(residentMiB(cluster.process(id).pid ?? 0))
+    await Promise.all([load.succeed(50), ...Array.from({ length: 3000 }, (_, i) => get(`big/${i % 64}`))])
+
+    const sockets = Array.from({ length: 500 }, () => net.connect(Number(url.port), url.hostname).pause())
+    try {
+      for (const socket of sockets) socket.on('error', () => {}).write(SCAN)
+      await cluster.untilReported('memory-pressure')
+      await load.succeed(50)
+    } finally {
+      for (const socket of sockets) socket.destroy()
     }
-    isOver = true
-    await Promise.all(clients)
-    agent.destroy()
-    assert.deepEqual(failures.slice(0, 5), [], `${failures.length} requests failed on a healthy cluster`)
-    console.log(`${counts.ok} operations in ${SECONDS} s`)
-    for (const [id, values] of samples) {
-      const shown = values.filter((_, second) => second % Math.ceil(SECONDS / 10) === 0).map(Math.round)
-      console.log(`${id}: resident MiB over time: ${shown.join(' ')} ${Math.round(values.at(-1) ?? 0)}`)
-      const third = Math.floor(values.length / 3)
-      const grownMiB = mean(values.slice(-third / 2)) - mean(values.slice(-third, -third / 2))
-      assert(grownMiB < GROWTH_MIB_MAX, `${id} grew by ${Math.round(grownMiB)} MiB in the last third`)
+    for (const id of cluster.ids) {
+      const bytes = peakBytes(cluster.process(id).pid)
+      assert(bytes < 1024 * MiB, `${id} used ${bytes} bytes`)
     }
-  })
-})
+    await cluster.untilCleared('memory-pressure')
+    await load.verify(cluster.readers())
+  }),
+)

@@ -9,8 +9,8 @@ import type { ContentionManager } from '../../src/store/contention/contention-ma
 import { ApplyQueue } from '../../src/store/replica/apply-queue.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { Applier } from '../../src/store/turn/applier.ts'
+import type { ApplyReads } from '../../src/store/turn/apply-reads.ts'
 import type { ChangeRetention } from '../../src/store/turn/change-retention.ts'
-import type { Fetcher } from '../../src/store/turn/fetcher.ts'
 import { SlowWrites } from '../../src/store/turn/slow-writes.ts'
 import type { TracedWrites } from '../../src/store/turn/traced-writes.ts'
 
@@ -33,10 +33,9 @@ test('a large backlog is applied in order over several turns, with one state rec
   const applier = new Applier(
     data,
     clock,
-    {} as Fetcher,
+    {} as ApplyReads,
     () => wakes++,
-    () => {},
-    () => undefined,
+    { membershipChanged() {}, changeShard: () => undefined },
     () => {},
     {} as TracedWrites,
     {} as ChangeRetention,

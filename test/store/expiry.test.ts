@@ -204,7 +204,9 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
     resubmit: () => assert.fail(),
     proposeSoon: () => assert.fail(),
   })
-  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention)
+  proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention, {
+    limit: (_, command) => command,
+  })
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }
 

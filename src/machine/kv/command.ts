@@ -3,7 +3,8 @@
  * and the log, except for its time field, and every replica decodes it. All commands share this header:
  *
  *   0  1  format, the index into `COMMANDS`
- *   1  1  flags, which depend on the format; 128 marks an extended command (`extended-commands.ts`)
+ *   1  1  flags, which depend on the format; 128 marks an extended command (`extended-commands.ts`), and 64
+ *         a limit on the bytes that it reads (`read-limit.ts`)
  *   2  4  range epoch
  *   6  2  depends on the format
  *   8  6  if the command needs it: cluster time, set by the leader
@@ -16,6 +17,7 @@ import {
   FORMAT_LIFETIMES,
   FORMAT_LOCKS,
   FORMAT_OUTCOMES,
+  FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
   FORMAT_TRANSACTIONS,
@@ -47,7 +49,7 @@ import {
   TIME_BYTES,
 } from './basic-commands.ts'
 import { decodeExpire, encodeExpire, FLAG_METADATA, FORMAT_EXPIRE } from './expire-command.ts'
-import { FLAG_EXTENDED, flagsOf, hasExtendedFlag, needsExtendedFlag } from './extended-commands.ts'
+import { FLAG_EXTENDED, flagsOf, hasExtendedFlag, hasReadLimit, needsExtendedFlag } from './extended-commands.ts'
 import { decodeIdempotent, encodeIdempotent, FLAG_TRANSACTION, FORMAT_IDEMPOTENT } from './idempotency/envelope.ts'
 import { addsData, isWrite } from './operation-table.ts'
 import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
@@ -72,7 +74,7 @@ const TIME_OFFSET = 8
 interface CommandSpec {
   /** Higher flag values come from a newer release. */
   readonly flagsMax: number
-  /** Set if this release defines the extended flag for the format. */
+  /** Set if this release defines the extended and read limit flags for the format. */
   readonly isExtensible?: true
   /** The cluster format version that must be enabled before the command is proposed. */
   readonly clusterFormat: (flags: number) => number
@@ -231,6 +233,7 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
   const decoded = decodeIdempotent(bytes)
   if (typeof decoded === 'string') return decoded
   const { rangeEpoch, once, proposedMs } = decoded
+  if (hasReadLimit(decoded.inner)) return 'the inner command must not have its own read limit'
   const command = decodeKvCommand(decoded.inner)
   if (command.kind === 'malformed') return command.reason
   if (command.kind !== 'operations' && command.kind !== 'transaction' && command.kind !== 'delete-range')
@@ -251,12 +254,14 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
 export function isForeignCommand(bytes: Uint8Array): boolean {
   if (bytes.length < HEADER_BYTES) return false
   const spec = COMMANDS[bytes[0] as number]
-  return spec === undefined || flagsOf(bytes) > spec.flagsMax || (hasExtendedFlag(bytes) && spec.isExtensible !== true)
+  if (spec === undefined || flagsOf(bytes) > spec.flagsMax) return true
+  return flagsOf(bytes) !== bytes[1] && spec.isExtensible !== true
 }
 
 /** The cluster format version that must be enabled before the command is proposed. */
 export function commandFormat(command: Uint8Array): number {
   const format = COMMANDS[command[0] as number]?.clusterFormat(flagsOf(command)) ?? FORMAT_FIRST
+  if (hasReadLimit(command)) return Math.max(format, FORMAT_READ_LIMIT)
   if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)
   return format
 }

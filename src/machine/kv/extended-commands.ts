@@ -9,10 +9,16 @@ import { LARGE_KEY_BYTES } from './txn/lock-set.ts'
 import type { KvCommand, KvCommit, KvOperation, KvTransaction } from './types.ts'
 
 export const FLAG_EXTENDED = 0x80
+/** Set by the leader; see `read-limit.ts`. */
+export const FLAG_READ_LIMIT = 0x40
 
 /** The flags that the command's own format defines. */
 export function flagsOf(command: Uint8Array): number {
-  return (command[1] as number) & ~FLAG_EXTENDED
+  return (command[1] as number) & ~(FLAG_EXTENDED | FLAG_READ_LIMIT)
+}
+
+export function hasReadLimit(command: Uint8Array): boolean {
+  return ((command[1] as number) & FLAG_READ_LIMIT) !== 0
 }
 
 export function hasExtendedFlag(command: Uint8Array): boolean {

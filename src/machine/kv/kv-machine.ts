@@ -12,7 +12,7 @@
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 
-import { isSideRow, KeyMap, NONE, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
+import { isSideRow, KeyMap, LIMITS, NONE, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
   commandFormat,
@@ -25,12 +25,13 @@ import {
   withClusterTime,
 } from './command.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
-import { needsExtendedFlag } from './extended-commands.ts'
+import { hasReadLimit, needsExtendedFlag } from './extended-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
 import { receiptRow } from './idempotency/receipts.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { needsRecord, specOf } from './operation-table.ts'
+import { limitedBytesOf, OVERSIZED, withReadLimit } from './read-limit.ts'
 import { recordExpiry } from './record.ts'
 import { forgetDue, RecordWriter } from './record-writer.ts'
 import { comparisonOf } from './txn/early-validation.ts'
@@ -65,6 +66,7 @@ export class KvMachine implements StateMachine<KvResult> {
     whole: (command, data) => this.#write(command, data),
     single: (operation, data) => this.#writer.operation(operation, data),
     refusal: (operations) => {
+      if (this.#writer.isOversized && operations.length > 0) return OVERSIZED
       const { locks } = this.#participant
       const conflict = locks && operationsConflict(operations, locks)
       return conflict && { kind: 'locked', ...conflict }
@@ -122,6 +124,10 @@ export class KvMachine implements StateMachine<KvResult> {
     return commandFormat(command)
   }
 
+  withReadLimit(command: Uint8Array): Uint8Array | undefined {
+    return withReadLimit(command)
+  }
+
   needsTime(command: Uint8Array): boolean {
     return commandNeedsTime(command)
   }
@@ -153,7 +159,11 @@ export class KvMachine implements StateMachine<KvResult> {
    */
   needs(command: Uint8Array, needs: Needs): void {
     if (!commandReads(command)) return
-    const decoded = this.#decoded.ahead(command)
+    if (hasReadLimit(command)) needs.isLimited = true
+    this.#needsOfDecoded(this.#decoded.ahead(command), needs)
+  }
+
+  #needsOfDecoded(decoded: DecodedCommand, needs: Needs): void {
     if (decoded.kind !== 'once') {
       this.#needs(decoded, needs)
       return
@@ -210,6 +220,19 @@ export class KvMachine implements StateMachine<KvResult> {
   apply(command: Uint8Array, data: MachineData): KvResult {
     // `needs` does not decode commands without reads, so they are not cached.
     const decoded = commandReads(command) ? this.#decoded.take(command) : decodeKvCommand(command)
+    if (hasReadLimit(command)) this.#writer.isOversized = this.#exceedsReadLimit(decoded, data)
+    const result = this.#apply(decoded, data)
+    this.#writer.endCommand()
+    return result
+  }
+
+  #exceedsReadLimit(decoded: DecodedCommand, data: MachineData): boolean {
+    const needs: Needs = { keys: [], heads: [], ranges: [] }
+    this.#needsOfDecoded(decoded, needs)
+    return needs.keys.reduce((bytes, key) => bytes + limitedBytesOf(key, data.get(key)), 0) > LIMITS.commandReadBytesMax
+  }
+
+  #apply(decoded: DecodedCommand, data: MachineData): KvResult {
     switch (decoded.kind) {
       case 'malformed':
         return decoded
@@ -284,7 +307,11 @@ export class KvMachine implements StateMachine<KvResult> {
     if (proposedMs === 0) return UNSTAMPED
     this.#advanceClock(proposedMs)
     this.#writer.ttlStartMs = proposedMs
-    return applyIdempotent(repeatable, this.#clockMs, data, this.#executor)
+    const result = applyIdempotent(repeatable, this.#clockMs, data, this.#executor)
+    if (result !== OVERSIZED) return result
+    // The values may have grown since an earlier attempt was applied.
+    const isRetry = dedupRowsOf(repeatable).some((row) => row !== undefined && data.get(row) !== undefined)
+    return isRetry ? { ...OVERSIZED, oversized: 'unknown' } : result
   }
 
   /** Applies `prepare` or `decide` of a two-phase commit. */

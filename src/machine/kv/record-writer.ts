@@ -2,7 +2,15 @@
 import { appended, assert, incremented, integerBytes, KeyMap, present, unreachable } from '../../base/index.ts'
 import type { MachineData } from '../machine.ts'
 import { canFail } from './operation-table.ts'
-import { currentRevision, decodeRecord, encodeExpiringRecord, encodeRecord, recordExpiry } from './record.ts'
+import { OVERSIZED } from './read-limit.ts'
+import {
+  currentRevision,
+  decodeRecord,
+  encodeExpiringRecord,
+  encodeRecord,
+  recordExpiry,
+  writeExpiry,
+} from './record.ts'
 import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
 
 const ABSENT: KvOperationResult = { kind: 'get', found: false }
@@ -27,14 +35,24 @@ export class RecordWriter {
   revision: number
   /** The cluster time at which the TTLs of the current command start. */
   ttlStartMs = 0
+  /** Whether the current command exceeds the read limit. Only the headers of its records are then available. */
+  isOversized = false
+  /** The records that `touch` has created in the current command, which nothing else has seen yet. */
+  readonly #touched = new Map<string, Buffer>()
 
   constructor(revision: number) {
     assert(Number.isSafeInteger(revision) && revision >= 0, `invalid revision ${revision}`)
     this.revision = revision
   }
 
+  endCommand(): void {
+    this.isOversized = false
+    if (this.#touched.size > 0) this.#touched.clear()
+  }
+
   /** Executes the operations in order. A failed condition affects only its own operation. */
   each(operations: readonly KvOperation[], data: MachineData): KvResult {
+    if (this.isOversized) return OVERSIZED
     let results: KvOperationResult[] = []
     for (const operation of operations) results = appended(results, this.operation(operation, data))
     return { kind: 'operations', results }
@@ -45,7 +63,7 @@ export class RecordWriter {
     // A command that cannot abort needs no buffer.
     if (!operations.some(canFail)) return this.each(operations, data)
     const draft = this.draft(operations, data)
-    if (draft.kind === 'aborted') return draft
+    if (draft.kind !== 'draft') return draft
     this.revision = draft.revision
     for (const { key, dueMs } of draft.forgotten) data.forgetDue(key, dueMs)
     for (const [key, written] of draft.records) {
@@ -56,7 +74,11 @@ export class RecordWriter {
   }
 
   /** Executes the operations against a buffer, without changing any state. */
-  draft(operations: readonly KvOperation[], data: MachineData): Draft | (KvResult & { readonly kind: 'aborted' }) {
+  draft(
+    operations: readonly KvOperation[],
+    data: MachineData,
+  ): Draft | (KvResult & { readonly kind: 'aborted' | 'malformed' }) {
+    if (this.isOversized) return OVERSIZED
     const revisionBefore = this.revision
     const records: Staged = new KeyMap()
     const view = new StagedData(records, data)
@@ -95,10 +117,7 @@ export class RecordWriter {
         const current = currentRevision(stored)
         if (!holds(operation.condition, current)) return { kind: 'condition-failed', revision: current }
         if (stored === undefined) return UNTOUCHED
-        const { revision, value } = present(decodeRecord(stored), 'a record in a supported format')
-        forgetDue(operation.key, stored, data)
-        data.put(operation.key, this.#record(revision, value, operation.ttlSeconds))
-        return { kind: 'touch', found: true, revision }
+        return { kind: 'touch', found: true, revision: this.#touch(operation, stored, data) }
       }
       case 'delete': {
         const stored = data.get(operation.key)
@@ -125,6 +144,19 @@ export class RecordWriter {
     const revision = this.revision + 1
     if (!Number.isSafeInteger(revision)) assert(false, `the revision counter overflowed at ${revision}`)
     this.revision = revision
+    return revision
+  }
+
+  /** Returns the record's revision. Repeated touches of a key in one command share one copy of its value. */
+  #touch({ key, ttlSeconds }: KvOperation & { kind: 'touch' }, stored: Uint8Array, data: MachineData): number {
+    const { revision, value } = present(decodeRecord(stored), 'a record in a supported format')
+    const dueMs = this.ttlStartMs + 1000 * ttlSeconds
+    forgetDue(key, stored, data)
+    let record = this.#touched.get(key)
+    if (record === stored) writeExpiry(record, dueMs)
+    else record = encodeExpiringRecord(revision, value, dueMs)
+    this.#touched.set(key, record)
+    data.put(key, record)
     return revision
   }
 

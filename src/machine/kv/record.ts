@@ -50,14 +50,19 @@ export function encodeRecord(revision: number, value: Uint8Array): Uint8Array {
 }
 
 /** Encodes a record that expires at `dueMs`. */
-export function encodeExpiringRecord(revision: number, value: Uint8Array, dueMs: number): Uint8Array {
+export function encodeExpiringRecord(revision: number, value: Uint8Array, dueMs: number): Buffer {
   const record = newRecord(EXPIRING_HEADER_BYTES + value.length)
   record[0] = FORMAT_EXPIRING
   writeRevision(record, revision)
-  // Clamp to 48 bits, which is about nine thousand years.
-  record.writeUIntBE(Math.min(dueMs, EXPIRY_MS_MAX), HEADER_BYTES, 6)
+  writeExpiry(record, dueMs)
   record.set(value, EXPIRING_HEADER_BYTES)
   return record
+}
+
+/** Overwrites the expiry time in place. The caller must own the record exclusively. */
+export function writeExpiry(record: Buffer, dueMs: number): void {
+  // Clamp to 48 bits, which is about nine thousand years.
+  record.writeUIntBE(Math.min(dueMs, EXPIRY_MS_MAX), HEADER_BYTES, 6)
 }
 
 /** Overwrites the revision in place. The caller must own the record exclusively. */

@@ -216,7 +216,12 @@ export type KvResult =
   /** `isHeld` is true if this command released the locks. `written` lists the resulting revisions. */
   | { readonly kind: 'finished'; readonly isHeld: boolean; readonly written: readonly KvCheck[] }
   | { readonly kind: 'stale-epoch' }
-  | { readonly kind: 'malformed'; readonly reason: string }
+  | {
+      readonly kind: 'malformed'
+      readonly reason: string
+      /** Set to the outcome of the request if the command exceeds the read limit. Not sent on the wire. */
+      readonly oversized?: 'none' | 'unknown'
+    }
 
 /** A stored record. */
 export interface KvRecord {

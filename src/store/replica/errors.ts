@@ -172,3 +172,7 @@ export function outcomeUnknown(shard: number): ErrorValue {
   const message = `the leader of shard ${shard} changed during the write; it may have been applied`
   return timeout(message, 'unknown', shard)
 }
+
+export function commandTooLarge(shard: number, message: string, outcome: 'none' | 'unknown'): ErrorValue {
+  return errorValue('BATCH_TOO_LARGE', message, { shard, outcome, hint: 'use fewer keys at once' })
+}

@@ -19,7 +19,11 @@ interface CapturedChange {
 export class AppliedView implements MachineData {
   readonly #data: DataStore
   readonly #retention: ChangeRetention
-  readonly fetched = new Map<DataKey, Uint8Array | undefined>()
+  fetched = new Map<DataKey, Uint8Array | undefined>()
+  /** The fetched keys whose previous value is unknown, because only the header was kept. */
+  truncated: ReadonlySet<DataKey> | undefined
+  /** The bytes put since the applier last reset this. */
+  writtenBytes = 0
   found: MachineData['found'] = []
   #replica: Replica | undefined
   #group = 0
@@ -47,6 +51,7 @@ export class AppliedView implements MachineData {
 
   put(key: DataKey, value: Uint8Array): void {
     if (this.#changes !== undefined) this.#capturePut(key, value, this.#changes.keepsPrevious)
+    this.writtenBytes += value.length
     this.#data.put(this.#group, key, value)
   }
 
@@ -56,7 +61,7 @@ export class AppliedView implements MachineData {
       // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
       this.#captured.push({
         change: { key, revision, value: undefined, isExpired, previous: previous?.value },
-        isKnown: true,
+        isKnown: previous !== undefined || this.truncated?.has(key) !== true,
       })
     }
     this.#data.delete(this.#group, key)
@@ -68,6 +73,7 @@ export class AppliedView implements MachineData {
 
   /** Per-key metadata rows are invisible to watches. */
   putMetadata(row: DataKey, value: Uint8Array): void {
+    this.writtenBytes += value.length
     this.#data.put(this.#group, row, value)
   }
 
@@ -119,7 +125,7 @@ export class AppliedView implements MachineData {
   /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */
   #before(key: DataKey): { readonly value: Uint8Array | undefined } | undefined {
     const known = this.#data.peek(key)
-    if (known === undefined && !this.fetched.has(key)) return undefined
+    if (known === undefined && (!this.fetched.has(key) || this.truncated?.has(key) === true)) return undefined
     const record = known === undefined ? this.fetched.get(key) : known
     if (record === undefined || record === null) return { value: undefined }
     return present(decodeRecord(record), 'a record in a format this version knows')

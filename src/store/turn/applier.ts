@@ -1,37 +1,25 @@
-import type { Shard } from '../../../shard-map/index.ts'
 import { assert, type Clock, LIMITS, shorten } from '../../base/index.ts'
-import {
-  commandKeys,
-  type FoundKey,
-  type KvResult,
-  type NeededRange,
-  type Needs,
-  RECORD_HEAD_BYTES,
-  type StateMachine,
-} from '../../machine/index.ts'
-import type { Reply } from '../../protocol/index.ts'
+import { commandKeys, type KvResult, type Needs, type StateMachine } from '../../machine/index.ts'
 import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import type { Call } from '../replica/call.ts'
 import { answerError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
-import { notLeader } from '../replica/errors.ts'
+import { commandTooLarge, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { shardWithMembership } from '../replica/shard-membership.ts'
 import { AppliedView } from './applied-view.ts'
+import type { ApplyReads } from './apply-reads.ts'
 import type { ChangeRetention } from './change-retention.ts'
-import type { FetchedValues, Fetcher } from './fetcher.ts'
+import { CommandInputFetcher, type CommandInputs } from './command-inputs.ts'
+import type { FetchedValues } from './fetcher.ts'
+import type { LoopHooks } from './loop-hooks.ts'
 import type { SlowWrites } from './slow-writes.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
-/** Initial batch size for reading record headers. It is small because the engine returns whole values. */
-const HEADS_FIRST = 32
-/**
- * The batch grows up to this size while values are small, since every read queues in the thread pool and the event
- * loop. The limit bounds memory if later values are large.
- */
-const HEADS_MAX = 128
+/** A batch ends early after writing this much. A small entry can rewrite large values. */
+const WRITTEN_BYTES_MAX = 8 * LIMITS.valueBytesMax
 
 /**
  * Applies committed entries to the state machine, in order and exactly once.
@@ -43,12 +31,12 @@ const HEADS_MAX = 128
 export class Applier {
   readonly #data: DataStore
   readonly #clock: Clock
-  readonly #fetcher: Fetcher
+  readonly #reads: ApplyReads
+  readonly #inputs: CommandInputFetcher
   readonly #wake: (replica: Replica) => void
-  readonly #membershipChanged: (replica: Replica, before: Shard) => void
-  readonly #changeShard: (replica: Replica, entry: Entry) => Reply | undefined
+  readonly #hooks: Pick<LoopHooks, 'membershipChanged' | 'changeShard'>
   readonly #stuck: (replica: Replica, reason: string) => void
-  readonly #needs: Needs = { keys: [], heads: [], ranges: [], isOfState: false, wantsPrevious: false }
+  readonly #needs: Needs = { keys: [], heads: [], ranges: [], isOfState: false, wantsPrevious: false, isLimited: false }
   readonly #view: AppliedView
   readonly #traces: TracedWrites
   readonly #slow: SlowWrites
@@ -57,10 +45,9 @@ export class Applier {
   constructor(
     data: DataStore,
     clock: Clock,
-    fetcher: Fetcher,
+    reads: ApplyReads,
     wake: (replica: Replica) => void,
-    membershipChanged: (replica: Replica, before: Shard) => void,
-    changeShard: (replica: Replica, entry: Entry) => Reply | undefined,
+    hooks: Pick<LoopHooks, 'membershipChanged' | 'changeShard'>,
     stuck: (replica: Replica, reason: string) => void,
     traces: TracedWrites,
     retention: ChangeRetention,
@@ -72,10 +59,10 @@ export class Applier {
     this.#traces = traces
     this.#data = data
     this.#clock = clock
-    this.#fetcher = fetcher
+    this.#reads = reads
+    this.#inputs = new CommandInputFetcher(data, reads)
     this.#wake = wake
-    this.#membershipChanged = membershipChanged
-    this.#changeShard = changeShard
+    this.#hooks = hooks
     this.#stuck = stuck
     this.#view = new AppliedView(data, retention)
   }
@@ -102,6 +89,7 @@ export class Applier {
     needs.wantsPrevious = keepsPrevious
     let count = 0
     let bytes = 0
+    let isInMemory = true
     const countMax = Math.min(queue.length, LIMITS.applyEntriesPerTurnMax)
     const keysMax = LIMITS.applyEntriesPerTurnMax
     while (count < countMax && bytes < LIMITS.applyBytesPerTurnMax && needs.keys.length < keysMax) {
@@ -121,38 +109,30 @@ export class Applier {
         }
         const keysBefore = needs.keys.length
         needs.isOfState = false
+        needs.isLimited = false
         machine.needs(entry.data, needs)
-        if (needs.isOfState && count > 0) {
-          // The keys it reads depend on the machine's state after all earlier entries.
+        if (keepsPrevious && needs.ranges[0]?.isWritten !== true) addWritten(entry.data, needs, keysBefore)
+        const staysInMemory: boolean =
+          isInMemory && this.#areInMemory(needs.keys, keysBefore) && this.#areInMemory(needs.heads, 0)
+        const fitsRead = staysInMemory || needs.keys.length + needs.heads.length <= this.#reads.windowKeys
+        const isAlone = needs.ranges.length > 0 || !fitsRead
+        if ((isAlone || needs.isOfState) && count > 0) {
+          // Earlier entries are applied first.
           needs.keys.length = keysBefore
-          needs.heads.length = 0
           break
         }
-        if (needs.heads.length > 0 && (keepsPrevious || needs.heads.length <= HEADS_FIRST)) {
-          for (const key of needs.heads) needs.keys.push(key)
-          shorten(needs.heads, 0)
-        }
-        if (keepsPrevious && needs.ranges[0]?.isWritten !== true) addWritten(entry.data, needs.keys, keysBefore)
-        if (needs.ranges.length > 0 || needs.heads.length > 0) {
-          if (count > 0) {
-            // It reads a range or many headers, so earlier entries are applied first.
-            needs.keys.length = keysBefore
-            needs.heads.length = 0
-            needs.ranges.length = 0
-            break
-          }
-          this.#fetchForCommand(replica, {
-            keys: needs.keys.slice(),
-            heads: needs.heads.slice(),
-            ranges: needs.ranges.slice(),
-          })
+        if (isAlone) {
+          this.#fetchForCommand(replica, needs)
           return false
         }
+        isInMemory = staysInMemory
+        for (const key of needs.heads) needs.keys.push(key)
+        shorten(needs.heads, 0)
       }
       bytes += entry.data.length
       count++
     }
-    if (needs.keys.some((key) => this.#data.peek(key) === undefined)) {
+    if (!isInMemory) {
       this.#fetchKeys(replica, needs.keys.slice(), count)
       return false
     }
@@ -160,93 +140,52 @@ export class Applier {
     return true
   }
 
-  #fetchKeys(replica: Replica, keys: readonly DataKey[], count: number): void {
+  #areInMemory(keys: readonly DataKey[], from: number): boolean {
+    for (let i = from; i < keys.length; i++) if (this.#data.peek(keys[i] as DataKey) === undefined) return false
+    return true
+  }
+
+  /** Suspends the replica's queue. `failed` stops the replica if the input of its next entry is unreadable. */
+  #beginFetch(replica: Replica): { isObsolete: () => boolean; failed: (reason?: string) => void } {
     replica.queue.fetching = true
     const epoch = replica.queue.epoch
+    return {
+      isObsolete: () => replica.queue.epoch !== epoch || replica.isRetired,
+      failed: (reason) => {
+        if (reason !== undefined && replica.queue.epoch === epoch) this.#stuck(replica, reason)
+      },
+    }
+  }
+
+  #fetchKeys(replica: Replica, keys: readonly DataKey[], count: number): void {
+    const { isObsolete, failed } = this.#beginFetch(replica)
     const run = (values: FetchedValues, offset: number): void => {
-      if (replica.queue.epoch !== epoch || replica.isRetired) return
-      replica.queue.fetching = false
       const fetched = this.#view.fetched
       for (let i = 0; i < keys.length; i++) fetched.set(keys[i] as DataKey, values[offset + i])
       this.#applyFetched(replica, count)
     }
-    this.#fetcher.fetch(keys, run, (reason) => this.#damaged(replica, epoch, reason))
+    this.#reads.add({ keys, isObsolete, run, failed })
   }
 
-  /** Stops the replica because the input of its next entry is unreadable, unless the fetch is obsolete. */
-  #damaged(replica: Replica, epoch: number, reason: string): void {
-    if (replica.queue.epoch === epoch) this.#stuck(replica, reason)
-  }
-
-  /** Fetches the keys, headers and ranges of one command. The shard's data cannot change while the queue waits. */
-  #fetchForCommand(replica: Replica, { keys, heads, ranges }: Needs): void {
-    replica.queue.fetching = true
-    const epoch = replica.queue.epoch
-    const [first] = ranges
-    const wantsPrevious = first?.isWritten === true && replica.changes?.keepsPrevious === true
-    const previous = wantsPrevious ? this.#scanPrevious(first) : undefined
-    Promise.all([this.#scanHeads(ranges), this.#readHeads(heads), this.#data.getMany(keys), previous]).then(
-      ([found, begins, values, before]) => {
-        if (replica.queue.epoch !== epoch || replica.isRetired) return
-        replica.queue.fetching = false
-        this.#view.found = found
-        for (const [i, key] of heads.entries()) this.#view.fetched.set(key, begins[i])
-        for (const [i, key] of keys.entries()) this.#view.fetched.set(key, values[i])
-        for (const { key, value } of before?.items ?? []) this.#view.fetched.set(key, value)
-        this.#applyFetched(replica, 1)
-      },
-      (error: unknown) => {
-        const reason = corruptionIn(error)
-        if (reason === undefined) throw error
-        this.#damaged(replica, epoch, reason)
-      },
-    )
-  }
-
-  /** Reads record headers in batches, doubling the batch size while values are small. */
-  async #readHeads(keys: readonly DataKey[]): Promise<(Uint8Array | undefined)[]> {
-    const heads: (Uint8Array | undefined)[] = []
-    let largest = 1
-    for (let count = HEADS_FIRST; heads.length < keys.length; ) {
-      const values = await this.#data.getMany(keys.slice(heads.length, heads.length + count))
-      for (const value of values) {
-        if (value !== undefined && value.length > largest) largest = value.length
-        // Copy the header, because a subarray would retain the whole value.
-        heads.push(value && new Uint8Array(value.subarray(0, RECORD_HEAD_BYTES)))
-      }
-      const fitting = Math.floor((HEADS_FIRST * LIMITS.valueBytesMax) / largest)
-      count = Math.max(HEADS_FIRST, Math.min(2 * count, fitting, HEADS_MAX))
+  #fetchForCommand(replica: Replica, shared: Needs): void {
+    const { isObsolete, failed } = this.#beginFetch(replica)
+    const needs = { ...shared, keys: shared.keys.slice(), heads: shared.heads.slice(), ranges: shared.ranges.slice() }
+    const apply = (inputs: CommandInputs): void => {
+      Object.assign(this.#view, inputs)
+      this.#applyFetched(replica, 1)
     }
-    return heads
-  }
-
-  /** Scans sequentially, so that only one read-ahead buffer is in memory. */
-  async #scanHeads(ranges: readonly NeededRange[]): Promise<FoundKey[][]> {
-    const found: FoundKey[][] = []
-    for (const { start, end, itemsMax } of ranges) {
-      const page = await this.#data.scan({
-        start,
-        end,
-        reverse: false,
-        itemsMax,
-        bytesMax: Number.MAX_SAFE_INTEGER,
-        keysOnly: false,
-        headBytes: RECORD_HEAD_BYTES,
-      })
-      found.push(page.items.map(({ key, value }) => ({ key, head: value })))
-    }
-    return found
-  }
-
-  /** Reads the values that a range delete will remove, up to a memory limit, for watches that want previous values. */
-  #scanPrevious({ start, end, itemsMax }: NeededRange): ReturnType<DataStore['scan']> {
-    const bytesMax = LIMITS.answerValuesBytesMax
-    return this.#data.scan({ start, end, reverse: false, itemsMax, bytesMax, keysOnly: false })
+    this.#inputs.run({ needs, isObsolete, apply, failed }).catch((error: unknown) => {
+      const reason = corruptionIn(error)
+      if (reason === undefined) throw error
+      failed(reason)
+    })
   }
 
   #applyFetched(replica: Replica, count: number): void {
+    replica.queue.fetching = false
     this.#apply(replica, count)
     this.#view.fetched.clear()
+    this.#view.truncated = undefined
     this.#view.found = []
     this.#data.setState(replica.group, replica.deferredStateRecord())
     this.#wake(replica)
@@ -256,11 +195,13 @@ export class Applier {
     const { queue } = replica
     const startedMs = this.#clock.nowMs()
     let last: Entry | undefined
-    for (let position = 0; position < count; position++) {
-      last = queue.at(position)
+    let applied = 0
+    this.#view.writtenBytes = 0
+    while (applied < count && this.#view.writtenBytes < WRITTEN_BYTES_MAX) {
+      last = queue.at(applied++)
       this.#applyEntry(replica, last, startedMs)
     }
-    queue.drop(count)
+    queue.drop(applied)
     if (last === undefined) assert(false, `group ${replica.group}: applied an empty batch`)
     replica.raft.applied(last.index)
   }
@@ -286,6 +227,10 @@ export class Applier {
       this.#contention.waitForLock(replica, call, result)
       return
     }
+    if (result.kind === 'malformed' && result.oversized !== undefined) {
+      answerError(call, commandTooLarge(replica.group, result.reason, result.oversized))
+      return
+    }
     if (result.kind === 'conflict') this.#contention.conflictApplied(replica)
     replica.load.wrote(entry.data)
     const committedMs = replica.queue.committedMs
@@ -299,7 +244,7 @@ export class Applier {
 
   /** Returns false if the change must wait for another replica on this store. */
   #applyShardChange(replica: Replica, entry: Entry): boolean {
-    const reply = this.#changeShard(replica, entry)
+    const reply = this.#hooks.changeShard(replica, entry)
     if (reply === undefined) return false
     replica.queue.drop(1)
     replica.raft.applied(entry.index)
@@ -315,7 +260,7 @@ export class Applier {
     const membership = replica.raft.applyMembership(change.value)
     replica.describe(shardWithMembership(replica.shard, membership, change.value), membership)
     call?.answer({ kind: 'shards', shards: [replica.shard] })
-    this.#membershipChanged(replica, before)
+    this.#hooks.membershipChanged(replica, before)
   }
 }
 
@@ -323,10 +268,10 @@ function rejectOverwritten(call: Call, replica: Replica): void {
   answerError(call, notLeader(replica.group, replica.leaderStore))
 }
 
-/** Appends the keys that the command writes, except those already present from position `from` onwards. */
-function addWritten(command: Uint8Array, keys: DataKey[], from: number): void {
-  const read = new Set(keys.slice(from))
-  for (const key of new Set(commandKeys(command))) if (!read.has(key)) keys.push(key)
+/** Adds the keys that the command writes to `heads`, unless they are listed there, or in `keys` after `from`. */
+function addWritten(command: Uint8Array, { keys, heads }: Needs, from: number): void {
+  const read = new Set(keys.slice(from).concat(heads))
+  for (const key of new Set(commandKeys(command))) if (!read.has(key)) heads.push(key)
 }
 
 /** Adds the resume key to the result of a range delete, if the caller supports it. */

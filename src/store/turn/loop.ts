@@ -25,6 +25,7 @@ import { OfferedSnapshots } from '../snapshots/offered-snapshots.ts'
 import type { ReceivedSnapshot } from '../snapshots/snapshot-receiver.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import { Applier } from './applier.ts'
+import { ApplyReads } from './apply-reads.ts'
 import { ChangePolls } from './change-polls.ts'
 import { ChangeRetention } from './change-retention.ts'
 import { ElectionLimiter } from './election-limiter.ts'
@@ -32,6 +33,7 @@ import { Fetcher } from './fetcher.ts'
 import type { LoopHooks, LoopOptions } from './loop-hooks.ts'
 import { type LoopStats, newLoopStats } from './loop-stats.ts'
 import { Outgoing } from './outgoing.ts'
+import { ReadLimiter } from './read-limiter.ts'
 import { ReadScheduler } from './read-scheduler.ts'
 import { ReadServer } from './read-server.ts'
 import { RecentlyActive } from './recently-active.ts'
@@ -87,6 +89,8 @@ export class Loop {
   readonly #time: ClusterTime
   readonly reads: ReadScheduler
   readonly #fetcher: Fetcher
+  readonly #applyReads: ApplyReads
+  readonly #readLimiter: ReadLimiter
   readonly #applier: Applier
   readonly #reader: ReadServer
   readonly #replicas: ReadonlyMap<number, Replica>
@@ -129,6 +133,8 @@ export class Loop {
     const wake = (replica: Replica): void => this.wake(replica)
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
     this.#fetcher = new Fetcher(options.data, crash)
+    this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
+    this.#readLimiter = new ReadLimiter(options.formats, options.clock)
     const passed = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
     this.polls = new ChangePolls({
@@ -147,10 +153,9 @@ export class Loop {
     this.#applier = new Applier(
       options.data,
       options.clock,
-      this.#fetcher,
+      this.#applyReads,
       wake,
-      (replica, before) => this.#hooks.membershipChanged(replica, before),
-      (replica, entry) => this.#hooks.changeShard(replica, entry),
+      options.hooks,
       damaged,
       this.traces,
       this.retention,
@@ -341,6 +346,7 @@ export class Loop {
     }
     this.contention.endTurn()
     this.#sync()
+    this.#applyReads.dispatch()
     this.#fetcher.flush()
     this.#transport.flush()
     // Completion of the log write triggers another turn, which flushes the transport.
@@ -417,6 +423,7 @@ export class Loop {
         this.#time,
         this.#logWrite,
         this.contention,
+        this.#readLimiter,
         this.#formats.inUse,
       )
     const readsWait = !beginReads(replica, this.liveness)

@@ -2,9 +2,10 @@ import { assert, type ClusterTime, FORMAT_EXTENDED, FORMAT_FIRST, LIMITS, presen
 import { withLargerSlice } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
-import { notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
+import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
+import type { ReadLimiter } from './read-limiter.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
 /** `leasedReadIndex` returns the index that a read must wait for, or undefined if the replica holds no valid lease. */
@@ -24,6 +25,7 @@ export function proposeWrites(
   time: ClusterTime,
   logWrite: LogWrite,
   contention: ContentionManager,
+  limiter: Pick<ReadLimiter, 'limit'>,
   formatInUse = FORMAT_FIRST,
 ): number {
   if (!replica.writes.hasQueued) return 0
@@ -37,11 +39,13 @@ export function proposeWrites(
       continue
     }
     const { command: requested, withPlace } = call.request
-    const command = withTimestamp(
-      replica,
-      withPlace === true ? sizedSlice(replica, requested, formatInUse) : requested,
-      time,
-    )
+    const bounded =
+      withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(replica.machine, requested)
+    if (bounded === undefined) {
+      answerError(call, deferredForMemory(0))
+      continue
+    }
+    const command = withTimestamp(replica, bounded, time)
     if (command === undefined) {
       answerError(call, timeUnknown(replica.group, replica.leaderStore))
       continue

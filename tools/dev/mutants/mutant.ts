@@ -64,7 +64,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
-  memory: ['test/base/memory-pool.test.ts', 'test/store/read-server.test.ts', 'test/store/memory-budget.test.ts'],
+  memory: [
+    'test/base/memory-pool.test.ts',
+    'test/store/read-server.test.ts',
+    'test/store/memory-budget.test.ts',
+    'test/store/apply-memory.test.ts',
+  ],
   executor: ['test/executor/executor.test.ts', 'test/executor/containment.test.ts'],
   client: ['test/client'],
   checker: ['test/check', 'test/sim'],

@@ -73,7 +73,7 @@ export class Participant {
     const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const draft = this.#writer.draft(transaction.operations, data)
-    if (draft.kind === 'aborted') return draft
+    if (draft.kind !== 'draft') return draft
     const results = draft.results.map(withoutRevision)
     // A duplicate prepare has the same result, because the locks have kept its inputs unchanged.
     if (held !== undefined) return { kind: 'prepared', number: held.holder.number, results }
