@@ -83,6 +83,25 @@ function markOf(directory: string): unknown {
   return (JSON.parse(readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as { format: unknown }).format
 }
 
+test('the log of a killed 0.3.0 store is replayed, and the first batch of many reads adopts format 9', async (t) => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-8-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  // Its last entry has 100 touches of a 1 MiB value, 100 increments and a put.
+  unpack('format-8', directory)
+  const store = await openStore(directory, { shards: 3 })
+  try {
+    const found: Record<string, string> = {}
+    for await (const { key, value } of store.text().scan()) found[key] = value
+    assert.deepEqual(found, { apple: KEYS.apple, count: '1', large: 'replaced', 'large/count': '100' })
+    assert.equal(markOf(directory), 8)
+    await store.batch(new Array(65).fill({ op: 'increment', key: 'count' }), { timeout: 60_000 })
+    assert.equal(await store.text().get('count'), '66')
+    await poll('the directory is marked', 60_000, () => markOf(directory) === 9)
+  } finally {
+    await store.close()
+  }
+})
+
 /** Opens an embedded store and waits until TTLs are available. */
 async function needLifetimes(directory: string): Promise<void> {
   const hub = createMemoryHub({ clock: systemClock })

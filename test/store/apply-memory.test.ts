@@ -64,7 +64,7 @@ test('beyond the read limit, an atomic batch is rejected and another is divided'
 test('an oversized share of a cross-shard batch aborts it and leaves no locks', () =>
   TestCluster.with({ stores: 1 }, async (cluster) => {
     const { client } = cluster
-    await client.admin.split((await cluster.router.locate('j')).id, { key: 'j', wait: 60_000 })
+    await cluster.split((await cluster.router.locate('j')).id, 'j')
     await fill(cluster)
     const other = { op: 'put', key: 'a', value: 'x' } as const
     await assert.rejects(client.batch([other, ...touches(KEYS)], ATOMIC), TOO_LARGE)
@@ -83,7 +83,7 @@ test('before format 9, a command of any size is applied', () =>
 test('concurrent commands read a few large values at a time', (t) =>
   TestCluster.with({ stores: 1 }, async (cluster) => {
     const { client } = cluster
-    await client.admin.split((await cluster.router.locate('k4')).id, { key: 'k4', wait: 60_000 })
+    await cluster.split((await cluster.router.locate('k4')).id, 'k4')
     await fill(cluster)
     const getMany = t.mock.method(cluster.store('s1').options.data, 'getMany')
     await Promise.all(KEYS.map((key) => client.touch(key, { ...PATIENT, ttl: 1000 })))
