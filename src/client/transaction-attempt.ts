@@ -11,6 +11,8 @@ import type { Bytes, Client, OwnedBytes, RequestOptions, ScanOptions, Tx, TxnCon
 import { TxBase } from './views/tx-base.ts'
 
 const WRITE_OVERHEAD_BYTES = 256
+/** Each get returns a copy. Those of a machine command use the memory of a store. */
+const COMMAND_COPY_BYTES_MAX = 2 * LIMITS.batchAnswerBytesMax
 
 /** The first read of a key, which later reads reuse. */
 interface CachedRead {
@@ -31,6 +33,7 @@ export class Attempt extends TxBase {
   #bytesWritten = 0
   #foundLeft: number = LIMITS.transactionFoundMax
   #bytesLeft: number = LIMITS.batchAnswerBytesMax
+  #copyBytesLeft = Number.POSITIVE_INFINITY
   #isOver = false
   #hasFailed = false
 
@@ -117,9 +120,10 @@ export class Attempt extends TxBase {
     this.#isOver = true
   }
 
-  /** Sets the point to which `rollback` returns. */
+  /** Starts a machine command, and sets the point to which `rollback` returns. */
   savepoint(): void {
     this.#undo = new Map()
+    this.#copyBytesLeft = COMMAND_COPY_BYTES_MAX
   }
 
   /** Discards the writes since the savepoint. The read set is kept. */
@@ -187,6 +191,11 @@ export class Attempt extends TxBase {
   /** Returns a copy of the key's buffered write or cached read. */
   #now(name: Key): OwnedBytes | undefined {
     const value = valueAfter(this.#writes.get(name) ?? [], this.#reads.get(name)?.value)
+    this.#copyBytesLeft -= value?.length ?? 0
+    if (this.#copyBytesLeft < 0)
+      throw tooLarge(
+        `the gets of a command must return at most ${COMMAND_COPY_BYTES_MAX} bytes, counting repeated keys`,
+      )
     return value && new Uint8Array(value)
   }
 

@@ -1,18 +1,24 @@
 /**
  * The reads of one group, with a clock that stops while any of them is pending. Commands are timed by this clock, so an
  * election or a slow disk does not cause a rejection.
+ *
+ * One read runs at a time, and concurrent gets share it. The size limit of a batch then bounds their memory.
  */
-import type { Clock } from '../base/index.ts'
-import type { Client } from '../client/index.ts'
-import type { GroupReads } from './machine-host.ts'
+import { type Clock, present } from '../base/index.ts'
+import { type Bytes, type Client, toKey } from '../client/index.ts'
+import type { GroupReads, PointRead } from './machine-host.ts'
 
 type Reads = Pick<Client, 'batch' | 'scan'>
 
 export class TimedReader implements Reads {
   readonly #reads: GroupReads
   readonly #clock: Clock
-  #pending = 0
-  #stoppedAtMs = 0
+  /** The gets that have not started, with the position of each key. */
+  #next:
+    | { readonly keys: Bytes[]; readonly positions: Map<string, number>; readonly results: Promise<PointRead[]> }
+    | undefined
+  #last: Promise<unknown> = Promise.resolve()
+  #stoppedAtMs: number | undefined
   #waitedMs = 0
 
   constructor(reads: GroupReads, clock: Clock) {
@@ -21,16 +27,31 @@ export class TimedReader implements Reads {
   }
 
   get activeMs(): number {
-    return (this.#pending > 0 ? this.#stoppedAtMs : this.#clock.nowMs()) - this.#waitedMs
+    return (this.#stoppedAtMs ?? this.#clock.nowMs()) - this.#waitedMs
   }
 
   batch(gets: Parameters<Reads['batch']>[0]): ReturnType<Reads['batch']> {
-    return this.#wait(this.#reads.get(gets.map(({ key }) => key)))
+    if (this.#next === undefined) {
+      const keys: Bytes[] = []
+      const results = this.#enqueue(() => {
+        this.#next = undefined
+        return this.#reads.get(keys)
+      })
+      this.#next = { keys, positions: new Map(), results }
+    }
+    const { keys, positions, results } = this.#next
+    const own = gets.map(({ key }) => {
+      const name = toKey(key)
+      const position = positions.get(name) ?? keys.push(key) - 1
+      positions.set(name, position)
+      return position
+    })
+    return results.then((all) => own.map((position) => present(all[position], 'the result of a get')))
   }
 
   async *scan(options: Parameters<Reads['scan']>[0] = {}): ReturnType<Reads['scan']> {
     for (let range = options; range.limit !== 0; ) {
-      const { entries, isLast } = await this.#wait(this.#reads.page(range))
+      const { entries, isLast } = await this.#enqueue(() => this.#reads.page(range))
       yield* entries
       const last = entries.at(-1)?.key
       if (isLast || last === undefined) return
@@ -39,12 +60,21 @@ export class TimedReader implements Reads {
     }
   }
 
-  async #wait<T>(read: Promise<T>): Promise<T> {
-    if (this.#pending++ === 0) this.#stoppedAtMs = this.#clock.nowMs()
+  #enqueue<T>(read: () => Promise<T>): Promise<T> {
+    const start = (): Promise<T> => this.#run(read)
+    const result = this.#last.then(start, start)
+    this.#last = result
+    return result
+  }
+
+  async #run<T>(read: () => Promise<T>): Promise<T> {
+    const startedMs = this.#clock.nowMs()
+    this.#stoppedAtMs = startedMs
     try {
-      return await read
+      return await read()
     } finally {
-      if (--this.#pending === 0) this.#waitedMs += this.#clock.nowMs() - this.#stoppedAtMs
+      this.#stoppedAtMs = undefined
+      this.#waitedMs += this.#clock.nowMs() - startedMs
     }
   }
 }

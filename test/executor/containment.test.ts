@@ -138,3 +138,17 @@ for (const format of [FORMAT_EXTENDED, FORMAT_STAGED_RECEIPTS]) {
     })
   })
 }
+
+test('concurrent gets of a command share one read, and their copies are limited', async (t) => {
+  const machines = machinesOf(async (tx, count) =>
+    (await all(Number(count), (i) => tx.get(i === 0 ? 'absent' : 'large'))).map((value) => value?.length ?? 0),
+  )
+  await TestCluster.with({ stores: 1, machines }, async (cluster) => {
+    const { client } = cluster
+    await client.put('large', new Uint8Array(MiB))
+    const submitRead = t.mock.method(cluster.store('s1').loop, 'submitRead')
+    assert.deepEqual(await client.execute('m', '20', null), [0, ...new Array(19).fill(MiB)])
+    assert.equal(submitRead.mock.calls.filter((call) => call.arguments[1].request.kind === 'get').length, 1)
+    await assert.rejects(client.execute('m', '1500', null), { code: 'BATCH_TOO_LARGE' })
+  })
+})

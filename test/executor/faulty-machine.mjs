@@ -19,6 +19,9 @@ const actions = {
   async promiseLoop() {
     for (;;) await null
   },
+  unawaitedLoop(tx) {
+    while (tx.get('absent'));
+  },
   exit() {
     setTimeout(() => process.exit(3))
     return never
@@ -47,5 +50,16 @@ export const greedy = {
   timeout: 30_000,
   apply() {
     for (const held = []; ; ) held.push(new Array(10_000).fill(0))
+  },
+}
+
+/** Fits in the heap alone, but not twenty times. */
+export const heavy = {
+  name: 'heavy',
+  timeout: 30_000,
+  async apply() {
+    const held = Array.from({ length: 200 }, () => new Array(10_000).fill(0))
+    await new Promise((resolve) => setTimeout(resolve, 100))
+    return held.length
   },
 }

@@ -30,6 +30,7 @@ test('a faulty command affects neither its store nor other commands', async (t) 
         typeError: /not a function/,
         loop: /1000 ms/,
         promiseLoop: /1000 ms/,
+        unawaitedLoop: /1000 ms|memory/,
         exit: /exit code 3/,
       }
       for (const [action, message] of Object.entries(causes)) {
@@ -41,6 +42,8 @@ test('a faulty command affects neither its store nor other commands', async (t) 
         assert.deepEqual(results, [++sum, undefined, sum], action)
       }
       await assert.rejects(run('', 'm/1', 'greedy'), { ...FAULT, message: /memory/ })
+      const heavy = await Promise.all(Array.from({ length: 20 }, (_, i) => run('', `m/heavy/${i}`, 'heavy')))
+      assert.deepEqual(new Set(heavy), new Set([200]))
       await assert.rejects(run('soldOut'), { reason: undefined, applicationCode: 'SOLD_OUT', details: { left: 0 } })
       assert.equal(await run('stray'), null)
       assert.match(cluster.logs(), /faulty-machine\.mjs:\d+/)

@@ -34,6 +34,8 @@ export class MachineThread {
   /** Resolves with the names of the machines, or with the reason why they were not loaded. */
   readonly loaded: Promise<readonly string[] | Error>
   hasEnded = false
+  /** Whether several groups filled the heap, so that none of them could be blamed. */
+  wasOvercommitted = false
   readonly #worker: Worker
   readonly #clock: Clock
   readonly #onStrayFault: IsolatedHost['onStrayFault']
@@ -58,7 +60,12 @@ export class MachineThread {
       workerData: { paths, activity: this.#activity } satisfies ThreadData,
     })
     this.#worker.on('message', (message: FromThread) => this.#receive(message))
-    this.#worker.on('error', (error) => this.#fail(error instanceof Error ? error.message : 'the thread failed'))
+    this.#worker.on('error', (error) => {
+      this.wasOvercommitted = Object(error).code === 'ERR_WORKER_OUT_OF_MEMORY' && this.#groups.size > 1
+      if (!this.wasOvercommitted) return this.#fail(error instanceof Error ? error.message : 'the thread failed')
+      this.#onStrayFault(undefined, 'concurrent commands filled the heap; raise store.memoryBytes')
+      this.terminate()
+    })
     this.#worker.on('exit', (code) => this.#fail(`the machine ended its thread with exit code ${code}`))
     this.#timer = clock.after(LOAD_MS_MAX, () => this.#fail(`the machines did not load within ${LOAD_MS_MAX} ms`))
   }

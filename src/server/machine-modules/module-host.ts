@@ -10,6 +10,8 @@ import { MachineThread, type ThreadOptions } from './machine-thread.ts'
 
 const HEAP_MIB_MIN = 128
 const RELOAD_DELAY_MS = 1_000
+/** How long groups run one at a time after several have filled the heap. */
+const SERIAL_MS = 10_000
 
 export class ModuleHost implements IsolatedHost {
   names: readonly string[] = []
@@ -18,6 +20,8 @@ export class ModuleHost implements IsolatedHost {
   readonly #clock: Clock
   #thread: MachineThread
   #reloadAtMs = 0
+  #serialUntilMs = 0
+  #lastSerial: Promise<unknown> = Promise.resolve()
   #isClosed = false
 
   /** Rejects with INVALID_ARGUMENT if the thread cannot start or a module cannot be loaded. */
@@ -45,7 +49,16 @@ export class ModuleHost implements IsolatedHost {
     this.#thread = this.#spawn()
   }
 
-  async evaluate(task: GroupTask, reads: GroupReads): ReturnType<IsolatedHost['evaluate']> {
+  evaluate(task: GroupTask, reads: GroupReads): ReturnType<IsolatedHost['evaluate']> {
+    const start = (): ReturnType<IsolatedHost['evaluate']> => this.#evaluate(task, reads)
+    if (this.#thread.wasOvercommitted) this.#serialUntilMs = this.#clock.nowMs() + SERIAL_MS
+    if (this.#clock.nowMs() >= this.#serialUntilMs) return start()
+    const result = this.#lastSerial.then(start, start)
+    this.#lastSerial = result
+    return result
+  }
+
+  async #evaluate(task: GroupTask, reads: GroupReads): ReturnType<IsolatedHost['evaluate']> {
     if (this.#isClosed) throw new FlotillaError(errorValue('DRAINING', 'the store is stopping'))
     if (this.#thread.hasEnded && this.#clock.nowMs() >= this.#reloadAtMs) this.#thread = this.#spawn()
     const thread = this.#thread
