@@ -70,7 +70,8 @@ test('large bodies wait for memory without occupying the slots of small requests
   assert.equal((await h.ask('/kv/small', { method: 'PUT', body: 'x' })).status, 204)
   const problem = await h.problem('/kv/late', { ...put, headers: { 'flotilla-timeout-ms': '1000' } }, 429, 'OVERLOADED')
   assert.deepEqual([problem.reason, problem.outcome], ['memory', 'none'])
-  await h.problem('/kv/late', { ...put, headers: { 'transfer-encoding': 'chunked' } }, 429, 'OVERLOADED')
+  waiting.push(h.ask('/kv/chunked', { ...put, headers: { 'transfer-encoding': 'chunked' } }))
+  await poll('the chunked put waits', WAIT_MS, () => memory.waits === 7)
   memory.close(holder)
   for (const { status } of await Promise.all(waiting)) assert.equal(status, 204)
   assert.deepEqual([(await h.ask('/kv/late')).status, memory.usedBytes], [404, 0])
@@ -89,4 +90,14 @@ test('an unread stream is not encoded ahead, and is disconnected once another re
   void memory.grow(waiter, MiB)
   await poll('the stream has ended', WAIT_MS, () => h.observed.includes('POST /batch 499'))
   assert.equal(memory.usedBytes, 5 * MiB)
+})
+
+test('an incomplete upload reserves only its length', async (t) => {
+  const { h, memory } = await open(t)
+  const socket = await h.connect()
+  socket.write(`POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: ${MiB}\r\n\r\n{`)
+  await poll('the upload has started', WAIT_MS, () => memory.usedBytes > 0)
+  const { usedBytes } = memory
+  socket.destroy()
+  assert.equal(usedBytes, MiB)
 })

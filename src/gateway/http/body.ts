@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http'
 import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
+import { refusal } from '../failures.ts'
 
 export const NO_BODY = Buffer.from(EMPTY_BYTES)
 
@@ -20,6 +21,20 @@ const OBJECT_BYTES_MAX = 32 * 1024 * 1024
 export function bodyCost(bytes: number, isBatch: boolean): number {
   if (bytes <= LIMITS.smallRequestBytes) return bytes
   return COPIES * bytes + (isBatch ? Math.min(OBJECT_BYTES_PER_BYTE * bytes, OBJECT_BYTES_MAX) : 0)
+}
+
+export type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
+
+/** A pending `readBody` call. */
+export interface WantedBody {
+  readonly bytesMax: number
+  readonly tooLargeCode: BodyTooLargeCode
+  readonly resolve: (body: Buffer | Promise<Buffer>) => void
+  readonly reject: (error: FlotillaError) => void
+}
+
+export function bodyTooLarge(code: BodyTooLargeCode, bytesMax: number): FlotillaError {
+  return refusal(code, `the request body must be at most ${bytesMax} bytes`)
 }
 
 export interface BodySink {

@@ -7,6 +7,7 @@ import {
   AssertionFailure,
   Cancellation,
   type CancelSignal,
+  LIMITS,
   type MemoryPool,
   present,
   Reservation,
@@ -18,7 +19,7 @@ import { refusal } from '../failures.ts'
 import type { Grant } from '../middleware/access.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
 import type { Services } from '../services.ts'
-import { type BodySink, bodyCost, NO_BODY } from './body.ts'
+import { type BodySink, type BodyTooLargeCode, bodyCost, bodyTooLarge, NO_BODY, type WantedBody } from './body.ts'
 import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
 import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
 import { EMPTY_QUERY, Query } from './query.ts'
@@ -28,16 +29,6 @@ import { addServedHeaders, printable } from './served-headers.ts'
 import { slowRequestOf } from './slow-request.ts'
 import { parseTarget, type Target } from './target.ts'
 import type { UnreadResponses } from './unread-responses.ts'
-
-type BodyTooLargeCode = 'VALUE_TOO_LARGE' | 'BATCH_TOO_LARGE' | 'INVALID_ARGUMENT'
-
-/** A pending `readBody` call. */
-interface WantedBody {
-  readonly bytesMax: number
-  readonly tooLargeCode: BodyTooLargeCode
-  readonly resolve: (body: Buffer) => void
-  readonly reject: (error: FlotillaError) => void
-}
 
 /**
  * In order: `waiting` behind pipelined requests, `reading` the body, `working` in the handler, `streaming` a response
@@ -241,7 +232,8 @@ export class Exchange implements BodySink, CallWitness {
     const declaredBytes = declared === undefined ? undefined : Number(declared)
     if (declaredBytes === 0) return NO_BODY
     if (declaredBytes !== undefined && declaredBytes > bytesMax) throw bodyTooLarge(tooLargeCode, bytesMax)
-    const cost = bodyCost(declaredBytes ?? 0, this.target.kind === 'path')
+    // An upload can be slow, so the memory for processing it is reserved when it is complete.
+    const cost = declaredBytes ?? 0
     if (this.memory.pool.tryGrow(this.memory, cost)) return this.#collect(declaredBytes, bytesMax, tooLargeCode)
     return this.reserve(cost).then(() => this.#collect(declaredBytes, bytesMax, tooLargeCode))
   }
@@ -259,10 +251,12 @@ export class Exchange implements BodySink, CallWitness {
     if (this.phase !== 'reading' || this.#wanted === undefined) return false
     this.receivedBytes += bytes
     const { bytesMax, tooLargeCode } = this.#wanted
-    // Positive only if the length was not declared.
-    const missingBytes = bodyCost(this.receivedBytes, this.target.kind === 'path') - this.memory.bytes
+    // Positive only if the length was not declared. Such a body cannot wait.
+    const missingBytes = Math.max(0, this.receivedBytes - this.memory.bytes)
+    this.memory.pool.charge(this.memory, missingBytes)
     if (this.receivedBytes > bytesMax) this.#refuseBody(bodyTooLarge(tooLargeCode, bytesMax))
-    else if (this.memory.pool.tryGrow(this.memory, missingBytes)) return true
+    else if (missingBytes === 0 || this.receivedBytes <= LIMITS.smallRequestBytes || !this.memory.pool.isExhausted)
+      return true
     else this.#refuseBody(new FlotillaError(memoryExhausted()))
     return false
   }
@@ -271,7 +265,9 @@ export class Exchange implements BodySink, CallWitness {
     if (this.phase !== 'reading') return
     this.phase = 'working'
     this.#bodyIsComing = false
-    this.#wanted?.resolve(body)
+    const missingBytes = bodyCost(body.length, this.target.kind === 'path') - this.memory.bytes
+    if (this.memory.pool.tryGrow(this.memory, missingBytes)) this.#wanted?.resolve(body)
+    else this.#wanted?.resolve(this.reserve(missingBytes).then(() => body))
   }
 
   #refuseBody(error: FlotillaError): void {
@@ -500,8 +496,4 @@ export class Exchange implements BodySink, CallWitness {
 
 function clientGone(): FlotillaError {
   return refusal('CLOSED', 'the client closed the connection')
-}
-
-function bodyTooLarge(code: BodyTooLargeCode, bytesMax: number): FlotillaError {
-  return refusal(code, `the request body must be at most ${bytesMax} bytes`)
 }
