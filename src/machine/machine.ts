@@ -23,7 +23,7 @@ export interface Needs {
    * Set by the store if watchers want previous values. The machine must then also list keys that it writes implicitly.
    */
   wantsPrevious?: boolean
-  /** Set if the command is rejected once `keys` exceed the read limit. Headers suffice for user keys beyond it. */
+  /** Set if the command is rejected once `keys` exceed the read limit. It reads no user key after that point. */
   isLimited?: boolean
 }
 

@@ -42,6 +42,9 @@ export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Ite
   return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, cut(job, whole)))
 }
 
+/** Other writes to the shard wait while a piece is applied. */
+const WRITE_PIECE_ITEMS = 16
+
 /** The state of one `scatter` call. */
 interface Job<Item, Result> {
   readonly context: RoutingContext
@@ -49,8 +52,8 @@ interface Job<Item, Result> {
   /** Shared by all parts, including time spent on map refreshes and repartitioning. */
   readonly deadlineMs: number
   readonly results: Result[]
-  /** The error of a write that may still be applied. Later pieces are not sent, because they could overtake it. */
-  unresolved?: FlotillaError
+  /** The errors of writes that may still be applied, by the first position of their part. */
+  unresolved?: Map<number | undefined, FlotillaError>
 }
 
 /** Partitions the items by the current map. */
@@ -118,7 +121,7 @@ function take<Item, Result>(
     const canRepeat =
       work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.repetition !== undefined)
     if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendPieces(job, part, reply.bytes)
-    if (reply.outcome === 'unknown') job.unresolved = reply
+    if (reply.outcome === 'unknown') job.unresolved = (job.unresolved ?? new Map()).set(positions[0], reply)
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
   for (let i = 0; i < positions.length; i++) {
@@ -135,13 +138,15 @@ async function sendPieces<Item, Result>(
   bytes = 0,
 ): Promise<void> {
   const pieces = Math.max(2, bytes / LIMITS.answerValuesBytesMax)
-  const size = Math.max(1, Math.floor(positions.length / pieces))
+  const sizeMax = job.work.isRead ? positions.length : WRITE_PIECE_ITEMS
+  const size = Math.min(sizeMax, Math.max(1, Math.floor(positions.length / pieces)))
+  let unresolved: FlotillaError | undefined
   for (let from = 0; from < positions.length; from += size) {
     const piece = positions.slice(from, from + size)
-    const { unresolved } = job
-    if (unresolved === undefined || from === 0)
-      await sendParts(job, [{ positions: piece, repetition: repetition?.part() }])
+    if (unresolved === undefined) await sendParts(job, [{ positions: piece, repetition: repetition?.part() }])
     else for (const position of piece) job.results[position] = job.work.failed(unresolved)
+    // Later pieces could overtake such a write.
+    for (const position of piece) unresolved ??= job.unresolved?.get(position)
   }
 }
 

@@ -567,3 +567,21 @@ for (const isCommitted of [true, false]) {
     assert.deepEqual([decide().kind, prepare('2').kind], [isCommitted ? 'operations' : 'decided', 'operations'])
   })
 }
+
+test('staged receipts conflict with a read lock on the instance key', () => {
+  const cluster = new Cluster()
+  const prepare = (id: string) =>
+    cluster.run('a', {
+      kind: 'prepare',
+      rangeEpoch: 1,
+      part: 0,
+      proposedMs: 1,
+      attempt: { id: id.repeat(16), home: 'z', deadlineMs: LASTS_MS },
+      transaction: { checks: [{ key: 'a', revision: 0 }], ranges: [], operations: [] },
+      receipts:
+        id === 'r'
+          ? undefined
+          : { instance: 'a', items: [{ key: 'k', fingerprint: 1, askedMs: 1, outcome: Uint8Array.of(1) }] },
+    }).kind
+  assert.deepEqual([prepare('r'), prepare('s')], ['prepared', 'busy'])
+})

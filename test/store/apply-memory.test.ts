@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_EXTENDED } from '../../src/base/index.ts'
+import { errorValue } from '../../src/protocol/index.ts'
 import { TestCluster } from './cluster.ts'
 
 const MiB = 1024 * 1024
@@ -53,6 +54,11 @@ test('beyond the read limit, an atomic batch is rejected and another is divided'
     assert.deepEqual(await client.batch(touches(KEYS), { ...ATOMIC, idempotencyKey: 'early' }), early)
     await assert.rejects(client.batch(touches(KEYS), ATOMIC), TOO_LARGE)
     await assert.rejects(client.batch(touches(KEYS), { ...ATOMIC, idempotencyKey: 'late' }), TOO_LARGE)
+    const absent = Array.from({ length: 200 }, (_, i) => `x${i}`)
+    await assert.rejects(
+      client.txn({ if: [{ key: 'z', revision: 0 }], then: touches([...KEYS, ...absent]) }, PATIENT),
+      TOO_LARGE,
+    )
     await client.batch(touches([...KEYS.slice(0, 64), 'k0']), ATOMIC)
     assert.equal(await countTouched(cluster), 64)
     const divided = await client.batch(touches(KEYS), { ...PATIENT, idempotencyKey: 'divided' })
@@ -76,7 +82,7 @@ test('an oversized share of a cross-shard batch aborts it and leaves no locks', 
 test('before format 9, a command of any size is applied', () =>
   TestCluster.with({ stores: 1, formatRead: () => FORMAT_EXTENDED }, async (cluster) => {
     await fill(cluster)
-    await cluster.client.batch(touches(KEYS), ATOMIC)
+    await cluster.client.batch(touches([...KEYS, ...KEYS.map((key) => `${key}/absent`)]), ATOMIC)
     assert.equal(await countTouched(cluster), KEYS.length)
   }))
 
@@ -102,4 +108,22 @@ test('concurrent commands read a few large values at a time', (t) =>
     )
     assert(largest > 1 && largest < KEYS.length, `${largest} values were read at once`)
     assert.equal(await client.count({ prefix: 'k' }), 0)
+  }))
+
+test('a divided batch ends at a piece whose outcome is unknown', (t) =>
+  TestCluster.with({ stores: 1 }, async (cluster) => {
+    await cluster.client.put('a', 'x', { ttl: 1000 })
+    const { loop } = cluster.store('s1')
+    const submit = loop.submitWrite.bind(loop)
+    const errors = [errorValue('BATCH_TOO_LARGE', ''), errorValue('TIMEOUT', '', { outcome: 'unknown' })]
+    t.mock.method(loop, 'submitWrite', (...[replica, call]: Parameters<typeof submit>) => {
+      const error = replica.group === 1 ? undefined : errors.shift()
+      return error === undefined ? submit(replica, call) : call.answer({ kind: 'error', error })
+    })
+    const results = await cluster.client.batch([...touches(['a']), { op: 'delete', key: 'a' }])
+    assert.deepEqual(
+      results.map(({ ok }) => ok),
+      [false, false],
+    )
+    assert.equal(await cluster.client.text().get('a'), 'x')
   }))

@@ -229,7 +229,12 @@ export class KvMachine implements StateMachine<KvResult> {
   #exceedsReadLimit(decoded: DecodedCommand, data: MachineData): boolean {
     const needs: Needs = { keys: [], heads: [], ranges: [] }
     this.#needsOfDecoded(decoded, needs)
-    return needs.keys.reduce((bytes, key) => bytes + limitedBytesOf(key, data.get(key)), 0) > LIMITS.commandReadBytesMax
+    let bytes = 0
+    for (const key of needs.keys) {
+      bytes += limitedBytesOf(key, data.get(key))
+      if (bytes > LIMITS.commandReadBytesMax) return true
+    }
+    return false
   }
 
   #apply(decoded: DecodedCommand, data: MachineData): KvResult {
@@ -346,6 +351,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   #transaction(transaction: KvTransaction, data: MachineData): KvResult {
+    if (this.#writer.isOversized) return OVERSIZED
     const index = firstInvalidRead(transaction, data)
     return index === undefined ? this.#writer.atomic(transaction.operations, data) : { kind: 'conflict', index }
   }

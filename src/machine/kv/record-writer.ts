@@ -35,7 +35,7 @@ export class RecordWriter {
   revision: number
   /** The cluster time at which the TTLs of the current command start. */
   ttlStartMs = 0
-  /** Whether the current command exceeds the read limit. Only the headers of its records are then available. */
+  /** Whether the current command exceeds the read limit. Its user keys must then not be read. */
   isOversized = false
   /** The records that `touch` has created in the current command, which nothing else has seen yet. */
   readonly #touched = new Map<string, Buffer>()

@@ -67,8 +67,12 @@ export function formatNotInUse(shard: number, leader: StoreId, why: string, form
   const error = { ...notReady(shard, why), leader }
   // A reason makes routers stop waiting early. Requests for earlier formats keep waiting until their deadline.
   if (format < FORMAT_EXTENDED) return error
-  // The placement driver may run an older release, which describes the obstacle only in text.
-  return { ...error, reason: why.endsWith('; upgrade that store') ? 'upgrade-required' : 'format-pending' }
+  return { ...error, reason: needsUpgrade(why) ? 'upgrade-required' : 'format-pending' }
+}
+
+/** The placement driver may run an older release, which describes the obstacle to a format only in text. */
+export function needsUpgrade(why: string): boolean {
+  return why.endsWith('; upgrade that store')
 }
 
 /** The store cannot timestamp a TTL or a deduplication record. */

@@ -75,17 +75,15 @@ export class CommandInputFetcher {
   async #fetchKeys(job: Job, { fetched, truncated }: CommandInputs): Promise<'done' | 'wait' | undefined> {
     const { keys, heads, wantsPrevious = false, isLimited = false } = job.needs
     const required = new Set(keys)
-    const all = [...new Set([...required, ...heads])]
+    let all = [...new Set([...required, ...heads])]
     let heldBytes = 0
     let limitedBytes = 0
     const keep = (key: DataKey, record: Uint8Array | undefined): void => {
-      const isWhole = required.has(key)
-        ? !isLimited || limitedBytes <= LIMITS.commandReadBytesMax || isSideRow(key)
-        : wantsPrevious && heldBytes <= LIMITS.commandReadBytesMax
+      const isWhole = required.has(key) || (wantsPrevious && heldBytes <= LIMITS.commandReadBytesMax)
       if (isWhole || record === undefined) {
         fetched.set(key, record)
         heldBytes += record?.length ?? 0
-        limitedBytes += limitedBytesOf(key, record)
+        if (required.has(key)) limitedBytes += limitedBytesOf(key, record)
         return
       }
       // Copy the header, because a subarray would retain the whole value.
@@ -97,6 +95,8 @@ export class CommandInputFetcher {
       const slice = all.slice(from, from + this.#reads.windowKeys)
       if (!(await this.#read(job, slice, keep))) return 'done'
       from += slice.length
+      if (isLimited && limitedBytes > LIMITS.commandReadBytesMax)
+        all = all.filter((key, i) => i < from || isSideRow(key))
     }
     return undefined
   }

@@ -5,6 +5,7 @@
  */
 import { type Clock, FORMAT_READ_LIMIT, type FormatsInUse } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
+import { needsUpgrade } from '../replica/errors.ts'
 
 const WAIT_MS = 2000
 const WAIT_INTERVAL_MS = 10 * 60_000
@@ -23,7 +24,9 @@ export class ReadLimiter {
   limit(machine: StateMachine, command: Uint8Array): Uint8Array | undefined {
     const limited = machine.withReadLimit?.(command)
     if (limited === undefined) return command
-    if (this.#formats.whyNotYet(FORMAT_READ_LIMIT) === undefined) return limited
+    const why = this.#formats.whyNotYet(FORMAT_READ_LIMIT)
+    if (why === undefined) return limited
+    if (needsUpgrade(why)) return command
     const nowMs = this.#clock.nowMs()
     if (nowMs - this.#waitStartedMs >= WAIT_INTERVAL_MS) this.#waitStartedMs = nowMs
     return nowMs - this.#waitStartedMs < WAIT_MS ? undefined : command

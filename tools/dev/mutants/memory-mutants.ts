@@ -67,12 +67,12 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: 'entries of earlier formats keep their meaning',
   },
   {
-    id: 'truncate the values of an unflagged command',
+    id: 'skip the reads of an unflagged command',
     area: 'memory',
     file: 'src/store/turn/command-inputs.ts',
-    before: '!isLimited || ',
+    before: 'isLimited && ',
     after: '',
-    breaks: 'a touch keeps the value',
+    breaks: 'an entry of an earlier format is always applied',
   },
   {
     id: 'drop the entries after an early end of the batch',

@@ -17,6 +17,7 @@ import type { MachineData, Needs } from '../../machine.ts'
 import { RETENTION_MS as DEDUP_RETENTION_MS, isInRetryWindow } from '../idempotency/apply.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord } from '../idempotency/dedup-record.ts'
 import { checkReceipts, storeReceipts } from '../idempotency/receipts.ts'
+import { OVERSIZED } from '../read-limit.ts'
 import { currentRevision, recordExpiry, withRevision } from '../record.ts'
 import { forgetDue, type RecordWriter } from '../record-writer.ts'
 import type {
@@ -70,6 +71,7 @@ export class Participant {
         this.#busy(transaction, attempt)
       if (refusal !== undefined) return refusal
     }
+    if (this.#writer.isOversized) return OVERSIZED
     const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const draft = this.#writer.draft(transaction.operations, data)
@@ -120,6 +122,7 @@ export class Participant {
       (receipts && checkReceipts(attempt.home, receipts, clockMs, data)) ??
       this.#busy(transaction, attempt)
     if (refusal !== undefined) return refusal
+    if (this.#writer.isOversized) return OVERSIZED
     const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
     const result = this.#writer.atomic(transaction.operations, data)
