@@ -1,5 +1,5 @@
 /** TTLs, snapshots and data directories across restarts, on the real storage engine. */
-// Runs in a process of its own: it imitates Windows, and a backup lowers the priority of its process.
+// Runs in a process of its own: it imitates Windows.
 import assert from 'node:assert/strict'
 import { hash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'

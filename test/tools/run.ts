@@ -1,10 +1,16 @@
 /** Runs the CLI in-process, with captured streams and a simulated terminal. */
 
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { PassThrough, Readable } from 'node:stream'
 import type { Clock } from '../../src/base/index.ts'
 import type { Context } from '../../tools/cli/index.ts'
 import { runProgram } from '../../tools/program.ts'
+
+// A backup lowers the priority of its process. Concurrent tests would then starve the stores that share it.
+os.setPriority = () => {}
+syncBuiltinESMExports()
 
 export interface Ran {
   readonly exitCode: number
