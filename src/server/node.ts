@@ -182,6 +182,7 @@ async function openResources(composition: Composition): Promise<Resources> {
     engine: storage.engine,
     overlayBytes: options.overlayBytes,
     clock,
+    logger: options.logger,
     hasLog: log.groups().size > 0,
     onFatal: fail,
   })

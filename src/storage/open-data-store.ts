@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs'
 import path from 'node:path'
-import { type Clock, present } from '../base/index.ts'
+import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
@@ -49,6 +49,7 @@ export interface DataStoreOptions {
   /** The unflushed bytes above which `overFull` applies backpressure. */
   readonly overlayBytes: number
   readonly clock: Clock
+  readonly logger?: Logger | undefined
   /** The store has Raft logs, so a missing engine means data loss. */
   readonly hasLog?: boolean
   /** Limits the table data that is verified before the store serves. */
@@ -170,7 +171,9 @@ function placeOf(options: DataStoreOptions, pause: Pause): Place {
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planAside: () => files.planAside(),
-        ...withRecordKeeper(clock, () => files.open(() => openSalvaged({ directory, files, open, startupCheckBytes }))),
+        ...withRecordKeeper(clock, () =>
+          files.open(() => openSalvaged({ directory, files, open, startupCheckBytes, logger: options.logger })),
+        ),
         runnerOn: (kv) => new InlineRunner(kv, staging, pause, new WorkerTasks()),
       }
     }

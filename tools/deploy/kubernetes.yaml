@@ -144,11 +144,11 @@ spec:
           # Keep serving for a few seconds, until all nodes and load balancers have removed the terminating pod.
           lifecycle:
             preStop: { exec: { command: [sleep, "10"] } }
-          # Allows five minutes for log replay.
+          # Allows six hours, because the repair of a corrupt RocksDB table copies all data and cannot resume.
           startupProbe:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 5
-            failureThreshold: 60
+            failureThreshold: 4320
           livenessProbe:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 10

@@ -29,7 +29,7 @@ export const FINDINGS = {
     'warning',
     'Replicas cannot be added or repaired. `flotilla events --type snapshot_failed` shows the reasons.',
   ],
-  'machine-failing': ['warning', "The store's log has the stack. Fix the machine, or the commands that it receives."],
+  'machine-failing': ['warning', "The store's log has the cause. Fix the machine, or the commands that it receives."],
   'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
   'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],
   'slow-network': ['warning', "Check that each store can reach a nearby broker, and the brokers' routes."],

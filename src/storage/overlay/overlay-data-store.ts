@@ -542,7 +542,10 @@ export class OverlayDataStore implements DataStore {
     this.#failure = engineError(error, doing)
     this.#tombstones.stop()
     // Request a full scrub at the next open.
-    if (this.#failure.code === 'DAMAGED') this.#parts.notes.distrust(true)
+    if (this.#failure.code === 'DAMAGED') {
+      this.#parts.notes.distrust(true)
+      this.#failure.message += '; restart the store, which then repairs its data'
+    }
     this.#parts.onFatal(this.#failure)
     return this.#failure
   }

@@ -3,6 +3,7 @@
  * records are copied to a new database. Only the replicas with keys in the lost ranges are then rebuilt from peers.
  */
 import { promises as fs } from 'node:fs'
+import type { Logger } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import { findUnreadable, readUntilCorrupt } from '../../integrity/unreadable-range.ts'
 import type { EngineEntry, EngineRange, KvStore } from '../../kv-store.ts'
@@ -15,6 +16,7 @@ const STARTUP_RECORDS_MAX = 400_000
 export interface SalvageOptions {
   readonly directory: string
   readonly files: EngineFiles
+  readonly logger: Logger | undefined
   readonly open: (directory: string) => Promise<KvStore>
   /** A larger database is verified only after corruption has been reported. */
   readonly startupCheckBytes: number
@@ -22,7 +24,7 @@ export interface SalvageOptions {
 
 /** Rejects with DAMAGED if the data store's own records are unreadable. The caller must sync the parent directory. */
 export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
-  const { directory, files, open } = options
+  const { directory, files, open, logger } = options
   const { notes } = files
   const copy = `${directory}.salvage`
   const removeCopy = (): Promise<void> => fs.rm(copy, { recursive: true, force: true })
@@ -30,10 +32,12 @@ export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
   let lost: EngineRange[]
   try {
     await removeCopy()
+    if (notes.isDistrusted) logger?.log('warn', 'verifying all RocksDB data, because corruption was reported')
     if (!(await isCorrupt(kv, options))) {
       notes.distrust(false)
       return kv
     }
+    logger?.log('warn', `a RocksDB table is corrupt: copying the readable data to ${copy}; do not interrupt this start`)
     const target = await open(copy)
     lost = await copyReadable(kv, target).finally(() => target.close())
   } catch (error) {
