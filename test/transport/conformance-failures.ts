@@ -132,7 +132,7 @@ export function failureRules(suite: Suite): void {
     const server = await suite.open('b', b)
     // Use a separate sender, because an altered frame can look like a restart.
     const stranger = await suite.open('stranger')
-    const wire = await suite.fixture.openWire()
+    const wire = await suite.openWire()
     const random = new SeededRandom(7)
     const captured: Uint8Array[] = []
     wire.subscribe(`flotilla.${suite.clusterId}.q.spy`, (bytes) => captured.push(bytes))

@@ -87,7 +87,7 @@ export function messageRules(suite: Suite): void {
     const a = await suite.open('a')
     await suite.open('b', atB)
     // A raw subscriber stands in for the peer.
-    const spy = await suite.fixture.openWire()
+    const spy = await suite.openWire()
     const seen: { r: string[]; q: string[] } = { r: [], q: [] }
     for (const channel of ['r', 'q'] as const)
       spy.subscribe(`flotilla.${suite.clusterId}.${channel}.spy`, (bytes) => {
@@ -114,9 +114,11 @@ export function messageRules(suite: Suite): void {
       void ask(a, 'spy', pattern(bytes))
       a.send('spy', 'raft', pattern(bytes))
       a.flush()
-      await until('a message', () => seen.r.length > 0)
+      await until('both lanes', () => /item.*request/.test([seen.r, seen.q].join()))
       await heardAll()
-      return { r: seen.r.filter((kinds) => kinds !== 'end'), q: seen.q.filter((kinds) => kinds !== 'end') }
+      // A slow run also sees the probes that a silent peer receives.
+      const hasContent = (kinds: string): boolean => /item|request/.test(kinds)
+      return { r: seen.r.filter(hasContent), q: seen.q.filter(hasContent) }
     }
     const apart = { r: ['item,item'], q: ['request'] }
     assert.deepEqual(await talk(10), apart)
@@ -160,7 +162,7 @@ export function messageRules(suite: Suite): void {
     const b = new Recorder()
     const a = await suite.open('a')
     await suite.open('b', b)
-    const wire = await suite.fixture.openWire()
+    const wire = await suite.openWire()
     const sizes: number[] = []
     wire.subscribe(`flotilla.${suite.clusterId}.r.spy`, (bytes) => sizes.push(bytes.length))
     // A round trip through the broker, after which the subscription is in force.

@@ -10,7 +10,7 @@ export class Suite {
   clusterId = ''
   #fixture: Fixture | undefined
   #clusters = 0
-  #opened: Transport[] = []
+  #opened: Pick<Transport, 'close'>[] = []
 
   begin(fixture: Fixture): void {
     this.#fixture = fixture
@@ -18,6 +18,13 @@ export class Suite {
 
   get fixture(): Fixture {
     return present(this.#fixture, 'fixture')
+  }
+
+  /** The wire is closed even if the test fails, because it would keep the process alive. */
+  async openWire(): ReturnType<Fixture['openWire']> {
+    const wire = await this.fixture.openWire()
+    this.#opened.push(wire)
+    return wire
   }
 
   test(what: string, run: () => Promise<void>): void {
