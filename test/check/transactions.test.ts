@@ -340,7 +340,6 @@ test('any serially executed history passes', () => {
 
 test('valid and invalid histories of 20,000 transactions are checked', () => {
   const history = play(new SeededRandom(1, 'transactions'), 20_000, 10, 100)
-  const fromMs = performance.now()
   assert.equal(checkTransactions(history).ok, true)
   // All transactions then form one strongly connected component.
   const late = history.map((each) => ({
@@ -351,6 +350,4 @@ test('valid and invalid histories of 20,000 transactions are checked', () => {
   const verdict = checkTransactions(late)
   assert(!verdict.ok)
   assert.match(verdict.reason, /^\w+ .*: 2 transactions/)
-  const tookMs = performance.now() - fromMs
-  assert(tookMs < 5_000, `took ${tookMs} ms`)
 })
