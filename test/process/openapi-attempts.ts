@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { encodeBlock } from '../../src/chunks/binary-block.ts'
 import { RecordPacker } from '../../src/chunks/records.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 
 export interface Attempt {
@@ -38,9 +39,12 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   for (const key of ['a', 'b', 'm']) {
     await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: `value of ${key}` })
   }
-  const { shards } = (await cluster.json('s1', '/admin/shards')) as {
-    shards: { id: number; kind: string; leader: string; start?: string; replicas: { store: string }[] }[]
-  }
+  let shards: { id: number; kind: string; leader: string | null; start?: string; replicas: { store: string }[] }[] = []
+  // A new cluster is still balancing its leaders.
+  await poll('every shard has a leader', 60_000, async () => {
+    shards = ((await cluster.json('s1', '/admin/shards')) as { shards: typeof shards }).shards
+    return shards.every(({ leader }) => leader !== null)
+  })
   const shard = shards.find(({ kind }) => kind === 'data')
   assert.ok(shard !== undefined)
   const follower = shard.replicas.find(({ store }) => store !== shard.leader)?.store

@@ -150,6 +150,7 @@ test('validating 1,000 keys reads their values in bounded batches', async () => 
     )
     let most = 0
     for (const store of cluster.runningStores()) {
+      await cluster.ask(store.id, { kind: 'upkeep', compact: undefined })
       const { data } = store.options
       const getMany = data.getMany.bind(data)
       data.getMany = (wanted) => {
@@ -170,7 +171,7 @@ test('validating 1,000 keys reads their values in bounded batches', async () => 
       result: { kind: 'get', found: true, value: new Uint8Array([49]), revision: 301 },
     })
     assert.deepEqual(await client.getMany(keys.slice(0, 2)), [undefined, undefined])
-    // This is the bound for small values. For the largest values it is 32.
+    // This is the bound for small values. For the largest values it is 16.
     assert.ok(most > 0 && most <= 128, `${most} at once`)
   })
 })
