@@ -16,7 +16,6 @@ interface Arrows {
  * - `gateway` uses the key formatting of `shard-map`. It does not import `machine`, `transport` or `store`.
  * - `tools` uses HTTP. It imports `server` to start a store, `storage` to create its directory, `gateway` to generate
  *   the route reference, and `router` to compare resume tokens.
- * - `bench` is a client, except for the microbenchmarks in `bench/micro`.
  */
 export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   'shard-map': { uses: [] },
@@ -90,10 +89,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'http-node',
     ],
   },
-  bench: {
-    uses: ['src', 'recipes', 'base', 'storage', 'broker', 'transport', 'observe', 'subprocess'],
-    types: ['raft'],
-  },
+  bench: { uses: ['src', 'recipes', 'base', 'subprocess'] },
 }
 
 /** The components that may import each npm package. */
