@@ -12,7 +12,7 @@ export {
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
 export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
-export { limitedBytesOf } from './kv/read-limit.ts'
+export { limitedBytesOf, withReadLimit } from './kv/read-limit.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
 export {
   rangeResultBytes,

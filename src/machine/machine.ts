@@ -75,8 +75,8 @@ export interface StateMachine<Result = unknown> {
   format?(command: Uint8Array): number
   /** Returns a copy of the command that includes the leader's cluster time. */
   stamped?(command: Uint8Array, lifetimesFromMs: number): Uint8Array
-  /** Returns a copy of the command with a limit on the bytes that it reads, or undefined if it needs none. */
-  withReadLimit?(command: Uint8Array): Uint8Array | undefined
+  /** The keys whose whole values the command reads, once for each operation. */
+  valueKeys?(command: Uint8Array): readonly string[]
   /** The highest cluster time in any applied command, or 0. */
   readonly clockMs?: number
   /** The locks of cross-shard transactions, which reads must respect. Undefined if there are none. */

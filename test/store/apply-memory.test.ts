@@ -127,3 +127,17 @@ test('a divided batch ends at a piece whose outcome is unknown', (t) =>
     )
     assert.equal(await cluster.client.text().get('a'), 'x')
   }))
+
+test('a renewal overtakes a backlog of touches of large values', () =>
+  TestCluster.with({ stores: 1 }, async (cluster) => {
+    const { client } = cluster
+    await client.put('lease', 'holder', { ttl: 1000 })
+    await fill(cluster)
+    let completed = 0
+    const backlog = KEYS.map((key) => client.touch(key, { ...PATIENT, ttl: 1000 }).then(() => completed++))
+    assert.equal(await client.touch('lease', { ...PATIENT, ttl: 1000 }), true)
+    const ahead = completed
+    await Promise.all(backlog)
+    assert(ahead < KEYS.length / 2, `${ahead} large touches completed first`)
+    assert.equal(await countTouched(cluster), KEYS.length)
+  }))

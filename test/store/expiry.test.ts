@@ -205,7 +205,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
     proposeSoon: () => assert.fail(),
   })
   proposeWrites(replica, {} as TracedWrites, time, { startedMs: undefined, durableMs: undefined }, contention, {
-    limit: (_, command) => command,
+    limit: (command) => command,
   })
   return { commands: commands.map((each) => decodeKvCommand(each)), replies }
 }

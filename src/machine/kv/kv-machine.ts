@@ -31,7 +31,7 @@ import { dedupRow } from './idempotency/dedup-record.ts'
 import { receiptRow } from './idempotency/receipts.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { needsRecord, specOf } from './operation-table.ts'
-import { limitedBytesOf, OVERSIZED, withReadLimit } from './read-limit.ts'
+import { limitedBytesOf, OVERSIZED, valueKeysOf } from './read-limit.ts'
 import { recordExpiry } from './record.ts'
 import { forgetDue, RecordWriter } from './record-writer.ts'
 import { comparisonOf } from './txn/early-validation.ts'
@@ -124,8 +124,8 @@ export class KvMachine implements StateMachine<KvResult> {
     return commandFormat(command)
   }
 
-  withReadLimit(command: Uint8Array): Uint8Array | undefined {
-    return withReadLimit(command)
+  valueKeys(command: Uint8Array): readonly string[] {
+    return valueKeysOf(command)
   }
 
   needsTime(command: Uint8Array): boolean {

@@ -2,7 +2,7 @@
  * Limits the stored bytes that one command reads and rewrites. The rejection changes a command's meaning, so it applies
  * only to commands that the leader has flagged, from cluster format 9. The constants are part of that format.
  */
-import { isSideRow, LIMITS } from '../../base/index.ts'
+import { isSideRow, LIMITS, NONE } from '../../base/index.ts'
 import { commandReads, decodeKvCommand, operationsOf } from './command.ts'
 import { FLAG_READ_LIMIT } from './extended-commands.ts'
 import { specOf } from './operation-table.ts'
@@ -18,15 +18,18 @@ export const OVERSIZED = {
   oversized: 'none',
 } as const satisfies KvResult
 
-/** Returns a flagged copy of a command that could exceed the limit, or undefined for any other. */
-export function withReadLimit(command: Uint8Array): Uint8Array | undefined {
-  // An operation has at least an opcode and a key length.
-  if (command.length <= 3 * SAFE_READS || !commandReads(command)) return undefined
+export function valueKeysOf(command: Uint8Array): readonly string[] {
+  if (!commandReads(command)) return NONE
   const decoded = decodeKvCommand(command)
-  if (decoded.kind === 'malformed') return undefined
-  let reads = 0
-  for (const operation of operationsOf(decoded)) if (specOf(operation).reads === 'record') reads++
-  if (reads <= SAFE_READS) return undefined
+  if (decoded.kind === 'malformed') return NONE
+  const keys: string[] = []
+  for (const operation of operationsOf(decoded)) if (specOf(operation).reads === 'record') keys.push(operation.key)
+  return keys
+}
+
+/** Returns a flagged copy of a command that could exceed the limit, or undefined for any other. */
+export function withReadLimit(command: Uint8Array, valueReads: number): Uint8Array | undefined {
+  if (valueReads <= SAFE_READS) return undefined
   const flagged = Buffer.from(command)
   flagged[1] = (command[1] as number) | FLAG_READ_LIMIT
   return flagged

@@ -17,6 +17,8 @@ export interface Call {
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
   observer?: CallObserver | undefined
+  /** The number of stored values that a write reads. Set when it is first offered to the value window. */
+  valueReads?: number | undefined
   /** Whether a reply of about this size would find the transport congested. */
   isBacklogged?(bytes: number): boolean
   answer(reply: Reply): void
@@ -41,6 +43,7 @@ export class LocalCall implements Call {
   readonly deadlineMs: number
   logWrite: LogWrite | undefined = undefined
   observer: CallObserver | undefined = undefined
+  valueReads: number | undefined = undefined
   readonly #done: (reply: Reply) => void
 
   constructor(request: Request, arrivedMs: number, timeoutMs: number, done: (reply: Reply) => void) {
@@ -63,6 +66,7 @@ export class RemoteCall implements Call {
   readonly deadlineMs: number
   logWrite: LogWrite | undefined = undefined
   observer: CallObserver | undefined = undefined
+  valueReads: number | undefined = undefined
   readonly #incoming: IncomingRequest
   readonly #memory: MemoryBudget
 

@@ -3,7 +3,7 @@
  * blocks. Pending requests are held by their replica, except for leadership transfers.
  */
 import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
-import { FORMAT_FIRST, unreachable } from '../../base/index.ts'
+import { FORMAT_FIRST, NONE, unreachable } from '../../base/index.ts'
 import {
   ANY_STORE,
   type ErrorValue,
@@ -276,6 +276,7 @@ export class RequestHandler {
     this.#closed = true
     this.#store.loop.polls.close()
     this.#store.loop.reads.close()
+    this.#store.loop.valueWindow.close()
     this.#store.loop.contention.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {
@@ -312,10 +313,19 @@ export class RequestHandler {
     if (request.kind === 'write') {
       const refusal =
         this.#unreadable(replica, request.command) ?? this.#store.reserve.refusal(replica, request.command)
-      if (refusal === undefined) this.#store.loop.submitWrite(replica, call)
-      else answerError(call, refusal)
+      if (refusal !== undefined) answerError(call, refusal)
+      else if (this.#admitValues(replica, call, request.command)) this.#store.loop.submitWrite(replica, call)
     } else this.#store.loop.submitRead(replica, call)
   }
+
+  #admitValues({ machine }: Replica, call: Call, command: Uint8Array): boolean {
+    if (call.valueReads !== undefined) return true
+    const keys = machine.valueKeys?.(command) ?? NONE
+    call.valueReads = keys.length
+    return keys.length === 0 || this.#store.loop.valueWindow.admit(call, keys, this.#resume)
+  }
+
+  readonly #resume = (call: Call): void => this.handle(call)
 
   /** Whether the replica is an unfrozen leader at the caller's range epoch. Rejects the call otherwise. */
   #serves(call: Call, replica: Replica, rangeEpoch: number): boolean {

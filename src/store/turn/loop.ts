@@ -44,6 +44,7 @@ import { beginReads, confirmVouched, proposeWrites, rejectReads } from './submis
 import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
 import { noteLeadership, noteLogWork, noteSync } from './turn-events.ts'
+import { ValueWindow } from './value-window.ts'
 
 /**
  * The store loop performs the effects of all Raft groups of a store. One iteration, called a turn, delivers queued
@@ -88,6 +89,7 @@ export class Loop {
   readonly #formats: LoopOptions['formats']
   readonly #time: ClusterTime
   readonly reads: ReadScheduler
+  readonly valueWindow: ValueWindow
   readonly #fetcher: Fetcher
   readonly #applyReads: ApplyReads
   readonly #readLimiter: ReadLimiter
@@ -134,6 +136,7 @@ export class Loop {
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
     this.#fetcher = new Fetcher(options.data, crash)
     this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
+    this.valueWindow = new ValueWindow(options.data, this.#applyReads, options.clock)
     this.#readLimiter = new ReadLimiter(options.formats, options.clock)
     const passed = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
@@ -174,12 +177,7 @@ export class Loop {
       this.contention,
       this.reads,
     )
-    const serve = (replica: Replica, calls: readonly Call[]): void => {
-      this.recentlyActive.add(replica)
-      this.#reader.serve(replica, calls)
-      this.#schedule()
-    }
-    this.stale = new StaleReads(options.clock, passed, serve, wake)
+    this.stale = new StaleReads(options.clock, passed, (replica, calls) => this.#serveStale(replica, calls), wake)
     this.#heartbeatTicks = options.raft.heartbeatTicks
     this.liveness = new StoreLiveness({
       ...options,
@@ -192,6 +190,12 @@ export class Loop {
       isStuck: () => this.#isStuck,
     })
     this.#ticker = this.#newTicker()
+  }
+
+  #serveStale(replica: Replica, calls: readonly Call[]): void {
+    this.recentlyActive.add(replica)
+    this.#reader.serve(replica, calls)
+    this.#schedule()
   }
 
   /** Submits a request again after it has waited for another transaction. */
@@ -346,6 +350,7 @@ export class Loop {
     }
     this.contention.endTurn()
     this.#sync()
+    this.valueWindow.dispatch()
     this.#applyReads.dispatch()
     this.#fetcher.flush()
     this.#transport.flush()

@@ -4,7 +4,7 @@
  * during a rolling upgrade, commands are proposed without the limit.
  */
 import { type Clock, FORMAT_READ_LIMIT, type FormatsInUse } from '../../base/index.ts'
-import type { StateMachine } from '../../machine/index.ts'
+import { withReadLimit } from '../../machine/index.ts'
 import { needsUpgrade } from '../replica/errors.ts'
 
 const WAIT_MS = 2000
@@ -21,8 +21,8 @@ export class ReadLimiter {
   }
 
   /** Returns the command to propose, or undefined if the router must retry. */
-  limit(machine: StateMachine, command: Uint8Array): Uint8Array | undefined {
-    const limited = machine.withReadLimit?.(command)
+  limit(command: Uint8Array, valueReads = 0): Uint8Array | undefined {
+    const limited = withReadLimit(command, valueReads)
     if (limited === undefined) return command
     const why = this.#formats.whyNotYet(FORMAT_READ_LIMIT)
     if (why === undefined) return limited

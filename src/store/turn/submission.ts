@@ -40,7 +40,7 @@ export function proposeWrites(
     }
     const { command: requested, withPlace } = call.request
     const bounded =
-      withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(replica.machine, requested)
+      withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(requested, call.valueReads)
     if (bounded === undefined) {
       answerError(call, deferredForMemory(0))
       continue
