@@ -1,6 +1,6 @@
 /** Time and randomness from web-standard APIs. */
 import type { Timer } from '../base/index.ts'
-import { webTimers } from '../http/index.ts'
+import { webTimers } from './http/transport/index.ts'
 import type { ClientWorld } from './transactions.ts'
 
 export function webWorld(): ClientWorld {

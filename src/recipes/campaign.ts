@@ -1,3 +1,4 @@
+import { onAbort } from '../client/http/transport/index.ts'
 import {
   type Bytes,
   type Client,
@@ -7,7 +8,6 @@ import {
   type RequestOptions,
   throwIfAborted,
 } from '../client/index.ts'
-import { onAbort } from '../http/index.ts'
 
 /** Leader election. The leader holds a lock, and so has its lease guarantee and its fencing token. */
 

@@ -1,6 +1,6 @@
 import { LIMITS } from '../base/index.ts'
+import { webTimers } from '../client/http/transport/index.ts'
 import type { Bytes, Client, RequestOptions } from '../client/index.ts'
-import { webTimers } from '../http/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 
 /** How long a counter keeps using compare-and-set before it tries `increment` again. */

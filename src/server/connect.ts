@@ -1,3 +1,4 @@
+import { type ClientTls, NodeWire } from '../client/http/node/index.ts'
 import {
   type Client,
   checkOptions,
@@ -6,7 +7,6 @@ import {
   RouterClient,
   toGatewayUrls,
 } from '../client/index.ts'
-import { type ClientTls, NodeWire } from '../http-node/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
 import { createRouter } from '../router/index.ts'
 import { discoverCluster, openNatsTransport, TransportError, type TransportErrorCode } from '../transport/index.ts'

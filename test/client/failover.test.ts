@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { HttpClient } from '../../src/client/index.ts'
-import { fetchWire } from '../../src/http/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
 

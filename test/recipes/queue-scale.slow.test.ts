@@ -1,7 +1,7 @@
 /** The cost of a job depends on neither the number of workers nor the backlog. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { webTimers } from '../../src/http/index.ts'
+import { webTimers } from '../../src/client/http/transport/index.ts'
 import { createCluster } from '../../src/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { countRequests } from './count-requests.ts'

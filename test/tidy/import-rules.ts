@@ -30,9 +30,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   store: { uses: ['base', 'chunks', 'shard-map', 'raft', 'machine', 'protocol', 'storage'], types: ['transport'] },
   placement: { uses: ['base', 'shard-map', 'machine', 'protocol', 'store'], types: ['transport'] },
   router: { uses: ['base', 'shard-map', 'machine', 'protocol'], types: ['transport'] },
-  http: { uses: [], types: ['base'] },
-  'http-node': { uses: ['http'] },
-  client: { uses: ['base', 'protocol', 'http'], types: ['shard-map', 'machine', 'router'] },
+  client: { uses: ['base', 'protocol'], types: ['shard-map', 'machine', 'router'] },
   executor: { uses: ['base', 'protocol', 'client'], types: ['shard-map', 'machine', 'router'] },
   gateway: { uses: ['base', 'chunks', 'shard-map', 'protocol'], types: ['router'] },
   subprocess: { uses: [] },
@@ -54,7 +52,6 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'router',
       'client',
       'executor',
-      'http-node',
       'gateway',
       'observe',
     ],
@@ -62,7 +59,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   /** The `abstract-level` adapter. No other component imports it. */
   level: { uses: ['base', 'protocol', 'server'], types: ['client'] },
   /** Application helpers built on `Client`. No other component imports them. */
-  recipes: { uses: ['base', 'http', 'protocol', 'client'] },
+  recipes: { uses: ['base', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
     uses: ['base', 'chunks', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
@@ -85,8 +82,6 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'testing',
       'client',
       'subprocess',
-      'http',
-      'http-node',
     ],
   },
   bench: { uses: ['src', 'recipes', 'base', 'subprocess'] },
@@ -96,11 +91,11 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
 export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   nats: ['transport', 'bench', 'tools'], // bench: the JetStream comparison; tools: migration from JetStream
   ioredis: ['tools', 'bench'],
-  '@msgpack/msgpack': ['machine', 'transport', 'gateway'], // machine and protocol: documents; transport: frames; gateway: request bodies
+  '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
   'classic-level': ['storage', 'tools'], // tools: the migration ledger
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
   piscina: ['storage'],
-  'eventsource-parser': ['http'],
+  'eventsource-parser': ['client'],
   '@hono/node-server': ['gateway'],
   hono: ['gateway'],
   zod: ['server', 'gateway'], // the schema of the configuration; the schemas of the OpenAPI document
@@ -170,17 +165,7 @@ function packageOf(specifier: string): string {
 
 const COMMAND_LINE = 'tools/program.ts'
 /** The modules that every command loads. */
-const LIGHT_FOLDERS = new Set([
-  'tools',
-  'base',
-  'protocol',
-  'http',
-  'http-node',
-  'chunks',
-  'client',
-  'shard-map',
-  'gateway/documents',
-])
+const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'client', 'chunks', 'shard-map', 'gateway/documents'])
 
 /** Client commands such as `flotilla get` must not load the server, to keep start-up fast. */
 export function heavyCommandLine({ sources }: Repository): string[] {

@@ -23,7 +23,7 @@ const CODE_RULES: readonly WordRule[] = [
     within: LIBRARY,
     except: {
       'src/server/': 'composition roots make the real clock',
-      'src/http/timers.ts': 'the clock adapter of the HTTP client, which must run without src/server',
+      'src/client/http/transport/timers.ts': 'the clock adapter of the HTTP client, which must run without src/server',
       'src/client/web-world.ts': 'the composition root of flotilla/client',
       'src/broker/system-clock.ts': 'a broker started on its own is its own composition root',
       'src/storage/directory/lock-holder.ts': 'tells a person when this process began; decides nothing',

@@ -1,5 +1,6 @@
 /** Adapts the shared HTTP transport to the CLI: failures become a `CliError` with an exit code and a next step. */
 import type { Clock } from '../../src/base/index.ts'
+import { type ClientTls, NodeWire } from '../../src/client/http/node/index.ts'
 import {
   type FailedAttempt,
   type HttpResponse,
@@ -7,8 +8,7 @@ import {
   NoResponseError,
   type ServerEvent,
   StreamRejectedError,
-} from '../../src/http/index.ts'
-import { type ClientTls, NodeWire } from '../../src/http-node/index.ts'
+} from '../../src/client/http/transport/index.ts'
 import { CliError, EXIT, errorOfProblem, outcomeCommand, type Problem, unknownOutcome } from './cli-error.ts'
 
 export interface ClientRequest {

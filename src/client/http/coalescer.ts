@@ -6,10 +6,10 @@
  * them is linearizable.
  */
 import { LIMITS, present, type Timer } from '../../base/index.ts'
-import { GRACE_MS, onAbort, webTimers } from '../../http/index.ts'
 import { type ErrorCode, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { CallContext, Operation } from '../backend.ts'
 import type { BatchResult } from '../types.ts'
+import { GRACE_MS, onAbort, webTimers } from './transport/index.ts'
 
 export type Coalescable = Operation<'get' | 'put' | 'increment' | 'delete'>
 export type Success = Extract<BatchResult, { readonly ok: true }>

@@ -1,10 +1,11 @@
 /** Opens a client of HTTP gateways, using only web-standard APIs. */
-import type { HttpWire } from '../../http/index.ts'
+
 import { invalidOption } from '../check-options.ts'
 import type { Client } from '../types.ts'
 import { randomName, webWorld } from '../web-world.ts'
 import type { HttpConnectOptions } from './connect-options.ts'
 import { HttpClient } from './http-client.ts'
+import type { HttpWire } from './transport/index.ts'
 
 /** Validates a comma-separated list of gateway URLs. */
 export function toGatewayUrls(text: string): string[] {

@@ -2,16 +2,6 @@
 
 import type { Key } from '../../../shard-map/index.ts'
 import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
-import {
-  fetchWire,
-  type HttpRequest,
-  type HttpResponse,
-  HttpTransport,
-  type HttpWire,
-  isUnavailable,
-  type Verdict,
-  webTimers,
-} from '../../http/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
@@ -32,6 +22,16 @@ import {
   toJsonTxn,
 } from './documents.ts'
 import { type Reply, responseError, sendIdempotent, sendOnce } from './requests.ts'
+import {
+  fetchWire,
+  type HttpRequest,
+  type HttpResponse,
+  HttpTransport,
+  type HttpWire,
+  isUnavailable,
+  type Verdict,
+  webTimers,
+} from './transport/index.ts'
 import { watchOverHttp } from './watch.ts'
 
 export interface HttpClientOptions extends BaseClientOptions {

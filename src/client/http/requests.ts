@@ -1,4 +1,6 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
+
+import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import {
   type HttpRequest,
   type HttpResponse,
@@ -7,8 +9,7 @@ import {
   NoResponseError,
   sleep,
   webTimers,
-} from '../../http/index.ts'
-import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+} from './transport/index.ts'
 
 export interface Reply {
   readonly response: HttpResponse

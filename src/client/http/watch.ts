@@ -1,4 +1,11 @@
 /** A watch over server-sent events. When a connection ends, it resumes after the last event, on any healthy gateway. */
+
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { invalid } from '../arguments.ts'
+import { throwIfAborted } from '../options.ts'
+import type { WatchEvent } from '../types.ts'
+import { bytesOf } from './documents.ts'
+import { problemError, responseError, transportError } from './requests.ts'
 import {
   type HttpTransport,
   NoResponseError,
@@ -6,13 +13,7 @@ import {
   StreamRejectedError,
   sleep,
   webTimers,
-} from '../../http/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid } from '../arguments.ts'
-import { throwIfAborted } from '../options.ts'
-import type { WatchEvent } from '../types.ts'
-import { bytesOf } from './documents.ts'
-import { problemError, responseError, transportError } from './requests.ts'
+} from './transport/index.ts'
 
 interface HttpWatch {
   readonly path: string

@@ -1,7 +1,7 @@
 /** A client confined to a key prefix. It shares its parent's connections, and the parent keeps no reference to it. */
 import { LIMITS } from '../../base/index.ts'
-import { onAbort } from '../../http/index.ts'
 import { invalid, requireBound, toBytes, toList } from '../arguments.ts'
+import { onAbort } from '../http/transport/index.ts'
 import { checkObject, toCallOptions } from '../options.ts'
 import type {
   AnyMachine,

@@ -1,3 +1,4 @@
+import { sleep, webTimers } from '../../client/http/transport/index.ts'
 import {
   type Bytes,
   type Client,
@@ -7,7 +8,6 @@ import {
   type RequestOptions,
   type Tx,
 } from '../../client/index.ts'
-import { sleep, webTimers } from '../../http/index.ts'
 import { requestOf, waitLinesOf, world } from '../coordination.ts'
 import { Counter } from '../counter.ts'
 import { Candidates } from './candidates.ts'

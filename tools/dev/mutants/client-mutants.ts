@@ -5,7 +5,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     id: 'resend a write after a proxy error',
     area: 'client',
-    file: 'src/http/transport.ts',
+    file: 'src/client/http/transport/transport.ts',
     before: "attempt.json?.outcome === 'none'",
     after: "attempt.json?.outcome !== 'unknown'",
     breaks: 'a write with an unknown outcome is not resent',
@@ -13,7 +13,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     id: 'resend a write after a broken connection',
     area: 'client',
-    file: 'src/http/transport.ts',
+    file: 'src/client/http/transport/transport.ts',
     before: "attempt.maybeSent ? 'failed' : 'rejected'",
     after: "'rejected'",
     breaks: 'a write with an unknown outcome is not resent',
@@ -21,7 +21,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     id: 'treat an unreachable host as a failure to connect',
     area: 'client',
-    file: 'src/http/fetch-wire.ts',
+    file: 'src/client/http/transport/fetch-wire.ts',
     before: " && syscall !== 'read'",
     after: '',
     breaks: 'a write with an unknown outcome is not resent',

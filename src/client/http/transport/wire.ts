@@ -1,4 +1,4 @@
-/** The port for one HTTP exchange. Its adapters are `fetchWire` and, in `src/http-node/`, `NodeWire`. */
+/** The port for one HTTP exchange. Its adapters are `fetchWire` and, in `src/client/http/node/`, `NodeWire`. */
 export interface HttpWire {
   /** Resolves when the response headers arrive. Both this promise and the body reject with `WireError`. */
   request(request: WireRequest): Promise<WireResponse>

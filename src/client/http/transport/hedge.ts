@@ -1,5 +1,5 @@
 /** Hedged requests. A hung server looks like a slow one, so the next is tried while the first is still pending. */
-import type { Timer } from '../base/index.ts'
+import type { Timer } from '../../../base/index.ts'
 import type { Timers } from './timers.ts'
 
 /**

@@ -11,7 +11,7 @@ import {
   WireError,
   type WireRequest,
   type WireResponse,
-} from '../http/index.ts'
+} from '../transport/index.ts'
 
 /** Certificates and keys in PEM format. Without `ca`, Node's certificate authorities are trusted. */
 export interface ClientTls {

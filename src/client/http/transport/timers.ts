@@ -1,5 +1,5 @@
 /** The transport's source of time. */
-import type { Clock } from '../base/index.ts'
+import type { Clock } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 
 export type Timers = Pick<Clock, 'nowMs' | 'after'>
