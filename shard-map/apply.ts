@@ -94,10 +94,10 @@ function replace(map: ShardMap, before: readonly Shard[], after: readonly Shard[
     const [problem] = shardProblems(shard)
     if (problem !== undefined) return refuse('invalid', problem)
   }
-  const place = map.shards.indexOf(before[0] as Shard)
-  if (place < 0) return refuse('invalid', 'the placement shard has no range')
+  const index = map.shards.indexOf(before[0] as Shard)
+  if (index < 0) return refuse('invalid', 'the placement shard has no range')
   const shards = [...map.shards]
-  shards.splice(place, before.length, ...after)
+  shards.splice(index, before.length, ...after)
   return { ok: true, map: { ...map, version: map.version + 1, shards } }
 }
 

@@ -72,7 +72,7 @@ function merged<Id, Item extends { readonly id: Id }>(
   changed: readonly Item[],
   removed: readonly Id[],
 ): Item[] {
-  const gone = new Set<Id>(removed)
-  for (const item of changed) gone.add(item.id)
-  return [...before.filter((item) => !gone.has(item.id)), ...changed]
+  const removedIds = new Set<Id>(removed)
+  for (const item of changed) removedIds.add(item.id)
+  return [...before.filter((item) => !removedIds.has(item.id)), ...changed]
 }

@@ -88,8 +88,8 @@ export function locate(map: ShardMap, key: Key): Shard | undefined {
 export function covering(map: ShardMap, start: Key, end: Key | undefined): readonly Shard[] {
   if (end !== undefined && end <= start) return []
   const found: Shard[] = []
-  for (let place = Math.max(0, shardPosition(map.shards, start)); place < map.shards.length; place++) {
-    const shard = map.shards[place] as Shard
+  for (let index = Math.max(0, shardPosition(map.shards, start)); index < map.shards.length; index++) {
+    const shard = map.shards[index] as Shard
     if (end !== undefined && shard.start >= end) break
     if (shardOverlaps(shard, start, end)) found.push(shard)
   }

@@ -95,33 +95,33 @@ function classifyReport(map: ShardMap, report: Shard, ids: ReadonlySet<ShardId>)
   }
   if (report.id === PLACEMENT_SHARD) return 'news'
   if (map.shards.length === 0) return refuse('not-bootstrapped', 'the cluster has no shards yet')
-  const rival = covering(map, report.start, report.end).find(
+  const conflicting = covering(map, report.start, report.end).find(
     (shard) => !ids.has(shard.id) && shard.epoch.range >= report.epoch.range,
   )
-  if (rival === undefined) return 'news'
+  if (conflicting === undefined) return 'news'
   return refuse(
     'overlap',
-    `shard ${report.id} overlaps shard ${rival.id}, which is at range epoch ${rival.epoch.range}`,
+    `shard ${report.id} overlaps shard ${conflicting.id}, which is at range epoch ${conflicting.epoch.range}`,
   )
 }
 
 /** Merges new descriptors into the list. Returns the same list if there are none. */
-function mergeReports(shards: readonly Shard[], news: readonly Shard[]): readonly Shard[] | Refusal {
-  if (news.length === 0) return shards
-  const byId = new Map(news.map((shard) => [shard.id, shard]))
-  if (byId.size !== news.length) return refuse('invalid', 'the report contains a shard twice')
+function mergeReports(shards: readonly Shard[], newer: readonly Shard[]): readonly Shard[] | Refusal {
+  if (newer.length === 0) return shards
+  const byId = new Map(newer.map((shard) => [shard.id, shard]))
+  if (byId.size !== newer.length) return refuse('invalid', 'the report contains a shard twice')
   const fastPath = sameRanges(shards, byId)
   if (fastPath !== undefined) return fastPath
   const kept: Shard[] = []
   for (const shard of shards) {
     if (byId.has(shard.id)) continue
-    const above = news.filter((report) => shardOverlaps(report, shard.start, shard.end))
-    const rival = above.find((report) => report.epoch.range <= shard.epoch.range)
-    if (rival !== undefined) return refuse('overlap', `shard ${rival.id} overlaps shard ${shard.id}`)
+    const above = newer.filter((report) => shardOverlaps(report, shard.start, shard.end))
+    const conflicting = above.find((report) => report.epoch.range <= shard.epoch.range)
+    if (conflicting !== undefined) return refuse('overlap', `shard ${conflicting.id} overlaps shard ${shard.id}`)
     const rest = remainder(shard, above)
     if (rest !== undefined) kept.push(rest)
   }
-  return covered([...kept, ...news])
+  return covered([...kept, ...newer])
 }
 
 /** Sorts the shards and checks that they cover every key exactly once. */
@@ -156,10 +156,10 @@ function remainder(shard: Shard, above: readonly Shard[]): Shard | undefined {
   if (above.length === 0) return shard
   const { epoch } = shard
   const isFirst = epoch.membership === 1 && epoch.range === 1
-  return piece(isFirst ? { ...shard, epoch: { membership: 1, range: 0 } } : shard, above)
+  return fragment(isFirst ? { ...shard, epoch: { membership: 1, range: 0 } } : shard, above)
 }
 
-function piece(shard: Shard, above: readonly Shard[]): Shard | undefined {
+function fragment(shard: Shard, above: readonly Shard[]): Shard | undefined {
   const ordered = [...above].sort((a, b) => (a.start < b.start ? -1 : 1))
   const first = ordered[0] as Shard
   const last = ordered.at(-1) as Shard

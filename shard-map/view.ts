@@ -22,8 +22,8 @@ export function withShard(view: ShardMap, shard: Shard): ShardMap {
   }
   const first = Math.max(0, shardPosition(view.shards, shard.start))
   const replaced: Shard[] = []
-  for (let place = first; place < view.shards.length; place++) {
-    const other = view.shards[place] as Shard
+  for (let index = first; index < view.shards.length; index++) {
+    const other = view.shards[index] as Shard
     if (!shardOverlaps(other, shard.start, shard.end)) break
     const isOlder =
       other.id === shard.id
@@ -35,10 +35,10 @@ export function withShard(view: ShardMap, shard: Shard): ShardMap {
   const [lowest] = replaced
   const highest = replaced.at(-1)
   if (lowest === undefined || highest === undefined) return view
-  const pieces: Shard[] = [shard]
-  if (lowest.start < shard.start) pieces.unshift({ ...lowest, end: shard.start })
+  const fragments: Shard[] = [shard]
+  if (lowest.start < shard.start) fragments.unshift({ ...lowest, end: shard.start })
   if (shard.end !== undefined && (highest.end === undefined || shard.end < highest.end)) {
-    pieces.push({ ...highest, start: shard.end })
+    fragments.push({ ...highest, start: shard.end })
   }
-  return { ...view, shards: view.shards.toSpliced(first, replaced.length, ...pieces) }
+  return { ...view, shards: view.shards.toSpliced(first, replaced.length, ...fragments) }
 }

@@ -82,8 +82,8 @@ export function planLeaderBalance(input: LeaderBalanceInput): readonly PlannedTr
     if (next === undefined) break
     plan.push(next)
     const list = movable.get(next.from) ?? []
-    const place = list.findIndex((shard) => shard.shard === next.shard)
-    list.splice(place, 1)
+    const index = list.findIndex((shard) => shard.shard === next.shard)
+    list.splice(index, 1)
     leaders.set(next.from, count(state, next.from) - 1)
     leaders.set(next.to, count(state, next.to) + 1)
   }

@@ -81,7 +81,7 @@ export function planBootstrap(options: {
 /** Selects the stores for each shard and tracks the replica count per store. */
 class ReplicaChooser {
   readonly #stores: readonly StoreInfo[]
-  readonly #given = new Map<StoreInfo, number>()
+  readonly #assigned = new Map<StoreInfo, number>()
 
   constructor(stores: readonly StoreInfo[]) {
     this.#stores = stores
@@ -97,12 +97,12 @@ class ReplicaChooser {
         chosen.length === 0 ? candidates[0] : candidates.reduce((a, b) => (this.#isBetter(b, a, chosen) ? b : a))
       chosen.push(best as StoreInfo)
     }
-    for (const store of chosen) this.#given.set(store, this.#replicasOf(store) + 1)
+    for (const store of chosen) this.#assigned.set(store, this.#replicasOf(store) + 1)
     return chosen
   }
 
   #replicasOf(store: StoreInfo): number {
-    return this.#given.get(store) ?? 0
+    return this.#assigned.get(store) ?? 0
   }
 
   #isBetter(a: StoreInfo, b: StoreInfo, chosen: readonly StoreInfo[]): boolean {
@@ -127,8 +127,8 @@ function preferenceOrder(stores: readonly StoreInfo[], shard: number, replicas: 
   )
   // Copysets start at every `stride`th store. The stores in between lead on later laps.
   const stride = greatestCommonDivisor(stores.length, replicas)
-  const lap = Math.floor((shard * stride) / stores.length)
-  return [...rotate(ring.slice(0, replicas), lap % stride), ...ring.slice(replicas)]
+  const cycle = Math.floor((shard * stride) / stores.length)
+  return [...rotate(ring.slice(0, replicas), cycle % stride), ...ring.slice(replicas)]
 }
 
 function rotate(stores: readonly StoreInfo[], by: number): StoreInfo[] {

@@ -45,13 +45,13 @@ function boundaryAt(share: number, tolerance: number): Key {
   let width = 1
   for (;;) {
     let below = 0
-    let place = 0
+    let index = 0
     // Find the character whose interval contains the remaining fraction.
-    while (place < ALPHABET.length - 1 && below + weightAt(place) <= rest) below += weightAt(place++)
-    const slice = weightAt(place)
-    const here = String.fromCharCode((ALPHABET[place] as Weighted).code)
+    while (index < ALPHABET.length - 1 && below + weightAt(index) <= rest) below += weightAt(index++)
+    const slice = weightAt(index)
+    const here = String.fromCharCode((ALPHABET[index] as Weighted).code)
     if ((rest - below) * width <= tolerance) return key + here
-    const next = ALPHABET[place + 1]
+    const next = ALPHABET[index + 1]
     if (next !== undefined && (below + slice - rest) * width <= tolerance) return key + String.fromCharCode(next.code)
     key += here
     rest = (rest - below) / slice
@@ -59,6 +59,6 @@ function boundaryAt(share: number, tolerance: number): Key {
   }
 }
 
-function weightAt(place: number): number {
-  return (ALPHABET[place] as Weighted).weight / WEIGHT_SUM
+function weightAt(index: number): number {
+  return (ALPHABET[index] as Weighted).weight / WEIGHT_SUM
 }

@@ -2,7 +2,7 @@
  * Target selection for mandatory moves such as repair and drain: the store with the best isolation, then the emptiest.
  * The balancing schedulers choose their own targets.
  */
-import { canTakeLeader, canTakeReplica, couldHold, isLowOnDisk, leaderWeight } from './eligibility.ts'
+import { canTakeLeader, canTakeReplica, isEligibleHost, isLowOnDisk, leaderWeight } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { sharingOf, sharingWith } from './isolation.ts'
 import { type PlanRefusal, refusePlan } from './operators/operator.ts'
@@ -26,7 +26,7 @@ export function chooseTarget(
   let bestSharing = Number.POSITIVE_INFINITY
   let leastSharing = Number.POSITIVE_INFINITY
   for (const store of planning.targets) {
-    if (!couldHold(store, entry, settings)) continue
+    if (!isEligibleHost(store, entry, settings)) continue
     const sharing = sharingWith(store, staying)
     leastSharing = Math.min(leastSharing, sharing)
     if (sharing >= bestSharing || !canTakeReplica(store, entry, settings)) continue
@@ -67,8 +67,8 @@ function noTarget({ index }: Planning, entry: IndexedShard): PlanRefusal {
     stores++
     if (isAccepting(store) && !entry.stores.includes(store)) accepting++
   }
-  const why = accepting === 0 ? 'no other store is up' : `the ${accepting} other stores are busy or full`
-  return refusePlan('no-target', `no store can take a replica of shard ${entry.shard.id}: ${why}`, {
+  const reason = accepting === 0 ? 'no other store is up' : `the ${accepting} other stores are busy or full`
+  return refusePlan('no-target', `no store can take a replica of shard ${entry.shard.id}: ${reason}`, {
     stores,
     accepting,
   })

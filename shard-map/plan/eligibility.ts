@@ -23,7 +23,7 @@ export function replicaProblem(
   if (shard.stores.includes(store)) {
     return refusePlan('already-there', `store ${store.id} already has a replica of shard ${shard.shard.id}`)
   }
-  if (!hasRoom(store, shard.statistics.bytes, settings)) {
+  if (!hasFreeSpace(store, shard.statistics.bytes, settings)) {
     const { availableBytes, capacityBytes } = store.statistics
     return refusePlan(
       'no-room',
@@ -35,7 +35,7 @@ export function replicaProblem(
 }
 
 /** Whether the store keeps its minimum free space after receiving `bytes` and all replicas in transit. */
-export function hasRoom(store: IndexedStore, bytes: number, settings: PlanSettings): boolean {
+export function hasFreeSpace(store: IndexedStore, bytes: number, settings: PlanSettings): boolean {
   const { availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
   if (capacityBytes === 0) return true
   return (
@@ -45,7 +45,7 @@ export function hasRoom(store: IndexedStore, bytes: number, settings: PlanSettin
 
 /**
  * Whether replicas should move off the store to free disk space. The threshold lies between the reserve at which writes
- * are rejected and the threshold of `hasRoom`, which provides hysteresis. Departing replicas count as freed.
+ * are rejected and the threshold of `hasFreeSpace`, which provides hysteresis. Departing replicas count as freed.
  */
 export function isLowOnDisk(store: IndexedStore, settings: PlanSettings): boolean {
   const { state, liveness, availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
@@ -74,8 +74,8 @@ export function balancingLimit({ hasUrgentCopies }: { readonly hasUrgentCopies: 
 
 /** Returns the reason why the store's replica cannot become leader, if any. */
 export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRefusal | undefined {
-  const place = shard.stores.indexOf(store)
-  const role = shard.shard.replicas[place]?.role
+  const index = shard.stores.indexOf(store)
+  const role = shard.shard.replicas[index]?.role
   if (role === undefined) return refusePlan('not-there', `store ${store.id} has no replica of shard ${shard.shard.id}`)
   if (role !== 'voter' && role !== 'incoming') {
     return refusePlan('not-a-voter', `the replica of shard ${shard.shard.id} on store ${store.id} is not a voter`)
@@ -95,8 +95,8 @@ export function leaderProblem(store: IndexedStore, shard: IndexedShard): PlanRef
 }
 
 /** Whether a scheduler could place the replica here, ignoring limits. Builds no message, so it suits long searches. */
-export function couldHold(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
-  return isAccepting(store) && !shard.stores.includes(store) && hasRoom(store, shard.statistics.bytes, settings)
+export function isEligibleHost(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
+  return isAccepting(store) && !shard.stores.includes(store) && hasFreeSpace(store, shard.statistics.bytes, settings)
 }
 
 /** Whether the store is below its limits on concurrent operators and snapshots. */
@@ -109,7 +109,7 @@ export function isWithinLimits(store: IndexedStore, { limits }: PlanSettings): b
 }
 
 export function canTakeReplica(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
-  return isWithinLimits(store, settings) && couldHold(store, shard, settings)
+  return isWithinLimits(store, settings) && isEligibleHost(store, shard, settings)
 }
 
 /** Whether a scheduler may transfer leadership to the store, considering both constraints and limits. */
@@ -123,8 +123,8 @@ export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings
 }
 
 /** Whether the store takes part in balancing: it accepts replicas and has free space. */
-export function takesPartInBalancing(store: IndexedStore, settings: PlanSettings): boolean {
-  return isAccepting(store) && hasRoom(store, 0, settings)
+export function participatesInBalancing(store: IndexedStore, settings: PlanSettings): boolean {
+  return isAccepting(store) && hasFreeSpace(store, 0, settings)
 }
 
 /**

@@ -3,7 +3,7 @@
  * decision with the reason. The placement driver keeps the history of past decisions.
  */
 import type { ShardId, StoreId } from '../types.ts'
-import { hasRoom, isLowOnDisk } from './eligibility.ts'
+import { hasFreeSpace, isLowOnDisk } from './eligibility.ts'
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
 import { type Decision, type Plan, refusePlan, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
@@ -93,8 +93,8 @@ export function explainStore(
 function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
   const { scheduler, action, reason } = decision
   if (paused?.has(scheduler) !== true) return decision
-  const besides = action === null ? `in addition, ${reason}` : `otherwise it would act (${action}), because: ${reason}`
-  return { ...decision, action: null, reason: `scheduler ${scheduler} is paused; ${besides}` }
+  const suffix = action === null ? `in addition, ${reason}` : `otherwise it would act (${action}), because: ${reason}`
+  return { ...decision, action: null, reason: `scheduler ${scheduler} is paused; ${suffix}` }
 }
 
 function unavailabilityText({ statistics: { state, liveness } }: IndexedStore): string {
@@ -108,12 +108,12 @@ function unavailabilityText({ statistics: { state, liveness } }: IndexedStore): 
 function replicasOf(planning: Planning, store: IndexedStore): readonly Plan[] {
   const { settings } = planning
   if (isLowOnDisk(store, settings)) return [reliefPlan(planning, store)]
-  if (!hasRoom(store, 0, settings)) return [withoutRoom(store)]
+  if (!hasFreeSpace(store, 0, settings)) return [lowDiskReason(store)]
   const balance = new ReplicaBalance(planning)
   return [nextMoveFrom(balance, store, 'replicas'), nextMoveFrom(balance, store, 'bytes')]
 }
 
-function withoutRoom({ id, statistics: { availableBytes, capacityBytes } }: IndexedStore): Plan {
+function lowDiskReason({ id, statistics: { availableBytes, capacityBytes } }: IndexedStore): Plan {
   const free = Math.floor((availableBytes / capacityBytes) * 100)
   const message = `the disk of store ${id} has ${free} % free: it keeps its replicas but receives no new ones`
   return refusePlan('no-room', message, { availableBytes, capacityBytes })
@@ -137,7 +137,7 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
   for (const store of stores) {
     for (const amount of ['replicas', 'bytes'] as const) {
       const { state, liveness } = store.statistics
-      if (state !== 'up' || liveness !== 'up' || !hasRoom(store, 0, planning.settings)) continue
+      if (state !== 'up' || liveness !== 'up' || !hasFreeSpace(store, 0, planning.settings)) continue
       const plan = balance.plan(store, amount, 'trade')
       if (plan.ok && plan.operator.shard === shard.id) return plan
       if (plan.ok)

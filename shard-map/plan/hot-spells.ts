@@ -8,48 +8,48 @@ import { Heat } from './heat.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
 /** After this time, rates that started rising together have converged to within the hot threshold. */
-const LASTING_MS = 5_000
+const SUSTAINED_MS = 5_000
 /** Caps the time credited between two samples, because the load during a longer gap is unknown. */
 const SAMPLE_GAP_MS_MAX = 1_500
 /** If the load drops to this fraction of its peak, it is already falling, and the timer restarts. */
-const FADED = 2 / 3
+const DECAYED_RATIO = 2 / 3
 
-interface Spell {
-  readonly lastedMs: number
+interface HotPeriod {
+  readonly durationMs: number
   readonly peak: number
 }
 
 export class HotSpells {
-  #spells = new Map<StoreId, Spell>()
+  #periods = new Map<StoreId, HotPeriod>()
   #sampledMs = Number.NEGATIVE_INFINITY
 
   /** Samples the load of all stores. Call this before each planning round. */
   look(index: PlacementIndex, nowMs: number): void {
     const heat = new Heat(index)
     const elapsedMs = Math.max(0, Math.min(SAMPLE_GAP_MS_MAX, nowMs - this.#sampledMs))
-    const spells = new Map<StoreId, Spell>()
+    const periods = new Map<StoreId, HotPeriod>()
     for (const store of index.stores()) {
       if (heat.excess(store, 'ops') <= 0 && heat.excess(store, 'writes') <= 0) continue
       const load = store.planned.ops + store.planned.writes
-      const before = this.#spells.get(store.id)
-      const continues = before !== undefined && load > before.peak * FADED
-      spells.set(
+      const before = this.#periods.get(store.id)
+      const continues = before !== undefined && load > before.peak * DECAYED_RATIO
+      periods.set(
         store.id,
         continues
-          ? { lastedMs: before.lastedMs + elapsedMs, peak: Math.max(load, before.peak) }
-          : { lastedMs: 0, peak: load },
+          ? { durationMs: before.durationMs + elapsedMs, peak: Math.max(load, before.peak) }
+          : { durationMs: 0, peak: load },
       )
     }
-    this.#spells = spells
+    this.#periods = periods
     this.#sampledMs = nowMs
   }
 
   /** Whether the store was hot in every sample for at least five seconds. */
   hasLasted(store: StoreId): boolean {
-    return (this.#spells.get(store)?.lastedMs ?? 0) >= LASTING_MS
+    return (this.#periods.get(store)?.durationMs ?? 0) >= SUSTAINED_MS
   }
 
   forgetAll(): void {
-    this.#spells.clear()
+    this.#periods.clear()
   }
 }

@@ -3,14 +3,14 @@
  * three replicas in three zones, each zone holds one replica of every shard, however many stores it has. Without the
  * caps, balancing would aim for a distribution that isolation forbids.
  */
-import { leaderWeight, takesPartInBalancing } from './eligibility.ts'
+import { leaderWeight, participatesInBalancing } from './eligibility.ts'
 import { type Dimension, type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
 /** The ideal replicas per shard for each store in balancing. The sum is the replication factor where possible. */
 export function replicaShares(index: PlacementIndex): ReadonlyMap<IndexedStore, number> {
   const { settings } = index
-  const stores = [...index.stores()].filter((store) => takesPartInBalancing(store, settings))
+  const stores = [...index.stores()].filter((store) => participatesInBalancing(store, settings))
   const shares = new Map<IndexedStore, number>()
   share(stores, settings.replicas, settings.replicas, 0, settings.isolationLabels.length, shares)
   return shares

@@ -75,11 +75,11 @@ export function isMovable(entry: IndexedShard): boolean {
 /** Whether the shard is in the cooldown that follows a replica move or leadership transfer. */
 export function isInCooldown(
   { statistics }: IndexedShard,
-  what: 'replica' | 'leader',
+  kind: 'replica' | 'leader',
   nowMs: number,
   { balance }: PlanSettings,
 ): boolean {
-  const lastMs = what === 'replica' ? statistics.lastMoveMs : statistics.lastTransferMs
+  const lastMs = kind === 'replica' ? statistics.lastMoveMs : statistics.lastTransferMs
   return lastMs !== undefined && nowMs - lastMs < balance.restMs
 }
 

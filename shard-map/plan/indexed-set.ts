@@ -4,30 +4,30 @@
  */
 export class IndexedSet<T> {
   readonly #members: T[] = []
-  readonly #places = new Map<T, number>()
+  readonly #positions = new Map<T, number>()
 
   get size(): number {
     return this.#members.length
   }
 
   has(member: T): boolean {
-    return this.#places.has(member)
+    return this.#positions.has(member)
   }
 
   add(member: T): void {
-    if (this.#places.has(member)) return
-    this.#places.set(member, this.#members.length)
+    if (this.#positions.has(member)) return
+    this.#positions.set(member, this.#members.length)
     this.#members.push(member)
   }
 
   delete(member: T): void {
-    const place = this.#places.get(member)
-    if (place === undefined) return
-    this.#places.delete(member)
+    const index = this.#positions.get(member)
+    if (index === undefined) return
+    this.#positions.delete(member)
     const last = this.#members.pop() as T
     if (last === member) return
-    this.#members[place] = last
-    this.#places.set(last, place)
+    this.#members[index] = last
+    this.#positions.set(last, index)
   }
 
   /**
@@ -36,20 +36,20 @@ export class IndexedSet<T> {
    */
   *some(max: number, turn: number): Generator<T> {
     const size = this.#members.length
-    let place = this.#start(max, turn)
+    let index = this.#start(max, turn)
     for (let seen = 0; seen < max && seen < size; seen++) {
-      yield this.#members[place] as T
-      place = place + 1 === size ? 0 : place + 1
+      yield this.#members[index] as T
+      index = index + 1 === size ? 0 : index + 1
     }
   }
 
   /** Like `some`, but without an allocation per member. */
   visitSome(max: number, turn: number, visit: (member: T) => void): void {
     const size = this.#members.length
-    let place = this.#start(max, turn)
+    let index = this.#start(max, turn)
     for (let seen = 0; seen < max && seen < size; seen++) {
-      visit(this.#members[place] as T)
-      place = place + 1 === size ? 0 : place + 1
+      visit(this.#members[index] as T)
+      index = index + 1 === size ? 0 : index + 1
     }
   }
 

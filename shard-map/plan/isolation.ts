@@ -44,15 +44,15 @@ export function sharingMin(stores: Iterable<IndexedStore>, replicas: number, lev
   }
   let sharing = 0
   for (let level = 0; level < levels; level++) {
-    const places = (values[level]?.size ?? 0) + (unlabelled[level] ?? 0)
-    sharing = sharing * LEVEL + pairsMin(replicas, places)
+    const domains = (values[level]?.size ?? 0) + (unlabelled[level] ?? 0)
+    sharing = sharing * LEVEL + pairsMin(replicas, domains)
   }
   return sharing
 }
 
-function pairsMin(replicas: number, places: number): number {
-  if (places === 0) return 0
-  const each = Math.floor(replicas / places)
-  const more = replicas % places
-  return (more * (each + 1) * each + (places - more) * each * (each - 1)) / 2
+function pairsMin(replicas: number, domains: number): number {
+  if (domains === 0) return 0
+  const each = Math.floor(replicas / domains)
+  const more = replicas % domains
+  return (more * (each + 1) * each + (domains - more) * each * (each - 1)) / 2
 }

@@ -154,7 +154,7 @@ export class PlacementIndex {
       list(entry)
       this.#classSharing(entry)
     }
-    this.#place(entry)
+    this.#computePlanned(entry)
     this.#count(entry, 1)
     this.#class(entry)
   }
@@ -196,12 +196,12 @@ export class PlacementIndex {
     if (entry === undefined) return
     this.#count(entry, -1)
     entry.operator = operator
-    this.#place(entry)
+    this.#computePlanned(entry)
     this.#count(entry, 1)
   }
 
   /** Computes the stores and amounts charged for the shard. */
-  #place(entry: ShardEntry): void {
+  #computePlanned(entry: ShardEntry): void {
     const influence = entry.operator?.influence.find(({ shard }) => shard === entry.shard.id)
     entry.plannedStores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
     put(this.#merging, entry, influence?.replicas.length === 0)

@@ -133,8 +133,8 @@ export class Planning {
     refusal?: PlanRefusalCode,
   ): void {
     this.#declined.set(scheduler, (this.#declined.get(scheduler) ?? 0) + 1)
-    const why = refusal === undefined ? {} : { refusal }
-    this.#decisions.push({ scheduler, ...subject, action: null, ...why, reason, numbers })
+    const cause = refusal === undefined ? {} : { refusal }
+    this.#decisions.push({ scheduler, ...subject, action: null, ...cause, reason, numbers })
   }
 
   /** Restores the index and returns the results of the round. */

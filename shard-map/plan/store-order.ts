@@ -31,17 +31,17 @@ export class StoreOrder {
     if (before === undefined) return
     const rank = this.#rank(store)
     if (before === rank) return
-    const from = this.#placeOf(store, before)
+    const from = this.#positionOf(store, before)
     this.#stores.splice(from, 1)
     this.#ranks.splice(from, 1)
-    const to = this.#placeOf(store, rank)
+    const to = this.#positionOf(store, rank)
     this.#stores.splice(to, 0, store)
     this.#ranks.splice(to, 0, rank)
     this.#rankOf.set(store, rank)
   }
 
   /** Binary search for the store's position or insertion point. */
-  #placeOf(store: IndexedStore, rank: number): number {
+  #positionOf(store: IndexedStore, rank: number): number {
     let low = 0
     let high = this.#stores.length
     while (low < high) {

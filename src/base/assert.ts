@@ -15,8 +15,8 @@ export function assert(condition: unknown, message: string): asserts condition {
 }
 
 /** Asserts that `value` is neither undefined nor null, and returns it. */
-export function present<T>(value: T | undefined | null, what: string): T {
-  if (value === undefined || value === null) throw new AssertionFailure(`${what} is missing`)
+export function present<T>(value: T | undefined | null, description: string): T {
+  if (value === undefined || value === null) throw new AssertionFailure(`${description} is missing`)
   return value
 }
 

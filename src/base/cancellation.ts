@@ -23,8 +23,8 @@ export class Cancellation implements CancelSignal {
   }
 
   removeEventListener(_type: 'abort', listener: () => void): void {
-    const place = this.#listeners.indexOf(listener)
-    if (place >= 0) removeAt(this.#listeners, place)
+    const index = this.#listeners.indexOf(listener)
+    if (index >= 0) removeAt(this.#listeners, index)
   }
 
   abort(): void {

@@ -32,7 +32,7 @@ export const FORMAT_LIFETIMES = 2
 /** Adds the change history for watches. */
 export const FORMAT_WATCH = 3
 /** Adds deduplication records for idempotent writes. */
-export const FORMAT_OUTCOMES = 4
+export const FORMAT_DEDUP = 4
 /** Adds single-shard transactions with read-set validation. */
 export const FORMAT_TRANSACTIONS = 5
 /** Adds locks and write intents for cross-shard transactions. */
@@ -49,7 +49,7 @@ export const FORMAT_READ_LIMIT = 9
 export const FORMAT_READ = Math.max(
   FORMAT_LIFETIMES,
   FORMAT_WATCH,
-  FORMAT_OUTCOMES,
+  FORMAT_DEDUP,
   FORMAT_TRANSACTIONS,
   FORMAT_LOCKS,
   FORMAT_REVISIONS,

@@ -12,7 +12,7 @@ export const DISK_STATES = ['ample', 'filling', 'full', 'exhausted'] as const
 
 export type DiskState = (typeof DISK_STATES)[number]
 
-export interface DiskFigures {
+export interface DiskStats {
   readonly capacityBytes: number
   /** Free space available to the store. */
   readonly availableBytes: number
@@ -22,6 +22,6 @@ export interface DiskFigures {
 }
 
 /** Returns whether free space is below the reserve. */
-export function isShortOfRoom(state: DiskState): boolean {
+export function isBelowReserve(state: DiskState): boolean {
   return state === 'full' || state === 'exhausted'
 }

@@ -14,11 +14,11 @@ export { abortSignalOf, Cancellation, type CancelSignal } from './cancellation.t
 export { alignedDelayMs, type Clock, type Random, type Timer } from './clock.ts'
 export {
   type ClusterTime,
+  FORMAT_DEDUP,
   FORMAT_EXTENDED,
   FORMAT_FIRST,
   FORMAT_LIFETIMES,
   FORMAT_LOCKS,
-  FORMAT_OUTCOMES,
   FORMAT_READ,
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
@@ -29,7 +29,7 @@ export {
 } from './cluster-time.ts'
 export { contentHash } from './content-hash.ts'
 export { DEFAULTS } from './defaults.ts'
-export { DISK_STATES, type DiskFigures, type DiskState, isShortOfRoom } from './disk-state.ts'
+export { DISK_STATES, type DiskState, type DiskStats, isBelowReserve } from './disk-state.ts'
 export { durationToMs, formatDurationMs } from './duration.ts'
 export { EVENT_CATALOGUE, type EventDefinition, type EventFamily, type EventType } from './event-catalogue.ts'
 export {
@@ -60,14 +60,14 @@ export { extended, joinWords, unboxed } from './shapes.ts'
 export { needsShellExpansion } from './shell-path.ts'
 export {
   escapeKey,
+  isIntentRow,
   isSideRow,
-  isStagedRow,
-  kindOfSideRow,
+  METADATA_INTENT,
+  METADATA_ROWS,
+  METADATA_TXN_RECORD,
+  metadataKindOf,
   ownerOfRow,
-  SIDE_ROW_DECISION,
   SIDE_ROW_OUTCOME,
-  SIDE_ROW_STAGED,
-  SIDE_ROWS,
   sideRowOf,
 } from './side-rows.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'

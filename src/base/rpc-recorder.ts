@@ -22,7 +22,7 @@ export interface RpcRecorder {
    * `index` is the last entry index, the snapshot or response index, the read round id, or 0. `failed` means that a
    * request could not be sent or that a response is a rejection.
    */
-  note(
+  record(
     kind: RpcKind,
     peer: string,
     group: number,

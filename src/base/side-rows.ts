@@ -2,26 +2,26 @@
  * Keys of per-key metadata rows (side rows). They sort by their user key, so they move with it in splits, merges and
  * snapshots. `data-keys.ts` in `src/storage/` describes the complete key layout.
  */
-export const SIDE_ROWS = '\u0100'
-const SIDE_ROWS_UNIT = SIDE_ROWS.charCodeAt(0)
+export const METADATA_ROWS = '\u0100'
+const METADATA_ROWS_UNIT = METADATA_ROWS.charCodeAt(0)
 
 /** Row kinds, from 1 to 254. They are stored on disk, so never reuse a number. */
-export const SIDE_ROW_STAGED = 1
+export const METADATA_INTENT = 1
 export const SIDE_ROW_OUTCOME = 2
-export const SIDE_ROW_DECISION = 4
+export const METADATA_TXN_RECORD = 4
 
 /** Builds a row key. `id` is a Latin-1 byte string that distinguishes rows of the same kind. */
 export function sideRowOf(key: string, kind: number, id: string): string {
-  return `${SIDE_ROWS}${escapeKey(key)}\0${String.fromCharCode(kind)}${id}`
+  return `${METADATA_ROWS}${escapeKey(key)}\0${String.fromCharCode(kind)}${id}`
 }
 
 export function isSideRow(row: string): boolean {
-  return row.charCodeAt(0) === SIDE_ROWS_UNIT
+  return row.charCodeAt(0) === METADATA_ROWS_UNIT
 }
 
 /** Returns whether the row is a write intent. Intents are usually deleted within milliseconds. */
-export function isStagedRow(row: string): boolean {
-  return isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_STAGED
+export function isIntentRow(row: string): boolean {
+  return isSideRow(row) && metadataKindOf(row) === METADATA_INTENT
 }
 
 export function escapeKey(key: string): string {
@@ -36,7 +36,7 @@ export function ownerOfRow(row: string): string {
   return owner.includes('\0') ? owner.replaceAll('\0\u00ff', '\0') : owner
 }
 
-export function kindOfSideRow(row: string): number {
+export function metadataKindOf(row: string): number {
   return row.charCodeAt(ownerEnd(row) + 1)
 }
 

@@ -10,12 +10,12 @@ export interface TextForm {
   readonly markBytes: number
 }
 
-/** A decoding error. `why` completes a sentence that starts with "line N". */
+/** A decoding error. `reason` completes a sentence that starts with "line N". */
 export interface DecodeError {
   readonly ok: false
   /** One-based line number. */
   readonly line: number
-  readonly why: string
+  readonly reason: string
 }
 
 export type DecodedText = { readonly ok: true; readonly text: string } | DecodeError
@@ -37,12 +37,12 @@ const BINARY_FORMS: readonly (readonly [begins: readonly number[], is: string])[
  * §5.2). Assumes UTF-8 otherwise.
  */
 export function textFormOf(head: Uint8Array): TextForm | DecodeError {
-  const begins = (bytes: readonly number[]): boolean => bytes.every((byte, index) => head[index] === byte)
-  const binary = BINARY_FORMS.find(([bytes]) => begins(bytes))
-  if (binary !== undefined) return { ok: false, line: 1, why: `is not text: the file is ${binary[1]}` }
-  if (begins([0xef, 0xbb, 0xbf])) return { encoding: 'utf-8', markBytes: 3 }
-  if (begins([0xff, 0xfe])) return { encoding: 'utf-16le', markBytes: 2 }
-  if (begins([0xfe, 0xff])) return { encoding: 'utf-16be', markBytes: 2 }
+  const startsWith = (bytes: readonly number[]): boolean => bytes.every((byte, index) => head[index] === byte)
+  const binary = BINARY_FORMS.find(([bytes]) => startsWith(bytes))
+  if (binary !== undefined) return { ok: false, line: 1, reason: `is not text: the file is ${binary[1]}` }
+  if (startsWith([0xef, 0xbb, 0xbf])) return { encoding: 'utf-8', markBytes: 3 }
+  if (startsWith([0xff, 0xfe])) return { encoding: 'utf-16le', markBytes: 2 }
+  if (startsWith([0xfe, 0xff])) return { encoding: 'utf-16be', markBytes: 2 }
   const [first, second] = head
   if (second === 0 && first !== 0) return { encoding: 'utf-16le', markBytes: 0 }
   if (first === 0 && second !== undefined && second !== 0) return { encoding: 'utf-16be', markBytes: 0 }
@@ -82,7 +82,7 @@ export function utf8Error(bytes: Uint8Array): DecodeError {
   const character = new TextDecoder('windows-1252').decode(Uint8Array.of(byte))
   const meaning = /\p{Cc}/u.test(character) ? '' : `, which is "${character}" in Windows-1252`
   const line = linesBefore(utf8Decode(bytes.subarray(0, offset)) ?? '')
-  return { ok: false, line, why: `is not UTF-8: it has the byte 0x${byte.toString(16).padStart(2, '0')}${meaning}` }
+  return { ok: false, line, reason: `is not UTF-8: it has the byte 0x${byte.toString(16).padStart(2, '0')}${meaning}` }
 }
 
 /** `text` has U+FFFD in place of invalid input. */
@@ -90,7 +90,7 @@ function utf16Error(text: string): DecodeError {
   return {
     ok: false,
     line: linesBefore(text.slice(0, Math.max(0, text.indexOf('\ufffd')))),
-    why: 'is not UTF-16, although the file starts as UTF-16',
+    reason: 'is not UTF-16, although the file starts as UTF-16',
   }
 }
 

@@ -200,7 +200,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     for (const group of groups) {
       const { members } = group
       // Round-robin, skipping members that cannot take the message.
-      for (let asked = 0; asked < members.length; asked++) {
+      for (let tried = 0; tried < members.length; tried++) {
         const member = members[group.next++ % members.length] as Subscription
         if (!this.#deliver(member, from, subject, reply, headerBytes, bytes, start, end)) continue
         receivers++
@@ -210,7 +210,7 @@ class EmbeddedBroker implements Broker, ConnectionHost {
     return receivers
   }
 
-  wantsFlush(connection: ClientConnection): void {
+  requestFlush(connection: ClientConnection): void {
     if (this.#dirty.push(connection) === 1) this.clock.soon(this.#flushDirty)
   }
 

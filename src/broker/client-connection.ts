@@ -36,7 +36,7 @@ export interface ConnectionHost {
     end: number,
   ): number
   /** Requests a `flush` at the end of this turn. */
-  wantsFlush(connection: ClientConnection): void
+  requestFlush(connection: ClientConnection): void
   /** Called once, when the connection starts closing. */
   left(connection: ClientConnection, reason: string): void
   /** Called once, after `left`, when the socket has closed. */
@@ -96,7 +96,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
 
   /** Sends INFO and, if credentials are required, starts the authentication timeout. */
   open(infoLine: string): void {
-    this.#say(infoLine)
+    this.#sendLine(infoLine)
     if (!this.#isAwaitingAuth) return
     this.#authTimer = this.#host.clock.after(this.#host.limits.authTimeoutMs, () =>
       this.fail(PROTOCOL_ERROR.authenticationTimeout),
@@ -116,13 +116,13 @@ export class ClientConnection implements ProtocolSink, Subscriber {
       return
     }
     this.#pingsOut++
-    this.#say('PING\r\n')
+    this.#sendLine('PING\r\n')
   }
 
   /** Sends an error after the pending output, then closes the connection. */
   fail(error: ProtocolErrorText): void {
     if (this.#state !== 'open') return
-    this.#sayError(error)
+    this.#sendError(error)
     this.close(error)
   }
 
@@ -182,7 +182,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
 
   ping(): void {
     if (this.#isRefused()) return
-    this.#say('PONG\r\n')
+    this.#sendLine('PONG\r\n')
   }
 
   pong(): void {
@@ -195,11 +195,11 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     // A duplicate sid keeps its original subject, as in nats-server.
     if (!this.#subscriptions.has(sid)) {
       if (this.#subscriptions.size >= this.#host.limits.subscriptionsMax) {
-        this.#sayError(PROTOCOL_ERROR.subscriptionsExceeded)
+        this.#sendError(PROTOCOL_ERROR.subscriptionsExceeded)
         return
       }
       if (!isValidSubscriptionSubject(subject)) {
-        this.#sayError(PROTOCOL_ERROR.invalidSubject)
+        this.#sendError(PROTOCOL_ERROR.invalidSubject)
         return
       }
       const counters = { delivered: 0, deliveredMax: 0, closed: false }
@@ -234,10 +234,10 @@ export class ClientConnection implements ProtocolSink, Subscriber {
       this.fail(PROTOCOL_ERROR.headersNotSupported)
       return
     }
-    if (options.pedantic && !isValidPublishSubject(subject)) this.#sayError(PROTOCOL_ERROR.invalidPublishSubject)
-    if (options.verbose) this.#say('+OK\r\n')
+    if (options.pedantic && !isValidPublishSubject(subject)) this.#sendError(PROTOCOL_ERROR.invalidPublishSubject)
+    if (options.verbose) this.#sendLine('+OK\r\n')
     const receivers = this.#host.route(this, subject, reply, headerBytes, bytes, start, end)
-    if (receivers === 0 && reply !== undefined && options.noResponders) this.#sayNoResponders(reply)
+    if (receivers === 0 && reply !== undefined && options.noResponders) this.#sendNoResponders(reply)
   }
 
   violation(error: ProtocolErrorText): void {
@@ -268,23 +268,23 @@ export class ClientConnection implements ProtocolSink, Subscriber {
   }
 
   #acknowledge(): void {
-    if (this.#options.verbose) this.#say('+OK\r\n')
+    if (this.#options.verbose) this.#sendLine('+OK\r\n')
   }
 
-  #sayError(error: ProtocolErrorText): void {
-    this.#say(`-ERR '${error}'\r\n`)
+  #sendError(error: ProtocolErrorText): void {
+    this.#sendLine(`-ERR '${error}'\r\n`)
   }
 
-  #say(line: string): void {
+  #sendLine(line: string): void {
     this.#output.text(line)
     this.#announce()
   }
 
   /** Sends a header-only 503 to the requester's reply subscription. */
-  #sayNoResponders(reply: string): void {
+  #sendNoResponders(reply: string): void {
     for (const subscription of this.#subscriptions.values()) {
       if (!subjectMatches(subscription.subject, reply)) continue
-      this.#say(`HMSG ${reply} ${subscription.sid} 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`)
+      this.#sendLine(`HMSG ${reply} ${subscription.sid} 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`)
       return
     }
   }
@@ -303,7 +303,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     }
     if (this.#isDirty) return
     this.#isDirty = true
-    this.#host.wantsFlush(this)
+    this.#host.requestFlush(this)
   }
 
   #endSubscription(subscription: Subscription): void {
@@ -329,7 +329,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
     if (batch === undefined) return
     // A `close` event follows. The socket may still reference the chunks, so they are not reused.
     if (error !== undefined) return
-    this.#host.chunks.giveBack(batch.chunks)
+    this.#host.chunks.release(batch.chunks)
     if (!this.#isDirty) this.flush()
   }
 

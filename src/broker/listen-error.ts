@@ -8,14 +8,14 @@ export class BrokerListenError extends Error {
   readonly cure: string
 
   constructor(code: BrokerListenErrorCode, address: string, cause: Error) {
-    const cure = CURES[code]
-    super(`the broker cannot listen on ${address} (${cause.message}): ${cure}`, { cause })
+    const hint = HINTS[code]
+    super(`the broker cannot listen on ${address} (${cause.message}): ${hint}`, { cause })
     this.code = code
-    this.cure = cure
+    this.cure = hint
   }
 }
 
-const CURES: Record<BrokerListenErrorCode, string> = {
+const HINTS: Record<BrokerListenErrorCode, string> = {
   ADDRESS_IN_USE: 'something already listens there; connect to it, or choose another port (0 for any free one)',
   ADDRESS_NOT_AVAILABLE: 'this machine has no such address; choose one it has, such as 127.0.0.1 or ::1',
   PERMISSION_DENIED: 'this user may not listen there; choose a port above 1023',

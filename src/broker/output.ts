@@ -25,7 +25,7 @@ export class ChunkPool {
   }
 
   /** The chunks must no longer be in use. */
-  giveBack(chunks: readonly Buffer[]): void {
+  release(chunks: readonly Buffer[]): void {
     for (const chunk of chunks) {
       if (this.#free.length < this.#freeMax) this.#free.push(chunk)
     }
@@ -103,7 +103,7 @@ export class Output {
 
   /** Drops the buffered output. It consists of whole messages, so the stream stays valid. */
   clear(): void {
-    this.#pool.giveBack(this.take().chunks)
+    this.#pool.release(this.take().chunks)
   }
 
   #chunkFor(bytes: number): Buffer {

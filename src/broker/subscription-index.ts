@@ -12,15 +12,15 @@ interface Level {
   /** Subscriptions whose subject is the path to here followed by `>`. */
   readonly tail: Set<Subscription>
   /** Subscriptions whose subject ends here. */
-  readonly ending: Set<Subscription>
+  readonly terminal: Set<Subscription>
 }
 
 function createLevel(): Level {
-  return { literals: new Map(), anyToken: undefined, tail: new Set(), ending: new Set() }
+  return { literals: new Map(), anyToken: undefined, tail: new Set(), terminal: new Set() }
 }
 
 function isEmpty(level: Level): boolean {
-  return level.literals.size === 0 && level.anyToken === undefined && level.tail.size === 0 && level.ending.size === 0
+  return level.literals.size === 0 && level.anyToken === undefined && level.tail.size === 0 && level.terminal.size === 0
 }
 
 export class SubscriptionIndex {
@@ -44,7 +44,7 @@ export class SubscriptionIndex {
       }
       level = descendOrCreate(level, token)
     }
-    level.ending.add(subscription)
+    level.terminal.add(subscription)
     this.#size++
   }
 
@@ -61,7 +61,7 @@ export class SubscriptionIndex {
       path.push(next)
       level = next
     }
-    const removed = (isTail ? level.tail : level.ending).delete(subscription)
+    const removed = (isTail ? level.tail : level.terminal).delete(subscription)
     assert(removed, `subscription to ${subscription.subject} is not at its place in the index`)
     this.#size--
     for (let depth = tokens.length - 1; depth >= 0; depth--) {
@@ -99,7 +99,7 @@ function descendOrCreate(level: Level, token: string): Level {
 function collect(level: Level, tokens: readonly string[], depth: number, found: Subscription[]): void {
   const token = tokens[depth]
   if (token === undefined) {
-    for (const subscription of level.ending) found.push(subscription)
+    for (const subscription of level.terminal) found.push(subscription)
     return
   }
   for (const subscription of level.tail) found.push(subscription)

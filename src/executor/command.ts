@@ -48,7 +48,7 @@ export class Command {
     return this.#canonical
   }
 
-  conclude(outcome: CommandOutcome): void {
+  complete(outcome: CommandOutcome): void {
     this.#answer({ kind: 'execute', outcome })
   }
 

@@ -132,13 +132,14 @@ export class Group {
     const result = await first.host.evaluate(task, reads).catch(asFlotillaError)
     if (result instanceof FlotillaError) for (const command of commands) command.fail(result)
     else if (result.kind === 'evaluated') return this.#accept(commands, result)
-    else if (result.culprit !== undefined) this.#condemn(commands[result.culprit.position], result.culprit.verdict)
+    else if (result.culprit !== undefined)
+      this.#recordVerdict(commands[result.culprit.position], result.culprit.verdict)
     this.#setRunning(commands, false)
     return undefined
   }
 
   /** The next group commits the verdict, unless the caller has already given up. */
-  #condemn(command: Command | undefined, verdict: Verdict): void {
+  #recordVerdict(command: Command | undefined, verdict: Verdict): void {
     if (command?.isAnswered === true) this.#context.stats.record(command.request.machine, verdict)
     else if (command !== undefined) command.verdict = verdict
   }
@@ -170,9 +171,9 @@ export class Group {
 
   #answer({ command, verdict }: Evaluated): void {
     this.#context.stats.record(command.request.machine, verdict)
-    command.conclude(verdict)
+    command.complete(verdict)
     for (const duplicate of this.#duplicates.get(command.request.once?.key) ?? [])
-      duplicate.conclude(duplicate.canonicalFingerprint === command.canonicalFingerprint ? verdict : KEY_REUSED)
+      duplicate.complete(duplicate.canonicalFingerprint === command.canonicalFingerprint ? verdict : KEY_REUSED)
   }
 
   /** Nothing was committed. A command that had run before receives its stored outcome, and any other runs again. */
@@ -181,12 +182,12 @@ export class Group {
     for (const command of this.#attemptsOf(original)) {
       const { once } = command.request
       if (conflict.kind === 'late') {
-        if (once?.askedMs === original.request.once?.askedMs) command.conclude(conflict)
+        if (once?.askedMs === original.request.once?.askedMs) command.complete(conflict)
         continue
       }
       const stored = present(decodeOutcome(conflict.outcome), 'a stored outcome in a supported format')
       const isSame = conflict.fingerprint === once?.fingerprint || stored.canonical === command.canonicalFingerprint
-      command.conclude(isSame ? stored.outcome : KEY_REUSED)
+      command.complete(isSame ? stored.outcome : KEY_REUSED)
     }
   }
 }

@@ -134,7 +134,7 @@ export class ByteReader {
   latin1(length: number, likely?: string): string {
     const at = this.#take(length)
     if (at < 0) return ''
-    if (likely?.length === length && this.#spells(at, likely)) return likely
+    if (likely?.length === length && this.#matchesText(at, likely)) return likely
     const bytes = this.#bytes
     if (length > SHORT_CHARS_MAX) return latin1Slice.call(bytes as Buffer, at, at + length)
     const units = UNITS[length] as number[]
@@ -142,7 +142,7 @@ export class ByteReader {
     return String.fromCharCode.apply(null, units)
   }
 
-  #spells(at: number, text: string): boolean {
+  #matchesText(at: number, text: string): boolean {
     const bytes = this.#bytes
     for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text.charCodeAt(i)) return false
     return true

@@ -23,7 +23,7 @@ export class ByteWriter {
   }
 
   u16(value: number): this {
-    if (value < 0 || value > 0xffff) misfit(value, '16 bits')
+    if (value < 0 || value > 0xffff) outOfRange(value, '16 bits')
     const buffer = this.#buffer
     const at = this.#position
     buffer[at] = value >>> 8
@@ -33,13 +33,13 @@ export class ByteWriter {
   }
 
   u32(value: number): this {
-    if (value < 0 || value >= U32) misfit(value, '32 bits')
+    if (value < 0 || value >= U32) outOfRange(value, '32 bits')
     this.#u32(value)
     return this
   }
 
   u48(value: number): this {
-    if (value < 0 || value >= U48) misfit(value, '48 bits')
+    if (value < 0 || value >= U48) outOfRange(value, '48 bits')
     const buffer = this.#buffer
     const high = Math.floor(value / U32)
     const at = this.#position
@@ -52,7 +52,7 @@ export class ByteWriter {
 
   /** Writes a non-negative safe integer as eight bytes. */
   u53(value: number): this {
-    if (value < 0 || !Number.isSafeInteger(value)) misfit(value, 'a safe integer')
+    if (value < 0 || !Number.isSafeInteger(value)) outOfRange(value, 'a safe integer')
     this.#u32(Math.floor(value / U32))
     this.#u32(value)
     return this
@@ -65,7 +65,7 @@ export class ByteWriter {
 
   /** Writes a finite, non-negative IEEE 754 double. */
   duration(value: number): this {
-    if (value < 0 || !Number.isFinite(value)) misfit(value, 'a duration')
+    if (value < 0 || !Number.isFinite(value)) outOfRange(value, 'a duration')
     this.#position = this.#buffer.writeDoubleBE(value, this.#position)
     return this
   }
@@ -95,7 +95,7 @@ export class ByteWriter {
 
   /** Returns the buffer. Asserts that it was filled exactly. */
   finish(): Uint8Array {
-    if (this.#position !== this.#buffer.length) misfit(this.#position, `${this.#buffer.length} bytes`)
+    if (this.#position !== this.#buffer.length) outOfRange(this.#position, `${this.#buffer.length} bytes`)
     return this.#buffer
   }
 
@@ -113,6 +113,6 @@ export class ByteWriter {
 }
 
 /** A separate function, so that the hot path formats no message unless the check fails. */
-function misfit(value: number, what: string): never {
-  throw new AssertionFailure(`${value} does not fit ${what}`)
+function outOfRange(value: number, type: string): never {
+  throw new AssertionFailure(`${value} does not fit ${type}`)
 }

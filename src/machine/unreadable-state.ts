@@ -6,10 +6,10 @@ export class UnreadableStateError extends Error {
   override readonly name = 'UnreadableStateError'
   readonly code = 'UNSUPPORTED_VERSION'
 
-  /** `whose` names the shard, and `reason` names the format. */
-  constructor(whose: string, reason: string) {
+  /** `owner` names the shard, and `reason` names the format. */
+  constructor(owner: string, reason: string) {
     super(
-      `the saved state of ${whose} cannot be read: ${reason}; if a newer release has written it, upgrade this store`,
+      `the saved state of ${owner} cannot be read: ${reason}; if a newer release has written it, upgrade this store`,
     )
   }
 }

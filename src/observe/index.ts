@@ -6,11 +6,11 @@ export { passes } from './events/filter.ts'
 export { EventHistory } from './events/history.ts'
 export { callbackOutput, consoleOutput, jsonOutput } from './events/outputs.ts'
 export {
-  FIGURE_STEP_MS,
-  FIGURES_KEPT_MS,
-  FigureHistory,
-  type FigureQuery,
   type Figures,
+  HISTORY_RETENTION_MS,
+  HISTORY_STEP_MS,
+  MetricHistory,
+  type MetricQuery,
 } from './figures/figure-history.ts'
 export { createLogger, type LogFormat, type LogOptions } from './logger.ts'
 export { METRICS, type MetricDefinition, type MetricName, type MetricOwner } from './metrics/catalogue.ts'
@@ -19,7 +19,7 @@ export type { LoopDelayStats } from './metrics/loop-lag.ts'
 export { busiest, createMetrics, type MetricsPage, type PartReading } from './metrics/page.ts'
 export { takeCpuProfile, takeHeapProfile } from './profiler.ts'
 export type { Call, CallFilter, CallPosition } from './rpc-log/call.ts'
-export type { CallFigures, CallStats } from './rpc-log/call-stats.ts'
+export type { CallStats, CallSummary } from './rpc-log/call-stats.ts'
 export { RpcLog } from './rpc-log/rpc-log.ts'
 export { openOtlpExporter } from './tracing/otlp-exporter.ts'
 export { RequestTracer, type SpanExporter } from './tracing/request-tracer.ts'

@@ -3,10 +3,10 @@
  * their wall-clock timestamps need not be. The search scans from the oldest entry, and everything after the first match
  * is included regardless of its timestamp.
  */
-export class SinceSearch<Place> {
+export class SinceSearch<Position> {
   readonly #sinceMs: number
   readonly #nowMs: number
-  #place: Place | undefined
+  #position: Position | undefined
 
   /** Both times are in Unix milliseconds. */
   constructor(sinceMs: number, nowMs: number) {
@@ -15,19 +15,19 @@ export class SinceSearch<Place> {
   }
 
   /** The start position found so far, or undefined if no entry matches yet. */
-  get place(): Place | undefined {
-    return this.#place
+  get position(): Position | undefined {
+    return this.#position
   }
 
-  /** Call this for each entry, oldest first. Returns true once `place` is final. */
-  visit(place: Place, wallMs: number): boolean {
+  /** Call this for each entry, oldest first. Returns true once `position` is final. */
+  visit(position: Position, wallMs: number): boolean {
     if (wallMs < this.#sinceMs) {
-      this.#place = undefined
+      this.#position = undefined
       return false
     }
     // A future timestamp means that the clock was ahead, so later entries decide. If there are none, it counts as
     // recent.
-    this.#place ??= place
+    this.#position ??= position
     return wallMs <= this.#nowMs
   }
 }

@@ -43,7 +43,7 @@ export interface ClusterState {
   /** The local store, which leads the placement shard. */
   readonly self: string
   /** Called for each shard that a merge has removed from the map. */
-  readonly ended: (shard: ShardId) => void
+  readonly onShardRemoved: (shard: ShardId) => void
 }
 
 export class DriverIndex {
@@ -51,10 +51,10 @@ export class DriverIndex {
   #map: ShardMap | undefined
   #shards = new Map<ShardId, Shard>()
   #stores = new Set<string>()
-  readonly #begun = new Map<number, PlannedOperator>()
+  readonly #started = new Map<number, PlannedOperator>()
   readonly #lastMoves = new Map<ShardId, LastMoves>()
   readonly #seen = new Set<number>()
-  readonly #held = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
+  readonly #cooldowns = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
   #learners: PlacementMachine['operators']['wantedLearners'] = []
 
   /** Discards all state. The next refresh rebuilds the index. */
@@ -63,10 +63,10 @@ export class DriverIndex {
     this.#map = undefined
     this.#shards.clear()
     this.#stores.clear()
-    this.#begun.clear()
+    this.#started.clear()
     this.#lastMoves.clear()
     this.#seen.clear()
-    this.#held.clear()
+    this.#cooldowns.clear()
     this.#learners = []
   }
 
@@ -80,24 +80,24 @@ export class DriverIndex {
     this.#syncHistory(cluster, changed)
     this.#syncShards(index, cluster, changed)
     this.#syncOperators(index, cluster)
-    for (const [shard, { hold, untilMs }] of this.#held) {
+    for (const [shard, { hold, untilMs }] of this.#cooldowns) {
       const isHeld = untilMs > cluster.nowMs
       index.hold(shard, isHeld ? hold : undefined)
-      if (!isHeld) this.#held.delete(shard)
+      if (!isHeld) this.#cooldowns.delete(shard)
     }
     return index
   }
 
   /** Starts a cooldown for the shards of a failed operator. */
   hold(shards: readonly ShardId[], hold: Hold, nowMs: number): void {
-    for (const shard of shards) this.#held.set(shard, { hold, untilMs: nowMs + FAILURE_COOLDOWN_MS })
+    for (const shard of shards) this.#cooldowns.set(shard, { hold, untilMs: nowMs + FAILURE_COOLDOWN_MS })
   }
 
   /** A settings change requires a new index, but cooldowns must survive it. */
   #resetExceptCooldowns(): void {
-    const kept = [...this.#held]
+    const cooldowns = [...this.#cooldowns]
     this.reset()
-    for (const [shard, held] of kept) this.#held.set(shard, held)
+    for (const [shard, held] of cooldowns) this.#cooldowns.set(shard, held)
   }
 
   #syncStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs }: ClusterState): void {
@@ -134,7 +134,7 @@ export class DriverIndex {
         if (shards.has(id)) continue
         index.removeShard(id)
         this.#lastMoves.delete(id)
-        cluster.ended(id)
+        cluster.onShardRemoved(id)
       }
       this.#shards = shards
       this.#map = map
@@ -143,7 +143,7 @@ export class DriverIndex {
       for (const { shard } of [...this.#learners, ...cluster.operators.wantedLearners]) changed.add(shard)
       this.#learners = cluster.operators.wantedLearners
     }
-    for (const id of liveness.troubled) changed.add(id)
+    for (const id of liveness.degraded) changed.add(id)
     // Heartbeats do not report the placement shard, so always refresh it.
     if (map.placement !== undefined) changed.add(map.placement.id)
     for (const id of changed) {
@@ -176,7 +176,7 @@ export class DriverIndex {
   }
 
   #syncHistory({ operators }: ClusterState, changed: Set<ShardId>): void {
-    for (const [id, operator] of operators.ended) {
+    for (const [id, operator] of operators.finished) {
       if (this.#seen.has(id)) continue
       this.#seen.add(id)
       const { plan, state, endedMs } = operator
@@ -187,19 +187,19 @@ export class DriverIndex {
       }
       for (const shard of rangesMadeBy(operator)) changed.add(shard)
     }
-    for (const id of this.#seen) if (!operators.ended.has(id)) this.#seen.delete(id)
+    for (const id of this.#seen) if (!operators.finished.has(id)) this.#seen.delete(id)
   }
 
   #syncOperators(index: PlacementIndex, { operators }: ClusterState): void {
-    for (const [id, plan] of this.#begun) {
+    for (const [id, plan] of this.#started) {
       if (operators.running.has(id)) continue
       index.end(plan)
-      this.#begun.delete(id)
+      this.#started.delete(id)
     }
     for (const [id, { plan }] of operators.running) {
-      if (isStoreOperator(plan) || this.#begun.has(id)) continue
+      if (isStoreOperator(plan) || this.#started.has(id)) continue
       index.begin(plan)
-      this.#begun.set(id, plan)
+      this.#started.set(id, plan)
     }
   }
 }
@@ -208,13 +208,13 @@ export class DriverIndex {
  * Starts the cooldown after a balancing or manual move; without it, balancing could immediately undo a manual move.
  * Shards that moved for other reasons can be balanced at once.
  */
-function after(past: LastMoves, plan: PlannedOperator, endedMs: number | undefined): LastMoves {
+function after(lastMoves: LastMoves, plan: PlannedOperator, endedMs: number | undefined): LastMoves {
   const startsCooldown = plan.scheduler === 'by-hand' || plan.scheduler.startsWith('balance-')
   switch (plan.kind) {
     case 'move':
-      return startsCooldown ? { ...past, lastMoveMs: endedMs } : past
+      return startsCooldown ? { ...lastMoves, lastMoveMs: endedMs } : lastMoves
     case 'transfer-leader':
-      return startsCooldown ? { ...past, lastTransferMs: endedMs } : past
+      return startsCooldown ? { ...lastMoves, lastTransferMs: endedMs } : lastMoves
     case 'add-replica':
     case 'remove-replica':
     case 'remove-learner':
@@ -222,7 +222,7 @@ function after(past: LastMoves, plan: PlannedOperator, endedMs: number | undefin
     case 'leave-joint':
     case 'split':
     case 'merge':
-      return past
+      return lastMoves
   }
 }
 

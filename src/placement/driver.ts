@@ -111,7 +111,7 @@ export class Driver {
         const shards = map === undefined ? [] : shardsOnStore(map, id)
         return shards.filter((shard) => (this.#leaderOf(shard.id) ?? id) === id).length
       },
-      tookOver: (shard, store) => liveness.tookOver(shard, store, clock.nowMs()),
+      recordTransfer: (shard, store) => liveness.recordTransfer(shard, store, clock.nowMs()),
       isSilent: (id, shard, silentMsMax) => {
         const map = machine()?.map
         if (map === undefined) return false
@@ -140,8 +140,8 @@ export class Driver {
       },
       propose,
       learned,
-      ended: (operator) => {
-        if (operator.state === 'failed') this.#hold(operator)
+      onFinished: (operator) => {
+        if (operator.state === 'failed') this.#startCooldown(operator)
         else if (isUrgentCopy(operator)) this.#scheduleEarlyRound()
         else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
       },
@@ -243,12 +243,12 @@ export class Driver {
       this.#answer(call, request, machine)
       return
     }
-    refreshGroups(request.request, machine.map, this.#calls, (heard) => {
+    refreshGroups(request.request, machine.map, this.#calls, (report) => {
       const now = this.#context.machine()
       if (now === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
-      else if (heard.kind === 'refused') call.answer({ kind: 'operate', answer: { ok: false, error: heard.error } })
-      else if (heard.kind === 'not-yet') answerError(call, { ...heard.error, leader: this.#self })
-      else this.#learn(heard.groups, () => this.#startManual(call, request, heard.groups))
+      else if (report.kind === 'refused') call.answer({ kind: 'operate', answer: { ok: false, error: report.error } })
+      else if (report.kind === 'not-yet') answerError(call, { ...report.error, leader: this.#self })
+      else this.#learn(report.groups, () => this.#startManual(call, request, report.groups))
     })
   }
 
@@ -295,7 +295,7 @@ export class Driver {
       paused: this.#paused(machine, wallMs),
       propose: this.#context.propose,
       acceptsSetting: this.#context.options.acceptsSetting ?? isDriverSetting,
-      lives: (id: StoreId) => this.#isLive(id),
+      isLive: (id: StoreId) => this.#isLive(id),
       spread: (done: (unreached: readonly StoreId[]) => void) => this.spread(machine, done),
     }
     operate(request, context, (answer) => call.answer({ kind: 'operate', answer }))
@@ -334,7 +334,7 @@ export class Driver {
   }
 
   /** Starts the cooldown after a failed operator. */
-  #hold(operator: OperatorRecord): void {
+  #startCooldown(operator: OperatorRecord): void {
     const { plan } = operator
     if (isStoreOperator(plan)) return
     // Delay repair only if it would repeat the same plan. If a target became unreachable, it will choose another.
@@ -348,11 +348,20 @@ export class Driver {
     const { plan: settings, downAfterMs } = this.settings(machine)
     const nowMs = this.#context.options.clock.nowMs()
     const { liveness } = this.#context
-    const ended = (shard: ShardId): void => {
-      liveness.ended(shard)
+    const onShardRemoved = (shard: ShardId): void => {
+      liveness.removeShard(shard)
       this.#calls.forget(shard)
     }
-    return this.#index.refresh({ map, operators, liveness, settings, downAfterMs, nowMs, self: this.#self, ended })
+    return this.#index.refresh({
+      map,
+      operators,
+      liveness,
+      settings,
+      downAfterMs,
+      nowMs,
+      self: this.#self,
+      onShardRemoved,
+    })
   }
 
   #paused({ operators }: PlacementMachine, wallMs: number): ReadonlySet<SchedulerName> {

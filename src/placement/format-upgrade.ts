@@ -40,10 +40,10 @@ export class FormatUpgrade {
   readonly #propose: Propose
   readonly #reports = new Map<StoreId, FormatReport>()
   /** Stores that have requested a newer format. */
-  readonly #wanting = new Set<StoreId>()
+  readonly #requesters = new Set<StoreId>()
   readonly #refused = new Set<StoreId>()
   /** The format with which directories must currently be marked. */
-  #asked = FORMAT_FIRST
+  #markFormat = FORMAT_FIRST
   /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
   #proposed = FORMAT_FIRST
   #isProposing = false
@@ -56,9 +56,9 @@ export class FormatUpgrade {
 
   reset(): void {
     this.#reports.clear()
-    this.#wanting.clear()
+    this.#requesters.clear()
     this.#refused.clear()
-    this.#asked = FORMAT_FIRST
+    this.#markFormat = FORMAT_FIRST
     this.#proposed = FORMAT_FIRST
     this.#isProposing = false
     this.#sinceMs = this.#options.clock.nowMs()
@@ -76,14 +76,14 @@ export class FormatUpgrade {
   ): FormatsAnswer {
     const ms = this.#options.clock.nowMs()
     this.#reports.set(info.id, { ms, info, formats })
-    if (formats.wanted === undefined) this.#wanting.delete(info.id)
-    else this.#wanting.add(info.id)
+    if (formats.wanted === undefined) this.#requesters.delete(info.id)
+    else this.#requesters.add(info.id)
     const inUse = formatInUse(machine.config)
-    this.#asked = inUse
+    this.#markFormat = inUse
     let obstacle: string | undefined
     for (const format of this.#wantedAbove(inUse, ms)) {
       const found = this.#findBlocker(machine.map, format, ms)
-      if (found?.isMark !== false) this.#asked = Math.max(this.#asked, format)
+      if (found?.isMark !== false) this.#markFormat = Math.max(this.#markFormat, format)
       if (found === undefined && mayRaise) this.#raise(machine, format, raised)
       if (format === formats.wanted) obstacle = found?.text
     }
@@ -97,22 +97,22 @@ export class FormatUpgrade {
     if (formats.marked >= this.#needed) return true
     if (formats.reads < this.#needed && !this.#refused.has(id)) {
       this.#refused.add(id)
-      const why = `its release ${info.version} reads formats up to ${formats.reads}, and the cluster uses ${this.#needed}`
-      this.#options.logger.log('warn', `store ${id} cannot join: ${why}; upgrade it`, { store: id })
+      const reason = `its release ${info.version} reads formats up to ${formats.reads}, and the cluster uses ${this.#needed}`
+      this.#options.logger.log('warn', `store ${id} cannot join: ${reason}; upgrade it`, { store: id })
     }
     return false
   }
 
   get #needed(): number {
-    return Math.max(this.#asked, this.#proposed)
+    return Math.max(this.#markFormat, this.#proposed)
   }
 
   #wantedAbove(inUse: number, nowMs: number): ReadonlySet<number> {
     const wanted = new Set<number>()
-    for (const id of this.#wanting) {
-      const heard = this.#reports.get(id)
-      if (heard === undefined || nowMs - heard.ms >= SUSPECT_AFTER_MS) this.#wanting.delete(id)
-      else if (heard.formats.wanted !== undefined && heard.formats.wanted > inUse) wanted.add(heard.formats.wanted)
+    for (const id of this.#requesters) {
+      const report = this.#reports.get(id)
+      if (report === undefined || nowMs - report.ms >= SUSPECT_AFTER_MS) this.#requesters.delete(id)
+      else if (report.formats.wanted !== undefined && report.formats.wanted > inUse) wanted.add(report.formats.wanted)
     }
     return wanted
   }
@@ -123,9 +123,9 @@ export class FormatUpgrade {
     for (const store of map.stores) {
       if (!mayHoldReplicas(store, map)) continue
       const { id } = store
-      const heard = this.#reports.get(id)
-      const isHeard = heard !== undefined && nowMs - heard.ms < SUSPECT_AFTER_MS
-      if (!isHeard || (store.incarnation !== '' && heard.info.incarnation !== store.incarnation)) {
+      const report = this.#reports.get(id)
+      const isFresh = report !== undefined && nowMs - report.ms < SUSPECT_AFTER_MS
+      if (!isFresh || (store.incarnation !== '' && report.info.incarnation !== store.incarnation)) {
         // A new leader may not have received every store's first heartbeat yet.
         const isEarly = nowMs - this.#sinceMs < SUSPECT_AFTER_MS
         const hint = 'its release may not support this format, so start or decommission it'
@@ -134,11 +134,11 @@ export class FormatUpgrade {
           isMark: false,
         }
       }
-      if (heard.formats.reads < format) {
-        const text = `store ${id} runs release ${heard.info.version}, which does not support this format; upgrade that store`
+      if (report.formats.reads < format) {
+        const text = `store ${id} runs release ${report.info.version}, which does not support this format; upgrade that store`
         return { text, isMark: false }
       }
-      if (heard.formats.marked < format) unmarked ??= { text: `store ${id} is preparing the upgrade`, isMark: true }
+      if (report.formats.marked < format) unmarked ??= { text: `store ${id} is preparing the upgrade`, isMark: true }
     }
     return unmarked
   }

@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type ShardId, type StoreId } from '../../shard-map/index.ts'
-import { askStore, type Reply, type Request } from '../protocol/index.ts'
+import { callStore, type Reply, type Request } from '../protocol/index.ts'
 import type { RequestContext } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
@@ -38,7 +38,7 @@ export class LeaderCalls {
   /**
    * Sends a request to the shard's leader. `stores` are its known members. `done` gets undefined if there is no reply.
    */
-  ask(
+  callLeader(
     shard: ShardId,
     stores: readonly StoreId[],
     request: Request,
@@ -58,7 +58,7 @@ export class LeaderCalls {
       if (reply?.kind === 'describe' && reply.shards.length === 0) this.#hints.delete(shard)
       done(reply)
     }
-    this.askStore(target, request, timeoutMs, answered)
+    this.callStore(target, request, timeoutMs, answered)
   }
 
   /** Whether the store is unreachable or has announced its shutdown. */
@@ -67,7 +67,7 @@ export class LeaderCalls {
   }
 
   /** Sends a request to a specific store. `done` is called once, with undefined if there is no reply. */
-  askStore(target: StoreId, request: Request, timeoutMs: number, done: (reply: Reply | undefined) => void): void {
+  callStore(target: StoreId, request: Request, timeoutMs: number, done: (reply: Reply | undefined) => void): void {
     const store = this.#store
     if (store === undefined) {
       done(undefined)
@@ -78,7 +78,7 @@ export class LeaderCalls {
       return
     }
     const { transport } = this.#options
-    askStore(transport, target, request, timeoutMs, (reply) => done(reply))
+    callStore(transport, target, request, timeoutMs, (reply) => done(reply))
     transport.flush()
   }
 
@@ -93,8 +93,8 @@ export class LeaderCalls {
     return choice[this.#turn++ % choice.length] ?? known
   }
 
-  #learn(shard: ShardId, asked: StoreId, code: string | undefined, leader: StoreId | undefined): void {
-    if (code === 'NOT_LEADER' && leader !== undefined && leader !== asked) this.#hints.set(shard, leader)
+  #learn(shard: ShardId, target: StoreId, code: string | undefined, leader: StoreId | undefined): void {
+    if (code === 'NOT_LEADER' && leader !== undefined && leader !== target) this.#hints.set(shard, leader)
     else if (code === undefined || code === 'NOT_LEADER' || code === 'SHARD_NOT_FOUND') this.#hints.delete(shard)
   }
 }

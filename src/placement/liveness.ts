@@ -1,6 +1,6 @@
 import type { Shard, ShardId, StoreId } from '../../shard-map/index.ts'
-import { type DiskFigures, LIMITS } from '../base/index.ts'
-import type { Load, ShardDescription, ShardFigures, StoreHeartbeat } from '../protocol/index.ts'
+import { type DiskStats, LIMITS } from '../base/index.ts'
+import type { Load, ShardDescription, ShardStats, StoreHeartbeat } from '../protocol/index.ts'
 import { LeaderUpdates } from './leader-updates.ts'
 import { SlowDisks } from './slow-disks.ts'
 
@@ -21,7 +21,7 @@ const MISSED_MS_MIN = 5_000
 
 export interface StoreReport {
   readonly id: StoreId
-  readonly heardMs: number
+  readonly receivedMs: number
   /** The start of the current period in which the store has not been suspect. */
   readonly sinceMs: number
   /** The time up to which the store's reports are known to be current. A heartbeat after a gap does not advance it. */
@@ -33,16 +33,16 @@ export interface StoreReport {
   readonly load: Load
   readonly snapshots: number
   /** Undefined if the store cannot measure its disk. */
-  readonly disk: DiskFigures | undefined
+  readonly disk: DiskStats | undefined
   /** Shards whose replica on this store is corrupt. */
   readonly damaged: readonly ShardId[]
 }
 
-export interface LeaderReport extends ShardFigures {
+export interface LeaderReport extends ShardStats {
   readonly leader: StoreId
   readonly term: number
   /** The time of receipt, on the driver's monotonic clock. */
-  readonly heardMs: number
+  readonly receivedMs: number
 }
 
 export class Liveness {
@@ -50,7 +50,7 @@ export class Liveness {
   readonly #stores = new Map<StoreId, StoreReport>()
   readonly #led = new Map<ShardId, LeaderReport>()
   #changed = new Set<ShardId>()
-  readonly #troubled = new Set<ShardId>()
+  readonly #degraded = new Set<ShardId>()
   readonly #frozen = new Map<ShardId, { readonly into: ShardId; readonly sinceMs: number }>()
   /** Incremented whenever a shard's report is stored. */
   #ledRevision = 0
@@ -70,15 +70,15 @@ export class Liveness {
     const later = (ms: number): number => Math.min(nowMs, ms + missedMs)
     this.#sinceMs = later(this.#sinceMs)
     for (const [id, store] of this.#stores) {
-      const { heardMs, sinceMs, currentUntilMs: toldMs } = store
+      const { receivedMs, sinceMs, currentUntilMs: reportedMs } = store
       this.#stores.set(id, {
         ...store,
-        heardMs: later(heardMs),
+        receivedMs: later(receivedMs),
         sinceMs: later(sinceMs),
-        currentUntilMs: later(toldMs),
+        currentUntilMs: later(reportedMs),
       })
     }
-    for (const [shard, led] of this.#led) this.#put(shard, { ...led, heardMs: later(led.heardMs) })
+    for (const [shard, led] of this.#led) this.#put(shard, { ...led, receivedMs: later(led.receivedMs) })
   }
 
   /**
@@ -92,11 +92,11 @@ export class Liveness {
   ): boolean {
     const { id } = heartbeat.info
     const before = this.#stores.get(id)
-    const sinceMs = before === undefined || nowMs - before.heardMs >= SUSPECT_AFTER_MS ? nowMs : before.sinceMs
+    const sinceMs = before === undefined || nowMs - before.receivedMs >= SUSPECT_AFTER_MS ? nowMs : before.sinceMs
     if (!heartbeat.full && (before === undefined || before.sequence + 1 !== heartbeat.sequence)) {
       // The heartbeat still proves that the store is alive.
       if (before !== undefined) {
-        this.#stores.set(id, { ...before, heardMs: nowMs, sinceMs, sequence: heartbeat.sequence })
+        this.#stores.set(id, { ...before, receivedMs: nowMs, sinceMs, sequence: heartbeat.sequence })
       }
       return false
     }
@@ -112,18 +112,18 @@ export class Liveness {
       const known = this.#led.get(shard.id)
       // Around an election two stores can report the same shard. The higher term wins.
       if (known !== undefined && known.term > term) continue
-      this.#put(shard.id, { leader: id, heardMs: nowMs, ...figures })
+      this.#put(shard.id, { leader: id, receivedMs: nowMs, ...figures })
       this.#changed.add(shard.id)
       this.#recordFrozen(shard.id, figures.mergingInto, nowMs)
-      if (figures.silent.length > 0 || figures.mergingInto !== undefined) this.#troubled.add(shard.id)
-      else this.#troubled.delete(shard.id)
+      if (figures.silent.length > 0 || figures.mergingInto !== undefined) this.#degraded.add(shard.id)
+      else this.#degraded.delete(shard.id)
     }
     const { snapshots, damaged, syncMs } = heartbeat
     if (syncMs !== undefined) this.#disks.record(id, syncMs, nowMs)
     for (const shard of [...(before?.damaged ?? []), ...damaged]) this.#changed.add(shard)
     this.#stores.set(id, {
       id,
-      heardMs: nowMs,
+      receivedMs: nowMs,
       sinceMs,
       currentUntilMs: nowMs,
       sequence: heartbeat.sequence,
@@ -169,16 +169,16 @@ export class Liveness {
       return
     }
     const figures = { bytes, keys, load, silent: [], behind, samples, hotKeys, isTentative: true }
-    this.#put(shard.id, { leader, term, heardMs: nowMs, ...figures })
-    this.#troubled.delete(shard.id)
+    this.#put(shard.id, { leader, term, receivedMs: nowMs, ...figures })
+    this.#degraded.delete(shard.id)
   }
 
   /** Records a completed leadership transfer. The new term is not yet reported, but is at least one higher. */
-  tookOver(shard: ShardId, leader: StoreId, nowMs: number): void {
+  recordTransfer(shard: ShardId, leader: StoreId, nowMs: number): void {
     const known = this.#led.get(shard)
     if (known === undefined || known.leader === leader) return
-    this.#put(shard, { ...known, leader, term: known.term + 1, heardMs: nowMs, silent: [] })
-    this.#troubled.delete(shard)
+    this.#put(shard, { ...known, leader, term: known.term + 1, receivedMs: nowMs, silent: [] })
+    this.#degraded.delete(shard)
     this.#changed.add(shard)
   }
 
@@ -187,7 +187,7 @@ export class Liveness {
     this.#led.clear()
     this.#leaderUpdates.reset()
     this.#changed = new Set()
-    this.#troubled.clear()
+    this.#degraded.clear()
     this.#frozen.clear()
     this.#disks.reset()
     this.#sinceMs = nowMs
@@ -202,8 +202,8 @@ export class Liveness {
   }
 
   /** Shards that are frozen or have unresponsive members. Their statistics change as time passes, without a report. */
-  get troubled(): ReadonlySet<ShardId> {
-    return this.#troubled
+  get degraded(): ReadonlySet<ShardId> {
+    return this.#degraded
   }
 
   /** Whether the store has reported its replica of the shard as corrupt. */
@@ -235,7 +235,9 @@ export class Liveness {
     const report = this.#stores.get(store)
     if (leader === undefined || report === undefined) return 0
     if (this.#isSuspect(led.leader, nowMs) || this.#isSuspect(store, nowMs)) return 0
-    return Math.min(leader.currentUntilMs, report.heardMs) - Math.max(led.heardMs - silent.silentMs, report.sinceMs)
+    return (
+      Math.min(leader.currentUntilMs, report.receivedMs) - Math.max(led.receivedMs - silent.silentMs, report.sinceMs)
+    )
   }
 
   #isSuspect(id: StoreId, nowMs: number): boolean {
@@ -257,14 +259,14 @@ export class Liveness {
 
   #forget(shard: ShardId): void {
     this.#led.delete(shard)
-    this.#troubled.delete(shard)
+    this.#degraded.delete(shard)
     this.#changed.add(shard)
   }
 
   /** Drops a shard that has left the map. If its leader has died, no heartbeat would ever remove it. */
-  ended(shard: ShardId): void {
+  removeShard(shard: ShardId): void {
     this.#led.delete(shard)
-    this.#troubled.delete(shard)
+    this.#degraded.delete(shard)
     this.#frozen.delete(shard)
   }
 
@@ -294,7 +296,7 @@ export class Liveness {
 
   /** The time since the store's last heartbeat. */
   silentMs(id: StoreId, nowMs: number): number {
-    return nowMs - (this.#stores.get(id)?.heardMs ?? this.#sinceMs)
+    return nowMs - (this.#stores.get(id)?.receivedMs ?? this.#sinceMs)
   }
 
   /** A store is `suspect` after `SUSPECT_AFTER_MS` without a heartbeat, and `down` after `downAfterMs`. */
@@ -316,7 +318,7 @@ export class Liveness {
   }
 }
 
-function diskOf(heartbeat: StoreHeartbeat): DiskFigures | undefined {
+function diskOf(heartbeat: StoreHeartbeat): DiskStats | undefined {
   const { capacityBytes, availableBytes, reserveBytes = 0, diskState: state = 'ample' } = heartbeat
   return capacityBytes === 0 ? undefined : { capacityBytes, availableBytes, reserveBytes, state }
 }

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../shard-map/index.ts'
 import type { ClusterConfig } from '../machine/index.ts'
-import { askStore } from '../protocol/index.ts'
+import { callStore } from '../protocol/index.ts'
 import type { RequestContext } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 
@@ -25,7 +25,7 @@ export function pushSettings(
   if (open === 0) done([])
   const request = { kind: 'learn-settings', config } as const
   for (const id of others) {
-    askStore(transport, id, request, TIMEOUT_MS, (reply) => {
+    callStore(transport, id, request, TIMEOUT_MS, (reply) => {
       if (reply?.kind !== 'done') unreached.push(id)
       open--
       if (open === 0) done(unreached)

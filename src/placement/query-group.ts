@@ -21,11 +21,11 @@ const ABSENT_TIMEOUT_MS = 250
 /** Calls `done` once. `timeoutMs` applies separately to the leadership check and to the describe request after it. */
 export function queryGroup(
   { id, replicas }: Shard,
-  calls: Pick<LeaderCalls, 'askStore' | 'isAbsent'>,
+  calls: Pick<LeaderCalls, 'callStore' | 'isAbsent'>,
   timeoutMs: number,
   done: (answer: GroupState) => void,
 ): void {
-  const asked = new Set<StoreId>()
+  const queried = new Set<StoreId>()
   const silent: StoreId[] = []
   let open = 0
   let lost: string | undefined
@@ -36,14 +36,14 @@ export function queryGroup(
     isOver = true
     done(answer)
   }
-  const ended = (): void => {
+  const onDone = (): void => {
     open--
-    if (open === 0) end(leaderless(id, asked, silent, lost))
+    if (open === 0) end(leaderless(id, queried, silent, lost))
   }
   const describe = (leader: StoreId): void => {
-    calls.askStore(leader, { kind: 'describe', shards: [id] }, timeoutMs, (reply) => {
+    calls.callStore(leader, { kind: 'describe', shards: [id] }, timeoutMs, (reply) => {
       const description = reply?.kind === 'describe' ? reply.shards.find(({ shard }) => shard.id === id) : undefined
-      if (description === undefined) ended()
+      if (description === undefined) onDone()
       else end({ kind: 'led', leader, description })
     })
   }
@@ -58,23 +58,23 @@ export function queryGroup(
       const { code, message, leader, shards = [] } = reply.error
       if (code === 'QUORUM_LOST') lost = message
       // The map may be stale. Follow the leader and member hints, which former members also provide.
-      if (leader !== undefined) ask(leader)
-      for (const shard of shards) if (shard.id === id) for (const member of shard.replicas) ask(member.store)
+      if (leader !== undefined) query(leader)
+      for (const shard of shards) if (shard.id === id) for (const member of shard.replicas) query(member.store)
     }
-    ended()
+    onDone()
   }
-  const ask = (store: StoreId): void => {
-    if (asked.has(store) || isOver) return
-    asked.add(store)
+  const query = (store: StoreId): void => {
+    if (queried.has(store) || isOver) return
+    queried.add(store)
     open++
     const storeTimeoutMs = calls.isAbsent(store) ? Math.min(ABSENT_TIMEOUT_MS, timeoutMs) : timeoutMs
-    calls.askStore(store, { kind: 'read-shard', shard: id }, storeTimeoutMs, (reply) => onReply(store, reply))
+    calls.callStore(store, { kind: 'read-shard', shard: id }, storeTimeoutMs, (reply) => onReply(store, reply))
   }
 
   // The local store can respond synchronously, so hold the count above zero until all requests are sent.
   open++
-  for (const { store } of replicas) ask(store)
-  ended()
+  for (const { store } of replicas) query(store)
+  onDone()
 }
 
 /** The time to wait for the first election of a new shard. */
@@ -84,7 +84,7 @@ const FIRST_LEADER_POLL_MS = 20
 /** Calls `done` when every shard has a leader or the wait has timed out. */
 export function waitForLeaders(
   shards: readonly Shard[],
-  { calls, clock }: { readonly calls: Pick<LeaderCalls, 'askStore' | 'isAbsent'>; readonly clock: Clock },
+  { calls, clock }: { readonly calls: Pick<LeaderCalls, 'callStore' | 'isAbsent'>; readonly clock: Clock },
   done: () => void,
 ): void {
   const untilMs = clock.nowMs() + FIRST_LEADER_MS_MAX
@@ -100,12 +100,12 @@ export function waitForLeaders(
 
 function leaderless(
   id: ShardId,
-  asked: ReadonlySet<StoreId>,
+  queried: ReadonlySet<StoreId>,
   silent: readonly StoreId[],
   lost: string | undefined,
 ): GroupState {
   const names = `${silent.length === 1 ? 'store' : 'stores'} ${silent.join(', ')}`
   const reason =
     silent.length === 0 ? (lost ?? `shard ${id} has no leader`) : `shard ${id} has no leader: no response from ${names}`
-  return { kind: 'leaderless', reason, isLost: lost !== undefined || silent.length === asked.size }
+  return { kind: 'leaderless', reason, isLost: lost !== undefined || silent.length === queried.size }
 }

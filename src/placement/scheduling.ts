@@ -19,7 +19,7 @@ import {
  */
 
 /** History limits. A decision not to act also replaces the previous one for the same scheduler and subject. */
-const ACTS_MAX = 500
+const ACTIONS_MAX = 500
 const REFUSALS_MAX = 1_000
 
 export interface DatedDecision extends Decision {
@@ -27,7 +27,7 @@ export interface DatedDecision extends Decision {
 }
 
 export class Scheduling {
-  readonly #acts: DatedDecision[] = []
+  readonly #actions: DatedDecision[] = []
   /** The last decision not to act, by scheduler and subject. */
   readonly #refusals = new Map<string, DatedDecision>()
   readonly #lastRunMs = new Map<SchedulerName, number>()
@@ -41,7 +41,7 @@ export class Scheduling {
   }
 
   reset(): void {
-    this.#acts.length = 0
+    this.#actions.length = 0
     this.#refusals.clear()
     this.#lastRunMs.clear()
     this.#hotSpells.forgetAll()
@@ -57,7 +57,7 @@ export class Scheduling {
     const { operators, decisions } = planRound(index, this.#options(++this.#round, wallMs, paused))
     this.#decided(decisions)
     for (const scheduler of SCHEDULERS) if (!paused.has(scheduler)) this.#lastRunMs.set(scheduler, wallMs)
-    for (const decision of decisions) this.#remember({ ...decision, atMs: wallMs })
+    for (const decision of decisions) this.#record({ ...decision, atMs: wallMs })
     return operators
   }
 
@@ -99,17 +99,17 @@ export class Scheduling {
     const isSame = (a: Decision, b: Decision): boolean =>
       a.scheduler === b.scheduler && a.reason === b.reason && a.action === b.action
     // A repeated decision not to act is shown with its current numbers. Past actions keep their original numbers.
-    const past = [...this.#acts, ...this.#refusals.values()]
+    const history = [...this.#actions, ...this.#refusals.values()]
       .filter(isAbout)
       .filter((decision) => decision.action !== null || !now.some((other) => isSame(decision, other)))
-    const fresh = now.filter((decision) => !past.some((other) => isSame(decision, other)))
-    return [...past, ...fresh.map((decision) => ({ ...decision, atMs: wallMs }))].sort((a, b) => b.atMs - a.atMs)
+    const fresh = now.filter((decision) => !history.some((other) => isSame(decision, other)))
+    return [...history, ...fresh.map((decision) => ({ ...decision, atMs: wallMs }))].sort((a, b) => b.atMs - a.atMs)
   }
 
-  #remember(decision: DatedDecision): void {
+  #record(decision: DatedDecision): void {
     if (decision.action !== null) {
-      this.#acts.push(decision)
-      if (this.#acts.length > ACTS_MAX) this.#acts.shift()
+      this.#actions.push(decision)
+      if (this.#actions.length > ACTIONS_MAX) this.#actions.shift()
       return
     }
     const subject = `${decision.scheduler} ${decision.shard ?? ''} ${decision.store ?? ''}`

@@ -175,11 +175,12 @@ export class PlacementService implements PlacementHandler {
       this.#bootstrap()
       return
     }
-    this.#noteLiveness(map, replica)
+    this.#reportLiveness(map, replica)
     this.#reports.record(replica.shard, map)
     this.#takeReports(map)
     this.#driver.act(this.#machine(replica))
-    const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_LIFETIMES ? undefined : this.#time.takeNote()
+    const timeMs =
+      formatInUse(this.#machine(replica).config) < FORMAT_LIFETIMES ? undefined : this.#time.takeCheckpoint()
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
     else if (this.#time.isStarting) void this.checkpointTime(EARLY_CHECKPOINT_MS)
   }
@@ -200,21 +201,21 @@ export class PlacementService implements PlacementHandler {
   #learned(shards: readonly Shard[], done: () => void = () => {}): void {
     const replica = this.#replica()
     const map = replica?.isLeader === true ? this.#map(replica) : undefined
-    const news = map === undefined ? [] : shards.filter((shard) => this.#reports.record(shard, map))
+    const changed = map === undefined ? [] : shards.filter((shard) => this.#reports.record(shard, map))
     // Propose immediately, so that the update precedes the operator's next step in the log.
-    if (map === undefined || news.length === 0) done()
-    else this.#update(news, map, done)
+    if (map === undefined || changed.length === 0) done()
+    else this.#update(changed, map, done)
   }
 
   #update(shards: readonly Shard[], map: ShardMap, done: (result: PlacementResult | undefined) => void): void {
     // The last change is the shard update. Any earlier ones register stores.
     const changes = changesFor(shards, map)
-    for (const [place, change] of changes.entries()) {
-      this.#propose({ kind: 'change', change }, place === changes.length - 1 ? done : () => {})
+    for (const [index, change] of changes.entries()) {
+      this.#propose({ kind: 'change', change }, index === changes.length - 1 ? done : () => {})
     }
   }
 
-  #noteLiveness(map: ShardMap, replica: Replica): void {
+  #reportLiveness(map: ShardMap, replica: Replica): void {
     const { downAfterMs } = this.#driver.settings(this.#machine(replica))
     const nowMs = this.#options.clock.nowMs()
     for (const { id } of map.stores) this.#livenessEvents.record(id, this.#liveness.state(id, nowMs, downAfterMs))
@@ -257,20 +258,20 @@ export class PlacementService implements PlacementHandler {
     const machine = this.#machine(replica)
     const { map, config } = machine
     // Raft §8: a leader's state is current once it has applied an entry of its own term.
-    const knowsAll = replica.appliedTerm === replica.raft.term
+    const isCaughtUp = replica.appliedTerm === replica.raft.term
     // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
-    const formats = this.#formats.onHeartbeat(heartbeat, machine, knowsAll && isSettled, () =>
+    const formats = this.#formats.onHeartbeat(heartbeat, machine, isCaughtUp && isSettled, () =>
       this.#driver.spread(machine, () => {}),
     )
-    const isGone = (shard: Shard): boolean => isMergedAway(shard, map)
-    const complete = this.#liveness.onHeartbeat(heartbeat, this.#options.clock.nowMs(), isGone)
+    const isRemoved = (shard: Shard): boolean => isMergedAway(shard, map)
+    const complete = this.#liveness.onHeartbeat(heartbeat, this.#options.clock.nowMs(), isRemoved)
     if (map.shards.length > 0) {
-      const isAdmitted = (): boolean => knowsAll && this.#formats.admits(heartbeat.info.id)
-      this.#registration.note(heartbeat.info, map, isAdmitted, () => this.#step())
-      let isNews = false
-      for (const { shard } of heartbeat.led) isNews = this.#reports.record(shard, map) || isNews
-      if (isNews) this.#takeReports(map)
+      const isAdmitted = (): boolean => isCaughtUp && this.#formats.admits(heartbeat.info.id)
+      this.#registration.register(heartbeat.info, map, isAdmitted, () => this.#step())
+      let hasChanged = false
+      for (const { shard } of heartbeat.led) hasChanged = this.#reports.record(shard, map) || hasChanged
+      if (hasChanged) this.#takeReports(map)
     }
     call.answer({
       kind: 'store-heartbeat',
@@ -281,12 +282,12 @@ export class PlacementService implements PlacementHandler {
         config: config.version > heartbeat.configVersion ? config : undefined,
         snapshotBytesPerSecond: Math.round(this.#driver.settings(machine).snapshotBytesPerSecond),
         formats,
-        timeMs: knowsAll ? this.#tellTime(heartbeat, replica) : undefined,
+        timeMs: isCaughtUp ? this.#timeFor(heartbeat, replica) : undefined,
       },
     })
   }
 
-  #tellTime({ info, time }: StoreHeartbeat, replica: Replica): number | undefined {
+  #timeFor({ info, time }: StoreHeartbeat, replica: Replica): number | undefined {
     const store = this.#store
     // Without a lease, another leader may already be serving cluster time.
     if (store?.loop.liveness.isSupported(replica) !== true) {
@@ -295,11 +296,11 @@ export class PlacementService implements PlacementHandler {
       if (replica.raft.hasSentTimeoutNow) store?.shutdown.transferLeadership(replica)
       return undefined
     }
-    return this.#time.tell(info.id, time, () => {
+    return this.#time.onReport(info.id, time, () => {
       const { map, timeMs } = this.#machine(replica)
       const members = map.stores.filter(({ state, incarnation }) => state !== 'gone' && incarnation !== '')
       const voters = replica.shard.replicas.filter(({ role }) => role !== 'learner')
-      return { voters: voters.map(({ store }) => store), stores: members.map(({ id }) => id), notedMs: timeMs }
+      return { voters: voters.map(({ store }) => store), stores: members.map(({ id }) => id), checkpointMs: timeMs }
     })
   }
 
@@ -320,7 +321,7 @@ export class PlacementService implements PlacementHandler {
         return {
           id,
           liveness: this.#liveness.state(id, nowMs, downAfterMs),
-          lastHeartbeatAgoMs: report === undefined ? Number.MAX_SAFE_INTEGER : Math.round(nowMs - report.heardMs),
+          lastHeartbeatAgoMs: report === undefined ? Number.MAX_SAFE_INTEGER : Math.round(nowMs - report.receivedMs),
           replicas: held?.replicas ?? 0,
           bytes: held?.bytes ?? 0,
           load: held?.load ?? { readsPerSecond: 0, writesPerSecond: 0 },

@@ -53,7 +53,7 @@ const NAMES = {
 
 const SNAPSHOT_BYTES_PER_SECOND_MIN = 64 * 1024
 /** See `PlanSettings`. With even load, each of the 8 initial shards on 3 stores has 0.375 of a store's share. */
-const SPARED_STORE_SHARE = 0.5
+const EXEMPT_STORE_SHARE = 0.5
 
 /** Whether the driver itself uses this setting. This is the default for `acceptsSetting`. */
 export function isDriverSetting(name: string): name is keyof typeof NAMES {
@@ -71,9 +71,9 @@ export function driverSettings(
     ...defaults,
     replicas: defaults.replicas ?? replicas,
   }
-  for (const [name, place] of Object.entries(NAMES)) {
+  for (const [name, index] of Object.entries(NAMES)) {
     const value = config.settings.get(name)
-    if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[place] = value
+    if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[index] = value
   }
   const base = PLAN_SETTINGS_DEFAULT
   // An explicitly configured rate applies to every shard, without the exemption.
@@ -81,7 +81,7 @@ export function driverSettings(
     defaults.isSplitOpsSet === true ||
     config.settings.has('placement.split.opsPerSecond') ||
     values.splitOpsPerSecond !== base.split.opsPerSecond
-  const sparing = isRateChosen ? {} : { sparedStoreShare: SPARED_STORE_SHARE }
+  const exemption = isRateChosen ? {} : { sparedStoreShare: EXEMPT_STORE_SHARE }
   return {
     downAfterMs: values.downAfterMs,
     // The lower bound ensures that snapshots complete with any setting.
@@ -89,7 +89,7 @@ export function driverSettings(
     plan: {
       ...base,
       replicas: Math.max(1, values.replicas),
-      split: { ...base.split, ...sparing, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
+      split: { ...base.split, ...exemption, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
       merge: {
         ...base.merge,
         bytes: values.mergeBytes,

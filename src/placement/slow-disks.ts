@@ -22,7 +22,7 @@ const FAST_TIMES_OTHERS = 2
 const SAMPLE_AGE_MS_MAX = 60_000
 
 export class SlowDisks {
-  readonly #disks = new Map<StoreId, { readonly typicalMs: number; readonly heardMs: number }>()
+  readonly #disks = new Map<StoreId, { readonly typicalMs: number; readonly sampledMs: number }>()
   readonly #slow = new Set<StoreId>()
 
   /** Records a store's recent log write latency. */
@@ -30,7 +30,7 @@ export class SlowDisks {
     const before = this.#disks.get(store)?.typicalMs ?? Math.min(syncMs, FAST_MS)
     const sampleMs = Math.min(syncMs, Math.max(SAMPLE_CAP_MS, SAMPLE_CAP_FACTOR * before))
     const typicalMs = before + SAMPLE_WEIGHT * (sampleMs - before)
-    this.#disks.set(store, { typicalMs, heardMs: nowMs })
+    this.#disks.set(store, { typicalMs, sampledMs: nowMs })
     const othersMs = this.#othersMs(store, nowMs)
     if (typicalMs >= SLOW_MS && typicalMs >= SLOW_TIMES_OTHERS * othersMs) this.#slow.add(store)
     else if (typicalMs < FAST_MS || typicalMs < FAST_TIMES_OTHERS * othersMs) this.#slow.delete(store)
@@ -48,8 +48,8 @@ export class SlowDisks {
 
   /** The upper median latency of the other stores, or Infinity if there are none. */
   #othersMs(store: StoreId, nowMs: number): number {
-    const others = [...this.#disks].flatMap(([id, { typicalMs, heardMs }]) =>
-      id === store || nowMs - heardMs > SAMPLE_AGE_MS_MAX ? [] : [typicalMs],
+    const others = [...this.#disks].flatMap(([id, { typicalMs, sampledMs }]) =>
+      id === store || nowMs - sampledMs > SAMPLE_AGE_MS_MAX ? [] : [typicalMs],
     )
     return others.sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? Number.POSITIVE_INFINITY
   }

@@ -18,19 +18,19 @@ import { FRESH_MS } from '../store/index.ts'
  */
 
 /** The largest disagreement expected between correct clocks. */
-const APART_MS_MAX = 1_000
+const SKEW_MS_MAX = 1_000
 /** Stores abandon a heartbeat after this long. */
 const HEARTBEAT_MS_MAX = 2_000
 /** How long a store with the slowest allowed clock keeps using its last reading. */
 const SILENCE_MS = FRESH_MS * CLOCK_RATE_RATIO_MAX
 /** A store with a faulty clock is ignored for this long, or it could force restarts indefinitely. */
-const ODD_MS = 60_000
+const OUTLIER_MS = 60_000
 /** The checkpoint interval. A full outage loses at most this much time, plus the checkpoint delay. */
-const NOTE_EVERY_MS = 10_000
+const CHECKPOINT_INTERVAL_MS = 10_000
 /** The checkpoint interval while no store uses the time. A TTL that starts just before an outage may gain this much. */
-const NOTE_IDLE_MS = 600_000
+const IDLE_CHECKPOINT_INTERVAL_MS = 600_000
 /** The checkpoint delay, within which every live store has had the chance to contradict. */
-const NOTE_WAITS_MS = HEARTBEAT_MS_MAX + 1_000
+const CHECKPOINT_DELAY_MS = HEARTBEAT_MS_MAX + 1_000
 
 interface Known {
   /** The store's lower bound, or undefined if it has never received a time. */
@@ -45,7 +45,7 @@ export interface TimeWitnesses {
   /** All other stores that may have received a time. */
   readonly stores: readonly StoreId[]
   /** The last checkpoint in the log of group 1. */
-  readonly notedMs: number
+  readonly checkpointMs: number
 }
 
 export class TimeKeeper {
@@ -54,16 +54,16 @@ export class TimeKeeper {
   #count: { readonly ms: number; readonly atMs: number } | undefined
   #sinceMs = 0
   /** Whether this leader may have distributed a wrong time. */
-  #isDoubted = false
+  #isSuspect = false
   /** The stores' reports since `#sinceMs`. */
   readonly #known = new Map<StoreId, Known>()
-  readonly #told = new Set<StoreId>()
+  readonly #informed = new Set<StoreId>()
   /** When each store last sent a heartbeat that agreed with this leader's time. */
   readonly #confirmed = new Map<StoreId, number>()
   /** Stores with faulty clocks, and until when each is ignored. */
-  readonly #odd = new Map<StoreId, number>()
+  readonly #outliers = new Map<StoreId, number>()
   #usedMs = Number.NEGATIVE_INFINITY
-  #noteMs = Number.NEGATIVE_INFINITY
+  #lastCheckpointMs = Number.NEGATIVE_INFINITY
   /** A checkpoint that waits for contradictions, because it cannot be undone once logged. */
   #draft: { readonly ms: number; readonly atMs: number } | undefined
 
@@ -74,50 +74,51 @@ export class TimeKeeper {
   /** Called when this store becomes the leader of group 1. */
   begin(): void {
     this.#begin(false)
-    this.#odd.clear()
+    this.#outliers.clear()
     this.#usedMs = Number.NEGATIVE_INFINITY
-    this.#noteMs = this.#clock.nowMs() - NOTE_EVERY_MS
+    this.#lastCheckpointMs = this.#clock.nowMs() - CHECKPOINT_INTERVAL_MS
   }
 
-  #begin(isDoubted: boolean): void {
+  #begin(isSuspect: boolean): void {
     this.#count = undefined
     this.#draft = undefined
     this.#sinceMs = this.#clock.nowMs()
-    this.#isDoubted = isDoubted
+    this.#isSuspect = isSuspect
     this.#known.clear()
-    this.#told.clear()
+    this.#informed.clear()
     this.#confirmed.clear()
   }
 
   /** Records a store's report. Returns the time to send to it, or undefined while the time is uncertain. */
-  tell(store: StoreId, time: StoreTime | undefined, witnesses: () => TimeWitnesses): number | undefined {
+  onReport(store: StoreId, time: StoreTime | undefined, witnesses: () => TimeWitnesses): number | undefined {
     const nowMs = this.#clock.nowMs()
     if (time?.isUsed === true) this.#usedMs = nowMs
-    if (this.#told.has(store) && this.#contradicts(store, time, nowMs)) this.#begin(true)
-    if (this.#told.has(store) && time?.bounds !== undefined) this.#confirmed.set(store, nowMs)
+    if (this.#informed.has(store) && this.#contradicts(store, time, nowMs)) this.#begin(true)
+    if (this.#informed.has(store) && time?.bounds !== undefined) this.#confirmed.set(store, nowMs)
     if (this.#count === undefined) {
       this.#known.set(store, { ms: time?.bounds?.low, atMs: nowMs })
       this.#settle(witnesses(), nowMs)
     }
     const ms = this.#now(nowMs)
-    if (ms !== undefined) this.#told.add(store)
+    if (ms !== undefined) this.#informed.add(store)
     return ms
   }
 
   /** Returns a recent, uncontradicted time if a checkpoint is due. */
-  takeNote(): number | undefined {
+  takeCheckpoint(): number | undefined {
     const nowMs = this.#clock.nowMs()
     const draft = this.#draft
     if (draft !== undefined) {
-      if (nowMs - draft.atMs < NOTE_WAITS_MS) return undefined
+      if (nowMs - draft.atMs < CHECKPOINT_DELAY_MS) return undefined
       this.#draft = undefined
       return draft.ms
     }
-    const isUsed = nowMs - this.#usedMs < NOTE_EVERY_MS
-    if (nowMs - this.#noteMs < (isUsed ? NOTE_EVERY_MS : NOTE_IDLE_MS)) return undefined
+    const isUsed = nowMs - this.#usedMs < CHECKPOINT_INTERVAL_MS
+    if (nowMs - this.#lastCheckpointMs < (isUsed ? CHECKPOINT_INTERVAL_MS : IDLE_CHECKPOINT_INTERVAL_MS))
+      return undefined
     const ms = this.#now(nowMs)
     if (ms === undefined) return undefined
-    this.#noteMs = nowMs
+    this.#lastCheckpointMs = nowMs
     this.#draft = { ms, atMs: nowMs }
     return undefined
   }
@@ -128,14 +129,14 @@ export class TimeKeeper {
    */
   confirmedTime(otherStores: readonly StoreId[]): number | undefined {
     const nowMs = this.#clock.nowMs()
-    if (nowMs - this.#usedMs >= NOTE_EVERY_MS) return undefined
+    if (nowMs - this.#usedMs >= CHECKPOINT_INTERVAL_MS) return undefined
     const confirmedMs = Math.min(nowMs, ...otherStores.map((id) => this.#confirmed.get(id) ?? Number.NEGATIVE_INFINITY))
     return Number.isFinite(confirmedMs) ? this.#now(confirmedMs) : undefined
   }
 
   /** Whether this leader may not have written a regular checkpoint yet. */
   get isStarting(): boolean {
-    return this.#clock.nowMs() - this.#sinceMs < NOTE_EVERY_MS + NOTE_WAITS_MS
+    return this.#clock.nowMs() - this.#sinceMs < CHECKPOINT_INTERVAL_MS + CHECKPOINT_DELAY_MS
   }
 
   #now(nowMs: number): number | undefined {
@@ -144,30 +145,30 @@ export class TimeKeeper {
 
   #contradicts(store: StoreId, time: StoreTime | undefined, nowMs: number): boolean {
     const ms = this.#now(nowMs)
-    if (ms === undefined || time?.bounds === undefined || nowMs < (this.#odd.get(store) ?? 0)) return false
+    if (ms === undefined || time?.bounds === undefined || nowMs < (this.#outliers.get(store) ?? 0)) return false
     const { low, high } = time.bounds
-    return ms < low - APART_MS_MAX || ms > high + HEARTBEAT_MS_MAX
+    return ms < low - SKEW_MS_MAX || ms > high + HEARTBEAT_MS_MAX
   }
 
-  #settle({ voters, stores, notedMs }: TimeWitnesses, nowMs: number): void {
+  #settle({ voters, stores, checkpointMs }: TimeWitnesses, nowMs: number): void {
     const known = this.#known
     if (voters.filter((id) => known.has(id)).length * 2 <= voters.length) return
-    const heard = [...known.values()]
-    const isNew = heard.every(({ ms }) => ms === undefined) && [...voters, ...stores].every((id) => known.has(id))
-    const times = heard.map((each) => timeOf(each, notedMs, nowMs)).sort((a, b) => a - b)
+    const reports = [...known.values()]
+    const isNew = reports.every(({ ms }) => ms === undefined) && [...voters, ...stores].every((id) => known.has(id))
+    const times = reports.map((each) => timeOf(each, checkpointMs, nowMs)).sort((a, b) => a - b)
     const [lowest = 0] = times
-    const isAgreed = heard.every(({ ms }) => ms !== undefined) && (times.at(-1) ?? 0) - lowest <= APART_MS_MAX
+    const isAgreed = reports.every(({ ms }) => ms !== undefined) && (times.at(-1) ?? 0) - lowest <= SKEW_MS_MAX
     const isSilent = nowMs - this.#sinceMs >= SILENCE_MS
-    if (!isSilent && (this.#isDoubted || !(isNew || isAgreed))) return
-    const ms = Math.max(notedMs, times[Math.floor((times.length - 1) / 2)] ?? 0)
+    if (!isSilent && (this.#isSuspect || !(isNew || isAgreed))) return
+    const ms = Math.max(checkpointMs, times[Math.floor((times.length - 1) / 2)] ?? 0)
     this.#count = { ms, atMs: nowMs }
     for (const [id, each] of known) {
-      const isOdd = each.ms !== undefined && Math.abs(timeOf(each, notedMs, nowMs) - ms) > APART_MS_MAX
-      if (isOdd) this.#odd.set(id, nowMs + ODD_MS)
+      const isOutlier = each.ms !== undefined && Math.abs(timeOf(each, checkpointMs, nowMs) - ms) > SKEW_MS_MAX
+      if (isOutlier) this.#outliers.set(id, nowMs + OUTLIER_MS)
     }
   }
 }
 
-function timeOf({ ms, atMs }: Known, notedMs: number, nowMs: number): number {
-  return ms === undefined ? notedMs : ms + (nowMs - atMs) / CLOCK_RATE_RATIO_MAX
+function timeOf({ ms, atMs }: Known, checkpointMs: number, nowMs: number): number {
+  return ms === undefined ? checkpointMs : ms + (nowMs - atMs) / CLOCK_RATE_RATIO_MAX
 }

@@ -8,7 +8,7 @@ import type { Reply, Request } from './requests.ts'
  * Sends a request to a store and decodes the reply. `done` is called once, asynchronously. It receives undefined if
  * there is no decodable reply, and a `failure` if nothing arrived. Call the transport's `flush` to send immediately.
  */
-export function askStore(
+export function callStore(
   transport: Transport,
   store: StoreId,
   request: Request,

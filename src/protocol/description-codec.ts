@@ -22,7 +22,7 @@ import {
   storeFromPlain,
   storeToPlain,
 } from '../../shard-map/index.ts'
-import { DISK_STATES, type DiskFigures } from '../base/index.ts'
+import { DISK_STATES, type DiskStats } from '../base/index.ts'
 import type { FieldReader } from './field-reader.ts'
 import { defined, leadersToPlain, readLeaders } from './heartbeat-codec.ts'
 import type {
@@ -197,13 +197,13 @@ export function readPlacementStatus(fields: FieldReader): (Reply & { kind: 'plac
   return { kind: 'placement-status', status: { term, leader, map, leaders, stores, ...target } }
 }
 
-function diskToPlain(disk: DiskFigures | undefined): readonly number[] | null {
+function diskToPlain(disk: DiskStats | undefined): readonly number[] | null {
   if (disk === undefined) return null
   const { capacityBytes, availableBytes, reserveBytes, state } = disk
   return [capacityBytes, availableBytes, reserveBytes, DISK_STATES.indexOf(state)]
 }
 
-function readDisk(fields: FieldReader): DiskFigures | undefined {
+function readDisk(fields: FieldReader): DiskStats | undefined {
   return fields.optional(() =>
     fields.nested((disk) => ({
       capacityBytes: disk.measure(),

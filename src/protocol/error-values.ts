@@ -35,8 +35,8 @@ export function staleEpoch(shard: ShardId, shards: readonly Shard[]): ErrorValue
   return errorValue('STALE_EPOCH', `shard ${shard} has changed its range`, { shard, shards })
 }
 
-export function overloaded(what: string, shard?: ShardId): ErrorValue {
-  return errorValue('OVERLOADED', what, shard === undefined ? {} : { shard })
+export function overloaded(description: string, shard?: ShardId): ErrorValue {
+  return errorValue('OVERLOADED', description, shard === undefined ? {} : { shard })
 }
 
 export function memoryExhausted(outcome: Outcome = 'none'): ErrorValue {

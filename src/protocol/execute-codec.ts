@@ -75,11 +75,11 @@ export function readExecute(fields: FieldReader): ExecuteRequest {
     namespaceBytes: fields.count(),
     prefixes: fields.flat(1, (each) => readLatin1(each, LIMITS.keyBytesMax)),
     timeoutMs: fields.measure(),
-    once: fields.optional(() => fields.nested(readOnce)),
+    once: fields.optional(() => fields.nested(readIdempotency)),
   }
 }
 
-function readOnce(fields: FieldReader): ExecuteRequest['once'] {
+function readIdempotency(fields: FieldReader): ExecuteRequest['once'] {
   const key = readLatin1(fields, LIMITS.idempotencyKeyCharsMax)
   const once = { key, fingerprint: fields.count(), askedMs: fields.count() }
   if (once.fingerprint === 0 || once.askedMs >= 2 ** 48) fields.fail()

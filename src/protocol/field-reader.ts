@@ -74,12 +74,12 @@ export class FieldReader {
 
   /** Reads an enumeration value that is encoded as an index into `choices`. */
   choice<const T extends readonly [unknown, ...unknown[]]>(choices: T): T[number] {
-    const place = this.count()
-    if (place >= choices.length) {
+    const index = this.count()
+    if (index >= choices.length) {
       this.#foreign ||= !this.#failed
       this.#failed = true
     }
-    return choices[place] ?? choices[0]
+    return choices[index] ?? choices[0]
   }
 
   /** Reads an array of arrays. A failure in an item fails this reader. */

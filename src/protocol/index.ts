@@ -1,8 +1,8 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
-export { askStore } from './ask-store.ts'
+export { callStore } from './ask-store.ts'
 export { type Change, ChangeScan, decodeChanges, encodeChange } from './change-codec.ts'
 export type { Decoded, DecodeError } from './decoded.ts'
-export { RECALLED, type Recalled } from './diagnostics-topics.ts'
+export { DIAGNOSTICS_TOPICS, type DiagnosticsTopic } from './diagnostics-topics.ts'
 export { ERROR_TABLE, type ErrorMeaning, exitCodeOf, isErrorCode } from './error-table.ts'
 export {
   draining,
@@ -27,7 +27,7 @@ export {
 export { FieldReader } from './field-reader.ts'
 export { incrementFailed } from './increment-error.ts'
 export type { Item } from './item.ts'
-export type { CommittedPart, LockResolver } from './lock-resolver.ts'
+export type { CommittedParticipant, LockResolver } from './lock-resolver.ts'
 export { MapCache } from './map-cache.ts'
 export { decodeMembership, encodeMembership } from './membership-codec.ts'
 export type { OperateAnswer, OperateRequest } from './operate.ts'
@@ -45,7 +45,7 @@ export {
 } from './positions.ts'
 export { isProcessErrorCode, PROCESS_ERRORS } from './process-errors.ts'
 export { decodeRaftMessage, encodeRaftMessage, type GroupMessage } from './raft-codec.ts'
-export type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'
+export type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './recovery.ts'
 export { decodeReply, encodeReply } from './reply-codec.ts'
 export { bytesOfItems, storedBytesOf } from './reply-size.ts'
 export type {
@@ -58,7 +58,7 @@ export type {
   PlacementStatus,
   ReplicaDescription,
   ShardDescription,
-  ShardFigures,
+  ShardStats,
   SilentMember,
   StoreDescription,
   StoreFormats,
@@ -67,11 +67,11 @@ export type {
   StoreTime,
 } from './reports.ts'
 export {
-  asksForLifetimes,
   decodeRequest,
   encodeRequest,
   encodeVouched,
   isLinearizableRead,
+  requestsTtls,
   withLifetimes,
   withTrace,
 } from './request-codec.ts'
@@ -85,7 +85,7 @@ export type {
   ListReply,
   ListRequest,
   MembershipStep,
-  Precedence,
+  QueueTicket,
   Reply,
   Request,
   RequestTiming,
@@ -95,21 +95,21 @@ export type {
 } from './requests.ts'
 export { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from './snapshot-codec.ts'
 export {
-  decodeWord,
-  encodeWord,
-  lifeToPlain,
+  decodeAnnouncement,
+  encodeAnnouncement,
+  instanceToPlain,
   type ProcessInfo,
-  readLife,
+  readInstance,
   type StoreInstance,
 } from './store-instance.ts'
 export {
+  type DefortificationNotice,
   decodeSupportItem,
-  type Ended,
   encodeSupportItem,
-  type SupportAnswer,
-  type SupportAsk,
+  type FortifiedGroup,
   type SupportItem,
-  type WatchedGroup,
+  type SupportRequest,
+  type SupportResponse,
 } from './support-codec.ts'
 export { decodeTraceNote, encodeTraceNote, isTraceNote, type TraceNote } from './trace-note-codec.ts'
-export type { PinnedReply, ShardAsked, ViewChunkReply, ViewRequest } from './view-requests.ts'
+export type { PinnedReply, RequestedShard, ViewChunkReply, ViewRequest } from './view-requests.ts'

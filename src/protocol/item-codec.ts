@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../machine/index.ts'
 import type { Item } from './item.ts'
 
 /** If remaining TTLs are requested, they follow the last item, with this many bytes each. */
-export const LIFETIME_BYTES = 4
+export const TTL_BYTES = 4
 
 export function itemsBytes(items: readonly Item[]): number {
   let bytes = 4
@@ -36,11 +36,11 @@ export function readItems(reader: ByteReader): Item[] {
 }
 
 /** Writes each item's remaining seconds plus one, or 0 if it has no TTL. */
-export function writeLifetimes(writer: ByteWriter, items: readonly Item[]): void {
+export function writeTtls(writer: ByteWriter, items: readonly Item[]): void {
   for (const { expiresInSeconds } of items) writer.u32(expiresInSeconds === undefined ? 0 : expiresInSeconds + 1)
 }
 
-export function readLifetimes(reader: ByteReader, items: Item[]): void {
+export function readTtls(reader: ByteReader, items: Item[]): void {
   for (let i = 0; i < items.length; i++) {
     const left = reader.u32()
     if (left > 0) items[i] = extended(items[i] as Item, { expiresInSeconds: left - 1 })

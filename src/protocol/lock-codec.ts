@@ -19,7 +19,7 @@ import type { DecisionRequest, LocksRequest, Reply } from './requests.ts'
 
 /** Participant indexes have 16 bits in commands. */
 const PART_MAX = 0xffff
-const MOMENT_MAX = 2 ** 48 - 1
+const TIMESTAMP_MAX = 2 ** 48 - 1
 
 export function lockToPlain({ key, holder }: LockConflict): readonly unknown[] {
   return [key, holder.id, holder.home, holder.deadlineMs, holder.part, holder.number]
@@ -31,7 +31,7 @@ export function readLock(fields: FieldReader): LockConflict {
   const home = readBound(fields)
   return {
     key,
-    holder: { id, home, deadlineMs: upTo(MOMENT_MAX, fields), part: upTo(PART_MAX, fields), number: fields.count() },
+    holder: { id, home, deadlineMs: upTo(TIMESTAMP_MAX, fields), part: upTo(PART_MAX, fields), number: fields.count() },
   }
 }
 
@@ -65,13 +65,13 @@ export function decisionToPlain({ clockMs, decision }: Reply & { readonly kind: 
 export function readDecision(fields: FieldReader): Reply {
   const clockMs = fields.count()
   const isCommitted = fields.optional(() => fields.flag())
-  const parts = fields.list(readPart)
+  const parts = fields.list(readParticipant)
   let decision: TransactionRecord | undefined
   if (isCommitted !== undefined) decision = isCommitted ? { isCommitted, parts } : { isCommitted }
   return { kind: 'decision', clockMs, decision }
 }
 
-function readPart(fields: FieldReader): PreparedParticipant {
+function readParticipant(fields: FieldReader): PreparedParticipant {
   const part = upTo(PART_MAX, fields)
   const number = fields.count()
   const start = readBound(fields)

@@ -1,5 +1,6 @@
 /**
- * Encodes admin requests to the placement driver as MessagePack arrays: an index into `WHATS`, then these fields.
+ * Encodes admin requests to the placement driver as MessagePack arrays: an index into `REQUEST_KINDS`, then these
+ * fields.
  *
  *   start                               [kind, shard, ...], dry run
  *     move                              from, to
@@ -31,7 +32,7 @@ import type { OperateAnswer, OperateRequest } from './operate.ts'
 import { readKey } from './shard-request-codec.ts'
 
 /** Append only: a request type is encoded as its index. */
-const WHATS = [
+const REQUEST_KINDS = [
   'start',
   'list-operators',
   'show-operator',
@@ -57,7 +58,7 @@ const WHATS = [
   'heat-steps',
 ] as const satisfies readonly OperateRequest['what'][]
 
-const HAND_KINDS = [
+const MANUAL_KINDS = [
   'move',
   'add-replica',
   'remove-replica',
@@ -70,45 +71,45 @@ const ROLES = ['voter', 'learner'] as const
 const POLICIES = ['size', 'load'] as const
 
 export function operateToPlain(request: OperateRequest): readonly unknown[] {
-  const what = WHATS.indexOf(request.what)
+  const kindCode = REQUEST_KINDS.indexOf(request.what)
   switch (request.what) {
     case 'start':
-      return [what, handToPlain(request.request), request.dryRun]
+      return [kindCode, manualToPlain(request.request), request.dryRun]
     case 'list-operators':
     case 'list-schedulers':
     case 'hot':
     case 'heat-map':
     case 'show-settings':
     case 'settings-history':
-      return [what]
+      return [kindCode]
     case 'show-operator':
     case 'cancel-operator':
-      return [what, request.operator]
+      return [kindCode, request.operator]
     case 'drain':
     case 'decommission':
     case 'recommission':
-      return [what, request.store, request.dryRun]
+      return [kindCode, request.store, request.dryRun]
     case 'forget-store':
     case 'explain-store':
-      return [what, request.store]
+      return [kindCode, request.store]
     case 'explain-shard':
-      return [what, request.shard]
+      return [kindCode, request.shard]
     case 'heat-steps':
-      return [what, request.after]
+      return [kindCode, request.after]
     case 'register-store':
-      return [what, request.store, request.address, Object.entries(request.labels).flat()]
+      return [kindCode, request.store, request.address, Object.entries(request.labels).flat()]
     case 'label-store':
-      return [what, request.store, Object.entries(request.labels)]
+      return [kindCode, request.store, Object.entries(request.labels)]
     case 'rebalance':
-      return [what, request.dryRun]
+      return [kindCode, request.dryRun]
     case 'snapshot':
-      return [what, request.shard ?? null, request.dryRun]
+      return [kindCode, request.shard ?? null, request.dryRun]
     case 'compact':
-      return [what, request.shard, request.dryRun]
+      return [kindCode, request.shard, request.dryRun]
     case 'pause-scheduler':
-      return [what, SCHEDULERS.indexOf(request.scheduler), request.seconds ?? null]
+      return [kindCode, SCHEDULERS.indexOf(request.scheduler), request.seconds ?? null]
     case 'configure':
-      return [what, request.settings, request.expectedVersion ?? null, request.by ?? null]
+      return [kindCode, request.settings, request.expectedVersion ?? null, request.by ?? null]
     default:
       return unreachable(request)
   }
@@ -116,10 +117,10 @@ export function operateToPlain(request: OperateRequest): readonly unknown[] {
 
 /** On invalid input, returns undefined or fails the reader. */
 export function readOperate(fields: FieldReader): OperateRequest | undefined {
-  const what = fields.choice(WHATS)
+  const what = fields.choice(REQUEST_KINDS)
   switch (what) {
     case 'start': {
-      const request = fields.nested(readHand)
+      const request = fields.nested(readManual)
       return { what, request, dryRun: fields.flag() }
     }
     case 'list-operators':
@@ -182,8 +183,8 @@ export function readOperate(fields: FieldReader): OperateRequest | undefined {
   }
 }
 
-function handToPlain(request: HandRequest): readonly unknown[] {
-  const head = [HAND_KINDS.indexOf(request.kind), request.shard]
+function manualToPlain(request: HandRequest): readonly unknown[] {
+  const head = [MANUAL_KINDS.indexOf(request.kind), request.shard]
   switch (request.kind) {
     case 'move':
       return [...head, request.from, request.to]
@@ -201,8 +202,8 @@ function handToPlain(request: HandRequest): readonly unknown[] {
   }
 }
 
-function readHand(fields: FieldReader): HandRequest {
-  const kind = fields.choice(HAND_KINDS)
+function readManual(fields: FieldReader): HandRequest {
+  const kind = fields.choice(MANUAL_KINDS)
   const shard = fields.count()
   switch (kind) {
     case 'move':

@@ -18,7 +18,7 @@ import { shardFromPlain, shardToPlain, storeFromPlain, storeToPlain } from '../.
 import { unreachable } from '../base/index.ts'
 import type { FieldReader } from './field-reader.ts'
 import { configToPlain, readConfig } from './heartbeat-codec.ts'
-import type { GivenUpStore, RecoveryStep, ReplicaSurvey, StoreSurvey } from './recovery.ts'
+import type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './recovery.ts'
 
 /** Append only: a step is encoded as its index. */
 const STEPS = [
@@ -94,33 +94,33 @@ export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined 
   }
 }
 
-function storesToPlain(stores: readonly GivenUpStore[]): readonly string[] {
+function storesToPlain(stores: readonly FencedStore[]): readonly string[] {
   return stores.flatMap(({ store, incarnation }) => [store, incarnation])
 }
 
-function readStore(fields: FieldReader): GivenUpStore {
+function readStore(fields: FieldReader): FencedStore {
   return { store: fields.text(), incarnation: fields.text() }
 }
 
-export function surveyToPlain(survey: StoreSurvey): readonly unknown[] {
+export function inventoryToPlain(inventory: StoreInventory): readonly unknown[] {
   return [
-    survey.store,
-    storeToPlain(survey.info),
-    storesToPlain(survey.known),
-    survey.givenUp,
-    survey.replicas.map(replicaToPlain),
-    survey.hasMore,
-    survey.damaged.flatMap(({ shard, reason }) => [shard, reason]),
-    survey.mapVersion,
-    configToPlain(survey.config),
-    survey.reports,
+    inventory.store,
+    storeToPlain(inventory.info),
+    storesToPlain(inventory.known),
+    inventory.givenUp,
+    inventory.replicas.map(replicaToPlain),
+    inventory.hasMore,
+    inventory.damaged.flatMap(({ shard, reason }) => [shard, reason]),
+    inventory.mapVersion,
+    configToPlain(inventory.config),
+    inventory.reports,
   ]
 }
 
 /** A placeholder after a decoding failure, in which case the whole inventory is discarded. */
 const NO_STORE = { id: '', address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
 
-export function readSurvey(fields: FieldReader): StoreSurvey {
+export function readInventory(fields: FieldReader): StoreInventory {
   return {
     store: fields.text(),
     info: fields.model(storeFromPlain) ?? NO_STORE,
@@ -135,7 +135,7 @@ export function readSurvey(fields: FieldReader): StoreSurvey {
   }
 }
 
-function replicaToPlain(replica: ReplicaSurvey): readonly unknown[] {
+function replicaToPlain(replica: InventoryEntry): readonly unknown[] {
   return [
     shardToPlain(replica.shard),
     replica.replica,
@@ -154,7 +154,7 @@ function replicaToPlain(replica: ReplicaSurvey): readonly unknown[] {
 
 const NO_SHARD = { id: 0, start: '', end: '', epoch: { membership: 0, range: 0 }, replicas: [] } as const
 
-function readReplica(fields: FieldReader): ReplicaSurvey {
+function readReplica(fields: FieldReader): InventoryEntry {
   return {
     shard: fields.model(shardFromPlain) ?? NO_SHARD,
     replica: fields.count(),

@@ -9,7 +9,7 @@ export type RecoveryStep =
   /** Returns a page of the store's replica inventory, for shard ids above `after`. */
   | { readonly kind: 'survey'; readonly after: ShardId }
   /** Durably fences these store incarnations: their messages are rejected from now on, and they are notified. */
-  | { readonly kind: 'give-up'; readonly stores: readonly GivenUpStore[]; readonly atMs: number }
+  | { readonly kind: 'give-up'; readonly stores: readonly FencedStore[]; readonly atMs: number }
   /** Force-commits the replica's whole log. Completes when it is applied. */
   | { readonly kind: 'settle'; readonly shard: ShardId; readonly replica: ReplicaId }
   /** Durably votes for `to` in `term`, given the end of its log. The replica rejects a vote that would be unsafe. */
@@ -42,21 +42,21 @@ export type RecoveryStep =
   | { readonly kind: 'note'; readonly report: string }
 
 /** A permanently lost store, identified by its incarnation. */
-export interface GivenUpStore {
+export interface FencedStore {
   readonly store: StoreId
   readonly incarnation: string
 }
 
 /** The replica inventory of a surviving store. */
-export interface StoreSurvey {
+export interface StoreInventory {
   readonly store: StoreId
   readonly info: StoreInfo
   /** The stores known to this store. An incarnation is empty if it is unknown. */
-  readonly known: readonly GivenUpStore[]
+  readonly known: readonly FencedStore[]
   /** The incarnations of fenced stores. */
   readonly givenUp: readonly string[]
   /** Sorted by shard id. */
-  readonly replicas: readonly ReplicaSurvey[]
+  readonly replicas: readonly InventoryEntry[]
   /** Whether more replicas follow this page. */
   readonly hasMore: boolean
   /** Corrupt replicas, which are not running. */
@@ -69,7 +69,7 @@ export interface StoreSurvey {
   readonly reports: readonly string[]
 }
 
-export interface ReplicaSurvey {
+export interface InventoryEntry {
   /** The descriptor as of the applied index. */
   readonly shard: Shard
   readonly replica: ReplicaId

@@ -39,14 +39,14 @@ import { errorToPlain, readError, readShards } from './error-codec.ts'
 import { outcomeToPlain, readOutcome } from './execute-codec.ts'
 import { FieldReader } from './field-reader.ts'
 import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './heartbeat-codec.ts'
-import { itemsBytes, LIFETIME_BYTES, readItems, readLifetimes, writeItems, writeLifetimes } from './item-codec.ts'
+import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from './kv-result-codec.ts'
 import { decisionToPlain, lockToPlain, readDecision, readLock } from './lock-codec.ts'
 import { operateAnswerToPlain, readOperateAnswer } from './operate-codec.ts'
-import { readSurvey, surveyToPlain } from './recovery-codec.ts'
+import { inventoryToPlain, readInventory } from './recovery-codec.ts'
 import type { Found, Reply } from './requests.ts'
 import { readKey } from './shard-request-codec.ts'
-import { lifeToPlain, readLife } from './store-instance.ts'
+import { instanceToPlain, readInstance } from './store-instance.ts'
 import {
   pinnedToPlain,
   readPinned,
@@ -105,7 +105,7 @@ const ABSENT = 0
 const FOUND = 1
 const FOUND_LIMITED = 2
 const HAS_MORE = 1
-const HAS_LIFETIMES = 2
+const HAS_TTLS = 2
 const HAS_OMITTED = 4
 
 export function encodeReply(reply: Reply): Uint8Array {
@@ -162,9 +162,9 @@ export function encodeReply(reply: Reply): Uint8Array {
     case 'recall':
       return cold(reply.kind, [reply.document])
     case 'identity':
-      return cold(reply.kind, [reply.life === undefined ? null : lifeToPlain(reply.life)])
+      return cold(reply.kind, [reply.life === undefined ? null : instanceToPlain(reply.life)])
     case 'survey':
-      return cold(reply.kind, surveyToPlain(reply.survey))
+      return cold(reply.kind, inventoryToPlain(reply.survey))
     default:
       return unreachable(reply)
   }
@@ -185,7 +185,7 @@ function encodeGet(reply: Reply & { kind: 'get' }): Uint8Array {
   let bytes = 10
   for (const found of reply.values) {
     bytes += found === undefined ? 1 : 13 + found.value.length
-    if (found?.expiresInSeconds !== undefined) bytes += LIFETIME_BYTES
+    if (found?.expiresInSeconds !== undefined) bytes += TTL_BYTES
   }
   const writer = hot(reply, bytes).duration(reply.stalenessMs).u16(reply.values.length)
   for (const found of reply.values) {
@@ -203,13 +203,13 @@ function encodeGet(reply: Reply & { kind: 'get' }): Uint8Array {
 
 function encodeScan(reply: Reply & { kind: 'scan' }): Uint8Array {
   const isLimited = reply.items.some((item) => item.expiresInSeconds !== undefined)
-  const lifetimeBytes = isLimited ? LIFETIME_BYTES * reply.items.length : 0
+  const ttlBytes = isLimited ? TTL_BYTES * reply.items.length : 0
   const { omitted } = reply
-  const writer = hot(reply, 9 + itemsBytes(reply.items) + lifetimeBytes + (omitted === undefined ? 0 : 4))
+  const writer = hot(reply, 9 + itemsBytes(reply.items) + ttlBytes + (omitted === undefined ? 0 : 4))
     .duration(reply.stalenessMs)
-    .u8((reply.more ? HAS_MORE : 0) | (isLimited ? HAS_LIFETIMES : 0) | (omitted === undefined ? 0 : HAS_OMITTED))
+    .u8((reply.more ? HAS_MORE : 0) | (isLimited ? HAS_TTLS : 0) | (omitted === undefined ? 0 : HAS_OMITTED))
   writeItems(writer, reply.items)
-  if (isLimited) writeLifetimes(writer, reply.items)
+  if (isLimited) writeTtls(writer, reply.items)
   if (omitted !== undefined) writer.u32(omitted)
   return writer.finish()
 }
@@ -277,9 +277,9 @@ function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {
     case 'scan': {
       const stalenessMs = reader.duration()
       const flags = reader.u8()
-      if (flags > (HAS_MORE | HAS_LIFETIMES | HAS_OMITTED)) reader.fail()
+      if (flags > (HAS_MORE | HAS_TTLS | HAS_OMITTED)) reader.fail()
       const items = readItems(reader)
-      if ((flags & HAS_LIFETIMES) !== 0) readLifetimes(reader, items)
+      if ((flags & HAS_TTLS) !== 0) readTtls(reader, items)
       const reply = { kind, items, more: (flags & HAS_MORE) !== 0, timing, epoch, stalenessMs }
       return (flags & HAS_OMITTED) === 0 ? reply : { ...reply, omitted: reader.u32() }
     }
@@ -346,9 +346,9 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
     case 'recall':
       return { kind, document: fields.any() ?? null }
     case 'identity':
-      return { kind, life: fields.optional(() => fields.nested(readLife)) }
+      return { kind, life: fields.optional(() => fields.nested(readInstance)) }
     case 'survey':
-      return { kind, survey: readSurvey(fields) }
+      return { kind, survey: readInventory(fields) }
     default:
       return unreachable(kind)
   }

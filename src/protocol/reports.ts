@@ -1,6 +1,6 @@
 /** The state that stores and the placement driver report: descriptions, heartbeats and placement status. */
 import type { Key, KeySample, Shard, ShardId, ShardMap, StoreId, StoreInfo } from '../../shard-map/index.ts'
-import type { DiskFigures, DiskState } from '../base/index.ts'
+import type { DiskState, DiskStats } from '../base/index.ts'
 import type { ClusterConfig } from '../machine/index.ts'
 
 export interface Load {
@@ -71,7 +71,7 @@ export interface StoreDescription {
   /** The reasons why the store is not ready, if any. */
   readonly notReady: readonly string[]
   /** Undefined if unknown, and from older stores. */
-  readonly disk?: DiskFigures | undefined
+  readonly disk?: DiskStats | undefined
   /** False shortly after startup, until `bytes` has been estimated. */
   readonly isSized?: boolean
 }
@@ -128,7 +128,7 @@ export interface StoreFormats {
 }
 
 /** The statistics that a leader reports for its shard. */
-export interface ShardFigures {
+export interface ShardStats {
   readonly bytes: number
   readonly keys: number
   readonly load: Load
@@ -144,7 +144,7 @@ export interface ShardFigures {
   readonly isTentative?: boolean | undefined
 }
 
-export interface LedShard extends ShardFigures {
+export interface LedShard extends ShardStats {
   readonly shard: Shard
   readonly term: number
 }
@@ -197,6 +197,6 @@ export interface PlacementStatus {
     readonly load: Load
     readonly uptimeSeconds: number
     /** From the store's last heartbeat. */
-    readonly disk?: DiskFigures | undefined
+    readonly disk?: DiskStats | undefined
   }[]
 }

@@ -28,7 +28,7 @@
 import { appended, DISK_STATES, extended, LIMITS, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { type Decoded, decoded, undecodable } from './decoded.ts'
-import { RECALLED } from './diagnostics-topics.ts'
+import { DIAGNOSTICS_TOPICS } from './diagnostics-topics.ts'
 import { executeToPlain, readExecute } from './execute-codec.ts'
 import { FieldReader } from './field-reader.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './heartbeat-codec.ts'
@@ -132,10 +132,10 @@ export function isLinearizableRead(request: Request): request is Request & { rea
 /** Sets whether a read requests remaining TTLs. Other requests are returned unchanged. */
 export function withLifetimes(request: Request, wanted: boolean): Request {
   const isRead = request.kind === 'get' || request.kind === 'scan'
-  return !isRead || asksForLifetimes(request) === wanted ? request : extended(request, { withLifetimes: wanted })
+  return !isRead || requestsTtls(request) === wanted ? request : extended(request, { withLifetimes: wanted })
 }
 
-export function asksForLifetimes(request: Request): boolean {
+export function requestsTtls(request: Request): boolean {
   return (request.kind === 'get' || request.kind === 'scan') && request.withLifetimes === true
 }
 
@@ -213,7 +213,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'list':
       return cold(request.kind, listToPlain(request))
     case 'recall':
-      return cold(request.kind, [RECALLED.indexOf(request.what), request.query])
+      return cold(request.kind, [DIAGNOSTICS_TOPICS.indexOf(request.what), request.query])
     case 'recover':
       return cold(request.kind, recoveryStepToPlain(request.step))
     case 'execute':
@@ -326,8 +326,8 @@ function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
 }
 
 /** Released routers match the end of this message. */
-function unsupported(what: string): Decoded<never> {
-  const message = `${what} requires a newer release; upgrade this store`
+function unsupported(description: string): Decoded<never> {
+  const message = `${description} requires a newer release; upgrade this store`
   return { ok: false, error: { message, reason: 'upgrade-required' } }
 }
 
@@ -443,7 +443,7 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
     case 'list':
       return readListRequest(fields)
     case 'recall':
-      return { kind, what: fields.choice(RECALLED), query: fields.any() ?? null }
+      return { kind, what: fields.choice(DIAGNOSTICS_TOPICS), query: fields.any() ?? null }
     case 'recover': {
       const step = readRecoveryStep(fields)
       return step === undefined ? undefined : { kind, step }

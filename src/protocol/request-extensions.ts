@@ -17,7 +17,7 @@
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
-import type { Precedence, Voucher, WithLifetimes } from './requests.ts'
+import type { QueueTicket, Voucher, WithTtls } from './requests.ts'
 import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './trace-context-codec.ts'
 
 const LENGTH_BYTES = 2
@@ -27,10 +27,10 @@ const TAG_VOUCHER = 2
 const VOUCHER_BYTES = 14
 const TAG_UNSEEN = 3
 const UNSEEN_BYTES = 4
-const TAG_LIFETIMES = 4
-const TAG_PRECEDENCE = 5
-const PRECEDENCE_BYTES = 14
-const TAG_PLACE = 6
+const TAG_TTLS = 4
+const TAG_QUEUE_TICKET = 5
+const QUEUE_TICKET_BYTES = 14
+const TAG_RESUME_KEY = 6
 const TAG_DEFERRABLE = 7
 const TAG_COUNT = 8
 const TAG_ESSENTIAL = 0x80
@@ -38,8 +38,8 @@ const TAG_ESSENTIAL = 0x80
 export interface Extensions {
   readonly trace?: TraceContext | undefined
   readonly voucher?: Voucher | undefined
-  readonly withLifetimes?: WithLifetimes
-  readonly precedence?: Precedence | undefined
+  readonly withLifetimes?: WithTtls
+  readonly precedence?: QueueTicket | undefined
   readonly withPlace?: true | undefined
   readonly isDeferrable?: true | undefined
   readonly countOnly?: true | undefined
@@ -53,7 +53,7 @@ export function extensionBytes(extensions: Extensions): number {
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
     (withLifetimes === true ? ITEM_HEADER_BYTES : 0) +
-    (precedence === undefined ? 0 : ITEM_HEADER_BYTES + PRECEDENCE_BYTES) +
+    (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
     (countOnly === true ? ITEM_HEADER_BYTES : 0) +
     (isDeferrable === true ? ITEM_HEADER_BYTES : 0)
@@ -66,10 +66,10 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
   if (voucher?.unseen !== undefined) writer.u8(TAG_UNSEEN).u8(UNSEEN_BYTES).u32(voucher.unseen)
-  if (withLifetimes === true) writer.u8(TAG_LIFETIMES).u8(0)
+  if (withLifetimes === true) writer.u8(TAG_TTLS).u8(0)
   if (precedence !== undefined)
-    writer.u8(TAG_PRECEDENCE).u8(PRECEDENCE_BYTES).u48(precedence.name).u53(precedence.revision)
-  if (withPlace === true) writer.u8(TAG_PLACE).u8(0)
+    writer.u8(TAG_QUEUE_TICKET).u8(QUEUE_TICKET_BYTES).u48(precedence.name).u53(precedence.revision)
+  if (withPlace === true) writer.u8(TAG_RESUME_KEY).u8(0)
   if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
   if (countOnly === true) writer.u8(TAG_COUNT).u8(0)
   return writer
@@ -81,8 +81,8 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let trace: TraceContext | undefined
   let voucher: Voucher | undefined
   let unseen: number | undefined
-  let withLifetimes: WithLifetimes
-  let precedence: Precedence | undefined
+  let withLifetimes: WithTtls
+  let precedence: QueueTicket | undefined
   let withPlace: true | undefined
   let isDeferrable: true | undefined
   let countOnly: true | undefined
@@ -94,9 +94,10 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_TRACE && bytes.length === TRACE_CONTEXT_BYTES) trace = readTraceContext(new ByteReader(bytes))
     if (tag === TAG_VOUCHER && bytes.length === VOUCHER_BYTES) voucher = readVoucher(new ByteReader(bytes))
     if (tag === TAG_UNSEEN && bytes.length === UNSEEN_BYTES) unseen = new ByteReader(bytes).u32()
-    if (tag === TAG_LIFETIMES && bytes.length === 0) withLifetimes = true
-    if (tag === TAG_PRECEDENCE && bytes.length === PRECEDENCE_BYTES) precedence = readPrecedence(new ByteReader(bytes))
-    if (tag === TAG_PLACE && bytes.length === 0) withPlace = true
+    if (tag === TAG_TTLS && bytes.length === 0) withLifetimes = true
+    if (tag === TAG_QUEUE_TICKET && bytes.length === QUEUE_TICKET_BYTES)
+      precedence = readQueueTicket(new ByteReader(bytes))
+    if (tag === TAG_RESUME_KEY && bytes.length === 0) withPlace = true
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
     if (tag === TAG_COUNT && bytes.length === 0) countOnly = true
   }
@@ -111,7 +112,7 @@ function readVoucher(reader: ByteReader): Voucher | undefined {
   return reader.failed ? undefined : { replica, term }
 }
 
-function readPrecedence(reader: ByteReader): Precedence | undefined {
+function readQueueTicket(reader: ByteReader): QueueTicket | undefined {
   const name = reader.u48()
   const revision = reader.u53()
   return reader.failed ? undefined : { name, revision }

@@ -5,13 +5,13 @@
 import type { Epoch, Key, ReplicaId, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
 import type { DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
-import type { Recalled } from './diagnostics-topics.ts'
+import type { DiagnosticsTopic } from './diagnostics-topics.ts'
 import type { ErrorValue } from './errors.ts'
 import type { CommandOutcome, ExecuteRequest } from './execute-codec.ts'
 import type { Item } from './item.ts'
 import type { OperateAnswer, OperateRequest } from './operate.ts'
 import type { KeySpan, Positions } from './positions.ts'
-import type { RecoveryStep, StoreSurvey } from './recovery.ts'
+import type { RecoveryStep, StoreInventory } from './recovery.ts'
 import type {
   FollowedShard,
   PlacementStatus,
@@ -29,7 +29,7 @@ export type Consistency = 'linearizable' | 'stale'
  * Joins the wait queue of a hot key, with a single-key get. The transaction has read `revision` and wants to write
  * next. The leader responds when it is its turn or the key has changed. Revision 0 leaves the queue.
  */
-export interface Precedence {
+export interface QueueTicket {
   /** Identifies the transaction in the queue. */
   readonly name: number
   readonly revision: number
@@ -96,7 +96,7 @@ export interface Voucher {
 }
 
 /** Requests remaining TTLs. This is opt-in because older releases cannot decode such replies. */
-export type WithLifetimes = boolean | undefined
+export type WithTtls = boolean | undefined
 
 /**
  * A long-poll request for a shard's changes after a position. Any replica with change history responds as soon as there
@@ -177,8 +177,8 @@ export type Request =
       readonly keys: readonly Key[]
       readonly trace?: TraceContext
       readonly voucher?: Voucher
-      readonly withLifetimes?: WithLifetimes
-      readonly precedence?: Precedence
+      readonly withLifetimes?: WithTtls
+      readonly precedence?: QueueTicket
     }
   | {
       readonly kind: 'scan'
@@ -195,7 +195,7 @@ export type Request =
       readonly bytesMax: number
       readonly trace?: TraceContext
       readonly voucher?: Voucher
-      readonly withLifetimes?: WithLifetimes
+      readonly withLifetimes?: WithTtls
     }
   /**
    * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, the
@@ -241,7 +241,7 @@ export type Request =
   /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   | { readonly kind: 'upkeep'; readonly compact: ShardId | undefined }
   /** A diagnostics query in JSON. Older stores reject it. */
-  | { readonly kind: 'recall'; readonly what: Recalled; readonly query: unknown }
+  | { readonly kind: 'recall'; readonly what: DiagnosticsTopic; readonly query: unknown }
   | ExecuteRequest
   /** A step of unsafe recovery. Older stores reject it. */
   | { readonly kind: 'recover'; readonly step: RecoveryStep }
@@ -342,4 +342,4 @@ export type Reply =
   /** A JSON response. */
   | { readonly kind: 'recall'; readonly document: unknown }
   | { readonly kind: 'execute'; readonly outcome: CommandOutcome }
-  | { readonly kind: 'survey'; readonly survey: StoreSurvey }
+  | { readonly kind: 'survey'; readonly survey: StoreInventory }

@@ -36,28 +36,35 @@ const FORMAT = 1
 /** Longer host names and paths have no diagnostic value. */
 const TEXT_CHARS_MAX = 1_000
 
-export function encodeWord(life: StoreInstance): Uint8Array {
-  const packed = pack(lifeToPlain(life))
+export function encodeAnnouncement(instance: StoreInstance): Uint8Array {
+  const packed = pack(instanceToPlain(instance))
   return new ByteWriter(1 + packed.length).u8(FORMAT).bytes(packed).finish()
 }
 
 /** Returns undefined for invalid input or an unknown format. */
-export function decodeWord(bytes: Uint8Array): StoreInstance | undefined {
+export function decodeAnnouncement(bytes: Uint8Array): StoreInstance | undefined {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) return undefined
   const unpacked = unpack(reader.rest())
   if (!unpacked.ok) return undefined
   const fields = new FieldReader(unpacked.value)
-  const life = readLife(fields)
-  return fields.failed ? undefined : life
+  const instance = readInstance(fields)
+  return fields.failed ? undefined : instance
 }
 
-export function lifeToPlain({ store, incarnation, session, stamp, hasData, whereabouts }: StoreInstance): unknown[] {
+export function instanceToPlain({
+  store,
+  incarnation,
+  session,
+  stamp,
+  hasData,
+  whereabouts,
+}: StoreInstance): unknown[] {
   const { host, directory, pid, sinceMs } = whereabouts
   return [store, incarnation, session, stamp, hasData, host, directory.slice(0, TEXT_CHARS_MAX), pid, sinceMs]
 }
 
-export function readLife(fields: FieldReader): StoreInstance {
+export function readInstance(fields: FieldReader): StoreInstance {
   return {
     store: shortText(fields),
     incarnation: shortText(fields),

@@ -10,29 +10,31 @@
 import { ByteReader, ByteWriter } from '../machine/index.ts'
 
 /** Requests support for `forMs` from the time of receipt. */
-export interface SupportAsk {
+export interface SupportRequest {
   /** The instance id of the requesting process. */
-  readonly life: number
+  readonly instanceId: number
   readonly id: number
   readonly forMs: number
 }
 
-/** Grants request `id` of instance `life`. `series` is the support epoch, which changes after any interruption. */
-export interface SupportAnswer {
-  readonly life: number
+/**
+ * Grants request `id` of instance `instanceId`. `series` is the support epoch, which changes after any interruption.
+ */
+export interface SupportResponse {
+  readonly instanceId: number
   readonly id: number
   readonly series: number
 }
 
 /** A de-fortification notice from `replica`, as leader or follower in `term`. */
-export interface Ended {
+export interface DefortificationNotice {
   readonly group: number
   readonly replica: number
   readonly term: number
 }
 
 /** `leader` leads `group` in `term`. `index` is committed, and `member` has acknowledged it. */
-export interface WatchedGroup {
+export interface FortifiedGroup {
   readonly group: number
   readonly leader: number
   readonly member: number
@@ -43,36 +45,36 @@ export interface WatchedGroup {
 export type SupportItem =
   | {
       readonly kind: 'exchange'
-      readonly ask: SupportAsk | undefined
-      readonly answer: SupportAnswer | undefined
-      readonly ended: readonly Ended[]
+      readonly request: SupportRequest | undefined
+      readonly response: SupportResponse | undefined
+      readonly notices: readonly DefortificationNotice[]
     }
   /** Asks the recipient's replicas to fortify these leaders. */
-  | { readonly kind: 'watch'; readonly groups: readonly WatchedGroup[] }
+  | { readonly kind: 'watch'; readonly groups: readonly FortifiedGroup[] }
   /** Confirms the fortification for the duration of this support epoch. */
-  | { readonly kind: 'watching'; readonly series: number; readonly groups: readonly WatchedGroup[] }
+  | { readonly kind: 'watching'; readonly series: number; readonly groups: readonly FortifiedGroup[] }
   /** Advertises how many frames the sender accepts in one broker message. */
   | { readonly kind: 'frames'; readonly inOneMessage: number }
 
 const FORMAT = 1
 const KINDS = ['exchange', 'watch', 'watching', 'frames'] as const
-const ASK_BYTES = 20
-const ANSWER_BYTES = 24
-const ENDED_BYTES = 18
+const REQUEST_BYTES = 20
+const RESPONSE_BYTES = 24
+const NOTICE_BYTES = 18
 const GROUP_BYTES = 30
 
 export function encodeSupportItem(item: SupportItem): Uint8Array {
   const kind = KINDS.indexOf(item.kind) + 1
   if (item.kind === 'exchange') {
-    const { ask, answer, ended } = item
-    const bytes = 8 + (ask === undefined ? 0 : ASK_BYTES) + (answer === undefined ? 0 : ANSWER_BYTES)
-    const writer = new ByteWriter(bytes + ended.length * ENDED_BYTES).u8(FORMAT).u8(kind)
-    writer.flag(ask !== undefined)
-    if (ask !== undefined) writer.u53(ask.life).u53(ask.id).u32(ask.forMs)
-    writer.flag(answer !== undefined)
-    if (answer !== undefined) writer.u53(answer.life).u53(answer.id).u53(answer.series)
-    writer.u32(ended.length)
-    for (const { group, replica, term } of ended) writer.u48(group).u48(replica).u48(term)
+    const { request, response, notices } = item
+    const bytes = 8 + (request === undefined ? 0 : REQUEST_BYTES) + (response === undefined ? 0 : RESPONSE_BYTES)
+    const writer = new ByteWriter(bytes + notices.length * NOTICE_BYTES).u8(FORMAT).u8(kind)
+    writer.flag(request !== undefined)
+    if (request !== undefined) writer.u53(request.instanceId).u53(request.id).u32(request.forMs)
+    writer.flag(response !== undefined)
+    if (response !== undefined) writer.u53(response.instanceId).u53(response.id).u53(response.series)
+    writer.u32(notices.length)
+    for (const { group, replica, term } of notices) writer.u48(group).u48(replica).u48(term)
     return writer.finish()
   }
   if (item.kind === 'frames') return new ByteWriter(3).u8(FORMAT).u8(kind).u8(item.inOneMessage).finish()
@@ -98,21 +100,21 @@ export function decodeSupportItem(bytes: Uint8Array): SupportItem | undefined {
 
 function readItem(reader: ByteReader, kind: (typeof KINDS)[number]): SupportItem {
   if (kind === 'exchange') return readExchange(reader)
-  return kind === 'frames' ? { kind, inOneMessage: reader.u8() } : readWatch(reader, kind)
+  return kind === 'frames' ? { kind, inOneMessage: reader.u8() } : readFortification(reader, kind)
 }
 
 function readExchange(reader: ByteReader): SupportItem {
-  const ask = reader.flag() ? { life: reader.u53(), id: reader.u53(), forMs: reader.u32() } : undefined
-  const answer = reader.flag() ? { life: reader.u53(), id: reader.u53(), series: reader.u53() } : undefined
-  const ended = readList(reader, ENDED_BYTES, () => ({
+  const request = reader.flag() ? { instanceId: reader.u53(), id: reader.u53(), forMs: reader.u32() } : undefined
+  const response = reader.flag() ? { instanceId: reader.u53(), id: reader.u53(), series: reader.u53() } : undefined
+  const notices = readList(reader, NOTICE_BYTES, () => ({
     group: reader.u48(),
     replica: reader.u48(),
     term: reader.u48(),
   }))
-  return { kind: 'exchange', ask, answer, ended }
+  return { kind: 'exchange', request, response, notices }
 }
 
-function readWatch(reader: ByteReader, kind: 'watch' | 'watching'): SupportItem {
+function readFortification(reader: ByteReader, kind: 'watch' | 'watching'): SupportItem {
   const series = kind === 'watching' ? reader.u53() : 0
   const groups = readList(reader, GROUP_BYTES, () => ({
     group: reader.u48(),

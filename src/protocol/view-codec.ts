@@ -8,14 +8,15 @@
  *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
  *   request export-view  [view, start, end or null, encoding, paced]
  *
- *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their lengths
+ *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
+ * lengths
  *   reply pinned       [view, revision, [start, end or null, ...]]
- *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeLifetimes`
+ *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeTtls`
  */
 import { LIMITS } from '../base/index.ts'
 import type { ByteReader, ByteWriter } from '../machine/index.ts'
 import type { FieldReader } from './field-reader.ts'
-import { itemsBytes, LIFETIME_BYTES, readItems, readLifetimes, writeItems, writeLifetimes } from './item-codec.ts'
+import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
 import type { KeySpan } from './positions.ts'
 import { readBound, readKey } from './shard-request-codec.ts'
 import {
@@ -65,11 +66,11 @@ function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' }): rea
 export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader): ViewRequest | undefined {
   switch (kind) {
     case 'drain':
-      return { kind, shards: readShardsAsked(fields) }
+      return { kind, shards: readRequestedShards(fields) }
     case 'pin':
       return {
         kind,
-        shards: readShardsAsked(fields),
+        shards: readRequestedShards(fields),
         ...readSpan(fields),
         restMs: fields.count(),
         ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
@@ -100,7 +101,7 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
   }
 }
 
-function readShardsAsked(fields: FieldReader) {
+function readRequestedShards(fields: FieldReader) {
   return fields.flat(2, (pair) => ({ shard: pair.count(), rangeEpoch: pair.count() }))
 }
 
@@ -140,18 +141,18 @@ export function readViewChunk(reader: ByteReader): ViewChunkReply {
 }
 
 export function viewItemsBytes({ items }: ViewItemsReply): number {
-  return 1 + itemsBytes(items) + LIFETIME_BYTES * items.length
+  return 1 + itemsBytes(items) + TTL_BYTES * items.length
 }
 
 export function writeViewItems(writer: ByteWriter, { more, items }: ViewItemsReply): ByteWriter {
   writeItems(writer.flag(more), items)
-  writeLifetimes(writer, items)
+  writeTtls(writer, items)
   return writer
 }
 
 export function readViewItems(reader: ByteReader): ViewItemsReply {
   const more = reader.flag()
   const items = readItems(reader)
-  readLifetimes(reader, items)
+  readTtls(reader, items)
   return { kind: 'view-items', more, items }
 }

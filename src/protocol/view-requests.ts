@@ -9,7 +9,7 @@ import type { KeySpan } from './positions.ts'
  * If all confirm, the views form one point-in-time snapshot. Older stores reject these requests without any effect.
  */
 
-export interface ShardAsked {
+export interface RequestedShard {
   readonly shard: ShardId
   readonly rangeEpoch: number
 }
@@ -34,14 +34,14 @@ export type ViewRequest =
       readonly isPaced: boolean
     }
   /** Completes when these shards have no transaction in progress and little unflushed data. */
-  | { readonly kind: 'drain'; readonly shards: readonly ShardAsked[] }
+  | { readonly kind: 'drain'; readonly shards: readonly RequestedShard[] }
   /**
    * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
    * whole range; then there is no barrier, and `drain` and `release` are skipped.
    */
   | {
       readonly kind: 'pin'
-      readonly shards: readonly ShardAsked[]
+      readonly shards: readonly RequestedShard[]
       readonly start: Key
       readonly end: Key | undefined
       readonly restMs: number

@@ -50,16 +50,16 @@ export function setFortifiedBy(core: RaftCore, member: ReplicaId, isFortifying: 
 }
 
 /**
- * Whether the leader can stop ticking: it has no pending work, and all members except the unreachable ones in `away`
+ * Whether the leader can stop ticking: it has no pending work, and all members except those in `unreachable`
  * are caught up. A quorum must fortify it; otherwise it needs ticks for CheckQuorum to detect a lost quorum.
  */
-export function canQuiesce(core: RaftCore, away: readonly ReplicaId[]): boolean {
+export function canQuiesce(core: RaftCore, unreachable: readonly ReplicaId[]): boolean {
   const { log, tracker } = core
   if (core.role !== 'leader' || core.transferee !== 0 || core.appendsDue || !core.reads.isEmpty) return false
   if (log.commitIndex !== log.lastIndex || log.appliedIndex !== log.lastIndex || core.membership.autoLeave) return false
   for (let i = 0; i < tracker.ids.length; i++) {
     const progress = tracker.all[i]
-    if (away.length > 0 && away.includes(tracker.ids[i] as ReplicaId)) continue
+    if (unreachable.length > 0 && unreachable.includes(tracker.ids[i] as ReplicaId)) continue
     if (progress === undefined || progress.matchIndex !== log.lastIndex || progress.isWithheld) return false
   }
   return isFortifiedByQuorum(core)

@@ -247,9 +247,9 @@ export class RaftNode {
     return this.#core.hasSentTimeoutNow
   }
 
-  /** Whether this leader has no pending work and needs no ticks. The unreachable members in `away` may lag. */
-  canQuiesce(away: readonly ReplicaId[] = []): boolean {
-    return canQuiesce(this.#core, away)
+  /** Whether this leader has no pending work and needs no ticks. The unreachable members in `unreachable` may lag. */
+  canQuiesce(unreachable: readonly ReplicaId[] = []): boolean {
+    return canQuiesce(this.#core, unreachable)
   }
 
   /** The highest committed index that this leader knows to be durable on `member`. */

@@ -175,8 +175,8 @@ export function handleAppendReply(
     handleRejectedAppend(core, message, progress)
     return false
   }
-  const isNews = progress.acknowledge(message.index)
-  if (!isNews && !(progress.matchIndex === message.index && progress.state === 'probe')) return false
+  const hasAdvanced = progress.acknowledge(message.index)
+  if (!hasAdvanced && !(progress.matchIndex === message.index && progress.state === 'probe')) return false
   const peer = message.from
   switch (progress.state) {
     case 'probe':

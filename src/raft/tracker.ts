@@ -108,8 +108,8 @@ export class Tracker {
     const { voters, votersOutgoing } = this.#membership
     if (votersOutgoing.length > 0 || !voters.includes(self)) return undefined
     const others = voters.filter((id) => id !== self)
-    const heard = (id: ReplicaId): number => this.#byId.get(id)?.heardOrder ?? 0
-    others.sort((left, right) => heard(right) - heard(left))
+    const sequenceOf = (id: ReplicaId): number => this.#byId.get(id)?.heardOrder ?? 0
+    others.sort((left, right) => sequenceOf(right) - sequenceOf(left))
     others.length = Math.floor(voters.length / 2)
     return others
   }

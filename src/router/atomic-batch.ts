@@ -17,13 +17,13 @@ export interface AtomicBatch {
   /** Must include at least one write. */
   readonly operations: readonly KvOperation[]
   readonly options: CallOptions
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
 }
 
 export async function sendAtomicBatch(
   context: RoutingContext,
   router: Pick<Router, 'getMany'> & { readonly admin: AdminRouter },
-  { operations, options, repetition }: AtomicBatch,
+  { operations, options, retry }: AtomicBatch,
 ): Promise<BatchItemAnswer[]> {
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
@@ -31,17 +31,17 @@ export async function sendAtomicBatch(
   if (operations.every(({ key }) => contains(shard, key))) {
     // Fetching the map may have used part of the timeout.
     const left = until(context, options, deadlineMs)
-    const answer = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, repetition }))
+    const answer = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, retry }))
     if (answer !== undefined) return answer
   }
   const left = until(context, options, deadlineMs)
-  const { results, isRemembered } = await crossShardBatch(context, router, {
+  const { results, isDeduplicated } = await crossShardBatch(context, router, {
     operations,
     options,
     deadlineMs,
-    repetition,
+    retry,
   })
-  return isRemembered
+  return isDeduplicated
     ? await withReads(router, operations, results, left)
     : results.map((result) => asBatchItem(result))
 }
@@ -49,22 +49,22 @@ export async function sendAtomicBatch(
 async function batchInOneShard(
   context: RoutingContext,
   router: Pick<Router, 'getMany'> & { readonly admin: AdminRouter },
-  { operations, options, repetition }: AtomicBatch,
+  { operations, options, retry }: AtomicBatch,
 ): Promise<BatchItemAnswer[]> {
   const home = operations.findIndex(({ kind }) => kind !== 'get')
-  const misfit = (shard: Shard): FlotillaError | undefined => {
+  const crossShardError = (shard: Shard): FlotillaError | undefined => {
     const outside = operations.findIndex(({ key }) => !contains(shard, key))
     return outside < 0 ? undefined : crossShard(outside === 0 ? home : outside)
   }
   const answer = await sendWholeWrite(context, router.admin, {
     home: present(operations[home], 'a write operation').key,
-    misfit,
+    crossShardError,
     request: (shard, once) => writeRequest(shard, operations, true, once),
     options,
-    repetition,
+    retry,
   })
-  const results = atomicResults(answer, repetition)
-  if (!answer.isRemembered) return results.map((result) => asBatchItem(result))
+  const results = atomicResults(answer, retry)
+  if (!answer.isDeduplicated) return results.map((result) => asBatchItem(result))
   return await withReads(router, operations, results, until(context, options, answer.deadlineMs))
 }
 

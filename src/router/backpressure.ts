@@ -18,7 +18,7 @@ function isDeferral({ reason, outcome }: ErrorValue): boolean {
 }
 
 /** Reserves the reply of a first attempt. If this returns false, the request needs a `Backpressure`. */
-export function fitsAtOnce(reply: Reply | RequestFailure, memory: Reservation | undefined): boolean {
+export function tryReserveReply(reply: Reply | RequestFailure, memory: Reservation | undefined): boolean {
   if (typeof reply === 'string') return true
   if (reply.kind === 'error') return !isDeferral(reply.error)
   if (memory === undefined) return true

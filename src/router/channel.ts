@@ -1,11 +1,11 @@
 import type { ShardId, StoreId } from '../../shard-map/index.ts'
 import {
-  asksForLifetimes,
   decodeReply,
   encodeVouched,
   isLinearizableRead,
   type Reply,
   type Request,
+  requestsTtls,
   type Voucher,
   withLifetimes,
 } from '../protocol/index.ts'
@@ -23,9 +23,9 @@ export interface LocalStore {
    * The shard's leader according to the local replica, which learns of elections first, or this store if it knows none.
    * Undefined without a local replica.
    */
-  whomToAsk(shard: ShardId): StoreId | undefined
+  leaderTarget(shard: ShardId): StoreId | undefined
   /** The target for the first attempt of a linearizable read: this store if it can serve a follower read. */
-  whomToRead(shard: ShardId): StoreId | undefined
+  readTarget(shard: ShardId): StoreId | undefined
   /** The local replica's voucher for a linearizable read that is about to be sent to the leader. */
   vouch(shard: ShardId): Voucher | undefined
 }
@@ -64,13 +64,13 @@ export class Channel {
    * See `LocalStore.whomToAsk`. Undefined without a local store. While the leader is unreachable, requests go to the
    * local replica, because a write sent to a dead store would have an unknown outcome.
    */
-  whomToAsk(shard: ShardId): StoreId | undefined {
-    return this.#unlessAbsent(this.#local?.whomToAsk(shard))
+  leaderTarget(shard: ShardId): StoreId | undefined {
+    return this.#unlessAbsent(this.#local?.leaderTarget(shard))
   }
 
   /** See `LocalStore.whomToRead`. */
-  whomToRead(shard: ShardId): StoreId | undefined {
-    return this.#unlessAbsent(this.#local?.whomToRead(shard))
+  readTarget(shard: ShardId): StoreId | undefined {
+    return this.#unlessAbsent(this.#local?.readTarget(shard))
   }
 
   #unlessAbsent(store: StoreId | undefined): StoreId | undefined {
@@ -96,7 +96,7 @@ export class Channel {
     }
     const isPlain = (request.kind === 'get' || request.kind === 'scan') && this.#isPlain(store)
     const voucher = isPlain || !isLinearizableRead(request) ? undefined : this.#local?.vouch(request.shard)
-    if (isPlain || (voucher === undefined && !asksForLifetimes(request))) {
+    if (isPlain || (voucher === undefined && !requestsTtls(request))) {
       this.#send(store, withLifetimes(request, false), undefined, timeoutMs, done)
       return
     }

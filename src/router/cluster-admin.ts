@@ -8,10 +8,10 @@ import {
 } from '../../shard-map/index.ts'
 import { assert, LIMITS, unreachable } from '../base/index.ts'
 import {
+  type DiagnosticsTopic,
   FlotillaError,
   type OperateRequest,
   type PlacementStatus,
-  type Recalled,
   type Reply,
   type Request,
   type ShardDescription,
@@ -43,7 +43,7 @@ export class ClusterAdmin implements AdminRouter {
    * Reads the map linearizably from the placement driver, so that a finished operator is visible through every gateway.
    * Without a driver no operator can finish, and the stores' cached map is returned instead.
    */
-  async map(options: CallOptions & { readonly isHeardEnough?: boolean } = {}): Promise<ShardMap> {
+  async map(options: CallOptions & { readonly allowsCached?: boolean } = {}): Promise<ShardMap> {
     const { view, clock } = this.#context
     const deadlineMs = clock.nowMs() + (options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
     const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
@@ -51,8 +51,9 @@ export class ClusterAdmin implements AdminRouter {
     const request = { kind: 'map', since: view.map.version, isConfirmed: true } as const
     const timeoutMs = Math.min(DRIVER_WAIT_MS, leftMs())
     // Any failure here is a routing failure and leads to the same fallback.
-    const asked = options.isHeardEnough === true ? undefined : this.#toPlacement(request, { ...options, timeoutMs })
-    const reply = await asked?.catch(() => undefined)
+    const driverReply =
+      options.allowsCached === true ? undefined : this.#toPlacement(request, { ...options, timeoutMs })
+    const reply = await driverReply?.catch(() => undefined)
     if (reply?.kind === 'map') {
       // Map versions never decrease, so a lower one means that the cluster was bootstrapped again under the same name.
       if (reply.map !== undefined && reply.map.version < request.since) view.forget()
@@ -71,7 +72,7 @@ export class ClusterAdmin implements AdminRouter {
     }
     // A closing store no longer responds. The router's own cache is used in that case.
     const request = { kind: 'map', since: view.map.version } as const
-    const reply = await this.#ask(localId, request, timeoutMs).catch(() => undefined)
+    const reply = await this.#query(localId, request, timeoutMs).catch(() => undefined)
     if (reply?.kind === 'map') view.learn(reply.map, reply.leaders)
   }
 
@@ -86,8 +87,10 @@ export class ClusterAdmin implements AdminRouter {
   async describeShards(shards: readonly Shard[], options: CallOptions = {}): Promise<ShardDescription[]> {
     const described = new Map<ShardId, ShardDescription>()
     const followed = new Map<ShardId, NonNullable<ShardDescription['lastKnown']>>()
-    const ask = async (store: StoreId, ids: readonly ShardId[]): Promise<void> => {
-      const reply = await this.#ask(store, { kind: 'describe', shards: ids }, options.timeoutMs).catch(() => undefined)
+    const query = async (store: StoreId, ids: readonly ShardId[]): Promise<void> => {
+      const reply = await this.#query(store, { kind: 'describe', shards: ids }, options.timeoutMs).catch(
+        () => undefined,
+      )
       if (reply?.kind !== 'describe') return
       for (const description of reply.shards) {
         const known = described.get(description.shard.id)
@@ -100,23 +103,26 @@ export class ClusterAdmin implements AdminRouter {
       }
     }
     /** Sends each store one request for all shards that it may lead. It omits those that it does not lead. */
-    const askAll = async (wanted: readonly Shard[], storesOf: (shard: Shard) => readonly StoreId[]): Promise<void> => {
-      const questions = new Map<StoreId, ShardId[]>()
+    const queryAll = async (
+      wanted: readonly Shard[],
+      storesOf: (shard: Shard) => readonly StoreId[],
+    ): Promise<void> => {
+      const shardsByStore = new Map<StoreId, ShardId[]>()
       for (const shard of wanted) {
         for (const store of storesOf(shard)) {
-          const ids = questions.get(store)
-          if (ids === undefined) questions.set(store, [shard.id])
+          const ids = shardsByStore.get(store)
+          if (ids === undefined) shardsByStore.set(store, [shard.id])
           else ids.push(shard.id)
         }
       }
-      await Promise.all([...questions].map(([store, ids]) => ask(store, ids)))
+      await Promise.all([...shardsByStore].map(([store, ids]) => query(store, ids)))
     }
     const likely = new Map(shards.map((shard) => [shard, this.#mayLead(shard)]))
-    await askAll(shards, (shard) => likely.get(shard) ?? [])
+    await queryAll(shards, (shard) => likely.get(shard) ?? [])
     // The cached leaders of these shards were deposed or have failed.
     const missing = shards.filter((shard) => !described.has(shard.id))
     const isNew = (store: StoreId, shard: Shard): boolean => likely.get(shard)?.includes(store) !== true
-    await askAll(missing, (shard) => this.#context.view.storesOf(shard).filter((store) => isNew(store, shard)))
+    await queryAll(missing, (shard) => this.#context.view.storesOf(shard).filter((store) => isNew(store, shard)))
     return shards.map((shard) => atLeast(shard, described.get(shard.id), followed.get(shard.id)))
   }
 
@@ -128,19 +134,24 @@ export class ClusterAdmin implements AdminRouter {
   }
 
   async describeStore(store: StoreId, options: CallOptions = {}): Promise<StoreDescription> {
-    const reply = await this.#ask(store, { kind: 'describe', shards: [NO_SHARD] }, options.timeoutMs)
+    const reply = await this.#query(store, { kind: 'describe', shards: [NO_SHARD] }, options.timeoutMs)
     assert(reply.kind === 'describe', `unexpected reply ${reply.kind} to describe`)
     return reply.store
   }
 
   async describeReplica(store: StoreId, shard: ShardId, options: CallOptions = {}): Promise<unknown> {
-    const reply = await this.#ask(store, { kind: 'describe-replica', shard }, options.timeoutMs)
+    const reply = await this.#query(store, { kind: 'describe-replica', shard }, options.timeoutMs)
     assert(reply.kind === 'describe-replica', `unexpected reply ${reply.kind} to describe-replica`)
     return reply.replica
   }
 
-  async recall(store: StoreId, what: Recalled, query: unknown, options: CallOptions = {}): Promise<unknown> {
-    const reply = await this.#ask(store, { kind: 'recall', what, query }, options.timeoutMs)
+  async queryDiagnostics(
+    store: StoreId,
+    topic: DiagnosticsTopic,
+    query: unknown,
+    options: CallOptions = {},
+  ): Promise<unknown> {
+    const reply = await this.#query(store, { kind: 'recall', what: topic, query }, options.timeoutMs)
     assert(reply.kind === 'recall', `unexpected reply ${reply.kind} to recall`)
     return reply.document
   }
@@ -182,8 +193,8 @@ export class ClusterAdmin implements AdminRouter {
     this.#context.view.learnLeader(shard, store)
   }
 
-  surveyLosses(lost: readonly StoreId[]): Promise<RecoveryView> {
-    return this.#recovery().look(lost)
+  inspectLosses(lost: readonly StoreId[]): Promise<RecoveryView> {
+    return this.#recovery().inspect(lost)
   }
 
   async recover(
@@ -202,17 +213,17 @@ export class ClusterAdmin implements AdminRouter {
     for (const store of lost) {
       const info = this.#context.view.map.stores.find(({ id }) => id === store)
       if (info !== undefined && info.state !== 'up') continue
-      const asked = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_WAIT_MS })
+      const driverReply = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_WAIT_MS })
       // Best effort: the store may be decommissioned already, or the driver may not be ready. See `flotilla store ls`.
-      await asked.catch(() => undefined)
+      await driverReply.catch(() => undefined)
     }
   }
 
   #recovery(): Recovery {
     return new Recovery(this.#context, async (count) => {
-      const asked = this.#toPlacement({ kind: 'allocate-ids', count }, { timeoutMs: DRIVER_WAIT_MS })
+      const driverReply = this.#toPlacement({ kind: 'allocate-ids', count }, { timeoutMs: DRIVER_WAIT_MS })
       // A recovered shard may have no leader yet. The next call retries.
-      const reply = await asked.catch(() => undefined)
+      const reply = await driverReply.catch(() => undefined)
       return reply?.kind === 'allocate-ids' ? reply.first : undefined
     })
   }
@@ -235,11 +246,11 @@ export class ClusterAdmin implements AdminRouter {
     return this.#context.refresher.whenKnown(timeoutMs)
   }
 
-  #ask(store: StoreId, request: Request, timeoutMs = DESCRIBE_TIMEOUT_MS): Promise<Reply> {
+  #query(store: StoreId, request: Request, timeoutMs = DESCRIBE_TIMEOUT_MS): Promise<Reply> {
     const { channel } = this.#context
-    const patienceMs = channel.isAbsent(store) ? ABSENT_WAIT_MS : LIMITS.requestTimeoutMsMax
+    const waitMs = channel.isAbsent(store) ? ABSENT_WAIT_MS : LIMITS.requestTimeoutMsMax
     return new Promise((resolve, reject) => {
-      channel.request(store, request, Math.min(timeoutMs, patienceMs), (reply) => {
+      channel.request(store, request, Math.min(timeoutMs, waitMs), (reply) => {
         if (typeof reply === 'string') reject(silent(store))
         else if (reply.kind === 'error') reject(new FlotillaError(reply.error))
         else resolve(reply)

@@ -15,10 +15,10 @@ import { MapCache } from '../protocol/index.ts'
  * current leader or descriptors, which the router records here before it retries.
  */
 export class ClusterView {
-  readonly #heard = new MapCache()
+  readonly #cache = new MapCache()
 
   get map(): ShardMap {
-    return this.#heard.map
+    return this.#cache.map
   }
 
   get isEmpty(): boolean {
@@ -26,23 +26,23 @@ export class ClusterView {
   }
 
   learn(map: ShardMap | undefined, leaders: Readonly<Record<ShardId, StoreId>>): void {
-    if (map !== undefined) this.#heard.update(map)
-    this.#heard.learnLeaders(leaders)
+    if (map !== undefined) this.#cache.update(map)
+    this.#cache.learnLeaders(leaders)
   }
 
   /** Clears the cache after the cluster was bootstrapped again. */
   forget(): void {
-    this.#heard.forget()
+    this.#cache.forget()
   }
 
   /** Patches the cached map with descriptors returned by a store. */
   learnShards(shards: readonly Shard[]): void {
     const applied = applyChange(this.map, { kind: 'update-shards', shards })
-    if (applied.ok) this.#heard.patch(applied.map)
+    if (applied.ok) this.#cache.patch(applied.map)
   }
 
   learnLeader(shard: ShardId, store: StoreId | undefined): void {
-    this.#heard.learnLeader(shard, store)
+    this.#cache.learnLeader(shard, store)
   }
 
   locate(key: Key): Shard | undefined {
@@ -54,7 +54,7 @@ export class ClusterView {
   }
 
   leaderOf(shard: ShardId): StoreId | undefined {
-    return this.#heard.leaders[shard]
+    return this.#cache.leaders[shard]
   }
 
   /** Stores that hold a replica of the shard. */

@@ -17,24 +17,24 @@ import { requestOf, severalShards } from './write-shapes.ts'
 export interface Commit {
   readonly request: CommitRequest
   readonly options: WriteCallOptions
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
 }
 
 export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
-  const home = homeOf(work.request)
+  const home = primaryKeyOf(work.request)
   if (home === undefined) return Promise.resolve({ results: [] })
   const shard = context.view.locate(home)
   if (shard === undefined) return commitWhenMapIsKnown(context, admin, work)
   if (!fits(shard, work.request)) return commitInSeveralShards(context, home, work, deadlineOf(context, work.options))
-  if (work.repetition !== undefined) return commitIdempotent(context, admin, home, work)
+  if (work.retry !== undefined) return commitIdempotent(context, admin, home, work)
   return commitInOneShard(context, home, work)
 }
 
 async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
-  const { request, options, repetition } = work
+  const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
-  return await commit(context, admin, { request, options: until(context, options, deadlineMs), repetition })
+  return await commit(context, admin, { request, options: until(context, options, deadlineMs), retry })
 }
 
 /** The common case. If a split has separated the keys, the command has no effect and two-phase commit takes over. */
@@ -43,10 +43,10 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
   const deadlineMs = deadlineOf(context, options)
   const target: CallTarget = {
     shard: () => context.view.locate(home),
-    request: (shard) => misfitOf(shard, request) ?? transactionRequest(shard, request, undefined),
+    request: (shard) => crossShardErrorOf(shard, request) ?? transactionRequest(shard, request, undefined),
     isRead: false,
     anyReplica: false,
-    repetition: undefined,
+    retry: undefined,
   }
   return route(context, target, options).then(
     ({ reply, shard }) => {
@@ -67,36 +67,36 @@ async function commitIdempotent(
   home: Key,
   work: Commit,
 ): Promise<CommitAnswer> {
-  const { request, options, repetition } = work
+  const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
   const answer = await unlessCrossShard(
     sendWholeWrite(context, admin, {
       home,
-      misfit: (shard) => misfitOf(shard, request),
+      crossShardError: (shard) => crossShardErrorOf(shard, request),
       request: (shard, once) => transactionRequest(shard, request, once),
       options,
-      repetition,
+      retry,
     }),
   )
   if (answer === undefined) return await commitInSeveralShards(context, home, work, deadlineMs)
-  return { results: atomicResults(answer, repetition) }
+  return { results: atomicResults(answer, retry) }
 }
 
 async function commitInSeveralShards(
   context: RoutingContext,
   home: Key,
-  { request, options, repetition }: Commit,
+  { request, options, retry }: Commit,
   deadlineMs: number,
 ): Promise<CommitAnswer> {
   const { results } = await commitCrossShard(context, {
     transaction: request,
     options,
     deadlineMs,
-    repetition,
+    retry,
     wantsRevisions: options.revisions !== false,
-    places: request.operations.map((_, position) => position),
-    remembered: async () =>
-      repetition && (await storedResults(context, home, repetition, until(context, options, deadlineMs))),
+    positions: request.operations.map((_, position) => position),
+    findStoredResults: async () =>
+      retry && (await storedResults(context, home, retry, until(context, options, deadlineMs))),
   })
   return { results }
 }
@@ -123,11 +123,11 @@ function isSpread(error: unknown): boolean {
   return error instanceof FlotillaError && error.code === 'CROSS_SHARD'
 }
 
-function misfitOf(shard: Shard, request: CommitRequest): FlotillaError | undefined {
+function crossShardErrorOf(shard: Shard, request: CommitRequest): FlotillaError | undefined {
   return fits(shard, request) ? undefined : severalShards()
 }
 
-function homeOf({ checks, ranges, operations }: CommitRequest): Key | undefined {
+function primaryKeyOf({ checks, ranges, operations }: CommitRequest): Key | undefined {
   return operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
 }
 

@@ -205,11 +205,11 @@ export class DataRouter implements StoreRouter {
     options: WriteCallOptions & { readonly atomic: boolean },
   ): Promise<BatchItemAnswer[]> {
     const { atomic, idempotencyKey } = options
-    const repetition =
+    const retry =
       idempotencyKey === undefined
         ? undefined
-        : this.#repetition(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic, operations })
-    if (atomic) return await sendAtomicBatch(this.#context, this, { operations, options, repetition })
+        : this.#newRetry(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic, operations })
+    if (atomic) return await sendAtomicBatch(this.#context, this, { operations, options, retry })
     let bytes = 0
     const answers = await scatter<KvOperation, BatchItemAnswer>(this.#context, {
       items: operations,
@@ -217,18 +217,18 @@ export class DataRouter implements StoreRouter {
       isRead: false,
       anyReplica: false,
       options,
-      repetition,
+      retry,
       request: (shard, part, which) =>
-        writeRequest(shard, part, false, which.repetition?.once(writesBefore(operations, which.positions))),
+        writeRequest(shard, part, false, which.retry?.envelope(writesBefore(operations, which.positions))),
       results: (reply, which) => {
         const read = storedBytesOf(reply)
         bytes += read
         if (read > 0 && bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge('unknown')
-        return writeResults(reply).map((result) => asBatchItem(result, which.repetition?.lost))
+        return writeResults(reply).map((result) => asBatchItem(result, which.retry?.lost))
       },
       failed: (error) => ({ ok: false, error }),
     })
-    if (repetition !== undefined) refuseReused(answers)
+    if (retry !== undefined) refuseReused(answers)
     return answers
   }
 
@@ -237,11 +237,11 @@ export class DataRouter implements StoreRouter {
     if (excess !== undefined) return Promise.reject(transactionTooLarge(excess))
     const { idempotencyKey } = options
     // A read-only transaction needs no deduplication record.
-    const isRepeatable = idempotencyKey !== undefined && request.operations.length > 0
-    const repetition = isRepeatable
-      ? this.#repetition(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
+    const isIdempotent = idempotencyKey !== undefined && request.operations.length > 0
+    const retry = isIdempotent
+      ? this.#newRetry(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
       : undefined
-    return commit(this.#context, this.admin, { request, options, repetition })
+    return commit(this.#context, this.admin, { request, options, retry })
   }
 
   commitReceipts(...call: Parameters<StoreRouter['commitReceipts']>): ReturnType<StoreRouter['commitReceipts']> {
@@ -338,24 +338,24 @@ export class DataRouter implements StoreRouter {
   }
 
   /** Creates the retry state of an idempotent request. */
-  #repetition(idempotencyKey: string, asked: KvRepeatable): IdempotentRetry {
-    return new IdempotentRetry(idempotencyKey, fingerprintOf(asked), this.#context.time)
+  #newRetry(idempotencyKey: string, command: KvRepeatable): IdempotentRetry {
+    return new IdempotentRetry(idempotencyKey, fingerprintOf(command), this.#context.time)
   }
 
   #write(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {
     const operations = [operation]
     const { idempotencyKey } = options
-    const repetition =
+    const retry =
       idempotencyKey === undefined
         ? undefined
-        : this.#repetition(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic: false, operations })
+        : this.#newRetry(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic: false, operations })
     return new Promise((resolve, reject) => {
       const target: CallTarget = {
         shard: () => this.#context.view.locate(operation.key),
-        request: (shard) => writeRequest(shard, operations, false, repetition?.once(ONLY)),
+        request: (shard) => writeRequest(shard, operations, false, retry?.envelope(ONLY)),
         isRead: false,
         anyReplica: false,
-        repetition,
+        retry,
       }
       const call = new RoutedCall(
         this.#context,
@@ -365,8 +365,7 @@ export class DataRouter implements StoreRouter {
           try {
             const [result] = writeResults(reply)
             assert(result !== undefined, 'the write reply has no result')
-            if (result.kind === 'condition-failed' && repetition?.lost !== undefined)
-              throw new FlotillaError(repetition.lost)
+            if (result.kind === 'condition-failed' && retry?.lost !== undefined) throw new FlotillaError(retry.lost)
             resolve({ result, served: this.#served(call, reply, shard, store) })
           } catch (error) {
             // Pass on both a FlotillaError for a malformed command and any unexpected exception.

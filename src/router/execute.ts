@@ -1,7 +1,7 @@
 /**
  * Routes a command of an application state machine to the leader of its instance key. If that store lacks the machine,
- * all routers try the other stores in the same order, so that an instance still has one executor. Safety does not depend
- * on that, because executors validate their reads at commit.
+ * all routers try the other stores in the same order, so that an instance still has one executor. Safety does not
+ * depend on that, because executors validate their reads at commit.
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { assert, contentHash, fnv1a, LIMITS, utf8Encode } from '../base/index.ts'
@@ -90,12 +90,12 @@ export class Execution {
         namespaceBytes,
         prefixes,
         timeoutMs: this.#options.timeoutMs ?? LIMITS.requestTimeoutMsDefault,
-        once: this.#retry?.once(),
+        once: this.#retry?.envelope(),
       }),
       store,
       isRead: false,
       anyReplica: false,
-      repetition: this.#retry,
+      retry: this.#retry,
       unserved: { kind: 'execute', outcome: { kind: 'no-machine' } },
     }
     const { reply } = await route(context, target, until(context, this.#options, this.#deadlineMs))

@@ -12,7 +12,7 @@ import type { ErrorValue } from '../protocol/index.ts'
  */
 export class ClusterTimeEstimate {
   readonly #clock: Clock
-  #heard: { readonly clusterMs: number; readonly atMs: number } | undefined
+  #lastSample: { readonly clusterMs: number; readonly atMs: number } | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -20,12 +20,12 @@ export class ClusterTimeEstimate {
 
   /** 0 until a shard has returned the time. */
   get nowMs(): number {
-    if (this.#heard === undefined) return 0
-    return Math.floor(this.#heard.clusterMs + this.#clock.nowMs() - this.#heard.atMs)
+    if (this.#lastSample === undefined) return 0
+    return Math.floor(this.#lastSample.clusterMs + this.#clock.nowMs() - this.#lastSample.atMs)
   }
 
-  heard(clusterMs: number): void {
-    this.#heard = { clusterMs, atMs: this.#clock.nowMs() }
+  observe(clusterMs: number): void {
+    this.#lastSample = { clusterMs, atMs: this.#clock.nowMs() }
   }
 }
 
@@ -34,29 +34,29 @@ export class IdempotentRetry {
   readonly #key: string
   readonly #fingerprint: number
   readonly #time: ClusterTimeEstimate
-  #askedMs: number
+  #firstAttemptMs: number
   #lost: ErrorValue | undefined
 
   constructor(key: string, fingerprint: number, time: ClusterTimeEstimate) {
     this.#key = key
     this.#fingerprint = fingerprint
     this.#time = time
-    this.#askedMs = time.nowMs
+    this.#firstAttemptMs = time.nowMs
   }
 
   /** Creates the state for a share of the request, which inherits any unknown outcome. */
   part(): IdempotentRetry {
     const part = new IdempotentRetry(this.#key, this.#fingerprint, this.#time)
     part.#lost = this.#lost
-    if (this.#lost !== undefined) part.#askedMs = this.#askedMs
+    if (this.#lost !== undefined) part.#firstAttemptMs = this.#firstAttemptMs
     return part
   }
 
   /**
    * Builds the envelope. All attempts that can take effect carry the same start time, so a very late one is rejected.
    */
-  once(positions: readonly number[] = []): KvOnce {
-    return { key: this.#key, fingerprint: this.#fingerprint, askedMs: this.#askedMs, positions }
+  envelope(positions: readonly number[] = []): KvOnce {
+    return { key: this.#key, fingerprint: this.#fingerprint, askedMs: this.#firstAttemptMs, positions }
   }
 
   /**
@@ -69,7 +69,7 @@ export class IdempotentRetry {
 
   lose(error: ErrorValue): void {
     // An attempt without a start time cannot have had an effect.
-    if (this.#askedMs !== 0) this.#lost ??= error
+    if (this.#firstAttemptMs !== 0) this.#lost ??= error
   }
 
   /**
@@ -77,9 +77,9 @@ export class IdempotentRetry {
    * after an unknown outcome.
    */
   corrected(clusterMs: number): boolean {
-    this.#time.heard(clusterMs)
+    this.#time.observe(clusterMs)
     if (this.#lost !== undefined) return false
-    this.#askedMs = this.#time.nowMs
+    this.#firstAttemptMs = this.#time.nowMs
     return true
   }
 }

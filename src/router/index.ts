@@ -16,7 +16,7 @@ import { RouterLockResolver } from './transactions/lock-resolver.ts'
 import type { StoreRouter } from './types.ts'
 
 export type { LocalStore } from './channel.ts'
-export type { ShardOutlook } from './recovery/plan.ts'
+export type { ShardPlan } from './recovery/plan.ts'
 export type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 export type {
   AdminRouter,
@@ -66,7 +66,7 @@ export function createRouter(options: {
   const refresher = new MapRefresher(options.clock, view, channel)
   const stats = { calls: 0, attempts: 0, failures: 0 }
   const time = new ClusterTimeEstimate(options.clock)
-  const settler: RouterLockResolver = new RouterLockResolver(() => context)
+  const lockResolver: RouterLockResolver = new RouterLockResolver(() => context)
   const context: RoutingContext = {
     clock: options.clock,
     random: options.random,
@@ -78,8 +78,8 @@ export function createRouter(options: {
     refresher,
     stats,
     time,
-    meet: (lock) => settler.meet(lock),
+    resolveConflict: (lock) => lockResolver.resolveConflict(lock),
     tracer: options.tracer ?? silentTracer,
   }
-  return new DataRouter(context, settler, options.close)
+  return new DataRouter(context, lockResolver, options.close)
 }

@@ -18,7 +18,7 @@ export class MapRefresher {
   readonly #view: ClusterView
   readonly #channel: Channel
   readonly #waiting = new Set<() => void>()
-  #isAsking = false
+  #isFetching = false
   #next = 0
   #lastMs = Number.NEGATIVE_INFINITY
 
@@ -38,14 +38,14 @@ export class MapRefresher {
       return
     }
     this.#wait(waitMs, done)
-    if (this.#isAsking) return
-    this.#isAsking = true
+    if (this.#isFetching) return
+    this.#isFetching = true
     this.#channel.request(
       this.#target(),
       { kind: 'map', since: this.#view.map.version },
       ATTEMPT_TIMEOUT_MS,
       (reply) => {
-        this.#isAsking = false
+        this.#isFetching = false
         if (typeof reply !== 'string' && reply.kind === 'map') {
           this.#view.learn(reply.map, reply.leaders)
           this.#lastMs = this.#clock.nowMs()

@@ -80,19 +80,19 @@ async function deleteSlice(
   context: RoutingContext,
   from: Key,
   end: Key | undefined,
-  repetition: IdempotentRetry | undefined,
+  retry: IdempotentRetry | undefined,
   options: CallOptions,
 ): Promise<Slice> {
   const target: CallTarget = {
     shard: () => context.view.locate(from),
     request: (shard) => {
       const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end)
-      return extended(requestOf(shard, command, repetition?.once()), { withPlace: true } as const)
+      return extended(requestOf(shard, command, retry?.envelope()), { withPlace: true } as const)
     },
     // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown outcome.
     isRead: false,
     anyReplica: false,
-    repetition,
+    retry,
   }
   const { reply, shard } = await route(context, target, options)
   assert(reply.kind === 'write', `unexpected reply ${reply.kind} to range delete`)

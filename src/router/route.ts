@@ -46,11 +46,11 @@ export function unlessLate<Result>(
 ): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
-    const giveUp = (): void => resolve(undefined)
+    const onTimeout = (): void => resolve(undefined)
     const waitOn = (): void => {
-      timer = clock.after(leftMs(), giveUp)
+      timer = clock.after(leftMs(), onTimeout)
     }
-    let timer = leftMs() > FIRST_WAIT_MS ? clock.after(FIRST_WAIT_MS, waitOn) : clock.after(leftMs(), giveUp)
+    let timer = leftMs() > FIRST_WAIT_MS ? clock.after(FIRST_WAIT_MS, waitOn) : clock.after(leftMs(), onTimeout)
     work.then(resolve, reject).then(() => timer.cancel())
   })
 }

@@ -10,7 +10,7 @@ import {
   type RequestTiming,
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
-import { Backpressure, fitsAtOnce } from './backpressure.ts'
+import { Backpressure, tryReserveReply } from './backpressure.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { isFromOlderStore, namingOlderStore } from './older-store.ts'
@@ -44,7 +44,7 @@ export interface CallTarget {
   /** Whether any replica may serve the request. */
   readonly anyReplica: boolean
   /** Set for an idempotent write. */
-  readonly repetition?: IdempotentRetry | undefined
+  readonly retry?: IdempotentRetry | undefined
   /** Sends the request to this store instead of the leader. */
   readonly store?: StoreId | undefined
   /** The reply to assume if `store` is unreachable, or if the receiver runs a release that lacks the request. */
@@ -148,8 +148,8 @@ export class RoutedCall implements CallAccount {
     this.#sentMs = nowMs
     this.shard = shard.id
     this.store = store
-    const isRepeatable = this.#target.isRead || this.#target.repetition !== undefined
-    const timeoutMs = isRepeatable ? Math.min(remainingMs, this.#attemptMs) : remainingMs
+    const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
+    const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const trace = this.#trace
     if (trace === undefined)
       channel.request(store, request, timeoutMs, (reply) => this.#admit(reply, shard, store, view))
@@ -168,13 +168,13 @@ export class RoutedCall implements CallAccount {
         return channel.localId
       return this.#oneOf(stores, this.#turn + this.#attempts)
     }
-    const cure = this.#leaderHint
+    const hint = this.#leaderHint
     this.#leaderHint = undefined
-    if (cure !== undefined && !channel.isAbsent(cure)) return cure
+    if (hint !== undefined && !channel.isAbsent(hint)) return hint
     // Only the leader has the hot-key wait queue.
     const isForLeader = request.kind === 'get' && request.precedence !== undefined
     const isFirstRead = this.#attempts === 0 && isLinearizableRead(request) && !isForLeader
-    const local = isFirstRead ? channel.whomToRead(shard.id) : channel.whomToAsk(shard.id)
+    const local = isFirstRead ? channel.readTarget(shard.id) : channel.leaderTarget(shard.id)
     if (local !== undefined) return local
     const known = view.leaderOf(shard.id)
     return known !== undefined && !channel.isAbsent(known) ? known : this.#oneOf(view.storesOf(shard))
@@ -188,7 +188,7 @@ export class RoutedCall implements CallAccount {
   /** Handles the reply if there is memory for the request, and otherwise retries once there is. */
   #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
     if (this.#over) return
-    if (this.#backpressure === undefined && !fitsAtOnce(reply, this.#memory))
+    if (this.#backpressure === undefined && !tryReserveReply(reply, this.#memory))
       this.#backpressure = new Backpressure(this.#context, this.#memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
     if (!(admitted instanceof Promise)) {
@@ -199,13 +199,13 @@ export class RoutedCall implements CallAccount {
     this.#attemptMs *= 2
     const error = memoryExhausted()
     this.#lastError = error
-    this.#remember(store, { kind: 'error', error })
+    this.#recordAttempt(store, { kind: 'error', error })
     void admitted.then((mayRetry) => (mayRetry ? this.#later() : this.#fail(error)))
   }
 
   #answered(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
     if (this.#over) return
-    if (typeof reply === 'string' || reply.kind === 'error') this.#remember(store, reply)
+    if (typeof reply === 'string' || reply.kind === 'error') this.#recordAttempt(store, reply)
     if (typeof reply === 'string') {
       this.#unanswered(reply, shard, store)
       return
@@ -216,7 +216,7 @@ export class RoutedCall implements CallAccount {
         this.#refresh()
         return
       }
-      if (reply.kind === 'write' && reply.result.kind === 'late' && this.#target.repetition !== undefined) {
+      if (reply.kind === 'write' && reply.result.kind === 'late' && this.#target.retry !== undefined) {
         this.#tooLate(reply.result.clockMs, shard)
         return
       }
@@ -229,7 +229,7 @@ export class RoutedCall implements CallAccount {
       }
       // After a local follower read, take the leader from that replica.
       const { channel } = this.#context
-      const leader = store === channel.localId ? (channel.whomToAsk(shard.id) ?? store) : store
+      const leader = store === channel.localId ? (channel.leaderTarget(shard.id) ?? store) : store
       view.learnLeader(shard.id, leader)
       this.#done(reply, shard, leader)
       return
@@ -239,7 +239,7 @@ export class RoutedCall implements CallAccount {
     else this.#refused(reply.error, shard, store)
   }
 
-  #remember(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {
+  #recordAttempt(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {
     const reason = typeof reply === 'string' ? reply : reply.error.code
     const detour = { store, reason, tookMs: this.#context.clock.nowMs() - this.#sentMs }
     this.detours = [...this.detours.slice(1 - DETOURS_MAX), detour]
@@ -281,12 +281,12 @@ export class RoutedCall implements CallAccount {
 
   /** Handles an unknown outcome. An idempotent write is retried; any other fails. */
   #lost(error: ErrorValue): void {
-    const { repetition } = this.#target
-    if (repetition === undefined) {
+    const { retry } = this.#target
+    if (retry === undefined) {
       this.#fail(error)
       return
     }
-    repetition.lose(error)
+    retry.lose(error)
     this.#extendAttempts()
     this.#later()
   }
@@ -298,7 +298,7 @@ export class RoutedCall implements CallAccount {
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
   #tooLate(clusterMs: number, shard: Shard): void {
-    if (this.#target.repetition?.corrected(clusterMs) === true) {
+    if (this.#target.retry?.corrected(clusterMs) === true) {
       if (this.#attempts < 3) this.#attempt()
       else this.#later()
       return
@@ -309,7 +309,7 @@ export class RoutedCall implements CallAccount {
 
   #refused(error: ErrorValue, shard: Shard, store: StoreId): void {
     const { view, clock } = this.#context
-    if (error.outcome === 'unknown' && this.#target.repetition !== undefined) {
+    if (error.outcome === 'unknown' && this.#target.retry !== undefined) {
       if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
       this.#lost(error)
       return
@@ -353,7 +353,7 @@ export class RoutedCall implements CallAccount {
           this.#fail(error)
           return
         }
-        if (error.lock !== undefined) this.#context.meet(error.lock)
+        if (error.lock !== undefined) this.#context.resolveConflict(error.lock)
         if (error.leader !== undefined) {
           // Stay with this leader, which will recover or redirect. Another store may be dead, causing an unknown
           // outcome.
@@ -385,7 +385,7 @@ export class RoutedCall implements CallAccount {
   #retry(): void {
     const { clock } = this.#context
     if (this.#leaderlessSinceMs !== undefined && clock.nowMs() - this.#leaderlessSinceMs > LEADERLESS_WAIT_MS) {
-      this.#giveUp()
+      this.#abandon()
       return
     }
     this.#later()
@@ -417,7 +417,7 @@ export class RoutedCall implements CallAccount {
   #timeOut(): void {
     const error = this.#lastError
     if (error !== undefined && (error.code === 'NOT_LEADER' || error.code === 'NO_LEADER')) {
-      this.#giveUp()
+      this.#abandon()
       return
     }
     // Do not expose internal routing errors to the caller.
@@ -435,7 +435,7 @@ export class RoutedCall implements CallAccount {
     )
   }
 
-  #giveUp(): void {
+  #abandon(): void {
     const shard = this.#target.shard()?.id
     const name = shard === PLACEMENT_SHARD ? `the placement driver (shard ${shard})` : `shard ${shard}`
     this.#fail({
@@ -455,7 +455,7 @@ export class RoutedCall implements CallAccount {
     if (this.#over) return
     // An earlier attempt may still be applied, so its unknown outcome takes precedence. STALE_EPOCH passes through,
     // because the caller partitions the request again and keeps that state.
-    const lost = error.outcome === 'none' && error.code !== 'STALE_EPOCH' ? this.#target.repetition?.lost : undefined
+    const lost = error.outcome === 'none' && error.code !== 'STALE_EPOCH' ? this.#target.retry?.lost : undefined
     if (lost !== undefined && error.retryable && this.#deadlineMs - this.#context.clock.nowMs() > BACKOFF_MS_MAX) {
       this.#later()
       return

@@ -22,5 +22,5 @@ export interface RoutingContext {
   readonly retryWindow: MemoryPool
   readonly contended: ContendedKeys
   /** Starts resolving a lock that blocks a request. */
-  readonly meet: (lock: LockConflict) => void
+  readonly resolveConflict: (lock: LockConflict) => void
 }

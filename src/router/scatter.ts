@@ -18,7 +18,7 @@ export interface Scatter<Item, Result> {
   readonly anyReplica: boolean
   readonly options: CallOptions
   /** Set for an idempotent write. */
-  readonly repetition?: IdempotentRetry | undefined
+  readonly retry?: IdempotentRetry | undefined
   request(shard: Shard, part: readonly Item[], which: Part): Request
   /** One result per item of the part. */
   results(reply: Reply, which: Part): readonly Result[]
@@ -30,20 +30,20 @@ export interface Scatter<Item, Result> {
 export interface Part {
   /** Item indexes in ascending order. */
   readonly positions: readonly number[]
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
 }
 
 export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Item, Result>): Promise<Result[]> {
   const results = new Array<Result>(work.items.length)
   const deadlineMs = deadlineOf(context, work.options)
   const job = { context, work, deadlineMs, results }
-  const whole = { positions: work.items.map((_, position) => position), repetition: work.repetition }
+  const whole = { positions: work.items.map((_, position) => position), retry: work.retry }
   if (!context.view.isEmpty) return sendParts(job, cut(job, whole), work.options)
   return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, cut(job, whole)))
 }
 
 /** Other writes to the shard wait while a piece is applied. */
-const WRITE_PIECE_ITEMS = 16
+const WRITE_SLICE_ITEMS = 16
 
 /** The state of one `scatter` call. */
 interface Job<Item, Result> {
@@ -57,8 +57,8 @@ interface Job<Item, Result> {
 }
 
 /** Partitions the items by the current map. */
-function cut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Part): readonly Part[] {
-  if (isInOneShard(job, positions)) return [{ positions, repetition: repetition?.part() }]
+function cut<Item, Result>(job: Job<Item, Result>, { positions, retry }: Part): readonly Part[] {
+  if (isInOneShard(job, positions)) return [{ positions, retry: retry?.part() }]
   const { context, work } = job
   const byShard = new Map<number, number[]>()
   for (const position of positions) {
@@ -67,7 +67,7 @@ function cut<Item, Result>(job: Job<Item, Result>, { positions, repetition }: Pa
     byShard.set(id, before === undefined ? [position] : appended(before, position))
   }
   let parts: Part[] = []
-  for (const own of byShard.values()) parts = appended(parts, { positions: own, repetition: repetition?.part() })
+  for (const own of byShard.values()) parts = appended(parts, { positions: own, retry: retry?.part() })
   return parts
 }
 
@@ -89,7 +89,7 @@ function sendParts<Item, Result>(
 ): Promise<Result[]> {
   return new Promise((resolve, reject) => {
     let open = parts.length
-    const ended = (): void => {
+    const onDone = (): void => {
       if (--open === 0) resolve(job.results)
     }
     if (open === 0) resolve(job.results)
@@ -97,8 +97,8 @@ function sendParts<Item, Result>(
       const answered = (reply: Reply | FlotillaError): void => {
         try {
           const rest = take(job, part, reply)
-          if (rest === undefined) ended()
-          else rest.then(ended, reject)
+          if (rest === undefined) onDone()
+          else rest.then(onDone, reject)
         } catch (error) {
           reject(error)
         }
@@ -119,8 +119,8 @@ function take<Item, Result>(
   if (reply instanceof FlotillaError) {
     if (reply.code === 'STALE_EPOCH') return sendParts(job, cut(job, part))
     const canRepeat =
-      work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.repetition !== undefined)
-    if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendPieces(job, part, reply.bytes)
+      work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.retry !== undefined)
+    if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendSlices(job, part, reply.bytes)
     if (reply.outcome === 'unknown') job.unresolved = (job.unresolved ?? new Map()).set(positions[0], reply)
   }
   const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
@@ -131,22 +131,20 @@ function take<Item, Result>(
   return undefined
 }
 
-/** Divides a part that reads too many `bytes`. The pieces run in sequence, which keeps their order and limits memory. */
-async function sendPieces<Item, Result>(
-  job: Job<Item, Result>,
-  { positions, repetition }: Part,
-  bytes = 0,
-): Promise<void> {
-  const pieces = Math.max(2, bytes / LIMITS.answerValuesBytesMax)
-  const sizeMax = job.work.isRead ? positions.length : WRITE_PIECE_ITEMS
-  const size = Math.min(sizeMax, Math.max(1, Math.floor(positions.length / pieces)))
+/**
+ * Divides a part that reads too many `bytes`. The pieces run in sequence, which keeps their order and limits memory.
+ */
+async function sendSlices<Item, Result>(job: Job<Item, Result>, { positions, retry }: Part, bytes = 0): Promise<void> {
+  const slices = Math.max(2, bytes / LIMITS.answerValuesBytesMax)
+  const sizeMax = job.work.isRead ? positions.length : WRITE_SLICE_ITEMS
+  const size = Math.min(sizeMax, Math.max(1, Math.floor(positions.length / slices)))
   let unresolved: FlotillaError | undefined
   for (let from = 0; from < positions.length; from += size) {
-    const piece = positions.slice(from, from + size)
-    if (unresolved === undefined) await sendParts(job, [{ positions: piece, repetition: repetition?.part() }])
-    else for (const position of piece) job.results[position] = job.work.failed(unresolved)
+    const slice = positions.slice(from, from + size)
+    if (unresolved === undefined) await sendParts(job, [{ positions: slice, retry: retry?.part() }])
+    else for (const position of slice) job.results[position] = job.work.failed(unresolved)
     // Later pieces could overtake such a write.
-    for (const position of piece) unresolved ??= job.unresolved?.get(position)
+    for (const position of slice) unresolved ??= job.unresolved?.get(position)
   }
 }
 
@@ -154,7 +152,7 @@ async function sendPieces<Item, Result>(
 class PartTarget<Item, Result> implements CallTarget {
   readonly isRead: boolean
   readonly anyReplica: boolean
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
   readonly #job: Job<Item, Result>
   readonly #part: Part
   readonly #items: readonly Item[]
@@ -163,7 +161,7 @@ class PartTarget<Item, Result> implements CallTarget {
     const { items, isRead, anyReplica } = job.work
     this.isRead = isRead
     this.anyReplica = anyReplica
-    this.repetition = part.repetition
+    this.retry = part.retry
     this.#job = job
     this.#part = part
     this.#items = part.positions.map((position) => present(items[position], 'item'))

@@ -16,17 +16,17 @@ export interface SingleShardWrite {
   /** The first written key, or any key of a read-only request. */
   readonly home: Key
   /** Returns an error unless the shard contains all keys. */
-  misfit(shard: Shard): FlotillaError | undefined
+  crossShardError(shard: Shard): FlotillaError | undefined
   request(shard: Shard, once: KvOnce | undefined): ReturnType<typeof requestOf>
   readonly options: CallOptions
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
 }
 
 export interface WholeAnswer {
   readonly result: KvResult
   readonly shard: Shard
   /** True if the keys now span shards and `result` comes from the deduplication record. */
-  readonly isRemembered: boolean
+  readonly isDeduplicated: boolean
   /** The deadline of the whole request. */
   readonly deadlineMs: number
 }
@@ -34,13 +34,13 @@ export interface WholeAnswer {
 export async function sendWholeWrite(
   context: RoutingContext,
   admin: AdminRouter,
-  { home, misfit, request, options, repetition }: SingleShardWrite,
+  { home, crossShardError, request, options, retry }: SingleShardWrite,
 ): Promise<WholeAnswer> {
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
   if (view.isEmpty) await refresher.whenKnown(options.timeoutMs)
   // The cache may not reflect a merge yet, so refresh it. An unknown split is detected by the leader.
-  if (misfit(present(view.locate(home), 'the shard of a key')) !== undefined)
+  if (crossShardError(present(view.locate(home), 'the shard of a key')) !== undefined)
     await learnShardOf(context, admin, home, options, deadlineMs)
   let refusal: FlotillaError | undefined
   const { reply, shard } = await route(
@@ -48,34 +48,34 @@ export async function sendWholeWrite(
     {
       shard: () => view.locate(home),
       request: (shard) => {
-        refusal = misfit(shard)
-        if (refusal === undefined) return request(shard, repetition?.once())
-        if (repetition === undefined) return refusal
-        return writeRequest(shard, [{ kind: 'get', key: home }], true, repetition.once())
+        refusal = crossShardError(shard)
+        if (refusal === undefined) return request(shard, retry?.envelope())
+        if (retry === undefined) return refusal
+        return writeRequest(shard, [{ kind: 'get', key: home }], true, retry.envelope())
       },
       isRead: false,
       anyReplica: false,
-      repetition,
+      retry,
     },
     until(context, options, deadlineMs),
   )
   assert(reply.kind === 'write', `unexpected reply ${reply.kind} to write`)
   const { result } = reply
-  if (refusal === undefined) return { result, shard, isRemembered: false, deadlineMs }
+  if (refusal === undefined) return { result, shard, isDeduplicated: false, deadlineMs }
   // Without a record, the shard executes the lookup's placeholder get.
   const [first, second] = resultsOf(result)
-  if (first?.kind !== 'get' || second !== undefined) return { result, shard, isRemembered: true, deadlineMs }
-  throw repetition?.lost === undefined ? refusal : new FlotillaError(repetition.lost)
+  if (first?.kind !== 'get' || second !== undefined) return { result, shard, isDeduplicated: true, deadlineMs }
+  throw retry?.lost === undefined ? refusal : new FlotillaError(retry.lost)
 }
 
 /** Returns the results in operation order. Throws if a condition or validation failed. */
 export function atomicResults(
   { result, shard }: Pick<WholeAnswer, 'result' | 'shard'>,
-  repetition: IdempotentRetry | undefined,
+  retry: IdempotentRetry | undefined,
 ): readonly KvOperationResult[] {
   const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'
   // An earlier attempt with an unknown outcome may itself have caused this failure.
-  if (isRefusal && repetition?.lost !== undefined) throw new FlotillaError(repetition.lost)
+  if (isRefusal && retry?.lost !== undefined) throw new FlotillaError(retry.lost)
   if (result.kind === 'aborted' || result.kind === 'conflict') throw refusalOf(result, shard)
   return resultsOf(result)
 }

@@ -37,7 +37,7 @@ export async function runTxn(
   const deadlineMs = deadlineOf(context, options)
   const hasElse = request.whenFalse.length > 0
   let direct = directCommit(request)
-  if (options.idempotencyKey !== undefined && (direct === undefined || hasElse)) throw unrepeatable()
+  if (options.idempotencyKey !== undefined && (direct === undefined || hasElse)) throw notIdempotentError()
   for (let attempt = 1; ; attempt++) {
     const left = attempt === 1 ? options : until(context, options, deadlineMs)
     try {
@@ -211,7 +211,7 @@ function isConflict(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT'
 }
 
-function unrepeatable(): FlotillaError {
+function notIdempotentError(): FlotillaError {
   return new FlotillaError({
     code: 'INVALID_ARGUMENT',
     message: 'with an idempotency key, a txn must have only revision or range conditions, no gets, and no `else`',

@@ -11,6 +11,7 @@ import type {
 } from '../machine/index.ts'
 import type {
   Consistency,
+  DiagnosticsTopic,
   ErrorValue,
   Found,
   Item,
@@ -18,7 +19,6 @@ import type {
   MachineCommand,
   OperateRequest,
   PlacementStatus,
-  Recalled,
   RequestTiming,
   ShardDescription,
   StoreDescription,
@@ -188,23 +188,23 @@ export interface DeleteRangeAnswer {
 /** Cluster-wide views for status pages, tables and debugging. */
 export interface AdminRouter {
   /**
-   * Reads the map linearizably, or returns the cached map while there is no placement driver. With `isHeardEnough`, the
+   * Reads the map linearizably, or returns the cached map while there is no placement driver. With `allowsCached`, the
    * driver is not contacted.
    */
-  map(options?: CallOptions & { readonly isHeardEnough?: boolean }): Promise<ShardMap>
+  map(options?: CallOptions & { readonly allowsCached?: boolean }): Promise<ShardMap>
   placementStatus(options?: CallOptions): Promise<PlacementStatus>
   /** Describes shards through their leaders. If a leader does not respond, the description comes from the map. */
   describeShards(shards: readonly Shard[], options?: CallOptions): Promise<ShardDescription[]>
   describeStore(store: StoreId, options?: CallOptions): Promise<StoreDescription>
   describeReplica(store: StoreId, shard: ShardId, options?: CallOptions): Promise<unknown>
   /** Sends a JSON diagnostics query. Rejects with INVALID_ARGUMENT if the store does not support it. */
-  recall(store: StoreId, what: Recalled, query: unknown, options?: CallOptions): Promise<unknown>
+  queryDiagnostics(store: StoreId, topic: DiagnosticsTopic, query: unknown, options?: CallOptions): Promise<unknown>
   /** Sends an admin request to the placement driver and resolves with its response body. */
   operate(request: OperateRequest, options?: CallOptions): Promise<unknown>
   /** Resolves once `store` is the leader. */
   transferLeader(shard: ShardId, store: StoreId, options?: CallOptions): Promise<void>
   /** Builds a recovery plan from the reachable stores. Needs neither a shard map nor a placement driver. */
-  surveyLosses(lost: readonly StoreId[]): Promise<RecoveryView>
+  inspectLosses(lost: readonly StoreId[]): Promise<RecoveryView>
   /**
    * Recovers the shards that lost their quorum with the given stores. Returns the state when all of them serve or the
    * timeout expires; in that case it must be called again.

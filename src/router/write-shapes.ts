@@ -29,8 +29,8 @@ export function requestOf(shard: Shard, command: KvRepeatable, once: KvOnce | un
 }
 
 /** Hashes the whole request. It must not depend on shard boundaries, time or release limits, so that retries match. */
-export function fingerprintOf(asked: KvRepeatable): number {
-  return contentHash(encodeKvCommand(asked.kind === 'delete-range' ? { ...asked, keysMax: 1 } : asked))
+export function fingerprintOf(command: KvRepeatable): number {
+  return contentHash(encodeKvCommand(command.kind === 'delete-range' ? { ...command, keysMax: 1 } : command))
 }
 
 export function writeResults(reply: Reply): readonly KvOperationResult[] {

@@ -102,7 +102,8 @@ export class ClusterContact {
   /** Any response counts as contact, so the results are ignored. */
   #probeStores(admin: AdminRouter): void {
     const stores = new Set(Array.from({ length: PROBED_STORES }, () => this.anyStore()))
-    for (const store of stores) admin.recall(store, 'network', null, { timeoutMs: ASK_MS_MAX }).catch(() => {})
+    for (const store of stores)
+      admin.queryDiagnostics(store, 'network', null, { timeoutMs: ASK_MS_MAX }).catch(() => {})
   }
 
   async #findStores(): Promise<boolean> {

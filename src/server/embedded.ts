@@ -169,7 +169,7 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
     stopStore: async (id: string): Promise<void> => {
       assert(ids.includes(id), `the store must be one of ${ids.join(', ')}, but is ${id}`)
       const node = nodes.get(id)
-      await node?.store.handOver()
+      await node?.store.drainLeaders()
       await node?.executor.drain()
       await node?.close()
       nodes.delete(id)

@@ -119,7 +119,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       close: async () => {},
       ...(tracer === undefined ? {} : { tracer }),
     })
-    store.unfinished.settler = router.locks
+    store.unfinished.lockResolver = router.locks
     const executor = new Executor({
       router,
       clock,
@@ -231,7 +231,7 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
       if (state === 'open') identity.presence?.connected()
       events.emit({ type: `transport_${state}` })
     },
-    onWord: (word) => identity.presence?.onAnnouncement(word),
+    onAnnouncement: (word) => identity.presence?.onAnnouncement(word),
   })
   return store
 }
@@ -254,7 +254,7 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
     await store.start(placement, found, identity.presence?.setBack)
-    if (found && options.beginsWithNewestFormat) store.formats.wantNewest()
+    if (found && options.beginsWithNewestFormat) store.formats.requestNewest()
   }
   closers.add(() => store.stop())
   if (shared === undefined || late === undefined || asking === undefined) await start()
@@ -353,7 +353,7 @@ async function mayBootstrap(
       if (late.kind === 'refuse') fail(new Error(late.reason))
       else if (late.kind === 'found') {
         store.found()
-        if (options.beginsWithNewestFormat) store.formats.wantNewest()
+        if (options.beginsWithNewestFormat) store.formats.requestNewest()
       }
     })
   return verdict?.kind === 'found'

@@ -260,10 +260,10 @@ export class RunningStore implements RunningNode {
     await runAll([
       () => feeds.stop(),
       // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
-      () => node.store.handOver(),
+      () => node.store.drainLeaders(),
       () => gateway.close(),
       // Leadership may have returned while the last requests finished.
-      () => node.store.handOver(),
+      () => node.store.drainLeaders(),
       () => node.executor.drain(),
       // Complete other gateways' long-poll requests while the transport is still open.
       () => services.diagnostics.close(),

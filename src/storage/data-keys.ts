@@ -16,14 +16,14 @@
  * snapshot installation write them together with their rows. A value that expires starts with the byte 2 and has its
  * expiry time in bytes 8 to 13; values are otherwise opaque.
  */
-import { escapeKey, isSideRow, ownerOfRow, SIDE_ROWS } from '../base/index.ts'
+import { escapeKey, isSideRow, METADATA_ROWS, ownerOfRow } from '../base/index.ts'
 import type { DataKey, KeyRange } from './data-store.ts'
 
 const DUE_ROWS = '\u0101'
 const BEYOND = '\u0102'
 /** The end of the user key space, which an unbounded range implies. */
-export const USER_KEYS_END: DataKey = SIDE_ROWS
-const SIDE_ROWS_UNIT = SIDE_ROWS.charCodeAt(0)
+export const USER_KEYS_END: DataKey = METADATA_ROWS
+const SIDE_ROWS_UNIT = METADATA_ROWS.charCodeAt(0)
 const DUE_ROWS_UNIT = DUE_ROWS.charCodeAt(0)
 /** The whole expiry index. */
 export const ALL_DUE_ROWS: KeyRange = { start: DUE_ROWS, end: BEYOND }
@@ -77,7 +77,7 @@ export function readDueRowKey(row: DataKey): DueRow {
 
 function keyOfDueRow(row: DataKey): DataKey {
   const rest = row.slice(DUE_HEAD_CHARS)
-  return row[DUE_HEAD_CHARS - 1] === DUE_SIDE_ROW ? SIDE_ROWS + rest : rest
+  return row[DUE_HEAD_CHARS - 1] === DUE_SIDE_ROW ? METADATA_ROWS + rest : rest
 }
 
 /** Returns the part of the expiry index from `dueMs` onwards. */
@@ -87,23 +87,23 @@ export function dueRowsFrom(dueMs: number): KeyRange {
 
 /** `rest` is the key without its first code unit. */
 export function sideRowKey(rest: string): DataKey {
-  return SIDE_ROWS + rest
+  return METADATA_ROWS + rest
 }
 
 /** Returns the range of the metadata rows of a user key range. */
 export function sideRowsOf({ start, end }: KeyRange): KeyRange {
-  return { start: SIDE_ROWS + escapeKey(start), end: end === undefined ? DUE_ROWS : SIDE_ROWS + escapeKey(end) }
+  return { start: METADATA_ROWS + escapeKey(start), end: end === undefined ? DUE_ROWS : METADATA_ROWS + escapeKey(end) }
 }
 
 /** Whether the range can contain a metadata row. */
 export function reachesSideRows({ start, end = USER_KEYS_END }: KeyRange): boolean {
-  return end > SIDE_ROWS && start < DUE_ROWS
+  return end > METADATA_ROWS && start < DUE_ROWS
 }
 
 /** Returns the user keys that may own the metadata rows in [start, end). */
 export function ownersOfSideRows(start: DataKey, end: DataKey): KeyRange {
   return {
-    start: start <= SIDE_ROWS ? '' : ownerOfRow(start),
+    start: start <= METADATA_ROWS ? '' : ownerOfRow(start),
     // Include the owner of `end`: the bound may be truncated, or that key may have earlier rows.
     end: end >= DUE_ROWS ? undefined : `${ownerOfRow(end)}\0`,
   }

@@ -52,7 +52,7 @@ export class Store implements RequestContext {
   readonly map = new MapCache()
   readonly settings = new SettingsCache()
   readonly time: ClusterClock
-  readonly formats = new Formats(this, () => this.#heartbeats.hurry())
+  readonly formats = new Formats(this, () => this.#heartbeats.expedite())
   readonly fence = new IdFence(this, (upTo) => this.#lifecycle.quarantine.fenced(upTo))
   readonly replicas: ReadonlyMap<number, Replica>
   /** Quarantined groups and the reasons. */
@@ -112,7 +112,7 @@ export class Store implements RequestContext {
     this.#lifecycle = new Lifecycle(this, {
       table,
       fence: this.fence,
-      gone: (replica, reason) => this.#gone(replica, reason),
+      onRemoved: (replica, reason) => this.#onReplicaRemoved(replica, reason),
       settings: () => this.settings.config,
       changed: (replica) => this.#rangeChanged(replica),
     })
@@ -172,7 +172,7 @@ export class Store implements RequestContext {
       map: () => this.map.map,
       replicas,
       damaged,
-      founders: options.placementShard.replicas.map(({ store }) => store),
+      initialMembers: options.placementShard.replicas.map(({ store }) => store),
       stall: () => this.disk.stall,
       mergedInto: (shard) => this.mergedInto(shard),
       refresh: (replica) => this.loop.stale.refresh(replica),
@@ -286,8 +286,8 @@ export class Store implements RequestContext {
   /**
    * Transfers all leaderships before a graceful shutdown, so that clients need not wait for elections. Time-limited.
    */
-  async handOver(): Promise<void> {
-    if (this.#state === 'running') await this.shutdown.handOver()
+  async drainLeaders(): Promise<void> {
+    if (this.#state === 'running') await this.shutdown.drainLeaders()
   }
 
   /** Stops the store. Acknowledged writes are preserved, and pending requests fail with their known outcome. */
@@ -330,7 +330,7 @@ export class Store implements RequestContext {
     const call = acceptRemoteCall(incoming, this.options.clock.nowMs(), this.options.memory)
     if (call === undefined) return
     // Only the placement driver sends this request.
-    if (call.request.kind === 'learn-settings') this.#heartbeats.driverSpoke(incoming.from)
+    if (call.request.kind === 'learn-settings') this.#heartbeats.recordDriverHint(incoming.from)
     this.submit(call)
   }
 
@@ -345,7 +345,7 @@ export class Store implements RequestContext {
   }
 
   /** Fails the pending work and releases the resources of a replica that has left the store. */
-  #gone(replica: Replica, reason: string): void {
+  #onReplicaRemoved(replica: Replica, reason: string): void {
     this.#sender.stop(replica)
     this.#receiver.stop(replica)
     this.loop.forget(replica)

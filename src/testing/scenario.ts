@@ -8,11 +8,11 @@ import { FORMAT_LIFETIMES } from '../base/index.ts'
 import {
   checkAudits,
   checkHistory,
-  checkLifetimes,
+  checkIdempotency,
   checkLinearizable,
-  checkRepetitions,
   checkSnapshots,
   checkTransactions,
+  checkTtls,
   type History,
   type Verdict,
 } from './check/index.ts'
@@ -28,7 +28,7 @@ import type { Gateway } from './workloads/simulated-client.ts'
 import { checkTickets } from './workloads/ticket-history.ts'
 
 /** Virtual time within which a new cluster must serve. */
-const FOUNDING_MS_MAX = 60_000
+const BOOTSTRAP_MS_MAX = 60_000
 /** Stores may start at different times, to exercise bootstrap with missing members. */
 const STAGGER_MS_MAX = 5_000
 /** The recovery deadline after the last fault. It covers the longest pause, outage and backoff. */
@@ -55,18 +55,18 @@ export async function playScenario(world: World, { faultMs }: ScenarioOptions): 
   await found(world)
   await injectFaults(world, faultMs)
   await recover(world)
-  await conclude(world)
+  await runFinalChecks(world)
   world.end()
 }
 
 async function found(world: World): Promise<void> {
-  const isRough = world.random.chance(500)
-  if (isRough) world.network.faults = world.plan.network
-  const staggerMs = isRough ? world.random.between(200, STAGGER_MS_MAX) : 200
+  const hasEarlyFaults = world.random.chance(500)
+  if (hasEarlyFaults) world.network.faults = world.plan.network
+  const staggerMs = hasEarlyFaults ? world.random.between(200, STAGGER_MS_MAX) : 200
   for (const store of world.stores) world.later(world.random.below(staggerMs), () => store.start())
   world.startClientProcesses()
-  await within(world, FOUNDING_MS_MAX, 'the new cluster serves', () => notReady(world))
-  world.note('scenario', 'the cluster is founded')
+  await within(world, BOOTSTRAP_MS_MAX, 'the new cluster serves', () => notReady(world))
+  world.log('scenario', 'the cluster is founded')
 }
 
 async function injectFaults(world: World, faultMs: number): Promise<void> {
@@ -74,7 +74,7 @@ async function injectFaults(world: World, faultMs: number): Promise<void> {
   for (const watcher of world.watchers) watcher.start()
   await world.sleep(1_000)
   const { plan } = world
-  world.note('scenario', `faults begin: ${[...plan.families].join(', ')}`)
+  world.log('scenario', `faults begin: ${[...plan.families].join(', ')}`)
   world.hasFaults = true
   world.network.faults = plan.network
   for (const store of world.stores) store.disk.speed = plan.disk
@@ -85,9 +85,9 @@ async function injectFaults(world: World, faultMs: number): Promise<void> {
 }
 
 async function recover(world: World): Promise<void> {
-  world.note('scenario', 'faults end')
+  world.log('scenario', 'faults end')
   world.changer.stop()
-  world.endTwins()
+  world.stopDuplicates()
   world.network.heal()
   for (const store of world.stores) {
     store.disk.heal()
@@ -98,7 +98,7 @@ async function recover(world: World): Promise<void> {
   const isSetBack = world.stores.some(({ disk }) => disk.isSetBack)
   const readyMsMax = RECOVERY_MS_MAX + (isSetBack ? MERGES_MS_MAX : 0)
   await within(world, readyMsMax, 'every store is ready again', () => notReady(world))
-  world.note('scenario', 'every store is ready again')
+  world.log('scenario', 'every store is ready again')
   const forgotten = (): string[] =>
     world.changer.forgotten().map((shard) => `shard ${shard} is frozen for an abandoned merge`)
   await within(world, RECOVERY_MS_MAX, 'no shard is stopped for a merge of the placement driver', forgotten)
@@ -123,14 +123,14 @@ async function recover(world: World): Promise<void> {
   )
 }
 
-async function conclude(world: World): Promise<void> {
+async function runFinalChecks(world: World): Promise<void> {
   const { keys } = world.settings.load
   for (const gateway of world.gateways()) {
     for (const key of keys) await lastRead(world, gateway, key)
     for (const key of firstKeysOfShards(world)) await lastWrite(world, gateway, key)
   }
   await lastTransactions(world)
-  await endLifetimes(world)
+  await checkExpiry(world)
   await within(world, RECOVERY_MS_MAX, 'no transaction holds anything', () => heldKeys(world))
   // Leaders may still move, so all conditions must hold at the same time.
   await within(
@@ -142,23 +142,23 @@ async function conclude(world: World): Promise<void> {
   // Stores may write in the background, so followers may have to catch up again.
   await within(world, RECOVERY_MS_MAX, 'every watch has heard all that it should, and nothing else', () => {
     const unsettled = hasSettled(world)
-    return unsettled.length > 0 ? unsettled : world.unheard(true)
+    return unsettled.length > 0 ? unsettled : world.watchViolations(true)
   })
-  world.checkAtRest()
+  world.checkConverged()
   const difference = await compareReplicas(world)
   if (difference !== undefined) world.fail(difference.message, difference.group)
-  judge(world, checkLifetimes(world.recorder.lifetimes, 1 + world.plan.driftPerMillionMax / 1e6))
-  judge(world, checkLinearizable(world.recorder.counters))
-  judge(world, checkRepetitions(world.recorder.repetitions))
-  for (const complaint of world.recorder.complaints) world.fail(complaint)
+  assertVerdict(world, checkTtls(world.recorder.ttlSteps, 1 + world.plan.driftPerMillionMax / 1e6))
+  assertVerdict(world, checkLinearizable(world.recorder.counters))
+  assertVerdict(world, checkIdempotency(world.recorder.idempotentSteps))
+  for (const violation of world.recorder.violations) world.fail(violation)
   for (const violation of checkTickets(world.recorder.tickets)) world.fail(violation)
-  judge(world, checkAudits(world.recorder.audits, 0))
-  judge(world, checkTransactions(world.recorder.transactions))
-  judge(world, checkSnapshots(world.recorder.history.operations, world.recorder.snapshots))
-  judge(world, checkHistory(withDrift(world)))
+  assertVerdict(world, checkAudits(world.recorder.audits, 0))
+  assertVerdict(world, checkTransactions(world.recorder.transactions))
+  assertVerdict(world, checkSnapshots(world.recorder.history.operations, world.recorder.snapshots))
+  assertVerdict(world, checkHistory(withDrift(world)))
 }
 
-function judge(world: World, verdict: Verdict): void {
+function assertVerdict(world: World, verdict: Verdict): void {
   if (verdict.ok) return
   // Many unknown outcomes on one key can exhaust the search budget. Count the run as undecided.
   if (verdict.kind === 'undecided') world.counts.add('(histories undecided)')
@@ -169,7 +169,7 @@ function judge(world: World, verdict: Verdict): void {
  * Checks that keys expire promptly in every shard of a healed cluster. It retries after a change of placement leader,
  * which must first re-establish cluster time. It is skipped if a lost store blocks the format upgrade for TTLs.
  */
-async function endLifetimes(world: World): Promise<void> {
+async function checkExpiry(world: World): Promise<void> {
   const isInUse = world.stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_LIFETIMES)
   if (!isInUse) return
   for (let attempt = 1; !world.isOver; attempt++) {
@@ -224,21 +224,21 @@ function withoutTime(world: World): string[] {
 function withDrift(world: World): History {
   const { operations, staleReads, pages } = world.recorder.history
   const longest = 1 / (1 - world.plan.driftPerMillionMax / 1e6)
-  const stretch = <Read extends { readonly stalenessMs: number }>(read: Read): Read => ({
+  const widen = <Read extends { readonly stalenessMs: number }>(read: Read): Read => ({
     ...read,
     stalenessMs: read.stalenessMs * longest,
   })
-  return { operations, staleReads: staleReads.map(stretch), pages: pages.map(stretch) }
+  return { operations, staleReads: staleReads.map(widen), pages: pages.map(widen) }
 }
 
 /** Waits until `missing` returns nothing, and fails the run after `ms`. */
-async function within(world: World, ms: number, what: string, missing: () => readonly string[]): Promise<void> {
+async function within(world: World, ms: number, description: string, missing: () => readonly string[]): Promise<void> {
   const deadlineMs = world.nowMs + ms
   for (;;) {
     const reasons = missing()
     if (reasons.length === 0 || world.isOver) return
     if (world.nowMs > deadlineMs) {
-      world.fail(`not within ${ms} ms: ${what}. ${reasons.slice(0, 8).join('; ')}`)
+      world.fail(`not within ${ms} ms: ${description}. ${reasons.slice(0, 8).join('; ')}`)
       return
     }
     await world.sleep(POLL_MS)

@@ -2,7 +2,7 @@
 import { planFaults } from './nemesis/fault-plan.ts'
 import { playScenario } from './scenario.ts'
 import { playWorld } from './sim/play-world.ts'
-import { concerns, lineText, type TraceLine } from './sim/trace.ts'
+import { isRelevant, lineText, type TraceLine } from './sim/trace.ts'
 import { World } from './sim/world.ts'
 import { drawWorld } from './sim/world-settings.ts'
 import type { SimulationFailure, SimulationOptions, SimulationResult } from './simulation.ts'
@@ -65,7 +65,7 @@ async function relevantTrace(
   const filter = { group, keys, fromMs: fromMs - TRACE_LEAD_MS, toMs }
   const lines: TraceLine[] = []
   await play((line) => {
-    if (concerns(line, filter)) lines.push(line)
+    if (isRelevant(line, filter)) lines.push(line)
   })
   return lines.slice(-TRACE_LINES_MAX).map(lineText)
 }

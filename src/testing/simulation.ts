@@ -3,7 +3,7 @@ import type { Key } from '../../shard-map/index.ts'
 import type { HighestUse } from './check/index.ts'
 import type { FaultFamily } from './nemesis/fault-families.ts'
 
-export interface WorldWishes {
+export interface WorldOverrides {
   readonly stores?: number | undefined
   readonly shards?: number | undefined
   readonly clients?: number | undefined
@@ -11,7 +11,7 @@ export interface WorldWishes {
   readonly brokers?: number | undefined
 }
 
-export interface SimulationOptions extends WorldWishes {
+export interface SimulationOptions extends WorldOverrides {
   /** An integer from 0 to 2^53. It determines everything that the other options do not. */
   readonly seed: number
   /** The duration of the fault phase, in ticks of 50 virtual milliseconds. Defaults to 1,200. */

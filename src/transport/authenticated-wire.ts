@@ -6,10 +6,15 @@ import { AUTH_PREFIX_BYTES, type FrameAuthenticator } from './frame-authenticato
 import type { Wire } from './wire.ts'
 
 /** Preserves the order and the sharing of wires. `refused` is called for each frame that fails verification. */
-export function authenticateWires(wires: readonly Wire[], seal: FrameAuthenticator, refused: () => void): Wire[] {
-  const sealed = new Map<Wire, Wire>()
-  for (const wire of wires) if (!sealed.has(wire)) sealed.set(wire, new AuthenticatedWire(wire, seal, refused))
-  return wires.map((wire) => sealed.get(wire) ?? wire)
+export function authenticateWires(
+  wires: readonly Wire[],
+  authenticator: FrameAuthenticator,
+  refused: () => void,
+): Wire[] {
+  const authenticated = new Map<Wire, Wire>()
+  for (const wire of wires)
+    if (!authenticated.has(wire)) authenticated.set(wire, new AuthenticatedWire(wire, authenticator, refused))
+  return wires.map((wire) => authenticated.get(wire) ?? wire)
 }
 
 class AuthenticatedWire implements Wire {
@@ -17,9 +22,9 @@ class AuthenticatedWire implements Wire {
   readonly #authenticator: FrameAuthenticator
   readonly #refused: () => void
 
-  constructor(wire: Wire, seal: FrameAuthenticator, refused: () => void) {
+  constructor(wire: Wire, authenticator: FrameAuthenticator, refused: () => void) {
     this.#wire = wire
-    this.#authenticator = seal
+    this.#authenticator = authenticator
     this.#refused = refused
   }
 
@@ -35,8 +40,8 @@ class AuthenticatedWire implements Wire {
     return this.#wire.publish(subject, this.#authenticator.sign(subject, bytes))
   }
 
-  async reaches(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined> {
-    return await this.#wire.reaches?.(subject, this.#authenticator.sign(subject, bytes), note)
+  async reaches(subject: string, bytes: Uint8Array, statusSubject: string): Promise<boolean | undefined> {
+    return await this.#wire.reaches?.(subject, this.#authenticator.sign(subject, bytes), statusSubject)
   }
 
   subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void {

@@ -31,7 +31,7 @@ export const AUTH_PREFIX_BYTES = CODE_OFFSET + CODE_BYTES
 export interface UnusableKey {
   readonly name: keyof FrameKeys
   /** The rest of a sentence that starts with the setting's name. */
-  readonly why: string
+  readonly reason: string
 }
 
 /** Returns undefined if the keys are valid. */
@@ -39,32 +39,35 @@ export function findUnusableKey({ clusterKey, clusterKeyAccepted }: FrameKeys): 
   const isShort = (key: string): boolean => key.length < CLUSTER_KEY_CHARS_MIN
   const wanted = `expected at least ${CLUSTER_KEY_CHARS_MIN} characters, as \`openssl rand -base64 32\` gives`
   if (clusterKey !== undefined && isShort(clusterKey))
-    return { name: 'clusterKey', why: `has ${clusterKey.length} characters; ${wanted}` }
+    return { name: 'clusterKey', reason: `has ${clusterKey.length} characters; ${wanted}` }
   if (clusterKeyAccepted === undefined) return undefined
   if (clusterKeyAccepted === NO_KEY) {
-    const why = `is "${NO_KEY}", but frames without a key are accepted anyway; expected transport.clusterKey beside it`
-    return clusterKey === undefined ? { name: 'clusterKeyAccepted', why } : undefined
+    const reason = `is "${NO_KEY}", but frames without a key are accepted anyway; expected transport.clusterKey beside it`
+    return clusterKey === undefined ? { name: 'clusterKeyAccepted', reason } : undefined
   }
   if (!isShort(clusterKeyAccepted)) return undefined
-  return { name: 'clusterKeyAccepted', why: `has ${clusterKeyAccepted.length} characters; ${wanted}, or "${NO_KEY}"` }
+  return {
+    name: 'clusterKeyAccepted',
+    reason: `has ${clusterKeyAccepted.length} characters; ${wanted}, or "${NO_KEY}"`,
+  }
 }
 
 export class FrameAuthenticator {
   readonly #own: Buffer | undefined
   readonly #accepted: readonly Buffer[]
-  readonly #acceptsBare: boolean
+  readonly #acceptsUnauthenticated: boolean
 
   private constructor(own: string | undefined, accepted: string | undefined) {
     this.#own = own === undefined ? undefined : secretOf(own)
     const other = accepted === undefined || accepted === NO_KEY ? undefined : secretOf(accepted)
     this.#accepted = [this.#own, other].filter((secret) => secret !== undefined)
-    this.#acceptsBare = own === undefined || accepted === NO_KEY
+    this.#acceptsUnauthenticated = own === undefined || accepted === NO_KEY
   }
 
   /** Returns undefined if no key is configured. Throws TransportError `BAD_OPTIONS`. */
   static of(keys: FrameKeys): FrameAuthenticator | undefined {
     const unusable = findUnusableKey(keys)
-    if (unusable !== undefined) throw new TransportError('BAD_OPTIONS', `transport.${unusable.name} ${unusable.why}`)
+    if (unusable !== undefined) throw new TransportError('BAD_OPTIONS', `transport.${unusable.name} ${unusable.reason}`)
     const { clusterKey, clusterKeyAccepted } = keys
     if (clusterKey === undefined && clusterKeyAccepted === undefined) return undefined
     return new FrameAuthenticator(clusterKey, clusterKeyAccepted)
@@ -73,17 +76,17 @@ export class FrameAuthenticator {
   /** Returns the frame with its authentication prefix. */
   sign(subject: string, frame: Uint8Array): Uint8Array {
     if (this.#own === undefined) return frame
-    const sealed = Buffer.allocUnsafe(AUTH_PREFIX_BYTES + frame.length)
-    sealed[0] = FIRST_BYTE
-    sealed[1] = VERSION
-    codeOf(this.#own, subject, frame).copy(sealed, CODE_OFFSET, 0, CODE_BYTES)
-    sealed.set(frame, AUTH_PREFIX_BYTES)
-    return sealed
+    const signed = Buffer.allocUnsafe(AUTH_PREFIX_BYTES + frame.length)
+    signed[0] = FIRST_BYTE
+    signed[1] = VERSION
+    codeOf(this.#own, subject, frame).copy(signed, CODE_OFFSET, 0, CODE_BYTES)
+    signed.set(frame, AUTH_PREFIX_BYTES)
+    return signed
   }
 
   /** Returns a view of the enclosed frame, or undefined if verification fails. */
   verify(subject: string, bytes: Uint8Array): Uint8Array | undefined {
-    if (bytes[0] !== FIRST_BYTE) return this.#acceptsBare ? bytes : undefined
+    if (bytes[0] !== FIRST_BYTE) return this.#acceptsUnauthenticated ? bytes : undefined
     if (bytes.length < AUTH_PREFIX_BYTES || bytes[1] !== VERSION) return undefined
     const frame = bytes.subarray(AUTH_PREFIX_BYTES)
     const code = bytes.subarray(CODE_OFFSET, AUTH_PREFIX_BYTES)

@@ -20,7 +20,7 @@ import type { BrokerPort } from './selection/broker-port.ts'
 import { BrokerSelector } from './selection/broker-selector.ts'
 import { Sender } from './sender.ts'
 import { randomSession } from './session.ts'
-import { checkId, noteSubjectOf, subjectOf, wordSubjectOf } from './subject.ts'
+import { announcementSubjectOf, checkId, statusSubjectOf, subjectOf } from './subject.ts'
 import type { Lane, PeerAddress, RequestFailure, Transport, TransportHandlers, TransportStats } from './transport.ts'
 import { TransportError } from './transport-error.ts'
 import type { Wire } from './wire.ts'
@@ -46,7 +46,7 @@ export interface TransportOptions extends FrameKeys {
 }
 
 /** Minimum interval between warnings about rejected frames. */
-const STRANGE_NOTE_MS = 60_000
+const WARNING_INTERVAL_MS = 60_000
 
 /** Throws TransportError `BAD_ID`. */
 export function checkTransportOptions(options: TransportOptions): void {
@@ -60,11 +60,11 @@ export class FrameTransport implements Transport {
   readonly address: PeerAddress
   readonly #clusterId: string
   /** Counts `isTaken` calls, to give each a unique reply subject. */
-  #notes = 0
+  #queryCount = 0
   readonly #clock: Clock
   readonly #logger: Logger
-  #strangeNotedMs = Number.NEGATIVE_INFINITY
-  #forgedNotedMs = Number.NEGATIVE_INFINITY
+  #versionWarnedMs = Number.NEGATIVE_INFINITY
+  #forgeryWarnedMs = Number.NEGATIVE_INFINITY
   /** By channel; several channels may share one. */
   readonly #wires: readonly Wire[]
   readonly #counters = new Counters()
@@ -78,13 +78,13 @@ export class FrameTransport implements Transport {
   #closing: Promise<void> | undefined
   #deadlineTimer: Timer | undefined
   #deadlineDueMs = 0
-  #upkeepTimer: Timer | undefined
-  #upkeepIsSoon = false
+  #maintenanceTimer: Timer | undefined
+  #isMaintenanceEarly = false
   #nextSilenceCheckMs = Number.POSITIVE_INFINITY
   /** When the connection for requests last opened. */
   #openedMs = 0
   /** Rejected requests, whose callbacks run after `request` has returned. */
-  #refused: { readonly done: RequestDone; readonly why: RequestFailure }[] = []
+  #refused: { readonly done: RequestDone; readonly failure: RequestFailure }[] = []
 
   /**
    * `wires` has one entry per channel, in the order of CHANNELS. Throws TransportError `BAD_ID`, or `BAD_OPTIONS` for
@@ -96,8 +96,9 @@ export class FrameTransport implements Transport {
     this.address = address
     this.#clock = clock
     this.#logger = options.logger ?? silentLogger
-    const seal = FrameAuthenticator.of(options)
-    this.#wires = seal === undefined ? wires : authenticateWires(wires, seal, () => this.#noteForged())
+    const authenticator = FrameAuthenticator.of(options)
+    this.#wires =
+      authenticator === undefined ? wires : authenticateWires(wires, authenticator, () => this.#onForgedFrame())
     const { session = randomSession(random) } = options
     this.#clusterId = clusterId
     const identity = { address, incarnation, session }
@@ -117,7 +118,7 @@ export class FrameTransport implements Transport {
         hasRoom: (to, bytes, callerBytesMax, totalBytesMax) =>
           this.#sender.hasRoomForReply(to, bytes, callerBytesMax, totalBytesMax),
       },
-      (version, nowMs) => this.#noteStrangeVersion(version, nowMs),
+      (version, nowMs) => this.#warnUnknownVersion(version, nowMs),
       options.admit,
     )
     if (options.handlers !== undefined) this.start(options.handlers)
@@ -128,12 +129,13 @@ export class FrameTransport implements Transport {
     }
     // Only stores can share an address; client addresses are unique.
     if (options.session !== undefined) {
-      this.#wire(CONTROL).subscribe(wordSubjectOf(clusterId, address), (word) => {
-        if (this.#state !== 'closed') this.#receiver.handlers?.onWord?.(word)
+      this.#wire(CONTROL).subscribe(announcementSubjectOf(clusterId, address), (announcement) => {
+        if (this.#state !== 'closed') this.#receiver.handlers?.onAnnouncement?.(announcement)
       })
     }
     // A ping without the cluster key is ignored, and not counted as a malformed frame.
-    const secure = (wire: Wire): Wire => (seal && authenticateWires([wire], seal, () => {})[0]) ?? wire
+    const secure = (wire: Wire): Wire =>
+      (authenticator && authenticateWires([wire], authenticator, () => {})[0]) ?? wire
     const main = secure(wires[CONTROL] as Wire)
     this.selector =
       brokers &&
@@ -187,16 +189,16 @@ export class FrameTransport implements Transport {
     this.#armDeadlines(Math.min(checkMs, nowMs + waitMs + TRANSPORT_LIMITS.timerSlotMs), nowMs)
   }
 
-  say(to: PeerAddress, word: Uint8Array): void {
-    this.#wire(CONTROL).publish(wordSubjectOf(this.#clusterId, to), word)
+  announce(to: PeerAddress, announcement: Uint8Array): void {
+    this.#wire(CONTROL).publish(announcementSubjectOf(this.#clusterId, to), announcement)
   }
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {
     const wire = this.#wire(REQUEST)
     if (wire.isOpen !== true || wire.reaches === undefined) return undefined
     const { subject } = this.#streamTo(address, REQUEST)
-    const note = noteSubjectOf(this.#clusterId, this.address, ++this.#notes)
-    return await wire.reaches(subject, this.#sender.question(), note)
+    const statusSubject = statusSubjectOf(this.#clusterId, this.address, ++this.#queryCount)
+    return await wire.reaches(subject, this.#sender.encodeProbe(), statusSubject)
   }
 
   isAbsent(peer: PeerAddress): boolean {
@@ -247,7 +249,7 @@ export class FrameTransport implements Transport {
     }
     this.#setState('closed')
     this.#deadlineTimer?.cancel()
-    this.#upkeepTimer?.cancel()
+    this.#maintenanceTimer?.cancel()
     this.#pending.settleAll('closed')
     await Promise.all([this.selector, ...new Set(this.#wires)].map((part) => part?.close()))
   }
@@ -257,39 +259,39 @@ export class FrameTransport implements Transport {
     if (!this.#sender.isOpen(REQUEST)) return
     for (const peer of [...this.#peers.all()]) {
       if (peer.session !== 0 && peer.absence !== 'left')
-        this.#sender.sayGoodbye(this.#peers.streamTo(peer.address, REQUEST, this.#clock))
+        this.#sender.sendGoodbye(this.#peers.streamTo(peer.address, REQUEST, this.#clock))
     }
   }
 
   #streamTo(to: PeerAddress, channel: Channel): Stream {
-    if (this.#upkeepTimer === undefined) this.#armUpkeep()
+    if (this.#maintenanceTimer === undefined) this.#armMaintenance()
     return this.#peers.streamTo(to, channel, this.#clock)
   }
 
   #receive(channel: Channel, bytes: Uint8Array): void {
     if (this.#state === 'closed') return
     this.#receiver.receive(channel, bytes)
-    if (this.#upkeepTimer === undefined) this.#armUpkeep()
+    if (this.#maintenanceTimer === undefined) this.#armMaintenance()
     else if (this.#receiver.assembling.size > 0) this.#maintainSoon()
   }
 
   /** Logs a rate-limited warning about frames of an unknown version. */
-  #noteStrangeVersion(version: number, nowMs: number): void {
-    if (nowMs < this.#strangeNotedMs + STRANGE_NOTE_MS) return
-    this.#strangeNotedMs = nowMs
-    const sentence = `received frames of version ${version}, but this release reads version ${FRAME_VERSION}: upgrade the older stores first`
-    this.#logger.log('warn', sentence, { version })
+  #warnUnknownVersion(version: number, nowMs: number): void {
+    if (nowMs < this.#versionWarnedMs + WARNING_INTERVAL_MS) return
+    this.#versionWarnedMs = nowMs
+    const message = `received frames of version ${version}, but this release reads version ${FRAME_VERSION}: upgrade the older stores first`
+    this.#logger.log('warn', message, { version })
   }
 
   /** Counts a frame that failed authentication, and logs a rate-limited warning. */
-  #noteForged(): void {
+  #onForgedFrame(): void {
     this.#counters.malformedFrames++
     const nowMs = this.#clock.nowMs()
-    if (nowMs < this.#forgedNotedMs + STRANGE_NOTE_MS) return
-    this.#forgedNotedMs = nowMs
-    const sentence =
+    if (nowMs < this.#forgeryWarnedMs + WARNING_INTERVAL_MS) return
+    this.#forgeryWarnedMs = nowMs
+    const message =
       'dropping frames without the key of this cluster: a store or client lacks transport.clusterKey, or another application publishes on these subjects'
-    this.#logger.log('warn', sentence)
+    this.#logger.log('warn', message)
   }
 
   #answer(to: PeerAddress, toSession: number, id: number, body: Uint8Array): void {
@@ -302,17 +304,17 @@ export class FrameTransport implements Transport {
         this.#logger.log('error', 'response too large', { to, bytes: body.length })
       return
     }
-    stream.peer.owedAnswers--
+    stream.peer.pendingResponses--
     this.#sender.append(stream, REPLY, id, 0, body)
   }
 
-  #refuse(done: RequestDone, why: RequestFailure): void {
-    this.#refused.push({ done, why })
+  #refuse(done: RequestDone, failure: RequestFailure): void {
+    this.#refused.push({ done, failure })
     if (this.#refused.length > 1) return
     this.#clock.soon(() => {
       const refused = this.#refused
       this.#refused = []
-      for (const each of refused) each.done(each.why)
+      for (const each of refused) each.done(each.failure)
     })
   }
 
@@ -383,8 +385,8 @@ export class FrameTransport implements Transport {
     if (nowMs >= this.#nextSilenceCheckMs) {
       // Reset first, because a failed request's callback may send new requests.
       this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
-      const restMs = this.#endSilent(nowMs)
-      this.#nextSilenceCheckMs = Math.min(this.#nextSilenceCheckMs, nowMs + restMs)
+      const idleMs = this.#endSilent(nowMs)
+      this.#nextSilenceCheckMs = Math.min(this.#nextSilenceCheckMs, nowMs + idleMs)
     }
     this.#deadlineTimer = undefined
     if (this.#pending.size === 0) this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
@@ -398,15 +400,15 @@ export class FrameTransport implements Transport {
   #endSilent(nowMs: number): number {
     // Silence says nothing about peers while the local connection is down.
     if (!this.#sender.isOpen(REQUEST)) return TRANSPORT_LIMITS.silenceCheckMs
-    let isCalm = true
+    let isIdle = true
     for (const [stream, { oldestMs, newestMs }] of this.#pending.waiting()) {
-      if (nowMs - newestMs < TRANSPORT_LIMITS.calmAfterMs) isCalm = false
-      const silentMs = nowMs - Math.max(stream.heardMs, oldestMs, this.#openedMs)
+      if (nowMs - newestMs < TRANSPORT_LIMITS.calmAfterMs) isIdle = false
+      const silentMs = nowMs - Math.max(stream.lastFrameMs, oldestMs, this.#openedMs)
       if (silentMs < TRANSPORT_LIMITS.silenceCheckMs) continue
       if (stream.unansweredProbes > 0) this.selector?.suspect()
       if (stream.unansweredProbes < TRANSPORT_LIMITS.unansweredProbesMax) {
         stream.unansweredProbes++
-        isCalm = false
+        isIdle = false
         this.#sender.probe(stream)
         continue
       }
@@ -415,27 +417,27 @@ export class FrameTransport implements Transport {
       this.#maintainSoon()
       this.#pending.expireOn(stream)
     }
-    return isCalm ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
+    return isIdle ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
   }
 
   // Maintenance: frequent while waiting for a peer, otherwise rare
 
   #maintainSoon(): void {
-    if (!this.#upkeepIsSoon) this.#armUpkeep(true)
+    if (!this.#isMaintenanceEarly) this.#armMaintenance(true)
   }
 
-  #armUpkeep(isSoon = false): void {
+  #armMaintenance(isEarly = false): void {
     if (this.#state === 'closed') return
-    this.#upkeepTimer?.cancel()
-    this.#upkeepIsSoon = isSoon
-    const delayMs = isSoon ? TRANSPORT_LIMITS.probeIntervalMs : TRANSPORT_LIMITS.sweepIntervalMs
-    this.#upkeepTimer = this.#clock.after(delayMs, () => this.#maintain())
+    this.#maintenanceTimer?.cancel()
+    this.#isMaintenanceEarly = isEarly
+    const delayMs = isEarly ? TRANSPORT_LIMITS.probeIntervalMs : TRANSPORT_LIMITS.sweepIntervalMs
+    this.#maintenanceTimer = this.#clock.after(delayMs, () => this.#maintain())
   }
 
   #maintain(): void {
     const nowMs = this.#clock.nowMs()
     for (const stream of this.#sender.blocked) {
-      const sinceMs = Math.max(stream.blockedSinceMs, stream.peer.heardMs)
+      const sinceMs = Math.max(stream.blockedSinceMs, stream.peer.lastFrameMs)
       if (nowMs - sinceMs > TRANSPORT_LIMITS.peerSilentMsMax) this.#sender.dropForLostPeer(stream, false)
       else if (this.#sender.isOpen(stream.channel)) this.#sender.probe(stream)
     }
@@ -446,10 +448,10 @@ export class FrameTransport implements Transport {
     }
     const isMissing = this.#probeAbsent()
     this.#peers.forgetSilent(nowMs)
-    this.#upkeepTimer = undefined
-    this.#upkeepIsSoon = false
-    const isSoon = isMissing || this.#sender.blocked.size > 0 || this.#receiver.assembling.size > 0
-    if (this.#peers.size > 0) this.#armUpkeep(isSoon)
+    this.#maintenanceTimer = undefined
+    this.#isMaintenanceEarly = false
+    const isEarly = isMissing || this.#sender.blocked.size > 0 || this.#receiver.assembling.size > 0
+    if (this.#peers.size > 0) this.#armMaintenance(isEarly)
   }
 
   /** Probes absent peers to detect their return. Returns whether there are any. */

@@ -106,11 +106,11 @@ export class FrameReader {
   /** Kinds 0 to 4. */
   readonly kinds: number[] = []
   /** For a fragment, the kind of the whole message. */
-  readonly wholes: number[] = []
+  readonly messageKinds: number[] = []
   readonly ids: number[] = []
   readonly timeouts: number[] = []
   /** The total size for a first fragment, and the offset for later ones. */
-  readonly places: number[] = []
+  readonly sizesOrOffsets: number[] = []
   readonly bodies: Uint8Array[] = []
   readonly #reader = new MsgpackReader()
 
@@ -183,13 +183,13 @@ export class FrameReader {
     }
   }
 
-  #add(kind: number, whole: number, id: number, timeout: number, place: number, body: Uint8Array): boolean {
+  #add(kind: number, whole: number, id: number, timeout: number, sizeOrOffset: number, body: Uint8Array): boolean {
     const i = this.count++
     this.kinds[i] = kind
-    this.wholes[i] = whole
+    this.messageKinds[i] = whole
     this.ids[i] = id
     this.timeouts[i] = timeout
-    this.places[i] = place
+    this.sizesOrOffsets[i] = sizeOrOffset
     this.bodies[i] = body
     this.cost += ENTRY_BYTES + body.length
     return whole <= REPLY

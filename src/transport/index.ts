@@ -15,7 +15,7 @@ export {
 } from './memory/memory-hub.ts'
 export { openMemoryTransport } from './memory/open-memory-transport.ts'
 export { type BrokerAddress, parseBrokerAddress } from './nats/broker-address.ts'
-export { type DiscoveredCluster, type DiscoveryOptions, discoverCluster, findBrokerTrouble } from './nats/discovery.ts'
+export { type DiscoveredCluster, type DiscoveryOptions, discoverCluster, findBrokerFailure } from './nats/discovery.ts'
 export type { NatsCredentials, NatsServerOptions } from './nats/nats-options.ts'
 export { type NatsTransportOptions, openNatsTransport } from './nats/open-nats-transport.ts'
 export type { NatsTls } from './nats/open-socket.ts'
@@ -23,7 +23,7 @@ export { type Destination, openPublisher, type Publisher } from './nats/publishe
 export { DeliveryError, type OutgoingMessage } from './nats/reply-inbox.ts'
 export type { Admission } from './peer.ts'
 export type { BrokerPort } from './selection/broker-port.ts'
-export { sessionStamp, stampedSession } from './session.ts'
+export { sessionForGeneration, sessionGeneration } from './session.ts'
 export type {
   IncomingRequest,
   Lane,

@@ -72,8 +72,8 @@ export class LateTransport implements Transport {
     else this.#soon(() => done(this.#isClosed ? 'closed' : 'not-sent'))
   }
 
-  say(to: PeerAddress, word: Uint8Array): void {
-    this.#real?.say(to, word)
+  announce(to: PeerAddress, announcement: Uint8Array): void {
+    this.#real?.announce(to, announcement)
   }
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {

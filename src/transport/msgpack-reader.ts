@@ -17,7 +17,7 @@ export class MsgpackReader {
   #position = 0
   /** Recent strings. Most frames repeat an earlier address and incarnation. */
   readonly #known: string[] = []
-  #made = 0
+  #decodedCount = 0
 
   open(bytes: Uint8Array, from = 0): void {
     this.failed = false
@@ -109,7 +109,7 @@ export class MsgpackReader {
       if (code <= 0x20 || code >= 0x7f) this.failed = true
       text += String.fromCharCode(code)
     }
-    if (!this.failed) this.#known[this.#made++ % KNOWN_MAX] = text
+    if (!this.failed) this.#known[this.#decodedCount++ % KNOWN_MAX] = text
     return text
   }
 

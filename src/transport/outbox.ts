@@ -39,7 +39,7 @@ export type KeepMessage = (kind: MessageKind, id: number) => boolean
 export class Outbox {
   readonly channel: Channel
   /** A queued request has already failed and must be removed before anything is sent. */
-  hasEndedRequests = false
+  hasFailedRequests = false
   readonly #identity: OutboxIdentity
   /** Full frames, oldest first. */
   readonly #sealed: OutgoingFrame[] = []
@@ -70,8 +70,8 @@ export class Outbox {
 
   /** Appends a message and returns the number of its last frame. */
   append(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, frameBytesMax: number): number {
-    const room = frameBytesMax - HEADER_BYTES - ENTRY_BYTES
-    if (body.length > room) return this.#appendFragments(kind, id, timeoutMs, body, room)
+    const capacity = frameBytesMax - HEADER_BYTES - ENTRY_BYTES
+    if (body.length > capacity) return this.#appendFragments(kind, id, timeoutMs, body, capacity)
     const frame = this.#frameFor(ENTRY_BYTES + body.length, frameBytesMax)
     if (kind === ITEM) frame.values.push(ITEM, body)
     else if (kind === REPLY) frame.values.push(REPLY, id, body)
@@ -107,13 +107,13 @@ export class Outbox {
     this.#sealed.length = kept
   }
 
-  #appendFragments(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, room: number): number {
+  #appendFragments(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, capacity: number): number {
     let number = 0
     // Fragmented items need an id. Without it, losing the end of one and the start of the next could join the remains.
     const messageId = kind === ITEM ? ++this.#cutItems : id
-    for (let offset = 0; offset < body.length; offset += room) {
-      const chunk = body.subarray(offset, offset + room)
-      const frame = this.#frameFor(ENTRY_BYTES + chunk.length, room + HEADER_BYTES + ENTRY_BYTES)
+    for (let offset = 0; offset < body.length; offset += capacity) {
+      const chunk = body.subarray(offset, offset + capacity)
+      const frame = this.#frameFor(ENTRY_BYTES + chunk.length, capacity + HEADER_BYTES + ENTRY_BYTES)
       if (offset === 0) frame.values.push(FRAGMENT_FIRST, kind, messageId, timeoutMs, body.length, chunk)
       else frame.values.push(FRAGMENT_NEXT, kind, messageId, offset, chunk)
       number = frame.number

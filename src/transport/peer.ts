@@ -8,7 +8,7 @@ import { Assembly, type AssemblyBudget } from './assembly.ts'
 import { CHANNELS, type Channel } from './channels.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'
 import { Outbox, type OutboxIdentity, type OutgoingFrame } from './outbox.ts'
-import { sessionStamp } from './session.ts'
+import { sessionGeneration } from './session.ts'
 
 /** The number of earlier instances to remember; enough for a minute of crash looping. */
 const FORMER_SESSIONS_MAX = 32
@@ -18,7 +18,7 @@ export type Admission = 'now' | 'when-gone' | 'never'
 
 /** The default policy: the later instance wins, or the new one if the two cannot be ordered. */
 export function admitLater(present: number, session: number): Admission {
-  return sessionStamp(present) === undefined || sessionStamp(session) === undefined || session > present
+  return sessionGeneration(present) === undefined || sessionGeneration(session) === undefined || session > present
     ? 'now'
     : 'when-gone'
 }
@@ -27,12 +27,12 @@ export class Peer {
   readonly address: string
   #session = 0
   /** When the first frame of the current instance arrived. */
-  #begunMs = 0
+  #firstFrameMs = 0
   readonly #former: number[] = []
   /** When the last frame arrived, or when the peer was created. */
-  heardMs: number
+  lastFrameMs: number
   /** Delivered requests from this peer that have no response yet. */
-  owedAnswers = 0
+  pendingResponses = 0
   /** A local caller has used or checked this peer, so it is probed while absent. */
   isWanted = false
   /**
@@ -46,7 +46,7 @@ export class Peer {
 
   constructor(address: string, nowMs: number) {
     this.address = address
-    this.heardMs = nowMs
+    this.lastFrameMs = nowMs
   }
 
   /** The current instance; 0 before the first frame. */
@@ -59,7 +59,7 @@ export class Peer {
     if (this.#session !== 0) this.#former.push(this.#session)
     if (this.#former.length > FORMER_SESSIONS_MAX) this.#former.shift()
     this.#session = session
-    this.#begunMs = nowMs
+    this.#firstFrameMs = nowMs
     this.readsJoined = false
   }
 
@@ -74,10 +74,11 @@ export class Peer {
     const isFormer = this.#former.includes(session)
     // An admitted session with a directory generation is known to be later. A random session is only known to be new,
     // which is not enough to replace one with a generation.
-    const isLater = sessionStamp(session) !== undefined || (!isFormer && sessionStamp(this.#session) === undefined)
+    const isLater =
+      sessionGeneration(session) !== undefined || (!isFormer && sessionGeneration(this.#session) === undefined)
     if (admission === 'now' && isLater) return true
-    const isGone = this.absence === 'left' || nowMs - this.heardMs >= TRANSPORT_LIMITS.instanceSilentMs
-    return isGone && (!isFormer || nowMs - this.#begunMs >= TRANSPORT_LIMITS.instanceSilentMs)
+    const isAbsent = this.absence === 'left' || nowMs - this.lastFrameMs >= TRANSPORT_LIMITS.instanceSilentMs
+    return isAbsent && (!isFormer || nowMs - this.#firstFrameMs >= TRANSPORT_LIMITS.instanceSilentMs)
   }
 
   stream(channel: Channel): Stream | undefined {
@@ -114,7 +115,7 @@ export class Stream {
   /** The next flush must send a grant. */
   isGrantDue = false
   /** When the last frame arrived on this stream. */
-  heardMs = Number.NEGATIVE_INFINITY
+  lastFrameMs = Number.NEGATIVE_INFINITY
   /** Probes sent since then. */
   unansweredProbes = 0
   /** Frames from the peer may have been lost before this time. */
@@ -123,7 +124,7 @@ export class Stream {
   #granted: number
   /** `sent` of the peer's latest frame; undefined before the first frame of its session. */
   #received: number | undefined
-  #grantTold = 0
+  #lastGrant = 0
 
   /**
    * `sentBefore` must be at least the count of any evicted stream to this address, because the peer may remember it.
@@ -161,12 +162,12 @@ export class Stream {
   }
 
   /** Returns the grant for the next outgoing frame; 0 until a frame has arrived. */
-  tellGrant(windowBytes: number): number {
+  nextGrant(windowBytes: number): number {
     this.isGrantDue = false
     if (this.#received === undefined) return 0
     // A grant is never reduced, because the peer may have used it.
-    this.#grantTold = Math.max(this.#grantTold, this.#received + windowBytes)
-    return this.#grantTold
+    this.#lastGrant = Math.max(this.#lastGrant, this.#received + windowBytes)
+    return this.#lastGrant
   }
 
   /** Applies a grant from the peer. Returns true if the stream was waiting for it. */
@@ -187,7 +188,7 @@ export class Stream {
 
   /** Handles a probe. Bytes below its `sent` that have not arrived are lost. */
   receiveProbe(sent: number, windowBytes: number, nowMs: number): void {
-    this.noteGap(sent, nowMs)
+    this.recordGap(sent, nowMs)
     if (this.#received === undefined || sent > this.#received) this.#moveReceived(sent, windowBytes)
     this.isGrantDue = true
   }
@@ -198,7 +199,7 @@ export class Stream {
   }
 
   /** Records a gap if the peer has sent more than has arrived. */
-  noteGap(sent: number, nowMs: number): void {
+  recordGap(sent: number, nowMs: number): void {
     if (sent > (this.#received ?? 0)) this.gapMs = nowMs
   }
 
@@ -206,7 +207,7 @@ export class Stream {
   restart(): void {
     this.#granted = this.#sent + TRANSPORT_LIMITS.initialCreditBytes
     this.#received = undefined
-    this.#grantTold = 0
+    this.#lastGrant = 0
     this.isGrantDue = false
     this.unansweredProbes = 0
     this.assembly.drop()
@@ -221,6 +222,6 @@ export class Stream {
     // Grant immediately in a new session, where the peer has only the initial credit.
     const isNew = this.#received === undefined
     this.#received = sent
-    if (isNew || sent + windowBytes - this.#grantTold >= windowBytes / 4) this.isGrantDue = true
+    if (isNew || sent + windowBytes - this.#lastGrant >= windowBytes / 4) this.isGrantDue = true
   }
 }

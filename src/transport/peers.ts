@@ -64,7 +64,7 @@ export class Peers {
   /** Evicts idle peers after a long silence. */
   forgetSilent(nowMs: number): void {
     for (const peer of this.#peers.values()) {
-      if (nowMs - peer.heardMs <= TRANSPORT_LIMITS.peerSilentMsMax) continue
+      if (nowMs - peer.lastFrameMs <= TRANSPORT_LIMITS.peerSilentMsMax) continue
       const streams = peer.streams()
       if (!streams.every((stream) => stream.isIdle)) continue
       for (const stream of streams) {

@@ -26,7 +26,7 @@ export class PendingRequests {
   readonly #slots: Slot[] = []
   readonly #free: number[] = []
   readonly #wheel = new TimerWheel(SLOTS, TRANSPORT_LIMITS.timerSlotMs, LIMITS.requestTimeoutMsMax + 1_000)
-  readonly #onDue = (place: number): void => this.#expire(place)
+  readonly #onDue = (index: number): void => this.#expire(index)
 
   get size(): number {
     return this.#wheel.size
@@ -37,23 +37,23 @@ export class PendingRequests {
     const index = this.#free.pop() ?? this.#slots.length
     if (index === SLOTS) return undefined
     if (index === this.#slots.length) this.#slots.push(new Slot())
-    const place = this.#at(index)
-    place.done = done
-    place.openedMs = nowMs
+    const slot = this.#at(index)
+    slot.done = done
+    slot.openedMs = nowMs
     this.#wheel.arm(index, nowMs, timeoutMs)
-    return place.generation * SLOTS + index
+    return slot.generation * SLOTS + index
   }
 
   /** Records where the request is queued. */
   queued(id: number, stream: Stream, frameNumber: number): void {
-    const place = this.#at(id % SLOTS)
-    place.stream = stream
-    place.frameNumber = frameNumber
+    const slot = this.#at(id % SLOTS)
+    slot.stream = stream
+    slot.frameNumber = frameNumber
   }
 
   has(id: number): boolean {
-    const place = this.#slots[id % SLOTS]
-    return place !== undefined && place.done !== undefined && place.generation === Math.floor(id / SLOTS)
+    const slot = this.#slots[id % SLOTS]
+    return slot !== undefined && slot.done !== undefined && slot.generation === Math.floor(id / SLOTS)
   }
 
   /** Completes request `id`. Returns false if it has already completed. */
@@ -90,8 +90,8 @@ export class PendingRequests {
 
   /** Fails every request on a stream as if it had timed out. */
   expireOn(stream: Stream): void {
-    for (const [index, place] of this.#slots.entries()) {
-      if (place.done === undefined || place.stream !== stream) continue
+    for (const [index, slot] of this.#slots.entries()) {
+      if (slot.done === undefined || slot.stream !== stream) continue
       this.#wheel.disarm(index)
       this.#expire(index)
     }
@@ -99,15 +99,15 @@ export class PendingRequests {
 
   /** Fails the requests sent to an instance that is gone. Unsent requests remain queued for its successor. */
   expireSentOn(stream: Stream): void {
-    for (const [index, place] of this.#slots.entries()) {
-      if (place.done === undefined || place.stream !== stream || stream.outbox.lastTaken < place.frameNumber) continue
+    for (const [index, slot] of this.#slots.entries()) {
+      if (slot.done === undefined || slot.stream !== stream || stream.outbox.lastTaken < slot.frameNumber) continue
       this.#wheel.disarm(index)
       this.#expire(index)
     }
   }
 
   settleAll(answer: RequestFailure): void {
-    for (const [index, place] of this.#slots.entries()) this.settle(place.generation * SLOTS + index, answer)
+    for (const [index, slot] of this.#slots.entries()) this.settle(slot.generation * SLOTS + index, answer)
   }
 
   /**
@@ -115,11 +115,11 @@ export class PendingRequests {
    * responded to everything it received (`isComplete`) and no response can have been lost (it started after `gapMs`).
    */
   endOn(stream: Stream, isComplete: boolean, gapMs: number): void {
-    for (const [index, place] of this.#slots.entries()) {
-      if (place.done === undefined || place.stream !== stream) continue
+    for (const [index, slot] of this.#slots.entries()) {
+      if (slot.done === undefined || slot.stream !== stream) continue
       this.#wheel.disarm(index)
-      const hasLeft = stream.outbox.lastTaken >= place.frameNumber
-      if (hasLeft && isComplete && place.openedMs > gapMs) this.#finish(index, 'not-sent')
+      const hasLeft = stream.outbox.lastTaken >= slot.frameNumber
+      if (hasLeft && isComplete && slot.openedMs > gapMs) this.#finish(index, 'not-sent')
       else this.#expire(index)
     }
   }
@@ -128,7 +128,7 @@ export class PendingRequests {
     const { stream, frameNumber } = this.#at(index)
     if (stream !== undefined && stream.outbox.lastTaken < frameNumber) {
       // The request must never be sent after failing with `not-sent`.
-      stream.outbox.hasEndedRequests = true
+      stream.outbox.hasFailedRequests = true
       this.#finish(index, 'not-sent')
     } else {
       this.#finish(index, 'no-answer')
@@ -136,19 +136,19 @@ export class PendingRequests {
   }
 
   #finish(index: number, answer: Uint8Array | RequestFailure): void {
-    const place = this.#at(index)
-    const { done } = place
+    const slot = this.#at(index)
+    const { done } = slot
     if (done === undefined) assert(false, `request slot ${index} completed twice`)
-    place.done = undefined
-    place.stream = undefined
-    place.generation++
+    slot.done = undefined
+    slot.stream = undefined
+    slot.generation++
     this.#free.push(index)
     done(answer)
   }
 
   #at(index: number): Slot {
-    const place = this.#slots[index]
-    if (place === undefined) assert(false, `request slot ${index} of ${this.#slots.length}`)
-    return place
+    const slot = this.#slots[index]
+    if (slot === undefined) assert(false, `request slot ${index} of ${this.#slots.length}`)
+    return slot
   }
 }

@@ -1,7 +1,7 @@
 /** An incoming request. It records the sender's session, so that no other instance receives the response. */
 import type { IncomingRequest, PeerAddress } from './transport.ts'
 
-export interface Answerer {
+export interface Responder {
   answer(to: PeerAddress, session: number, id: number, body: Uint8Array): void
   hasRoom(to: PeerAddress, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean
 }
@@ -13,10 +13,10 @@ export class ReceivedRequest implements IncomingRequest {
   readonly timeoutMs: number
   readonly #session: number
   readonly #id: number
-  #answerer: Answerer | undefined
+  #responder: Responder | undefined
 
   constructor(
-    answerer: Answerer,
+    responder: Responder,
     from: PeerAddress,
     incarnation: string,
     session: number,
@@ -24,7 +24,7 @@ export class ReceivedRequest implements IncomingRequest {
     timeoutMs: number,
     body: Uint8Array,
   ) {
-    this.#answerer = answerer
+    this.#responder = responder
     this.from = from
     this.incarnation = incarnation
     this.#session = session
@@ -34,13 +34,13 @@ export class ReceivedRequest implements IncomingRequest {
   }
 
   hasRoom(bytes: number, callerBytesMax: number, totalBytesMax: number): boolean {
-    return this.#answerer?.hasRoom(this.from, bytes, callerBytesMax, totalBytesMax) ?? true
+    return this.#responder?.hasRoom(this.from, bytes, callerBytesMax, totalBytesMax) ?? true
   }
 
   reply(body: Uint8Array): void {
-    const answerer = this.#answerer
-    if (answerer === undefined) return
-    this.#answerer = undefined
-    answerer.answer(this.from, this.#session, this.#id, body)
+    const responder = this.#responder
+    if (responder === undefined) return
+    this.#responder = undefined
+    responder.answer(this.from, this.#session, this.#id, body)
   }
 }

@@ -11,7 +11,7 @@ import type { Stream } from './peer.ts'
 import { type Admission, admitLater } from './peer.ts'
 import type { Peers } from './peers.ts'
 import type { PendingRequests } from './pending-requests.ts'
-import { type Answerer, ReceivedRequest } from './received-request.ts'
+import { ReceivedRequest, type Responder } from './received-request.ts'
 import type { Sender } from './sender.ts'
 import type { TransportHandlers } from './transport.ts'
 
@@ -28,9 +28,9 @@ export class Receiver {
   readonly #pending: PendingRequests
   readonly #sender: Sender
   readonly #counters: Counters
-  readonly #answerer: Answerer
+  readonly #responder: Responder
   /** Called for frames of an unknown version. */
-  readonly #strange: (version: number, nowMs: number) => void
+  readonly #onUnknownVersion: (version: number, nowMs: number) => void
   readonly #admit: Admit | undefined
   readonly #reader = new FrameReader()
 
@@ -41,8 +41,8 @@ export class Receiver {
     pending: PendingRequests,
     sender: Sender,
     counters: Counters,
-    answerer: Answerer,
-    strange: (version: number, nowMs: number) => void,
+    responder: Responder,
+    onUnknownVersion: (version: number, nowMs: number) => void,
     admit: Admit | undefined,
   ) {
     this.#identity = identity
@@ -51,8 +51,8 @@ export class Receiver {
     this.#pending = pending
     this.#sender = sender
     this.#counters = counters
-    this.#answerer = answerer
-    this.#strange = strange
+    this.#responder = responder
+    this.#onUnknownVersion = onUnknownVersion
     this.#admit = admit
   }
 
@@ -70,7 +70,7 @@ export class Receiver {
     const stream = isWhole ? this.#peers.streamFrom(reader.from, channel, nowMs) : undefined
     if (stream === undefined) {
       this.#counters.malformedFrames++
-      if (reader.otherVersion > 0) this.#strange(reader.otherVersion, nowMs)
+      if (reader.otherVersion > 0) this.#onUnknownVersion(reader.otherVersion, nowMs)
       return bytes.length
     }
     this.#counters.framesReceived++
@@ -92,8 +92,8 @@ export class Receiver {
         return
       }
     }
-    peer.heardMs = nowMs
-    stream.heardMs = nowMs
+    peer.lastFrameMs = nowMs
+    stream.lastFrameMs = nowMs
     stream.unansweredProbes = 0
     if (peer.session !== session) this.#onNewInstance(stream, session, nowMs)
     // Traffic on other channels does not prove that requests get through.
@@ -114,7 +114,7 @@ export class Receiver {
   #onGoodbye(stream: Stream, sent: number, isComplete: boolean, nowMs: number): void {
     const { peer } = stream
     peer.absence = 'left'
-    stream.noteGap(sent, nowMs)
+    stream.recordGap(sent, nowMs)
     for (const each of peer.streams()) {
       each.assembly.drop()
       this.assembling.delete(each)
@@ -129,7 +129,7 @@ export class Receiver {
     const isAnother = peer.session !== 0
     peer.begin(session, nowMs)
     peer.absence = 'none'
-    peer.owedAnswers = 0
+    peer.pendingResponses = 0
     if (!isAnother) return
     for (const each of peer.streams()) {
       each.restart()
@@ -141,7 +141,7 @@ export class Receiver {
   }
 
   #deliver(stream: Stream, nowMs: number): void {
-    const { count, kinds, wholes, ids, timeouts, places, bodies, from, incarnation } = this.#reader
+    const { count, kinds, messageKinds, ids, timeouts, sizesOrOffsets, bodies, from, incarnation } = this.#reader
     const items: Uint8Array[] = []
     const requests: ReceivedRequest[] = []
     // Collect everything before invoking callbacks, which could otherwise observe a partly processed frame.
@@ -154,20 +154,29 @@ export class Receiver {
       let timeoutMs = timeouts[i] as number
       let body = bodies[i] as Uint8Array
       if (kind === FRAGMENT_FIRST || kind === FRAGMENT_NEXT) {
-        const whole = this.#assemble(stream, kind, wholes[i] as number, id, timeoutMs, places[i] as number, body, nowMs)
+        const whole = this.#assemble(
+          stream,
+          kind,
+          messageKinds[i] as number,
+          id,
+          timeoutMs,
+          sizesOrOffsets[i] as number,
+          body,
+          nowMs,
+        )
         if (whole === undefined) continue
         id = stream.assembly.id
         timeoutMs = stream.assembly.timeoutMs
         body = whole
       }
-      const of = wholes[i] as MessageKind
+      const of = messageKinds[i] as MessageKind
       switch (of) {
         case ITEM:
           items.push(body)
           break
         case REQUEST_ENTRY:
           requests.push(
-            new ReceivedRequest(this.#answerer, from, incarnation, stream.peer.session, id, timeoutMs, body),
+            new ReceivedRequest(this.#responder, from, incarnation, stream.peer.session, id, timeoutMs, body),
           )
           break
         case REPLY:
@@ -188,7 +197,7 @@ export class Receiver {
     const lane = channelName(stream.channel)
     if (items.length > 0 && lane !== 'request') this.handlers?.onItems(from, lane, items, incarnation)
     if (this.handlers === undefined) return
-    stream.peer.owedAnswers += requests.length
+    stream.peer.pendingResponses += requests.length
     for (const request of requests) this.handlers.onRequest(request)
   }
 
@@ -198,14 +207,14 @@ export class Receiver {
     whole: number,
     id: number,
     timeoutMs: number,
-    place: number,
+    sizeOrOffset: number,
     chunk: Uint8Array,
     nowMs: number,
   ): Uint8Array | undefined {
     const { assembly } = stream
     let body: Uint8Array | undefined
-    if (kind === FRAGMENT_FIRST) assembly.begin(whole, id, timeoutMs, place, chunk, nowMs)
-    else body = assembly.add(whole, id, place, chunk, nowMs)
+    if (kind === FRAGMENT_FIRST) assembly.begin(whole, id, timeoutMs, sizeOrOffset, chunk, nowMs)
+    else body = assembly.add(whole, id, sizeOrOffset, chunk, nowMs)
     if (assembly.isActive) this.assembling.add(stream)
     else this.assembling.delete(stream)
     return body

@@ -73,7 +73,7 @@ export class Sender {
     if (this.#requestBacklogBytes() < totalBytesMax) return true
     const nowMs = this.#clock.nowMs()
     for (const stream of this.blocked) {
-      const stalledMs = nowMs - Math.max(stream.blockedSinceMs, stream.peer.heardMs)
+      const stalledMs = nowMs - Math.max(stream.blockedSinceMs, stream.peer.lastFrameMs)
       if (stream.channel === REQUEST && stalledMs > TRANSPORT_LIMITS.replyStallMsMax) this.#drop(stream, false, true)
     }
     return this.#requestBacklogBytes() < totalBytesMax
@@ -138,7 +138,7 @@ export class Sender {
   }
 
   /** Encodes a probe that belongs to no stream. */
-  question(): Uint8Array {
+  encodeProbe(): Uint8Array {
     return Buffer.from(this.#writer.write([...frameHeader(this.#identity), PROBE]))
   }
 
@@ -146,8 +146,8 @@ export class Sender {
    * Sends the final frame, which states whether every request got a response. Its `sent` lets the peer detect lost
    * responses.
    */
-  sayGoodbye(stream: Stream): void {
-    const isComplete = stream.peer.owedAnswers === 0 && stream.outbox.queuedBytes === 0
+  sendGoodbye(stream: Stream): void {
+    const isComplete = stream.peer.pendingResponses === 0 && stream.outbox.queuedBytes === 0
     this.#publish(stream, [...frameHeader(this.#identity), GOODBYE, isComplete ? 1 : 0], stream.sent)
   }
 
@@ -166,16 +166,16 @@ export class Sender {
 
   #drop(stream: Stream, keepReplies: boolean, keepRequests: boolean): void {
     if (stream.outbox.queuedBytes === 0) return
-    const ended: number[] = []
-    stream.outbox.filter((kind, id) => this.#keeps(kind, id, keepReplies, keepRequests, ended))
-    for (const id of ended) this.#pending.settle(id, 'not-sent')
+    const failed: number[] = []
+    stream.outbox.filter((kind, id) => this.#keeps(kind, id, keepReplies, keepRequests, failed))
+    for (const id of failed) this.#pending.settle(id, 'not-sent')
   }
 
   /**
    * Whether to keep an unsendable message. Counts each dropped message or fragment, and adds failed request ids to
-   * `ended`.
+   * `failed`.
    */
-  #keeps(kind: MessageKind, id: number, keepReplies: boolean, keepRequests: boolean, ended: number[]): boolean {
+  #keeps(kind: MessageKind, id: number, keepReplies: boolean, keepRequests: boolean, failed: number[]): boolean {
     switch (kind) {
       case ITEM:
         this.#counters.itemsDropped++
@@ -184,7 +184,7 @@ export class Sender {
         if (!keepReplies) this.#counters.repliesDropped++
         return keepReplies
       case REQUEST_ENTRY:
-        if (!keepRequests) ended.push(id)
+        if (!keepRequests) failed.push(id)
         return keepRequests
       default:
         return unreachable(kind)
@@ -227,21 +227,21 @@ export class Sender {
   #onlyFrame(stream: Stream): OutgoingFrame | undefined {
     const { outbox } = stream
     if (!this.isOpen(stream.channel) || outbox.hasFullFrames) return undefined
-    this.#dropEnded(outbox)
+    this.#dropFailed(outbox)
     const frame = outbox.oldest()
     return frame !== undefined && stream.mayLeave(frame) ? frame : undefined
   }
 
-  #dropEnded(outbox: Outbox): void {
-    if (!outbox.hasEndedRequests) return
-    outbox.hasEndedRequests = false
+  #dropFailed(outbox: Outbox): void {
+    if (!outbox.hasFailedRequests) return
+    outbox.hasFailedRequests = false
     outbox.filter(this.#keepPending)
   }
 
   #sendAll(stream: Stream): void {
     if (!this.isOpen(stream.channel)) return
     const { outbox } = stream
-    this.#dropEnded(outbox)
+    this.#dropFailed(outbox)
     for (let frame = outbox.oldest(); frame !== undefined; frame = outbox.oldest()) {
       if (!stream.mayLeave(frame)) {
         this.#block(stream)
@@ -254,7 +254,7 @@ export class Sender {
   }
 
   #sendFullFrames(stream: Stream): void {
-    if (!this.isOpen(stream.channel) || stream.outbox.hasEndedRequests) return
+    if (!this.isOpen(stream.channel) || stream.outbox.hasFailedRequests) return
     while (stream.outbox.hasFullFrames) {
       const frame = stream.outbox.oldest()
       if (frame === undefined || !stream.mayLeave(frame)) return
@@ -270,9 +270,9 @@ export class Sender {
 
   /** Handles a failed publish: the connection just closed, or the broker's payload limit shrank. */
   #lose(frame: OutgoingFrame): void {
-    const ended: number[] = []
-    filterFrame(frame, (kind, id) => this.#keeps(kind, id, false, false, ended))
-    for (const id of ended) this.#pending.settle(id, 'not-sent')
+    const failed: number[] = []
+    filterFrame(frame, (kind, id) => this.#keeps(kind, id, false, false, failed))
+    for (const id of failed) this.#pending.settle(id, 'not-sent')
   }
 
   #block(stream: Stream): void {
@@ -293,7 +293,7 @@ export class Sender {
   #head(stream: Stream, values: unknown[], sent: number): void {
     values[4] = stream.peer.session
     values[5] = sent
-    values[6] = stream.tellGrant(this.#peers.windowBytes(stream.channel))
+    values[6] = stream.nextGrant(this.#peers.windowBytes(stream.channel))
   }
 
   #leave(stream: Stream, bytes: Uint8Array): boolean {

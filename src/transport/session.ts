@@ -12,21 +12,21 @@
  */
 import { assert, type Random } from '../base/index.ts'
 
-const STAMPED_FROM = 2 ** 52
+const GENERATION_SESSION_MIN = 2 ** 52
 const RANDOM_RANGE = 2 ** 20
 /** Lasts for centuries at one increment every few seconds. */
-export const STAMP_MAX = 2 ** 32 - 1
+export const GENERATION_MAX = 2 ** 32 - 1
 
 export function randomSession(random: Random): number {
   return 1 + random.below(2 ** 26) + random.below(2 ** 26) * 2 ** 26
 }
 
-export function stampedSession(stamp: number, random: Random): number {
-  assert(stamp >= 0 && stamp <= STAMP_MAX, `invalid directory generation ${stamp}`)
-  return STAMPED_FROM + stamp * RANDOM_RANGE + 1 + random.below(RANDOM_RANGE - 1)
+export function sessionForGeneration(generation: number, random: Random): number {
+  assert(generation >= 0 && generation <= GENERATION_MAX, `invalid directory generation ${generation}`)
+  return GENERATION_SESSION_MIN + generation * RANDOM_RANGE + 1 + random.below(RANDOM_RANGE - 1)
 }
 
 /** Returns the directory generation, or undefined for a random session. */
-export function sessionStamp(session: number): number | undefined {
-  return session > STAMPED_FROM ? Math.floor((session - STAMPED_FROM) / RANDOM_RANGE) : undefined
+export function sessionGeneration(session: number): number | undefined {
+  return session > GENERATION_SESSION_MIN ? Math.floor((session - GENERATION_SESSION_MIN) / RANDOM_RANGE) : undefined
 }

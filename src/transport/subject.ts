@@ -15,11 +15,11 @@ export function isAddress(text: string): boolean {
 }
 
 /** Throws TransportError `BAD_ID` when `text` cannot be part of a subject. */
-export function checkId(what: string, text: string): void {
+export function checkId(description: string, text: string): void {
   if (isAddress(text)) return
   throw new TransportError(
     'BAD_ID',
-    `${what} ${JSON.stringify(text)} cannot be used in NATS subjects: use 1 to ${TRANSPORT_LIMITS.addressCharsMax} printable ` +
+    `${description} ${JSON.stringify(text)} cannot be used in NATS subjects: use 1 to ${TRANSPORT_LIMITS.addressCharsMax} printable ` +
       'ASCII characters other than blank, ".", "*" and ">"',
   )
 }
@@ -29,11 +29,11 @@ export function subjectOf(clusterId: string, channel: Channel, address: string):
 }
 
 /** The subject on which `Transport.say` reaches all instances with an address. */
-export function wordSubjectOf(clusterId: string, address: string): string {
+export function announcementSubjectOf(clusterId: string, address: string): string {
   return `flotilla.${clusterId}.w.${address}`
 }
 
 /** The reply subject for a no-responders status. It is unique per query, because queries can overlap. */
-export function noteSubjectOf(clusterId: string, address: string, question: number): string {
-  return `flotilla.${clusterId}.n.${address}.${question}`
+export function statusSubjectOf(clusterId: string, address: string, queryId: number): string {
+  return `flotilla.${clusterId}.n.${address}.${queryId}`
 }

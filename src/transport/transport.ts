@@ -48,7 +48,7 @@ export interface TransportHandlers {
   onRequest(request: IncomingRequest): void
   onState(state: 'open' | 'reconnecting' | 'closed'): void
   /** Receives a broadcast sent with `say`. */
-  onWord?(word: Uint8Array): void
+  onAnnouncement?(announcement: Uint8Array): void
 }
 
 export interface TransportStats {
@@ -114,7 +114,7 @@ export interface Transport {
    * bypasses streams and instance admission, with no delivery or ordering guarantee. Only transports with an explicit
    * `session` subscribe.
    */
-  say(to: PeerAddress, word: Uint8Array): void
+  announce(to: PeerAddress, announcement: Uint8Array): void
   /**
    * Whether the broker has a subscriber for this address: true for a paused process, false for a dead one, undefined if
    * unknown.

@@ -12,10 +12,10 @@ export interface Wire {
    */
   publish(subject: string, bytes: Uint8Array): boolean
   /**
-   * Publishes, and resolves with whether `subject` has a subscriber, or undefined if unknown. `note` must be a unique
-   * reply subject.
+   * Publishes, and resolves with whether `subject` has a subscriber, or undefined if unknown. `statusSubject` must be a
+   * unique reply subject.
    */
-  reaches?(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined>
+  reaches?(subject: string, bytes: Uint8Array, statusSubject: string): Promise<boolean | undefined>
   /** The subscription survives reconnects. `deliver` is never called synchronously. */
   subscribe(subject: string, deliver: (bytes: Uint8Array) => void): void
   /** Registers the single listener for changes of `isOpen`. */

@@ -27,7 +27,7 @@ describe('the output of a connection', () => {
           assert.equal(joined.length, bytes)
           assert.equal(batch.bytes, bytes)
           written.push(joined)
-          pool.giveBack(batch.chunks)
+          pool.release(batch.chunks)
           assert.equal(output.bytes, 0)
         }
         for (const [i, each] of pieces.entries()) {

@@ -1,9 +1,9 @@
 /** The TTL checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkLifetimes, type LifetimeStep } from '../../src/testing/check/index.ts'
+import { checkTtls, type TtlStep } from '../../src/testing/check/index.ts'
 
-const step = (calledMs: number, action: LifetimeStep['action'], key = 'k'): LifetimeStep => ({
+const step = (calledMs: number, action: TtlStep['action'], key = 'k'): TtlStep => ({
   client: 'c1',
   key,
   calledMs,
@@ -15,13 +15,13 @@ const get = (at: number, value?: string) => step(at, { kind: 'get', value })
 const touch = (at: number, ttlMs: number, found = true) => step(at, { kind: 'touch', found, ttlMs })
 const remove = (at: number, found = true) => step(at, { kind: 'delete', found })
 
-function reasonOf(steps: readonly LifetimeStep[], fastest?: number): string | undefined {
-  const verdict = checkLifetimes(steps, fastest)
+function reasonOf(steps: readonly TtlStep[], fastest?: number): string | undefined {
+  const verdict = checkTtls(steps, fastest)
   return verdict.ok ? undefined : verdict.reason
 }
 
 test('valid histories pass', () => {
-  const histories: Readonly<Record<string, readonly LifetimeStep[]>> = {
+  const histories: Readonly<Record<string, readonly TtlStep[]>> = {
     'it goes when its time is up': [put(0, 'a', 1000), get(500, 'a'), get(990), get(2000)],
     'it may stay longer': [put(0, 'a', 1000), get(5000, 'a'), get(5100)],
     'a touch is a new beginning': [put(0, 'a', 1000), touch(900, 1000), get(1800, 'a'), get(1900)],
@@ -41,7 +41,7 @@ test('valid histories pass', () => {
 })
 
 test('invalid histories are rejected', () => {
-  const histories: readonly (readonly [RegExp, readonly LifetimeStep[]])[] = [
+  const histories: readonly (readonly [RegExp, readonly TtlStep[]])[] = [
     [/gone, 1 ms before its time/, [put(0, 'a', 1000), get(989)]],
     [/gone, 490 ms before its time/, [put(0, 'a', 1000), touch(500, 1000), remove(1000, false)]],
     [/gone, although it has no lifetime/, [put(0, 'a', 1000), put(500, 'b'), get(9000)]],

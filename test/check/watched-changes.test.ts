@@ -1,7 +1,7 @@
 /** The watch checker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AppliedChanges, checkHearing, type Hearing } from '../../src/testing/check/index.ts'
+import { AppliedChanges, checkWatch, type WatchRecord } from '../../src/testing/check/index.ts'
 
 /** `a3` is a put, `a3-` a deletion, each with its revision. */
 function changeOf(text: string) {
@@ -12,20 +12,20 @@ function changeOf(text: string) {
 const APPLIED = ['a1', 'b2', 'a3', 'a4-', 'b5', 'a6', 'c7']
 const BEGAN_MS = 2_500
 
-function judge(heard: string, changes: Partial<Hearing> = {}, isComplete = true): string | undefined {
+function judge(heard: string, changes: Partial<WatchRecord> = {}, isComplete = true): string | undefined {
   const applied = new AppliedChanges()
   for (const [i, text] of APPLIED.entries()) assert.equal(applied.applied([changeOf(text)], 1_000 * (i + 1)), undefined)
-  const hearing: Hearing = {
+  const hearing: WatchRecord = {
     name: 'w',
     start: 'a',
     end: 'c',
     isInitial: false,
-    beganMs: BEGAN_MS,
+    establishedMs: BEGAN_MS,
     changes: heard.split(' ').filter(Boolean).map(changeOf),
     isWhole: true,
     ...changes,
   }
-  return checkHearing(hearing, applied, isComplete)
+  return checkWatch(hearing, applied, isComplete)
 }
 
 test('a watch must deliver every change of a key since its start', () => {
@@ -48,11 +48,11 @@ test('a watch that ended early may miss only the last changes', () => {
   assert.equal(judge('a3', early), undefined)
   assert.equal(judge('', early), undefined)
   assert.match(judge('a6', early) ?? '', /revision 4 was not told|revision 3 was applied after/)
-  assert.equal(judge('', { beganMs: undefined }), undefined, 'nobody promised anything yet')
+  assert.equal(judge('', { establishedMs: undefined }), undefined, 'nobody promised anything yet')
 })
 
 test('an initial scan must include every existing key', () => {
-  const initial = { isInitial: true, beganMs: 9_000 }
+  const initial = { isInitial: true, establishedMs: 9_000 }
   assert.equal(judge('a6 b5', initial), undefined)
   assert.equal(judge('a1 b5 a3 a4- a6', initial), undefined)
   assert.match(judge('a6', initial) ?? '', /key "b": it is there, at revision 5, and was not told/)
@@ -64,7 +64,7 @@ test('with unobserved replicas, only internal contradictions are violations', ()
   assert.equal(judge('a3 a4- a6 a9 b5', {}, false), undefined, 'what came last was applied out of sight')
   assert.match(judge('a3 a4- b5', {}, false) ?? '', /revision 6, the last, was not told/)
   assert.match(judge('a3 a6 b5', {}, false) ?? '', /revision 4 was not told/)
-  const initial = { isInitial: true, beganMs: 9_000 }
+  const initial = { isInitial: true, establishedMs: 9_000 }
   assert.equal(judge('a6', initial, false), undefined, 'the other key was deleted out of sight')
   const applied = new AppliedChanges()
   applied.applied([changeOf('a1')], 1)

@@ -5,10 +5,10 @@ import fc from 'fast-check'
 import type { EventRow } from '../../src/console/api/shapes.ts'
 import { link, routeOf } from '../../src/console/app/route.ts'
 import { niceTop, pathOf } from '../../src/console/parts/chart-shape.ts'
-import { between, clamped, closer, HeatGrid, warmth } from '../../src/console/parts/heat.ts'
+import { between, clamped, closer, HeatGrid, intensity } from '../../src/console/parts/heat.ts'
 import { cellOf, cellQuery, windowOf, windowQuery } from '../../src/console/parts/heat-link.ts'
 import { sequenceOf } from '../../src/console/parts/sequence.ts'
-import { placeOf, ticksOf } from '../../src/console/parts/time-shape.ts'
+import { extentOf, ticksOf } from '../../src/console/parts/time-shape.ts'
 import { electionCalls, heatmapAnswer } from './answers.ts'
 
 const START_MS = Date.parse('2026-01-01T12:00:00Z')
@@ -36,7 +36,7 @@ test('a chart has a round maximum and leaves gaps for missing data', () => {
 
 test('a time axis has ticks at round times, with room for labels', () => {
   const words = (from: string, to: string): string[] =>
-    ticksOf({ fromMs: new Date(from).getTime(), toMs: new Date(to).getTime() }).map((tick) => tick.words)
+    ticksOf({ fromMs: new Date(from).getTime(), toMs: new Date(to).getTime() }).map((tick) => tick.label)
   assert.deepEqual(words('2026-03-03T12:00:01', '2026-03-03T12:00:11'), ['12:00:05', '12:00:10'])
   assert.deepEqual(words('2026-03-03T11:58', '2026-03-03T12:58'), ['12:00', '12:20', '12:40'])
   assert.deepEqual(words('2026-02-20T12:00', '2026-03-06T12:00'), ['24 Feb', '28 Feb', '4 Mar'])
@@ -50,7 +50,7 @@ test('a time axis has ticks at round times, with room for labels', () => {
       assert.ok(ticks.length >= 1 && ticks.length <= 5, `${ticks.length} marks`)
       assert.ok(ticks.every(({ percent }) => percent >= 0 && percent <= 100))
       // A day name separates ticks with equal labels.
-      const words = ticks.map((tick) => tick.words)
+      const words = ticks.map((tick) => tick.label)
       for (const [place, word] of words.entries()) {
         const next = words.indexOf(word, place + 1)
         assert.ok(next < 0 || words.slice(place + 1, next).some((between) => /[a-z]/i.test(between)), words.join())
@@ -61,9 +61,9 @@ test('a time axis has ticks at round times, with room for labels', () => {
 
 test('a span is clipped to its container', () => {
   const whole = { fromMs: 100, toMs: 200 }
-  assert.deepEqual(placeOf({ fromMs: 125, toMs: 175 }, whole), { left: 25, width: 50 })
-  assert.deepEqual(placeOf({ fromMs: 0, toMs: 300 }, whole), { left: 0, width: 100 })
-  assert.deepEqual(placeOf({ fromMs: 300, toMs: 400 }, whole), { left: 100, width: 0 })
+  assert.deepEqual(extentOf({ fromMs: 125, toMs: 175 }, whole), { left: 25, width: 50 })
+  assert.deepEqual(extentOf({ fromMs: 0, toMs: 300 }, whole), { left: 0, width: 100 })
+  assert.deepEqual(extentOf({ fromMs: 300, toMs: 400 }, whole), { left: 100, width: 0 })
 })
 
 test('a sequence diagram contains exactly one election', () => {
@@ -81,7 +81,7 @@ test('a sequence diagram contains exactly one election', () => {
   assert.ok(sequence !== undefined)
   assert.deepEqual(sequence.lanes, ['s1', 's2', 's3', 's4'])
   assert.deepEqual(
-    sequence.marks.map(({ words, tone }) => [words, tone]),
+    sequence.marks.map(({ label, tone }) => [label, tone]),
     [
       ['leader lost', 'bad'],
       ['election started', 'plain'],
@@ -118,16 +118,16 @@ test('the heat map viewport stays in bounds', () => {
       assert.deepEqual(clamped(near, grid.whole), near)
       assert.ok(near.fromStep <= at.step && at.step < near.toStep && near.fromRow <= at.row && at.row < near.toRow)
       const highest = grid.highest('both', near)
-      const warm = warmth(Number(grid.value('both', at)), highest)
+      const warm = intensity(Number(grid.value('both', at)), highest)
       assert.ok(warm >= 0 && warm <= 1)
     }),
   )
   const unseen = new HeatGrid({ ...QUARTER_MINUTE, stepSeconds: 15, buckets: [''], reads: [[null]], writes: [[null]] })
   assert.equal(unseen.value('both', { step: 0, row: 0 }), null)
   assert.equal(unseen.highest('both', unseen.whole), 0)
-  assert.equal(warmth(0, 10), 0)
-  assert.equal(warmth(10, 10), 1)
-  assert.equal(warmth(0, 0), 0)
+  assert.equal(intensity(0, 10), 0)
+  assert.equal(intensity(10, 10), 1)
+  assert.equal(intensity(0, 0), 0)
 })
 
 test('a heat map link restores its viewport after the map has grown', () => {

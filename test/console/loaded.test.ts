@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Client, Failure } from '../../src/console/api/client.ts'
 import { readData } from '../../src/console/api/reads.ts'
-import { Answers } from '../../src/console/app/answers.ts'
 import { Loaded, type LoadedContext } from '../../src/console/app/loaded.ts'
+import { ResponseCache } from '../../src/console/app/answers.ts'
 
 /** A manual clock. */
 class Clock {
@@ -27,7 +27,7 @@ class Clock {
   }
 }
 
-function contextOf(clock: Clock, answers: Answers): LoadedContext {
+function contextOf(clock: Clock, responses: ResponseCache): LoadedContext {
   const memory = { getItem: () => null, setItem: () => {}, removeItem: () => {} }
   const world = {
     nowMs: () => clock.nowMs,
@@ -36,14 +36,14 @@ function contextOf(clock: Clock, answers: Answers): LoadedContext {
     session: memory,
     memory,
   }
-  return { world, answers, redraw: () => {} }
+  return { world, responses, redraw: () => {} }
 }
 
 const silence = (): Promise<string> => new Promise(() => {})
 
 test('a view opened during an outage shows cached data and its age', async () => {
   const clock = new Clock()
-  const context = contextOf(clock, new Answers())
+  const context = contextOf(clock, new ResponseCache())
   const before = new Loaded(context, 'stores', () => Promise.resolve('three stores'))
   await before.load()
   assert.equal(before.ageSeconds, undefined)
@@ -57,7 +57,7 @@ test('a view opened during an outage shows cached data and its age', async () =>
   assert.equal(after.ageSeconds, 20.4)
   assert.equal(after.isOwn, false)
 
-  const other = new Loaded(contextOf(clock, new Answers()), 'stores', silence)
+  const other = new Loaded(contextOf(clock, new ResponseCache()), 'stores', silence)
   void other.load()
   clock.pass(2_000)
   assert.equal(other.value, undefined)
@@ -67,7 +67,7 @@ test('a view opened during an outage shows cached data and its age', async () =>
 test('data is marked stale only while a refresh fails or is late', async () => {
   const clock = new Clock()
   let answer: () => Promise<string> = () => Promise.resolve('first')
-  const loaded = new Loaded(contextOf(clock, new Answers()), 'status', () => answer())
+  const loaded = new Loaded(contextOf(clock, new ResponseCache()), 'status', () => answer())
   await loaded.load()
   clock.pass(4_000)
   answer = () => Promise.reject(new Failure('no leader', 'QUORUM_LOST', 503))
@@ -86,14 +86,14 @@ test('data is marked stale only while a refresh fails or is late', async () => {
 
 test('a deleted item is not shown from a cached list', async () => {
   const clock = new Clock()
-  const answers = new Answers()
-  answers.remember('shards', { value: [{ id: 2 }, { id: 3 }], atMs: clock.nowMs })
-  const recall = () => answers.recallOne<{ id: number }>('shards', ({ id }) => id === 3)
+  const responses = new ResponseCache()
+  responses.set('shards', { value: [{ id: 2 }, { id: 3 }], atMs: clock.nowMs })
+  const recall = () => responses.find<{ id: number }>('shards', ({ id }) => id === 3)
   const fails = (status: number) => () => Promise.reject(new Failure('refused', 'CODE', status))
-  const silent = new Loaded(contextOf(clock, answers), 'shard 3', fails(504), recall)
+  const silent = new Loaded(contextOf(clock, responses), 'shard 3', fails(504), recall)
   await silent.load()
   assert.deepEqual(silent.value, { id: 3 })
-  const gone = new Loaded(contextOf(clock, answers), 'shard 3', fails(404), recall)
+  const gone = new Loaded(contextOf(clock, responses), 'shard 3', fails(404), recall)
   const asked = gone.load()
   clock.pass(400)
   await asked
@@ -112,9 +112,9 @@ test('reads fall back to a replica and report staleness', async () => {
     }
     return { send } as unknown as Client
   }
-  assert.deepEqual((await readData(client('2500'), 'kv?limit=1')).old, { why: refusal, seconds: 2.5 })
+  assert.deepEqual((await readData(client('2500'), 'kv?limit=1')).old, { failure: refusal, seconds: 2.5 })
   const unknown = await readData(client(String(Number.MAX_SAFE_INTEGER)), 'kv64/YQ')
-  assert.deepEqual(unknown.old, { why: refusal, seconds: undefined })
+  assert.deepEqual(unknown.old, { failure: refusal, seconds: undefined })
   assert.deepEqual(asked.slice(0, 4), [
     'kv?limit=1',
     'kv?limit=1&consistency=stale',
@@ -129,12 +129,12 @@ test('reads fall back to a replica and report staleness', async () => {
 })
 
 test('the response cache is bounded and keeps recent entries', () => {
-  const answers = new Answers()
+  const responses = new ResponseCache()
   for (let i = 0; i < 100; i++) {
-    answers.remember(`events ${i}`, { value: i, atMs: i })
-    answers.remember('stores', { value: 'all', atMs: i })
+    responses.set(`events ${i}`, { value: i, atMs: i })
+    responses.set('stores', { value: 'all', atMs: i })
   }
-  assert.equal(answers.recall('events 0'), undefined)
-  assert.deepEqual(answers.recall('events 99'), { value: 99, atMs: 99 })
-  assert.deepEqual(answers.recall('stores'), { value: 'all', atMs: 99 })
+  assert.equal(responses.get('events 0'), undefined)
+  assert.deepEqual(responses.get('events 99'), { value: 99, atMs: 99 })
+  assert.deepEqual(responses.get('stores'), { value: 'all', atMs: 99 })
 })

@@ -9,13 +9,13 @@ import type { Shard } from '../../src/console/api/shapes.ts'
 import { MessageSplitter } from '../../src/console/api/stream.ts'
 import { link, routeOf } from '../../src/console/app/route.ts'
 import { h } from '../../src/console/dom/node.ts'
-import { commandLine, curlLine, keyWords, separated } from '../../src/console/parts/command.ts'
+import { commandLine, curlLine, keyArgument, separated } from '../../src/console/parts/command.ts'
 import { fileNameOf, VALUE_BYTES_MAX } from '../../src/console/parts/file-name.ts'
 import * as format from '../../src/console/parts/format.ts'
 import * as keys from '../../src/console/parts/keys.ts'
 import { lagPercent } from '../../src/console/parts/lag.ts'
 import { quantity } from '../../src/console/parts/quantity.ts'
-import { inKeyOrder, piecesOf } from '../../src/console/parts/strip.ts'
+import { inKeyOrder, segmentsOf } from '../../src/console/parts/strip.ts'
 import { percentDecode, percentEncode } from '../../src/gateway/encoding/percent.ts'
 
 const bytes = fc.uint8Array({ maxLength: 64 })
@@ -186,7 +186,7 @@ test('strip segments are in key order and fill the strip for any shard count', (
     inKeyOrder(few).map(({ id }) => id),
     [2, 3, 5, 4],
   )
-  const [empty, largest] = piecesOf(few)
+  const [empty, largest] = segmentsOf(few)
   assert.ok((largest?.width ?? 0) > 0.5 && (empty?.width ?? 0) > 0.05)
   fc.assert(
     fc.property(
@@ -194,7 +194,7 @@ test('strip segments are in key order and fill the strip for any shard count', (
       fc.integer({ min: 1, max: 50 }),
       (sizes, most) => {
         const shards = sizes.map((size, i) => shard(i + 2, String(i).padStart(4, '0'), size))
-        const pieces = piecesOf(shards, most)
+        const pieces = segmentsOf(shards, most)
         assert.ok(pieces.length <= most)
         assert.deepEqual(
           pieces.flatMap((piece) => piece.shards.map(({ id }) => id)),
@@ -214,9 +214,9 @@ test('command lines can be pasted into a shell', () => {
   assert.equal(dashed, 'flotilla del -e https://db:1 -- -k')
   assert.deepEqual(separated(['k', '-']), ['k', '-'])
   assert.equal(curlLine('DELETE', 'http://h:1/a?b'), "curl -X DELETE 'http://h:1/a?b'")
-  assert.deepEqual(keyWords(Uint8Array.of(0xff)), { word: '/w==', flags: ['--key-base64'] })
-  assert.deepEqual(keyWords(keys.utf8Bytes('a\nb')), { word: 'YQpi', flags: ['--key-base64'] })
-  assert.deepEqual(keyWords(keys.utf8Bytes('ä b')), { word: 'ä b', flags: [] })
+  assert.deepEqual(keyArgument(Uint8Array.of(0xff)), { word: '/w==', flags: ['--key-base64'] })
+  assert.deepEqual(keyArgument(keys.utf8Bytes('a\nb')), { word: 'YQpi', flags: ['--key-base64'] })
+  assert.deepEqual(keyArgument(keys.utf8Bytes('ä b')), { word: 'ä b', flags: [] })
 })
 
 test('commands quote any file name', () => {

@@ -7,6 +7,7 @@ import { parseConnectOptions } from '../../src/broker/connect-options.ts'
 import { ProtocolParser } from '../../src/broker/parser.ts'
 import { decodeOutcome, encodeOutcome } from '../../src/protocol/execute-codec.ts'
 import {
+  decodeAnnouncement,
   decodeChanges,
   decodeMembership,
   decodeRaftMessage,
@@ -15,7 +16,7 @@ import {
   decodeSnapshotItem,
   decodeSupportItem,
   decodeTraceNote,
-  decodeWord,
+  encodeAnnouncement,
   encodeChange,
   encodeMembership,
   encodeRaftMessage,
@@ -24,7 +25,6 @@ import {
   encodeSnapshotItem,
   encodeSupportItem,
   encodeTraceNote,
-  encodeWord,
   withTrace,
 } from '../../src/protocol/index.ts'
 import { decodeMembershipChange, encodeMembershipChange } from '../../src/raft/membership-codec.ts'
@@ -94,9 +94,9 @@ function assemble(): void {
   const assembly = new Assembly(budget)
   reader.kinds.slice(0, reader.count).forEach((kind, i) => {
     const [whole = 0, id = 0, place = 0, body = BODY] = [
-      reader.wholes[i],
+      reader.messageKinds[i],
       reader.ids[i],
-      reader.places[i],
+      reader.sizesOrOffsets[i],
       reader.bodies[i],
     ]
     if (kind === 3) assembly.begin(whole, id, 0, place, body, 0)
@@ -172,14 +172,14 @@ const IN_REPLIES = [
   'src/protocol/heartbeat-codec.ts#readHeartbeatAnswer',
   'src/protocol/heartbeat-codec.ts#readLeaders',
   'src/protocol/description-codec.ts#readDescription',
-  'src/protocol/recovery-codec.ts#readSurvey',
+  'src/protocol/recovery-codec.ts#readInventory',
   'src/protocol/description-codec.ts#readPlacementStatus',
   'src/protocol/watch-codec.ts#readChangesReply',
   'src/protocol/watch-codec.ts#readListReply',
   'src/protocol/lock-codec.ts#readDecision',
   'src/protocol/lock-codec.ts#readLock',
   'src/protocol/item-codec.ts#readItems',
-  'src/protocol/item-codec.ts#readLifetimes',
+  'src/protocol/item-codec.ts#readTtls',
   'src/protocol/view-codec.ts#readPinned',
   'src/protocol/view-codec.ts#readViewItems',
   'src/protocol/view-codec.ts#readViewChunk',
@@ -304,9 +304,9 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'word of a store',
-    covers: ['src/protocol/store-instance.ts#decodeWord', 'src/protocol/store-instance.ts#readLife'],
-    decode: (bytes) => decodeWord(bytes) !== undefined,
-    seeds: samples(life, encodeWord),
+    covers: ['src/protocol/store-instance.ts#decodeAnnouncement', 'src/protocol/store-instance.ts#readInstance'],
+    decode: (bytes) => decodeAnnouncement(bytes) !== undefined,
+    seeds: samples(life, encodeAnnouncement),
   },
   {
     name: 'reply',

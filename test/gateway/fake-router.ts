@@ -13,11 +13,11 @@ import {
 } from '../../shard-map/index.ts'
 import { compareBytes, latin1ToBytes } from '../../src/base/index.ts'
 import {
+  type DiagnosticsTopic,
   type ErrorValue,
   FlotillaError,
   type OperateRequest,
   type PlacementStatus,
-  type Recalled,
   type ShardDescription,
   type StoreDescription,
 } from '../../src/protocol/index.ts'
@@ -73,7 +73,7 @@ export class FakeRouter implements Router {
   }
   readonly operated: OperateRequest[] = []
   /** Handles history queries to other stores. Throw to simulate an unreachable store. */
-  onRecall: (store: string, what: Recalled, query: unknown) => unknown = (store) => {
+  onRecall: (store: string, what: DiagnosticsTopic, query: unknown) => unknown = (store) => {
     throw failure({ code: 'UNAVAILABLE', message: `store ${store} does not answer` })
   }
   onLosses: (lost: readonly string[]) => RecoveryView = () => {
@@ -99,7 +99,8 @@ export class FakeRouter implements Router {
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),
     describeReplica: (store, shardId, options) =>
       this.#call('describeReplica', options, () => ({ store, shard: shardId })),
-    recall: (store, what, query, options) => this.#call('recall', options, () => this.onRecall(store, what, query)),
+    queryDiagnostics: (store, what, query, options) =>
+      this.#call('recall', options, () => this.onRecall(store, what, query)),
     operate: (request, options) =>
       this.#call('operate', options, () => {
         this.operated.push(request)
@@ -109,7 +110,7 @@ export class FakeRouter implements Router {
       this.#call('transferLeader', options, () => {
         this.leaderOf.set(shardId, store)
       }),
-    surveyLosses: (lost) => this.#call('surveyLosses', undefined, () => this.onLosses(lost)),
+    inspectLosses: (lost) => this.#call('surveyLosses', undefined, () => this.onLosses(lost)),
     recover: ({ lost }, options) => this.#call('recover', options, () => this.onLosses(lost)),
   }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_LIFETIMES, FORMAT_OUTCOMES, isSideRow } from '../../src/base/index.ts'
+import { FORMAT_DEDUP, FORMAT_LIFETIMES, isSideRow } from '../../src/base/index.ts'
 import {
   encodeKvCommand,
   type KvCommand,
@@ -213,9 +213,9 @@ test('idempotent commands require their cluster format', () => {
   const write = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a')] } as const
   const once = { key: 'k', fingerprint: 1, askedMs: 1, positions: [0] }
   const format = (command: KvCommand): number => machine.format(encodeKvCommand(command))
-  assert.equal(format({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command: write }), FORMAT_OUTCOMES)
+  assert.equal(format({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command: write }), FORMAT_DEDUP)
   const expire = (key: string): KvCommand => ({ kind: 'expire', rangeEpoch: 1, clockMs: 5, rows: [{ key, dueMs: 5 }] })
-  assert.equal(format(expire('\u0100a\0\u0002id')), FORMAT_OUTCOMES)
+  assert.equal(format(expire('\u0100a\0\u0002id')), FORMAT_DEDUP)
   assert.equal(format(expire('a')), FORMAT_LIFETIMES)
   // A nearly full disk still accepts commands that free space.
   const grows = (command: KvRepeatable): boolean =>

@@ -88,7 +88,7 @@ test('steps are done in order, once, and the last one ends it', () => {
     assert.equal(advance(step).kind, 'operator')
     assert.equal(advance(step).kind, 'refused')
   }
-  const ended = machine.operators.ended.get(id)
+  const ended = machine.operators.finished.get(id)
   assert.deepEqual([ended?.state, ended?.error], ['finished', undefined])
   assert.deepEqual(ended?.reached, [{ shard: 2, epoch: { membership: steps.length - 1, range: 1 } }])
   const late = run(machine, { kind: 'unwind-operator', id, outcome: 'cancelled', reason: '', steps: [], atMs: 99 })
@@ -109,7 +109,7 @@ test('a rollback lists its completed and undo steps, and ends in the requested s
   )
   assert.equal(run(machine, unwind).kind, 'refused')
   run(machine, { kind: 'advance-operator', id, step: 2, reached: undefined, atMs: 40 })
-  const ended = machine.operators.ended.get(id)
+  const ended = machine.operators.finished.get(id)
   assert.deepEqual([ended?.state, ended?.error, ended?.endedMs], ['cancelled', 'enough', 40])
 })
 
@@ -130,7 +130,7 @@ test('the history is bounded, and what is remembered survives a restart', () => 
     const { id } = started(machine, 'transfer-leader')
     run(machine, { kind: 'advance-operator', id, step: 0, reached: undefined, atMs: i })
   }
-  assert.deepEqual([machine.operators.running.size, machine.operators.ended.size], [0, 100])
+  assert.deepEqual([machine.operators.running.size, machine.operators.finished.size], [0, 100])
   const saved = machineWithOperators(SAMPLES)
   const restored = PlacementMachine.restore(saved)
   assert.ok(restored instanceof PlacementMachine)
@@ -167,7 +167,7 @@ test('an operator finishes if its rollback finds all steps complete', () => {
   const back = [{ what: 'rollback-merge', shard: 3, into: 2 }] as const
   run(machine, { kind: 'unwind-operator', id, outcome: 'cancelled', reason: 'enough', steps: back, atMs: 30 })
   run(machine, { kind: 'unwind-operator', id, outcome: 'finished', reason: '', steps: [], atMs: 40 })
-  const ended = machine.operators.ended.get(id)
+  const ended = machine.operators.finished.get(id)
   assert.deepEqual(
     [ended?.state, ended?.error, ended?.unwinding, ended?.endedMs],
     ['finished', undefined, undefined, 40],

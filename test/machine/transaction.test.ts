@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_OUTCOMES, FORMAT_TRANSACTIONS, LIMITS } from '../../src/base/index.ts'
+import { FORMAT_DEDUP, FORMAT_TRANSACTIONS, LIMITS } from '../../src/base/index.ts'
 import {
   decodeKvCommand,
   encodeKvCommand,
@@ -224,7 +224,7 @@ test('transactions require their cluster format, also inside an idempotent comma
     proposedMs: 0,
     command: host.operations([], true),
   })
-  assert.equal(machine.format(batch), FORMAT_OUTCOMES)
+  assert.equal(machine.format(batch), FORMAT_DEDUP)
   // A release without transactions rejects this flag. Without it, that release would skip the command as malformed and
   // diverge.
   assert.deepEqual([batch[1], repeated[1]], [0, 1])

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { FIGURE_NAMES, quantileOf } from '../../src/base/index.ts'
-import { FigureHistory } from '../../src/observe/index.ts'
+import { MetricHistory } from '../../src/observe/index.ts'
 
 const STEP_MS = 10_000
 /** Midnight, which is aligned to every step length. */
@@ -18,7 +18,7 @@ function directory(t: TestContext): string {
 }
 
 /** Writes `count` samples from `step`. `cpu` is the step number, and the maximum pause varies. */
-async function fill(history: FigureHistory, step: number, count: number): Promise<void> {
+async function fill(history: MetricHistory, step: number, count: number): Promise<void> {
   for (let i = step; i < step + count; i++) {
     const figures = { cpu: i, gc_pause_max: i % 12 === 5 ? 100 : 1 }
     // Simulates timer jitter.
@@ -26,14 +26,14 @@ async function fill(history: FigureHistory, step: number, count: number): Promis
   }
 }
 
-function read(history: FigureHistory, step: number, stepMs: number, steps: number) {
+function read(history: MetricHistory, step: number, stepMs: number, steps: number) {
   const fromMs = START_MS + step * STEP_MS
   return history.read({ fromMs, stepMs, steps, names: ['cpu', 'gc_pause_max', 'memory'] })
 }
 
 test("reads samples back by step, with each metric's aggregation", async (t) => {
   for (const dir of [undefined, directory(t)]) {
-    const history = await FigureHistory.open(dir, START_MS)
+    const history = await MetricHistory.open(dir, START_MS)
     await fill(history, 0, 24)
     assert.deepEqual(await read(history, 22, STEP_MS, 4), {
       cpu: [22, 23, null, null],
@@ -50,7 +50,7 @@ test("reads samples back by step, with each metric's aggregation", async (t) => 
 })
 
 test('keeps two-minute samples after a day, and none after two weeks', async (t) => {
-  const history = await FigureHistory.open(directory(t), START_MS)
+  const history = await MetricHistory.open(directory(t), START_MS)
   await fill(history, 0, 24)
   const day = 8_640
   await fill(history, day, 24)
@@ -64,11 +64,11 @@ test('keeps two-minute samples after a day, and none after two weeks', async (t)
 
 test('a restart reuses the file and completes interrupted downsampling', async (t) => {
   const dir = directory(t)
-  const first = await FigureHistory.open(dir, START_MS)
+  const first = await MetricHistory.open(dir, START_MS)
   await fill(first, 0, 8)
   await first.close()
   rmSync(path.join(dir, 'figures-120s.ring'))
-  const second = await FigureHistory.open(dir, START_MS + 20 * STEP_MS)
+  const second = await MetricHistory.open(dir, START_MS + 20 * STEP_MS)
   await fill(second, 8_640, 12)
   assert.deepEqual((await read(second, 0, 12 * STEP_MS, 1)).cpu, [3.5])
   await fill(second, 8_640 + 30, 1)
@@ -79,7 +79,7 @@ test('a restart reuses the file and completes interrupted downsampling', async (
 test('corruption loses only the affected samples, and an unknown file is reset', async (t) => {
   const dir = directory(t)
   const file = path.join(dir, 'figures-10s.ring')
-  const first = await FigureHistory.open(dir, START_MS)
+  const first = await MetricHistory.open(dir, START_MS)
   await fill(first, 0, 4)
   await first.close()
   const bytes = readFileSync(file)
@@ -88,12 +88,12 @@ test('corruption loses only the affected samples, and an unknown file is reset',
   bytes.writeUInt8(bytes.readUInt8(place + rowBytes + 20) ^ 1, place + rowBytes + 20)
   writeFileSync(file, bytes)
   truncateSync(file, statSync(file).size - 3)
-  const second = await FigureHistory.open(dir, START_MS)
+  const second = await MetricHistory.open(dir, START_MS)
   assert.deepEqual((await read(second, 0, STEP_MS, 4)).cpu, [0, null, 2, null])
   await second.close()
   for (const foreign of ['', 'short', 'x'.repeat(100_000)]) {
     writeFileSync(file, foreign)
-    const anew = await FigureHistory.open(dir, START_MS)
+    const anew = await MetricHistory.open(dir, START_MS)
     assert.deepEqual((await read(anew, 0, STEP_MS, 1)).cpu, [null])
     await fill(anew, 0, 1)
     assert.deepEqual((await read(anew, 0, STEP_MS, 1)).cpu, [0])

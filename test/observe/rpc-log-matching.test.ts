@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { RPC_KIND, type RpcRecorder } from '../../src/base/index.ts'
-import type { EndedCall } from '../../src/observe/rpc-log/call.ts'
+import type { CompletedCall } from '../../src/observe/rpc-log/call.ts'
 import { Matcher } from '../../src/observe/rpc-log/matcher.ts'
-import type { Note } from '../../src/observe/rpc-log/note.ts'
+import type { RecordedMessage } from '../../src/observe/rpc-log/note.ts'
 import { Recorder } from '../../src/observe/rpc-log/recorder.ts'
 import { virtualClock } from './virtual-clock.ts'
 
@@ -15,7 +15,7 @@ const { PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow } = RPC
 function matching() {
   const clock = virtualClock()
   const ended: string[] = []
-  const all: EndedCall[] = []
+  const all: CompletedCall[] = []
   const matcher = new Matcher((call) => {
     all.push({ ...call })
     ended.push(
@@ -23,8 +23,8 @@ function matching() {
     )
   })
   const recorder = new Recorder(clock, () => {}, 64)
-  const note = (...words: Parameters<RpcRecorder['note']>): string[] => {
-    recorder.note(...words)
+  const note = (...words: Parameters<RpcRecorder['record']>): string[] => {
+    recorder.record(...words)
     recorder.stamp()
     recorder.drain((each) => matcher.take(each))
     return ended.splice(0)
@@ -88,14 +88,14 @@ test('unanswered calls time out, and an unreachable peer uses bounded memory', (
   assert.equal(matcher.open, 0)
 })
 
-type PlainCall = Pick<Note, 'kind' | 'peer' | 'group' | 'index' | 'entries'>
+type PlainCall = Pick<RecordedMessage, 'kind' | 'peer' | 'group' | 'index' | 'entries'>
 
 /** A reference model that uses a plain list. */
 class PlainMatcher {
   readonly ended: string[] = []
   #open: PlainCall[] = []
 
-  take({ kind, peer, group, index, entries, failed }: Note): void {
+  take({ kind, peer, group, index, entries, failed }: RecordedMessage): void {
     const lane = (of: number): number => (of === InstallSnapshot ? AppendEntries : of)
     const waits = (sent: number) => (call: PlainCall) =>
       call.peer === peer && call.group === group && lane(call.kind) === sent

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { RPC_KIND } from '../../src/base/index.ts'
-import { newEndedCall } from '../../src/observe/rpc-log/call.ts'
+import { newCompletedCall } from '../../src/observe/rpc-log/call.ts'
 import { PendingRows } from '../../src/observe/rpc-log/pending-rows.ts'
 import { Recorder } from '../../src/observe/rpc-log/recorder.ts'
 import { ROW_BYTES, readRow } from '../../src/observe/rpc-log/row.ts'
@@ -25,13 +25,13 @@ test('a full buffer counts dropped messages and requests one drain', () => {
   let hastened = 0
   const recorder = new Recorder(virtualClock(), () => hastened++, 8)
   for (let i = 0; i < 12; i++) {
-    recorder.note(Heartbeat, 's2', i, 1, 0, 0, 1, false)
+    recorder.record(Heartbeat, 's2', i, 1, 0, 0, 1, false)
     recorder.stamp()
   }
   assert.deepEqual([recorder.waiting, recorder.dropped, hastened], [8, 4, 1])
   const groups: number[] = []
   recorder.drain((note) => void groups.push(note.group))
-  recorder.note(Heartbeat, 's3', 99, 1, 0, 0, 1, false)
+  recorder.record(Heartbeat, 's3', 99, 1, 0, 0, 1, false)
   recorder.stamp()
   recorder.drain((note) => void groups.push(note.group, note.peer))
   assert.deepEqual(groups, [0, 1, 2, 3, 4, 5, 6, 7, 99, 1])
@@ -47,22 +47,22 @@ test('a message can be drained only after it is timestamped', () => {
     return times
   }
   const startMs = clock.nowMs()
-  for (const group of [1, 2]) recorder.note(Heartbeat, 's2', group, 1, 0, 0, 1, false)
+  for (const group of [1, 2]) recorder.record(Heartbeat, 's2', group, 1, 0, 0, 1, false)
   assert.deepEqual(empty(), [])
   clock.advance(3)
   recorder.stamp()
   clock.advance(4)
-  recorder.note(Heartbeat, 's2', 3, 1, 0, 0, 1, false)
+  recorder.record(Heartbeat, 's2', 3, 1, 0, 0, 1, false)
   assert.deepEqual([empty(), recorder.waiting], [[startMs + 3, startMs + 3], 1])
   // Wrap around the ring.
-  for (let i = 0; i < 7; i++) recorder.note(Heartbeat, 's2', 4, 1, 0, 0, 1, false)
+  for (let i = 0; i < 7; i++) recorder.record(Heartbeat, 's2', 4, 1, 0, 0, 1, false)
   recorder.stamp()
   assert.deepEqual(empty(), Array(8).fill(startMs + 7))
 })
 
 test('the write buffer grows to its limit and preserves order', () => {
   const rows = new PendingRows(11)
-  const call = { ...newEndedCall(), type: 2, sentMs: 0 }
+  const call = { ...newCompletedCall(), type: 2, sentMs: 0 }
   let count = 0
   for (; count < 100_000; count++) {
     call.bytes = count
@@ -85,10 +85,10 @@ test('an all-zero row is invalid', () => {
 /** Records `count` appends one second apart, each with a latency of 2 ms. */
 async function fill(log: RpcLog, clock: ReturnType<typeof virtualClock>, count: number, peer = 's2', first = 1) {
   for (let i = first; i < first + count; i++) {
-    log.recorder.note(AppendEntries, peer, 2 + (i % 3), 7, i, 1, 100 + i, false)
+    log.recorder.record(AppendEntries, peer, 2 + (i % 3), 7, i, 1, 100 + i, false)
     log.recorder.stamp()
     clock.advance(2)
-    log.recorder.note(AppendEntriesReply, peer, 2 + (i % 3), 7, i, 0, 0, false)
+    log.recorder.record(AppendEntriesReply, peer, 2 + (i % 3), 7, i, 0, 0, false)
     log.recorder.stamp()
     clock.advance(998)
     await log.query({}, 1)
@@ -101,10 +101,10 @@ test('rows survive a restart and can be filtered, newest first', async (t) => {
   const open = () => RpcLog.open({ store: 's1', clock, directory, maxRows: 1000 })
   const first = await open()
   await fill(first, clock, 5)
-  first.recorder.note(RequestVote, 's3', 2, 8, 0, 0, 40, false)
-  first.recorder.note(Heartbeat, 's3', 2, 8, 0, 0, 40, false)
-  first.recorder.note(HeartbeatReply, 's3', 2, 8, 0, 0, 0, false)
-  first.recorder.note(RequestVoteReply, 's3', 2, 8, 0, 0, 0, true)
+  first.recorder.record(RequestVote, 's3', 2, 8, 0, 0, 40, false)
+  first.recorder.record(Heartbeat, 's3', 2, 8, 0, 0, 40, false)
+  first.recorder.record(HeartbeatReply, 's3', 2, 8, 0, 0, 0, false)
+  first.recorder.record(RequestVoteReply, 's3', 2, 8, 0, 0, 0, true)
   first.recorder.stamp()
   await first.close()
   const log = await open()
@@ -258,7 +258,7 @@ test('a disk error disables the log and is reported once', async (t) => {
   })
   rmSync(directory, { recursive: true })
   for (let i = 0; i < 3; i++) {
-    log.recorder.note(TimeoutNow, `s${i}`, 2, 1, 0, 0, 1, false)
+    log.recorder.record(TimeoutNow, `s${i}`, 2, 1, 0, 0, 1, false)
     log.recorder.stamp()
     await log.query({}, 1)
   }

@@ -69,17 +69,23 @@ test('an operator stops when its shard is merged away', () => {
     downAfterMs: () => 60_000,
     replicas: () => 3,
     learned: () => {},
-    ended: () => {},
+    onFinished: () => {},
     propose: (command: PlacementCommand, done: (result: unknown) => void) => done(run(command)),
     calls: {
-      ask: (_shard: number, _stores: unknown, request: { kind: string }, _ms: number, done: (reply: Reply) => void) => {
+      callLeader: (
+        _shard: number,
+        _stores: unknown,
+        request: { kind: string },
+        _ms: number,
+        done: (reply: Reply) => void,
+      ) => {
         asked.push(request.kind)
         done({ kind: 'shards', shards: [{ ...before, epoch: { ...before.epoch, membership: 9 } }] })
       },
     },
   } as unknown as ExecutorContext)
   executor.begin([operator])
-  const end = machine.operators.ended.get(operator.id)
+  const end = machine.operators.finished.get(operator.id)
   assert.equal(end?.state, 'failed')
   assert.match(end.error ?? '', new RegExp(`^shard ${plan.shard} `))
   assert.deepEqual(asked, ['change-membership'])
@@ -90,7 +96,7 @@ test('drain steps are cancelled for a recommissioned store and complete for a re
     const verdicts: StoreStepVerdict[] = []
     const step: StoreStep = { what, store: 's4' }
     const context: StoreStepContext = {
-      calls: { askStore: () => {} },
+      calls: { callStore: () => {} },
       leadersOn: () => 1,
       maybeLedOn: () => 1,
       replicasOn: () => 1,

@@ -21,7 +21,7 @@ function figures(reads: number, writes: number, samples: LedShard['samples'] = [
 }
 
 function picture(reads: number, writes: number, samples: LedShard['samples'] = []): LeaderReport {
-  return { leader: 's1', term: 1, heardMs: 0, ...figures(reads, writes, samples) }
+  return { leader: 's1', term: 1, receivedMs: 0, ...figures(reads, writes, samples) }
 }
 
 /** Samples twice a second for one heat map step. */
@@ -266,7 +266,7 @@ class SilentMember {
 
 test('an unresponsive replica becomes down as time passes, without a new report', () => {
   const told = new SilentMember()
-  assert.deepEqual([...told.liveness.troubled], [2])
+  assert.deepEqual([...told.liveness.degraded], [2])
   assert.deepEqual(told.down(13_000), [])
   assert.deepEqual(told.down(12_000), ['s3'])
   told.pass(17, 's1', 's3')
@@ -276,7 +276,7 @@ test('an unresponsive replica becomes down as time passes, without a new report'
   told.takeBack()
   told.pass(60, 's1', 's3')
   assert.deepEqual(told.down(30_000), [])
-  assert.deepEqual([...told.liveness.troubled], [])
+  assert.deepEqual([...told.liveness.degraded], [])
 })
 
 test('a replica counts as lost only after a minimum time, even with a short downAfter', () => {

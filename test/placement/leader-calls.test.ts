@@ -26,7 +26,9 @@ function asked(
   // The driver's store is not among the candidates, but has a local replica that knows a leader.
   calls.start({ id: 's9', replicas: new Map([[SHARD, { leaderStore: beside }]]) } as unknown as Store)
   for (let i = 0; i < times; i++) {
-    calls.ask(SHARD, MEMBERS, { kind: 'describe', shards: [SHARD] }, 100, (reply) => assert.equal(reply, undefined))
+    calls.callLeader(SHARD, MEMBERS, { kind: 'describe', shards: [SHARD] }, 100, (reply) =>
+      assert.equal(reply, undefined),
+    )
   }
   return targets
 }

@@ -63,7 +63,7 @@ test('a heartbeat after a sequence gap proves liveness but requires a full resen
 test('a merged shard is dropped even if its leader has died', () => {
   const liveness = new Liveness()
   assert(liveness.onHeartbeat(heartbeat('s1', 1, { 5: 3, 6: 1 }, true), 0))
-  liveness.ended(5)
+  liveness.removeShard(5)
   assert.deepEqual(liveness.leaders(), { 6: 's1' })
   assert.equal(liveness.leadersOn('s1'), 1)
 })
@@ -71,7 +71,7 @@ test('a merged shard is dropped even if its leader has died', () => {
 test('a late leader report for a merged shard is ignored', () => {
   const liveness = new Liveness()
   assert(liveness.onHeartbeat(heartbeat('s1', 1, { 5: 3, 6: 1 }, true), 0))
-  liveness.ended(5)
+  liveness.removeShard(5)
   const isMergedAway = ({ id }: { readonly id: number }): boolean => id === 5
   assert(liveness.onHeartbeat(heartbeat('s1', 2, { 5: 3 }), 10, isMergedAway))
   assert(liveness.onHeartbeat(heartbeat('s1', 3, { 5: 3, 6: 1 }, true), 20, isMergedAway))
@@ -122,7 +122,7 @@ test('a description from the leader takes effect immediately and is not overridd
   assert(liveness.onHeartbeat(heartbeat('s3', 1, { 5: 5 }, true), 30))
   liveness.described('s2', description(4, 5_000), 40)
   assert.deepEqual(liveness.leaders(), { 5: 's3' })
-  liveness.tookOver(5, 's1', 50)
+  liveness.recordTransfer(5, 's1', 50)
   assert(liveness.onHeartbeat(heartbeat('s3', 2, { 5: 5 }), 60))
   assert.deepEqual(liveness.leaders(), { 5: 's1' })
   assert(liveness.onHeartbeat(heartbeat('s1', 3, { 5: 6 }), 70))

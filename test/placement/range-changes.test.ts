@@ -77,7 +77,7 @@ class Driven {
       downAfterMs: HOUR_MS,
       nowMs: 0,
       self: 's1',
-      ended: () => {},
+      onShardRemoved: () => {},
     })
     const entry = looked.shard(shard)
     assert(entry !== undefined, `no shard ${shard}`)
@@ -87,7 +87,7 @@ class Driven {
   forgetOperators(): void {
     for (let i = 0; i < 120; i++) this.finish(this.begin('snapshot'), 600)
     assert(
-      ![...this.machine.operators.ended.values()].some(({ plan }) => plan.kind === 'split' || plan.kind === 'merge'),
+      ![...this.machine.operators.finished.values()].some(({ plan }) => plan.kind === 'split' || plan.kind === 'merge'),
     )
   }
 }

@@ -66,13 +66,13 @@ class World {
 
   /** What the driver tells the store. */
   beat({ id, time }: Machine, delayMs = 0): number | undefined {
-    const { askedMs, report } = time
+    const { requestedMs, report } = time
     this.pass(delayMs)
     const ids = this.machines.map((machine) => machine.id)
     const voters = ids.slice(0, 3)
-    const ms = this.driver.keeper.tell(id, report, () => ({ voters, stores: ids, notedMs: this.notedMs }))
+    const ms = this.driver.keeper.onReport(id, report, () => ({ voters, stores: ids, checkpointMs: this.notedMs }))
     this.pass(delayMs)
-    time.heard(ms, askedMs)
+    time.observe(ms, requestedMs)
     return ms
   }
 
@@ -168,9 +168,9 @@ test('a large wall-clock jump does not inflate TTLs, and a small one causes no d
   world.round()
   assert((store.time.high() ?? Number.NaN) < world.realMs + 2_000)
   // While the driver is being asked.
-  const { askedMs } = store.time
+  const { requestedMs } = store.time
   store.wallMs += 24 * 365 * HOUR_MS
-  store.time.heard(world.realMs, askedMs)
+  store.time.observe(world.realMs, requestedMs)
   assert.equal(store.time.high(), undefined)
 })
 
@@ -236,7 +236,7 @@ test('time is checkpointed every ten seconds while in use, and otherwise rarely'
     for (let i = 0; i < seconds; i++) {
       if (isUsed) world.machine(3).time.high()
       world.round()
-      const note = world.driver.keeper.takeNote()
+      const note = world.driver.keeper.takeCheckpoint()
       if (note !== undefined) notes.push(note)
     }
     return notes
@@ -253,7 +253,7 @@ test('a reading just after a clock jump is never checkpointed', () => {
   for (const jumpMs of [3_000, 5_000, 9_000]) {
     const world = new World(3)
     const note = (): void => {
-      world.notedMs = Math.max(world.notedMs, world.driver.keeper.takeNote() ?? 0)
+      world.notedMs = Math.max(world.notedMs, world.driver.keeper.takeCheckpoint() ?? 0)
     }
     for (let second = 0; second < 60; second++) {
       world.machine(3).time.high()
@@ -280,7 +280,7 @@ test('property: nothing expires early under any clock and driver faults', () => 
       world.round(random.below(100))
       if (random.chance(30)) world.elect(random.pick(world.machines) ?? world.driver)
       if (random.chance(20)) random.pick(world.machines)?.restart()
-      if (random.chance(200)) world.notedMs = Math.max(world.notedMs, world.driver.keeper.takeNote() ?? 0)
+      if (random.chance(200)) world.notedMs = Math.max(world.notedMs, world.driver.keeper.takeCheckpoint() ?? 0)
       const high = random.pick(world.machines)?.time.high()
       if (high !== undefined) begun.push({ atMs: world.realMs, high })
       for (const { time, id } of world.machines) {

@@ -29,13 +29,13 @@ test('cancelling a merge rolls back a prepare step that the driver had not yet a
     running: () => machine.operators.running,
     shard: (shard: number) => shardById(machine.map, shard),
     isSilent: () => false,
-    ended: () => {},
+    onFinished: () => {},
     propose: (command: PlacementCommand, done: (result: unknown) => void) => {
       for (const step of inLog.keys()) run({ kind: 'advance-operator', id, step, reached: undefined, atMs: 20 })
       inLog = []
       done(run(command))
     },
-    calls: { ask: () => {} },
+    calls: { callLeader: () => {} },
   } as unknown as ExecutorContext)
   let answers = 0
   executor.unwind(operator, 'cancelled', 'enough', (result) => {

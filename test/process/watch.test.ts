@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../src/client/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { connect } from '../../src/server/index.ts'
-import { AppliedChanges, checkHearing, type KeyChange } from '../../src/testing/check/index.ts'
+import { AppliedChanges, checkWatch, type KeyChange } from '../../src/testing/check/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
@@ -122,8 +122,8 @@ test('a repeatedly resumed watch delivers each change once through splits, moves
       const { changes } = reader
       let problem: string | undefined
       await poll('everything is told', 20_000, () => {
-        const hearing = { name: 'the program', start: '', end: undefined, isInitial: false, beganMs: 0, changes }
-        problem = checkHearing({ ...hearing, isWhole: true }, writer.applied, false)
+        const hearing = { name: 'the program', start: '', end: undefined, isInitial: false, establishedMs: 0, changes }
+        problem = checkWatch({ ...hearing, isWhole: true }, writer.applied, false)
         return problem === undefined
       }).catch(() => assert.fail(problem))
       assert.ok(reader.times > 10 && writer.writes > 150, `${reader.times} watches of ${writer.writes} writes`)

@@ -6,12 +6,12 @@ import { DISK_STATES, LIMITS } from '../../src/base/index.ts'
 import type { KvOperationResult, KvResult, LockConflict } from '../../src/machine/index.ts'
 import {
   type Change,
+  DIAGNOSTICS_TOPICS,
   ERROR_TABLE,
   type ErrorCode,
   type ErrorValue,
   isLinearizableRead,
   type MembershipStep,
-  RECALLED,
   type Reply,
   type Request,
   type StoreInstance,
@@ -301,7 +301,11 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     }),
   ),
   fc.record({ kind: fc.constant('identify' as const), store: fc.string() }),
-  fc.record({ kind: fc.constant('recall' as const), what: fc.constantFrom(...RECALLED), query: documentValue }),
+  fc.record({
+    kind: fc.constant('recall' as const),
+    what: fc.constantFrom(...DIAGNOSTICS_TOPICS),
+    query: documentValue,
+  }),
   fc.record({ kind: fc.constant('recover' as const), step: recoveryStep }),
   fc.record({ kind: fc.constant('locks' as const), ...routed }),
   attempt.chain(({ id, home }) =>
@@ -630,9 +634,9 @@ const watchedGroups = fc.array(fc.record({ group: u48, leader: u48, member: u48,
 export const supportItem: fc.Arbitrary<SupportItem> = fc.oneof(
   fc.record({
     kind: fc.constant('exchange' as const),
-    ask: fc.option(fc.record({ life: u48, id: u48, forMs: fc.nat() }), { nil: undefined }),
-    answer: fc.option(fc.record({ life: u48, id: u48, series: u48 }), { nil: undefined }),
-    ended: fc.array(fc.record({ group: u48, replica: u48, term: u48 })),
+    request: fc.option(fc.record({ instanceId: u48, id: u48, forMs: fc.nat() }), { nil: undefined }),
+    response: fc.option(fc.record({ instanceId: u48, id: u48, series: u48 }), { nil: undefined }),
+    notices: fc.array(fc.record({ group: u48, replica: u48, term: u48 })),
   }),
   fc.record({ kind: fc.constant('watch' as const), groups: watchedGroups }),
   fc.record({ kind: fc.constant('watching' as const), series: u48, groups: watchedGroups }),

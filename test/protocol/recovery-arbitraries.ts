@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import type { Shard } from '../../shard-map/index.ts'
 import type { JsonValue } from '../../src/machine/index.ts'
-import type { RecoveryStep, StoreSurvey } from '../../src/protocol/index.ts'
+import type { RecoveryStep, StoreInventory } from '../../src/protocol/index.ts'
 import { history, store } from '../shard-map/arbitraries.ts'
 import { settings } from './operate-arbitraries.ts'
 
@@ -24,7 +24,7 @@ export const recoveryStep: fc.Arbitrary<RecoveryStep> = fc.oneof(
   fc.record({ kind: fc.constant('note' as const), report: fc.string() }),
 )
 
-export const survey: fc.Arbitrary<StoreSurvey> = fc.record({
+export const survey: fc.Arbitrary<StoreInventory> = fc.record({
   store: fc.string(),
   info: fc.string().map((id) => store(id)),
   known: givenUp,

@@ -16,9 +16,16 @@ test('every item round-trips', () => {
 })
 
 test('the encoding matches the golden bytes', () => {
-  const ended = [{ group: 4, replica: 5, term: 6 }]
+  const notices = [{ group: 4, replica: 5, term: 6 }]
   assert.equal(
-    hex(encodeSupportItem({ kind: 'exchange', ask: { life: 1, id: 2, forMs: 500 }, answer: undefined, ended })),
+    hex(
+      encodeSupportItem({
+        kind: 'exchange',
+        request: { instanceId: 1, id: 2, forMs: 500 },
+        response: undefined,
+        notices,
+      }),
+    ),
     '01010100000000000000010000000000000002000001f40000000001000000000004000000000005000000000006',
   )
 })

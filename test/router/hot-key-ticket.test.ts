@@ -61,11 +61,11 @@ for (const revisions of [true, false]) {
 
 test('a bounded number of keys count as contended for ten seconds after a conflict', () => {
   const keys = new ContendedKeys()
-  keys.note('a', 0)
-  keys.note('b', 1)
-  keys.note('a', 5_000)
+  keys.mark('a', 0)
+  keys.mark('b', 1)
+  keys.mark('a', 5_000)
   assert.deepEqual([keys.has('a', 14_999), keys.has('b', 10_001), keys.has('c', 1)], [true, false, false])
   assert.equal(keys.has('a', 15_000), false)
-  for (let i = 0; i <= 1_000; i++) keys.note(`k${i}`, 20_000)
+  for (let i = 0; i <= 1_000; i++) keys.mark(`k${i}`, 20_000)
   assert.deepEqual([keys.has('k0', 20_001), keys.has('k1', 20_001)], [false, true])
 })

@@ -8,7 +8,7 @@ import {
   type LockConflict,
   type TransactionRecord,
 } from '../../src/machine/index.ts'
-import type { CommittedPart, Reply, Request } from '../../src/protocol/index.ts'
+import type { CommittedParticipant, Reply, Request } from '../../src/protocol/index.ts'
 import { answer, makeRouter, mapOf, TIMING } from './answering.ts'
 
 type Finish = KvCommand & { readonly kind: 'finish' }
@@ -47,7 +47,7 @@ class Scene {
   }
 
   /** The prepare revisions of the participants that hold no locks. */
-  async over(...parts: readonly CommittedPart[]): Promise<number[]> {
+  async over(...parts: readonly CommittedParticipant[]): Promise<number[]> {
     const { router, clock } = this.#made
     return [...(await answer(clock, router.locks.finished(parts)))].map(({ number }) => number)
   }
@@ -127,7 +127,7 @@ test('a commit that races with an abort is resolved as its record says', async (
 })
 
 test('a participant is resolved once no shard in its range holds its locks', async () => {
-  const part: CommittedPart = { id: HOLDER.id, part: 1, number: 7, span: { start: 'b', end: 'y' } }
+  const part: CommittedParticipant = { id: HOLDER.id, part: 1, number: 7, span: { start: 'b', end: 'y' } }
   const lockOf = (changed: Partial<LockConflict['holder']>): LockConflict => ({
     key: 'x',
     holder: { ...HOLDER, ...changed },
@@ -155,7 +155,7 @@ test('a participant is resolved once no shard in its range holds its locks', asy
 })
 
 test('an unresponsive shard does not block results for other shards', async () => {
-  const partAt = (key: string, number: number): CommittedPart => {
+  const partAt = (key: string, number: number): CommittedParticipant => {
     return { id: HOLDER.id, part: 1, number, span: { start: key, end: `${key}\0` } }
   }
   const scene = new Scene()
@@ -170,7 +170,7 @@ test('a query over many unresponsive shards completes within seconds', async () 
     () => undefined,
     () => map,
   )
-  const parts = map.shards.map(({ start }, part): CommittedPart => {
+  const parts = map.shards.map(({ start }, part): CommittedParticipant => {
     return { id: HOLDER.id, part, number: 1, span: { start, end: `${start}\0` } }
   })
   assert.equal((await answer(clock, router.locks.finished(parts))).size, 0)

@@ -29,8 +29,8 @@ for (const isInStore of [true, false]) {
             local: {
               id: 's1',
               request: (_request, _timeoutMs, done) => done({ kind: 'map', map: undefined, leaders: {} }),
-              whomToAsk: () => undefined,
-              whomToRead: () => undefined,
+              leaderTarget: () => undefined,
+              readTarget: () => undefined,
               vouch: () => undefined,
             },
           }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Replica, Shard, ShardMap } from '../../shard-map/index.ts'
-import type { ReplicaSurvey, StoreSurvey } from '../../src/protocol/index.ts'
-import { planRecovery, type ShardOutlook } from '../../src/router/recovery/plan.ts'
+import type { InventoryEntry, StoreInventory } from '../../src/protocol/index.ts'
+import { planRecovery, type ShardPlan } from '../../src/router/recovery/plan.ts'
 
 const ROLES = { '+': 'incoming', '-': 'outgoing', '?': 'learner' } as const
 
@@ -27,7 +27,7 @@ function shard(id: number, range: readonly [string, string?], stores: string, ep
 }
 
 /** `at`: the last entry's term and index, and how far it is applied where that is not all. */
-function held(of: Shard, at: readonly [number, number, number?], more: Partial<ReplicaSurvey> = {}): ReplicaSurvey {
+function held(of: Shard, at: readonly [number, number, number?], more: Partial<InventoryEntry> = {}): InventoryEntry {
   const [lastTerm, lastIndex, appliedIndex = lastIndex] = at
   const known = { revision: 0, leader: undefined, leaderlessMs: 5_000, merging: undefined, isBare: false }
   return {
@@ -43,14 +43,14 @@ function held(of: Shard, at: readonly [number, number, number?], more: Partial<R
   }
 }
 
-type Living = Readonly<Record<string, readonly ReplicaSurvey[]>>
+type Living = Readonly<Record<string, readonly InventoryEntry[]>>
 
 function outlook(
   living: Living,
   map?: readonly Shard[],
   damaged: Readonly<Record<string, number>> = {},
-): readonly ShardOutlook[] {
-  const surveys = Object.entries(living).map(([store, replicas]): [string, StoreSurvey] => [
+): readonly ShardPlan[] {
+  const surveys = Object.entries(living).map(([store, replicas]): [string, StoreInventory] => [
     store,
     {
       store,
@@ -66,12 +66,12 @@ function outlook(
     },
   ])
   const known: ShardMap | undefined = map && { version: 1, placement: undefined, shards: map, stores: [] }
-  const [placement, ...data] = planRecovery({ surveys: new Map(surveys), map: known })
+  const [placement, ...data] = planRecovery({ inventories: new Map(surveys), map: known })
   assert.deepEqual([placement?.shard.id, placement?.state], [1, 'gone'], 'nobody here has the placement driver')
   return data
 }
 
-function states(shards: readonly ShardOutlook[]): string[] {
+function states(shards: readonly ShardPlan[]): string[] {
   return shards.map(({ shard: { id }, state, best }) => `${id} ${state}${best === undefined ? '' : ` ${best.store}`}`)
 }
 

@@ -35,8 +35,8 @@ class Bench {
         this.sent.push(request)
         done({ kind: 'done' })
       },
-      whomToAsk: () => undefined,
-      whomToRead: () => undefined,
+      leaderTarget: () => undefined,
+      readTarget: () => undefined,
       vouch: (shard: number) => (shard === 5 ? { replica: 3, term: this.term } : undefined),
     }
     this.channel = new Channel(transport, local, () => 's1')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FlotillaError } from '../../src/protocol/index.ts'
-import { AppliedChanges, checkHearing, type KeyChange } from '../../src/testing/check/index.ts'
+import { AppliedChanges, checkWatch, type KeyChange } from '../../src/testing/check/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 
@@ -103,23 +103,23 @@ test('an initial scan under writes has no gaps or duplicates', async () => {
     }
     const writers = [0, 500, 1_000, 1_500, 2_000].map(write)
     const changes: KeyChange[] = []
-    let beganMs: number | undefined
+    let establishedMs: number | undefined
     const watch = router.watch({ ...ALL, initial: true })
     const listening = (async () => {
       for (let events = await watch.next(); events !== undefined; events = await watch.next())
         for (const { type, key, revision } of events) {
-          if (type === 'synced') beganMs = performance.now() - startedMs
+          if (type === 'synced') establishedMs = performance.now() - startedMs
           if (key !== undefined && revision !== undefined)
             changes.push({ key, revision, isDeletion: type === 'delete' })
         }
     })()
-    await poll('the listing ends', WAIT_MS, () => beganMs !== undefined)
+    await poll('the listing ends', WAIT_MS, () => establishedMs !== undefined)
     await delay(200)
     isWriting = false
     await Promise.all(writers)
     const judge = (): string | undefined =>
-      checkHearing(
-        { name: 'w', start: '', end: undefined, isInitial: true, beganMs, changes, isWhole: true },
+      checkWatch(
+        { name: 'w', start: '', end: undefined, isInitial: true, establishedMs, changes, isWhole: true },
         applied,
         true,
       )

@@ -155,7 +155,7 @@ function begin(
     logger: silentLogger,
     record,
     transport: {
-      say: (_, word) => clock.after(1, () => everybody.forEach((each) => void each.onAnnouncement(word))),
+      announce: (_, word) => clock.after(1, () => everybody.forEach((each) => void each.onAnnouncement(word))),
     },
     registeredAs: () => 'mine',
     stores: () => ['s1'],

@@ -105,7 +105,7 @@ test('disks break: writes, syncs and reads fail, and fill up', () => {
     const { file } = machine.boot()
     machine.disk.breakLog(operation, error)
     assert.equal(append(machine, file, sector(1)), error)
-    assert.equal(machine.disk.errorsGiven, 1)
+    assert.equal(machine.disk.errorsInjected, 1)
   }
   const machine = new Machine(3)
   const { file } = machine.boot()
@@ -183,10 +183,10 @@ test('what breaks while no process uses the disk is known to the next one as a f
     machine.disk.kill()
     breakIt(machine.disk)
     machine.boot()
-    assert.equal(machine.disk.errorsGiven, 1)
+    assert.equal(machine.disk.errorsInjected, 1)
     machine.disk.kill()
     machine.disk.heal()
     machine.boot()
-    assert.equal(machine.disk.errorsGiven, 0)
+    assert.equal(machine.disk.errorsInjected, 0)
   }
 })

@@ -149,7 +149,7 @@ story('a leader that has handed over has no lease, and is not told of its succes
   const { world, leader, followers } = stage
   const [gateway] = world.gateways()
   assert(gateway !== undefined)
-  world.ask(gateway, (router) => router.admin.transferLeader(SHARD, followers[0].id, { timeoutMs: 2_000 }))
+  world.sendUnrecorded(gateway, (router) => router.admin.transferLeader(SHARD, followers[0].id, { timeoutMs: 2_000 }))
   await until(world, 1_000, () => replicaOn(leader)?.raft.hasSentTimeoutNow === true, 0.1)
   for (const { id } of followers) world.network.cut(id, leader.id)
   return until(world, 400, () => leads(leader) && followers.some(leads))
@@ -161,7 +161,7 @@ story('a new leader has no lease until it knows what its predecessor has committ
   const before = committed(leader)
   const [gateway] = world.gateways()
   assert(gateway !== undefined)
-  world.ask(gateway, (router) => router.put('a', new Uint8Array(1), { kind: 'none' }, { timeoutMs: 2_000 }))
+  world.sendUnrecorded(gateway, (router) => router.put('a', new Uint8Array(1), { kind: 'none' }, { timeoutMs: 2_000 }))
   await until(world, 1_000, () => committed(leader) > before, 0.05)
   separate(world, leader, ...followers)
   await until(world, 3_000, () => followers.some(leads), 0.05)

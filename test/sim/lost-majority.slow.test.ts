@@ -22,7 +22,7 @@ async function answered<Answer>(world: World, run: (router: Router) => Promise<A
     assert(waitedMs < WAIT_MS, `not within ${WAIT_MS} ms`)
     const gateway = world.random.pick(world.gateways())
     if (gateway !== undefined)
-      world.ask(gateway, async (router) => {
+      world.sendUnrecorded(gateway, async (router) => {
         const answer = await run(router)
         if (answer !== undefined) found.answer = answer
       })
@@ -59,7 +59,7 @@ async function play(seed: number, stores: number, losses: number): Promise<void>
     const request = { lost: lost.map(({ id }) => id), beginEmpty: false }
     for (let turn = 0; turn < 4; turn++) {
       for (const gateway of world.gateways())
-        world.ask(gateway, (router) => router.admin.recover(request, { timeoutMs: 5_000 }))
+        world.sendUnrecorded(gateway, (router) => router.admin.recover(request, { timeoutMs: 5_000 }))
       const store = world.random.pick(left)
       store?.process?.dieAfterEffects(world.random.below(400))
       await world.sleep(world.random.between(100, 4_000))

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
 import { FaultCounts } from '../../src/testing/nemesis/fault-counts.ts'
-import { CALM_NETWORK, Network, type NetworkFaults, type SimulatedWire } from '../../src/testing/sim/network.ts'
+import { FAULTLESS_NETWORK, Network, type NetworkFaults, type SimulatedWire } from '../../src/testing/sim/network.ts'
 import { SimulatedProcess } from '../../src/testing/sim/simulated-process.ts'
 import { Timeline } from '../../src/testing/sim/timeline.ts'
 
@@ -32,7 +32,7 @@ function makePair(faults: Partial<NetworkFaults> = {}): Pair {
   })
   const counts = new FaultCounts()
   const network = new Network(timeline, new SeededRandom(11, 'network'), counts)
-  network.faults = { ...CALM_NETWORK, ...faults }
+  network.faults = { ...FAULTLESS_NETWORK, ...faults }
   const [one, other] = ['a', 'b'].map(
     (name, number) =>
       new SimulatedProcess(

@@ -32,8 +32,8 @@ async function failureOf(plants: { whenHealed?: Plant; atRest?: Plant }): Promis
     heal()
     plants.whenHealed?.(world, store())
   }
-  const checkAtRest = world.checkAtRest.bind(world)
-  world.checkAtRest = () => {
+  const checkAtRest = world.checkConverged.bind(world)
+  world.checkConverged = () => {
     checkAtRest()
     plants.atRest?.(world, store())
   }

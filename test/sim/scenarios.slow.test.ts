@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { PLACEMENT_SHARD, type Shard } from '../../shard-map/index.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import { unsettled } from '../../src/testing/monitors/unsettled.ts'
-import { askDriver } from '../../src/testing/nemesis/driver-nemesis.ts'
+import { callDriver } from '../../src/testing/nemesis/driver-nemesis.ts'
 import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
 import { FAST_DISK } from '../../src/testing/sim/disk.ts'
 import { playWorld } from '../../src/testing/sim/play-world.ts'
@@ -107,7 +107,7 @@ test('a store whose overlay is smaller than what is flushed early applies withou
     for (let i = 0; i < 8; i++) {
       const calledMs = world.nowMs
       // Each of them fills the overlay, so that the next one has to wait for a flush.
-      world.ask(gateway, async (router) => {
+      world.sendUnrecorded(gateway, async (router) => {
         await router.put(`k${i}`, new Uint8Array(4 * 1024), { kind: 'none' }, { timeoutMs: 20_000 })
         answeredMs.push(world.nowMs - calledMs)
       })
@@ -130,7 +130,7 @@ test('restarted stores find the placement group after all initial members have l
     const joined = [world.addStore('j1'), world.addStore('j2')] as const
     for (const store of joined) store.start()
     await world.sleep(5_000)
-    assert(askDriver(world, { what: 'decommission', store: founder.id, dryRun: false }))
+    assert(callDriver(world, { what: 'decommission', store: founder.id, dryRun: false }))
     await world.sleep(20_000)
     assert.deepEqual(leads(founder), [], 'the founder still has replicas: the scenario proves nothing')
     // Only the placement group stores the map. The other stores know only the initial member.
@@ -148,9 +148,9 @@ test('a voter that its leader does not hear for a while stays a voter, while no 
     const driver = world.stores.find((store) => leads(store).includes(PLACEMENT_SHARD))
     const shard = driver?.node?.store.map.map.shards[0]?.id ?? assert.fail('no driver, or no shards')
     const [leader, cutOff] = world.stores.filter((store) => store !== driver) as [SimulatedStore, SimulatedStore]
-    assert(askDriver(world, { what: 'configure', settings: [['placement.downAfter', 4_000]] }))
+    assert(callDriver(world, { what: 'configure', settings: [['placement.downAfter', 4_000]] }))
     const request = { kind: 'transfer-leader', shard, store: leader.id } as const
-    assert(askDriver(world, { what: 'start', request, dryRun: false }))
+    assert(callDriver(world, { what: 'start', request, dryRun: false }))
     await world.sleep(3_000)
     const voters = (): number =>
       leader.node?.store.replicas.get(shard)?.shard.replicas.filter(({ role }) => role === 'voter').length ?? 0
@@ -174,7 +174,7 @@ test('a voter that its leader does not hear for a while stays a voter, while no 
 test('a shard with a learner on an unknown store stays in the map, and repair removes the learner', async () => {
   await play(1, async (world) => {
     // The driver knows of no split, and would soon merge what is cut here.
-    assert(askDriver(world, { what: 'configure', settings: [['placement.merge.bytes', 0]] }))
+    assert(callDriver(world, { what: 'configure', settings: [['placement.merge.bytes', 0]] }))
     // It never begins: the cluster has not heard of it.
     const stranger = world.addStore('j1').id
     const first = world.stores[0]?.node?.store.map.map.shards[0] ?? assert.fail('no shards')
@@ -297,7 +297,7 @@ test('a drained store gives hundreds of leaders away within a second of the firs
     assert(drained !== undefined)
     const before = leads(drained).length
     assert.ok(before >= 190, `${drained.id} leads ${before}`)
-    assert(askDriver(world, { what: 'drain', store: drained.id, dryRun: false }))
+    assert(callDriver(world, { what: 'drain', store: drained.id, dryRun: false }))
     for (let left = 100; leads(drained).length === before && left > 0; left--) await world.sleep(50)
     await world.sleep(1_000)
     assert.equal(leads(drained).length, 0)

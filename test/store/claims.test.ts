@@ -65,7 +65,7 @@ async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
   } as unknown as StoreContext
   const fence = { lossOf: () => undefined }
   const settings = () => ({ version: 0, settings: new Map() })
-  const lifecycle = new Lifecycle(store, { table, fence, gone: () => {}, changed: () => {}, settings })
+  const lifecycle = new Lifecycle(store, { table, fence, onRemoved: () => {}, changed: () => {}, settings })
   await run({ lifecycle, table, data, makeDurable })
   await lifecycle.stop()
   await data.close()

@@ -237,7 +237,7 @@ export class TestCluster {
       formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })
-    store.unfinished.settler = this.router.locks
+    store.unfinished.lockResolver = this.router.locks
     await store.start(placement, isNew && this.#founders.includes(id))
     machine.running = {
       store,

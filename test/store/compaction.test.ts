@@ -62,7 +62,7 @@ async function flush(
     loop: { stats: { flushSeconds: { observe: () => {} } } },
     replicas: new Map([[GROUP, replica as unknown as Replica]]),
   } as unknown as Store
-  const sender = { holdIndex: () => Number.POSITIVE_INFINITY } as unknown as SnapshotSender
+  const sender = { retainIndex: () => Number.POSITIVE_INFINITY } as unknown as SnapshotSender
   await new Maintenance(store, sender).stop(true)
   return replicaLog
 }

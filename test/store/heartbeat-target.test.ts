@@ -36,10 +36,10 @@ function believing(dead?: string): {
     damaged: new Map(),
     snapshots: { sending: 0, receiving: 0 },
     settings: { config: { version: 0, settings: {} } },
-    fence: { ask: () => {} },
+    fence: { requestIfNeeded: () => {} },
     formats: { report: undefined, answered: () => {} },
     time: new ClusterClock(clock),
-    readiness: { heard: () => {} },
+    readiness: { recordResponse: () => {} },
     disk: { figures: undefined },
     map: {
       map: { version: 1, placement: undefined, stores: [{ id: 's1', incarnation: 'i' }] },

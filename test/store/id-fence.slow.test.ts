@@ -85,13 +85,13 @@ test('the fence is requested until granted, separates old from new ids, and surv
   const { fence, asked, damage } = asking([UNKNOWN, 7], answers, log)
   assert.match(fence.lossOf(1_000_000) ?? '', /no readable batch/, 'without a fence, every id is affected')
   for (const driver of ['s2', 's3']) {
-    fence.ask(driver)
+    fence.requestIfNeeded(driver)
     assert.deepEqual(losses(fence, [1_000_000]), [true])
   }
-  fence.ask('s1')
+  fence.requestIfNeeded('s1')
   assert.deepEqual(losses(fence, [39, 40, 41]), [true, true, false])
   assert.match(fence.lossOf(40) ?? '', /\b40\b/)
-  fence.ask('s2')
+  fence.requestIfNeeded('s2')
   assert.deepEqual(asked, ['s2', 's3', 'itself'])
   assert.deepEqual([...damage.keys()], [7], 'new replicas are unaffected')
 
@@ -107,7 +107,7 @@ test('the fence is requested until granted, separates old from new ids, and surv
   assert(!damagedGroups(next).includes(UNKNOWN))
   const again = asking([], [], next)
   assert.deepEqual(losses(again.fence, [40, 41]), [true, false])
-  again.fence.ask('s2')
+  again.fence.requestIfNeeded('s2')
   assert.deepEqual(again.asked, [])
 
   // New corruption invalidates the fence.
@@ -116,7 +116,7 @@ test('the fence is requested until granted, separates old from new ids, and surv
   assert(damagedGroups(third).includes(UNKNOWN))
   const anew = asking([UNKNOWN], [{ kind: 'allocate-ids', first: 90 }], third)
   assert.deepEqual(losses(anew.fence, [41, 91]), [true, true])
-  anew.fence.ask('s3')
+  anew.fence.requestIfNeeded('s3')
   assert.deepEqual(losses(anew.fence, [41, 90, 91]), [true, true, false])
 })
 
@@ -135,11 +135,11 @@ test('a duplicate response, or one during shutdown, is ignored', async () => {
     },
   }
   const fence = new IdFence(host, () => damaged.delete(UNKNOWN))
-  fence.ask('s1')
+  fence.requestIfNeeded('s1')
   answer({ kind: 'allocate-ids', first: 40 })
   assert(damagedGroups(log).includes(UNKNOWN) && damaged.has(UNKNOWN))
   host.state = 'running'
-  fence.ask('s1')
+  fence.requestIfNeeded('s1')
   answer({ kind: 'allocate-ids', first: 41 })
   answer({ kind: 'allocate-ids', first: 42 })
   assert.deepEqual(losses(fence, [41, 42]), [true, false])
@@ -148,7 +148,7 @@ test('a duplicate response, or one during shutdown, is ignored', async () => {
 test('no fence is requested if the log is intact or all corruption is attributed', () => {
   for (const damaged of [[], [7]]) {
     const { fence, asked } = asking(damaged, [{ kind: 'allocate-ids', first: 40 }], openLog(memoryFiles(1)))
-    fence.ask('s2')
+    fence.requestIfNeeded('s2')
     assert.deepEqual(asked, [])
     assert.equal(fence.lossOf(1), undefined)
   }
@@ -177,7 +177,7 @@ test('a replica without a log is created only if its id is above the fence', asy
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,
     fence: { lossOf },
-    gone: () => {},
+    onRemoved: () => {},
     wake: () => {},
     isStopping: () => false,
   })

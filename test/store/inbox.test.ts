@@ -18,7 +18,7 @@ function heard(known: string | undefined, incarnation: string): number {
   const options = {
     map: { map: { stores, shards: [] } },
     logger: silentLogger,
-    liveness: { heard() {} },
+    liveness: { recordTraffic() {} },
     replicas: new Map([[GROUP, replica]]),
     receive: () => count++,
   } as unknown as InboxOptions

@@ -129,8 +129,8 @@ test('corruption found during compaction stops that replica, and other logs are 
     stats: { flushSeconds: { observe: () => {} } },
     contain: (replica: Replica, error: unknown) => contained.push(replica.group, error),
   })
-  const holdIndex = (): number => Number.MAX_SAFE_INTEGER
-  const maintenance = new Maintenance(store, { holdIndex } as unknown as SnapshotSender)
+  const retainIndex = (): number => Number.MAX_SAFE_INTEGER
+  const maintenance = new Maintenance(store, { retainIndex } as unknown as SnapshotSender)
   maintenance.start(() => {})
   clock.advance(6_000)
   await settle()

@@ -6,7 +6,7 @@ import { type LockConflict, transactionRecordRow } from '../../src/machine/index
 import { newLockSet } from '../../src/machine/kv/txn/lock-set.ts'
 import { LockTable } from '../../src/machine/kv/txn/lock-table.ts'
 import { encodeTransactionRecord } from '../../src/machine/kv/txn/transaction-record.ts'
-import type { CommittedPart } from '../../src/protocol/index.ts'
+import type { CommittedParticipant } from '../../src/protocol/index.ts'
 import { RecentlyActive } from '../../src/store/turn/recently-active.ts'
 import { OrphanSweeper } from '../../src/store/upkeep/orphan-sweeper.ts'
 
@@ -16,7 +16,7 @@ class Scene {
   nowMs = 0
   readonly rows = new Map<string, Uint8Array>()
   readonly settled: LockConflict[] = []
-  readonly asked: CommittedPart[] = []
+  readonly asked: CommittedParticipant[] = []
   /** Identifies the participants that have been resolved. */
   over: readonly string[] = []
   locks: LockTable | undefined
@@ -44,7 +44,7 @@ class Scene {
         data: { getMany: async (keys: readonly string[]) => keys.map((key) => this.rows.get(key)) },
       },
     } as unknown as ConstructorParameters<typeof OrphanSweeper>[0])
-    this.unfinished.settler = {
+    this.unfinished.lockResolver = {
       settle: (lock) => this.settled.push(lock),
       finished: async (parts) => {
         this.asked.push(...parts)

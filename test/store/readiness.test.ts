@@ -171,7 +171,7 @@ test('a store that is stopping or has a corrupt replica is not ready', async () 
   const { readiness } = alone({ damaged: new Map([[7, 'a torn record']]) })
   assert.deepEqual(readiness.reasons(), ['shard 7 is damaged on this store: a torn record'])
   const damaged = new Map([[7, 'a torn record']])
-  const lonely = alone({ damaged, map: () => EMPTY_MAP, founders: ['s1'] }).readiness.reasons()[0]
+  const lonely = alone({ damaged, map: () => EMPTY_MAP, initialMembers: ['s1'] }).readiness.reasons()[0]
   assert.match(lonely ?? '', /^shard 7 .* a torn record; unless other stores have joined, none has a copy: export/)
 })
 
@@ -209,7 +209,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     map: () => ({ ...EMPTY_MAP, version: 3, stores, shards }) as unknown as ShardMap,
     replicas: new Map([[7, seen as unknown as Replica]]),
     damaged: new Map(),
-    founders: ['s1', 's2', 's3'],
+    initialMembers: ['s1', 's2', 's3'],
     mergedInto: () => undefined,
     refresh: () => {},
     supportedMs: () => support.answeredMs,
@@ -220,7 +220,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
   /** Advances time, with or without responses from peers. */
   const pass = (seconds: number, isHeard: boolean): string[] => {
     for (let step = 0; step < seconds * 20; step++) {
-      if (isHeard) readiness.heard()
+      if (isHeard) readiness.recordResponse()
       clock.advance(50)
     }
     return readiness.reasons()

@@ -121,7 +121,7 @@ test('a recovery interrupted at any step is completed by the next one', async ()
       for (const id of ['s3', 's4', 's5']) cluster.crash(id)
       const lost = ['s3', 's4', 's5']
       const view = await poll('a quorum that is lost', WAIT_MS, async () => {
-        const seen = await cluster.router.admin.surveyLosses(lost)
+        const seen = await cluster.router.admin.inspectLosses(lost)
         return seen.shards.every(({ state }) => state === 'lost') ? seen : undefined
       })
       const step = async (id: string, asked: Parameters<TestCluster['ask']>[1] & { readonly kind: 'recover' }) =>

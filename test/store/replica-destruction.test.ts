@@ -52,7 +52,7 @@ function scene(replicas: readonly Replica[], isSlow = false): Scene {
     },
     log: { destroy: () => {} },
     table,
-    gone: () => {},
+    onRemoved: () => {},
     writeSoon: (written = () => {}) => unwritten.push(written),
   } as unknown as ConstructorParameters<typeof ReplicaDestruction>[0])
   return { destruction, deleted, table, finishDeleting, finishWriting }

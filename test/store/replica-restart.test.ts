@@ -58,7 +58,7 @@ async function revive(stored: Stored): Promise<{ readonly replica: Replica | und
     raft: RAFT_SETTINGS_DEFAULT,
     createMachine,
     fence: { lossOf: () => undefined },
-    gone: () => {},
+    onRemoved: () => {},
     wake: () => {},
     isStopping: () => false,
   })

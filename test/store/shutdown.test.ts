@@ -53,7 +53,7 @@ test('when all stores stop together, none of them takes leadership', async () =>
     const before = await spread(cluster)
     const load = cluster.load('last', ['1', 'a', 'p'])
     await load.succeed(20)
-    await Promise.all(cluster.runningStores().map((store) => store.handOver()))
+    await Promise.all(cluster.runningStores().map((store) => store.drainLeaders()))
     assert.deepEqual(await leaders(cluster), before)
     // Requests are still served.
     await load.succeed(20)
@@ -66,15 +66,15 @@ test('when two stores stop in turn, the third takes over with at most two leader
     const before = await spread(cluster)
     const [first, second, third] = ['s1', 's2', 's3'].map((id) => cluster.store(id))
     assert(first !== undefined && second !== undefined && third !== undefined)
-    await first.handOver()
+    await first.drainLeaders()
     assert.ok([...(await leaders(cluster)).values()].every(({ leader }) => leader !== 's1'))
-    await second.handOver()
+    await second.drainLeaders()
     const after = await leaders(cluster)
     for (const [group, { leader, term }] of after) {
       assert.equal(leader, 's3', `group ${group}`)
       assert.ok(term <= (before.get(group)?.term ?? 0) + 2, `group ${group}: ${before.get(group)?.term} to ${term}`)
     }
-    await third.handOver()
+    await third.drainLeaders()
     assert.deepEqual(await leaders(cluster), after)
   })
 })
@@ -84,7 +84,7 @@ test('a restarted store is immediately eligible for leadership', async () => {
     const load = cluster.load('rolling', ['1', 'a', 'p'])
     await load.succeed(20)
     for (const id of ['s1', 's2', 's3']) {
-      await cluster.store(id).handOver()
+      await cluster.store(id).drainLeaders()
       const others = ['s1', 's2', 's3'].filter((other) => other !== id)
       // This includes the store that stopped first.
       assert.ok([...(await leaders(cluster)).values()].every(({ leader }) => others.includes(leader ?? '')))
@@ -105,7 +105,7 @@ test('leadership cannot be transferred to a stopping store', async () => {
     assert(shard !== undefined)
     const leader = (await cluster.leader(shard.id)).leaderStore ?? ''
     const leaving = ['s1', 's2', 's3'].find((id) => id !== leader) ?? ''
-    await cluster.store(leaving).handOver()
+    await cluster.store(leaving).drainLeaders()
     const reply = await cluster.ask(leader, { kind: 'transfer-leader', shard: shard.id, store: leaving })
     assert.ok(reply.kind === 'error')
     assert.deepEqual([reply.error.code, reply.error.message.includes(leaving)], ['OPERATOR_CONFLICT', true])

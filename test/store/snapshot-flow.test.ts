@@ -226,7 +226,7 @@ test('a replaced transfer is not reported to the core, and the log is retained f
   const begun = (): SnapshotItem[] => wire.sent.flatMap(({ item }) => (item.kind === 'begin' ? [item] : []))
   const [first] = begun()
   assert.ok(first?.kind === 'begin' && first.index === 50, 'the exported state is newer than the requested index')
-  assert.equal(sender.holdIndex(replica), 20)
+  assert.equal(sender.retainIndex(replica), 20)
   sender.start(replica, install(4))
   await pass(wire.clock, 1_000)
   assert.deepEqual([sender.active, cancelled(), replica.reports], [1, 1, []])

@@ -26,8 +26,8 @@ class Hands implements Pick<Clock, 'nowMs' | 'wallMs'> {
 
 /** `one` requests support from `other`, whose response takes `delayMs`. Returns the support epoch. */
 function renew(one: Hands, other: Hands, delayMs = 0): number | undefined {
-  const ask = one.table.ask()
-  const answer = other.table.give('one', ask)
+  const ask = one.table.createRequest()
+  const answer = other.table.grant('one', ask)
   one.pass(delayMs)
   other.pass(delayMs)
   if (answer !== undefined) one.table.answered('other', answer)
@@ -51,7 +51,7 @@ test('a quiescent store wakes only when given or received support expires', () =
   renew(one, other)
   let [given, received] = [0, 0]
   for (let passedMs = 0; passedMs < 5 * SUPPORT_MS; passedMs += 50) {
-    const [isLapsed, isExpired] = [one.table.restMs() === 0, other.table.restMs() === 0]
+    const [isLapsed, isExpired] = [one.table.idleMs() === 0, other.table.idleMs() === 0]
     const [lapsed, expired] = [one.table.takeLapsed(), other.table.takeExpired()]
     const isDue = expired.length + other.table.takeOverdue().length > 0
     assert.deepEqual([isLapsed, isExpired], [lapsed.length > 0, isDue], `after ${passedMs} ms`)
@@ -101,7 +101,7 @@ test('a new instance gets support only after that of the old instance has expire
   assert.equal(renew(next, other), undefined)
   // Traffic from the new instance must not extend the old one's support.
   other.pass(SUPPORT_MS - 1)
-  other.table.heard('one')
+  other.table.recordTraffic('one')
   other.pass(1)
   assert.deepEqual(other.table.takeExpired(), ['one'])
   assert.notEqual(renew(next, other), series)
@@ -114,17 +114,17 @@ test('other traffic extends support by a bounded time', () => {
   while (other.table.takeExpired().length === 0) {
     other.pass(100)
     heardMs += 100
-    other.table.heard('one')
+    other.table.recordTraffic('one')
   }
   assert.equal(heardMs, 700)
 })
 
 test('responses to another instance or to an evicted request are ignored', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const answer = other.table.give('one', one.table.ask())
+  const answer = other.table.grant('one', one.table.createRequest())
   assert(answer !== undefined)
-  assert.equal(one.table.answered('other', { ...answer, life: answer.life + 1 }), false)
-  for (let i = 0; i < 20; i++) one.table.ask()
+  assert.equal(one.table.answered('other', { ...answer, instanceId: answer.instanceId + 1 }), false)
+  for (let i = 0; i < 20; i++) one.table.createRequest()
   assert.equal(one.table.answered('other', answer), false)
   assert.equal(one.table.epochOf('other'), undefined)
 })
@@ -152,7 +152,7 @@ function overdue(): readonly [Hands, Hands] {
   const [one, other] = [new Hands(1), new Hands(2)]
   renew(one, other)
   other.pass(200)
-  other.table.heard('one')
+  other.table.recordTraffic('one')
   assert.deepEqual(other.table.takeOverdue(), [])
   other.pass(150)
   assert.deepEqual([other.table.takeOverdue(), other.table.takeOverdue()], [['one'], []])
@@ -161,8 +161,8 @@ function overdue(): readonly [Hands, Hands] {
 
 test('a store with no subscriber at the broker is supported exactly as long as promised', () => {
   const [, other] = overdue()
-  assert.equal(other.table.gone('one'), true)
-  other.table.heard('one')
+  assert.equal(other.table.markAbsent('one'), true)
+  other.table.recordTraffic('one')
   other.pass(SUPPORT_MS - 350 - 1)
   assert.deepEqual(other.table.takeExpired(), [], 'it may live, and read by its lease')
   other.pass(1)
@@ -173,8 +173,8 @@ test('a new request overrides the broker’s report that the store is gone', () 
   const [one, other] = overdue()
   renew(one, other)
   other.pass(200)
-  other.table.heard('one')
-  assert.equal(other.table.gone('one'), false)
+  other.table.recordTraffic('one')
+  assert.equal(other.table.markAbsent('one'), false)
   other.pass(SUPPORT_MS - 1)
   assert.deepEqual(other.table.takeExpired(), [])
 })
@@ -185,7 +185,7 @@ test('a stalled store extends its peers once, without extending its own lease', 
   const standStill = (): readonly string[] => {
     for (const hands of [one, other]) {
       hands.pass(5_000)
-      hands.table.noteLocalStall()
+      hands.table.onLocalStall()
     }
     assert.equal(one.table.isSupportedBy('other', series), false)
     return [...other.table.takeExpired(), ...one.table.takeLapsed()]
@@ -199,10 +199,10 @@ test('a stalled store extends its peers once, without extending its own lease', 
 test('a stall of the supporter does not extend a store that is gone', () => {
   for (const isKnownBefore of [true, false]) {
     const [, other] = overdue()
-    if (isKnownBefore) other.table.gone('one')
+    if (isKnownBefore) other.table.markAbsent('one')
     other.pass(5_000)
-    other.table.noteLocalStall()
-    other.table.gone('one')
+    other.table.onLocalStall()
+    other.table.markAbsent('one')
     assert.deepEqual(other.table.takeExpired(), ['one'])
   }
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { isStagedRow } from '../../src/base/index.ts'
+import { isIntentRow } from '../../src/base/index.ts'
 import { readState } from '../../src/machine/kv/machine-state.ts'
 import { unseal } from '../../src/storage/integrity/envelope.ts'
 import { dataKeyOf, SIDE_RANGE, stateKey } from '../../src/storage/layout.ts'
@@ -29,7 +29,7 @@ export async function remainsIn(directory: string, shards: readonly number[]): P
       assert(typeof record !== 'string', String(record))
       holders += (readState(record.machine) ?? assert.fail('a state cannot be read')).holds.length
     }
-    return { holders, stagedRows: sideRows.map(dataKeyOf).filter(isStagedRow).length }
+    return { holders, stagedRows: sideRows.map(dataKeyOf).filter(isIntentRow).length }
   } finally {
     await db.close()
   }

@@ -17,20 +17,20 @@ function assemble(...fragments: readonly Fragment[]) {
   const [first, ...rest] = fragments
   assert(first !== undefined)
   assembly.begin(KIND, ID, 500, BODY.length, BODY.subarray(first[0], first[1]), 0)
-  const wholes = rest.flatMap(
+  const messageKinds = rest.flatMap(
     ([offset, end, id = ID, kind = KIND]) => assembly.add(kind, id, offset, BODY.subarray(offset, end), 1) ?? [],
   )
-  return { wholes, budget, assembly }
+  return { messageKinds, budget, assembly }
 }
 
 test('ordered fragments produce the message and release the budget', () => {
   for (const cuts of [[6], [1, 2, 3], [4, 8], [11]]) {
     const bounds = [0, ...cuts, BODY.length]
-    const { wholes, budget } = assemble(...cuts.map((_, i): Fragment => [bounds[i] ?? 0, bounds[i + 1] ?? 0]), [
+    const { messageKinds, budget } = assemble(...cuts.map((_, i): Fragment => [bounds[i] ?? 0, bounds[i + 1] ?? 0]), [
       cuts.at(-1) ?? 0,
       BODY.length,
     ])
-    assert.deepEqual(wholes, [BODY])
+    assert.deepEqual(messageKinds, [BODY])
     assert.deepEqual([budget.bytes, budget.dropped], [0, 0])
   }
 })
@@ -76,8 +76,8 @@ const BROKEN: Readonly<Record<string, readonly Fragment[]>> = {
 
 for (const [what, fragments] of Object.entries(BROKEN)) {
   test(`${what}: the message is dropped and the budget released`, () => {
-    const { wholes, budget, assembly } = assemble(...fragments)
-    assert.deepEqual(wholes, [])
+    const { messageKinds, budget, assembly } = assemble(...fragments)
+    assert.deepEqual(messageKinds, [])
     assert.deepEqual([assembly.isActive, budget.bytes, budget.dropped], [false, 0, 1])
   })
 }

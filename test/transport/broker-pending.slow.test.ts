@@ -27,7 +27,7 @@ function grantedBytes(channel: Channel, peerCount: number): number {
     const stream = peers.streamFrom(`peer-${i}`, channel, 0)
     assert.ok(stream !== undefined)
     assert.ok(stream.receive(1, 1, peers.windowBytes(channel), 0))
-    bytes += stream.tellGrant(peers.windowBytes(channel)) - 1
+    bytes += stream.nextGrant(peers.windowBytes(channel)) - 1
   }
   return bytes
 }

@@ -27,7 +27,7 @@ export function messageRules(suite: Suite): void {
     const [atA, atB] = [new Recorder(), new Recorder()]
     const a = await suite.open('a', atA, { session: 2 ** 52 + 5 })
     await suite.open('b', atB, { session: 2 ** 52 + 7 })
-    for (const to of ['a', 'b', 'nobody']) a.say(to, pattern(20))
+    for (const to of ['a', 'b', 'nobody']) a.announce(to, pattern(20))
     await until('both words', () => atA.words.length === 1 && atB.words.length === 1)
     assertSameBytes(atB.words[0] as Uint8Array, pattern(20), 'word')
     assert.deepEqual([atB.items.length, atB.requests.length], [0, 0])

@@ -60,6 +60,6 @@ test('a replaced instance is admitted again after its replacement is gone', () =
   peer.begin(77, 0)
   peer.begin(78, 100)
   assert.equal(peer.admits(77, admitLater(78, 77), 200), false, 'what was under way')
-  peer.heardMs = 200
+  peer.lastFrameMs = 200
   assert.equal(peer.admits(77, admitLater(78, 77), 5_000), true)
 })

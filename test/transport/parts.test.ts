@@ -111,13 +111,13 @@ describe('frame', () => {
 
   function entriesOf(reader: FrameReader): unknown[] {
     return reader.kinds.slice(0, reader.count).map((kind, i) => {
-      const { wholes, ids, timeouts, places, bodies } = reader
+      const { messageKinds, ids, timeouts, sizesOrOffsets, bodies } = reader
       const body = bodies[i] as Uint8Array
       if (kind === ITEM) return normal([kind, body])
       if (kind === REQUEST_ENTRY) return normal([kind, ids[i], timeouts[i], body])
       if (kind === REPLY) return normal([kind, ids[i], body])
-      if (kind === FRAGMENT_FIRST) return normal([kind, wholes[i], ids[i], timeouts[i], places[i], body])
-      return normal([kind, wholes[i], ids[i], places[i], body])
+      if (kind === FRAGMENT_FIRST) return normal([kind, messageKinds[i], ids[i], timeouts[i], sizesOrOffsets[i], body])
+      return normal([kind, messageKinds[i], ids[i], sizesOrOffsets[i], body])
     })
   }
 

@@ -58,7 +58,7 @@ export class Recorder implements TransportHandlers {
     this.states.push(state)
   }
 
-  onWord(word: Uint8Array): void {
+  onAnnouncement(word: Uint8Array): void {
     this.words.push(word.slice())
   }
 }

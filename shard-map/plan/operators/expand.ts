@@ -217,8 +217,8 @@ export function alignSteps(
     const problem = shardProblem(entry)
     if (problem !== undefined) return problem
     if (hasOnlyVoters(entry.shard)) continue
-    const { id: unfit } = entry.shard
-    return refusePlan('replica-unfit', `shard ${unfit} has non-voting replicas`, {}, unfit)
+    const { id: ineligibility } = entry.shard
+    return refusePlan('replica-unfit', `shard ${ineligibility} has non-voting replicas`, {}, ineligibility)
   }
   for (const store of promote) {
     const problem = replicaProblem(store, moved, settings)

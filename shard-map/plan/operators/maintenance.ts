@@ -35,16 +35,16 @@ export function planUpkeep(
   map: ShardMap,
   kind: UpkeepKind,
   group: ShardId | undefined,
-  lives: (store: StoreId) => boolean,
+  isLive: (store: StoreId) => boolean,
 ): UpkeepPlan {
   const on = group === undefined ? map.stores.map(({ id }) => id) : storesOf(map, group)
   if (on === undefined) return refusePlan('shard-unknown', `there is no shard ${group}`)
   const members = on.filter((id) => isMember(map, id))
-  const living = members.filter(lives)
-  if (living.length === 0) return refusePlan('no-target', 'none of the affected stores is up')
-  const away = members.filter((id) => !living.includes(id))
-  const left = away.length === 0 ? '' : `; skipped unreachable stores: ${away.join(', ')}`
-  const steps = living.map(
+  const liveStores = members.filter(isLive)
+  if (liveStores.length === 0) return refusePlan('no-target', 'none of the affected stores is up')
+  const unreachableStores = members.filter((id) => !liveStores.includes(id))
+  const left = unreachableStores.length === 0 ? '' : `; skipped unreachable stores: ${unreachableStores.join(', ')}`
+  const steps = liveStores.map(
     (store): UpkeepStep =>
       kind === 'compact' && group !== undefined
         ? { what: 'compact-log', store, group }
@@ -63,7 +63,7 @@ function isMember(map: ShardMap, id: StoreId): boolean {
   return state !== undefined && state !== 'registered' && state !== 'gone'
 }
 
-export function upkeepStepToText(step: UpkeepStep): string {
+export function maintenanceStepToText(step: UpkeepStep): string {
   return step.what === 'flush-store'
     ? `flush the applied writes of store ${step.store}`
     : `compact the log of shard ${step.group} on store ${step.store}`

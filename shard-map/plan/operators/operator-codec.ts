@@ -46,7 +46,7 @@ const KINDS = [
   'recommission',
 ] as const satisfies readonly (OperatorKind | StoreOperatorKind)[]
 
-const WHATS = [
+const STEP_KINDS = [
   'add-learner',
   'wait-caught-up',
   'enter-joint',
@@ -117,33 +117,33 @@ export function operatorToPlain(operator: PlannedOperator | StoreOperator): Plai
  * stepToPlain({ what: 'leave-joint', shard: 2 }) // [3, 2]
  */
 export function stepToPlain(step: OperatorStep | StoreStep): Plain {
-  const what = WHATS.indexOf(step.what)
+  const kindCode = STEP_KINDS.indexOf(step.what)
   switch (step.what) {
     case 'add-learner':
-      return [what, step.shard, step.store, step.replicaId ?? null]
+      return [kindCode, step.shard, step.store, step.replicaId ?? null]
     case 'wait-caught-up':
     case 'remove-learner':
-      return [what, step.shard, step.store]
+      return [kindCode, step.shard, step.store]
     case 'enter-joint':
-      return [what, step.shard, step.promote, step.demote]
+      return [kindCode, step.shard, step.promote, step.demote]
     case 'leave-joint':
-      return [what, step.shard]
+      return [kindCode, step.shard]
     case 'transfer-leader':
-      return [what, step.shard, step.to]
+      return [kindCode, step.shard, step.to]
     case 'split':
-      return [what, step.shard, 'keys' in step.at ? step.at.keys : step.at.policy]
+      return [kindCode, step.shard, 'keys' in step.at ? step.at.keys : step.at.policy]
     case 'prepare-merge':
     case 'commit-merge':
     case 'rollback-merge':
-      return [what, step.shard, step.into]
+      return [kindCode, step.shard, step.into]
     case 'give-leaders':
     case 'give-replicas':
     case 'retire':
     case 'take-back':
     case 'flush-store':
-      return [what, step.store]
+      return [kindCode, step.store]
     case 'compact-log':
-      return [what, step.store, step.group]
+      return [kindCode, step.store, step.group]
   }
 }
 
@@ -172,7 +172,7 @@ export function foreignOperator(plain: unknown): string | undefined {
  */
 export function foreignStep(plain: unknown): string | undefined {
   const [what] = Array.isArray(plain) ? (plain as unknown[]) : []
-  return isBeyond(what, WHATS) ? `operator step ${what}` : undefined
+  return isBeyond(what, STEP_KINDS) ? `operator step ${what}` : undefined
 }
 
 /**
@@ -226,11 +226,11 @@ function storeOperatorFromPlain(kind: StoreOperatorKind, plain: readonly unknown
       ? { kind, store: subject, reason, steps }
       : unreadable('a store operator must have a store id')
   }
-  const upkeep = steps.filter(isUpkeepStep)
-  if (upkeep.length < steps.length || !(subject === null || isCount(subject))) {
+  const maintenanceSteps = steps.filter(isMaintenanceStep)
+  if (maintenanceSteps.length < steps.length || !(subject === null || isCount(subject))) {
     return unreadable('the maintenance operator has invalid fields')
   }
-  return { kind, group: subject ?? undefined, reason, steps: upkeep }
+  return { kind, group: subject ?? undefined, reason, steps: maintenanceSteps }
 }
 
 export function shardStepFromPlain(plain: unknown): OperatorStep | Unreadable {
@@ -239,7 +239,7 @@ export function shardStepFromPlain(plain: unknown): OperatorStep | Unreadable {
   return 'shard' in step ? step : unreadable('a shard operator must not contain a store step')
 }
 
-function isUpkeepStep(step: StoreStep): step is UpkeepStep {
+function isMaintenanceStep(step: StoreStep): step is UpkeepStep {
   return step.what === 'flush-store' || step.what === 'compact-log'
 }
 
@@ -257,14 +257,14 @@ function storeStepFromPlain(plain: unknown): StoreStep | Unreadable {
  */
 export function stepFromPlain(plain: unknown): OperatorStep | StoreStep | Unreadable {
   if (!Array.isArray(plain)) return unreadable('a step must be an array')
-  const what = WHATS[plain[0] as number]
+  const what = STEP_KINDS[plain[0] as number]
   if (what === undefined) return unreadable(`unknown step ${shown(plain[0])}`)
   const [, subject, first, second] = plain as unknown[]
   return readAnyStep(what, subject, first, second) ?? unreadable(`the ${what} step has invalid fields`)
 }
 
 function readAnyStep(
-  what: (typeof WHATS)[number],
+  what: (typeof STEP_KINDS)[number],
   subject: unknown,
   first: unknown,
   second: unknown,
@@ -353,8 +353,8 @@ function readAll<T extends object>(plain: unknown, read: (item: unknown) => T | 
   return items
 }
 
-function isBeyond(place: unknown, list: readonly unknown[]): place is number {
-  return isCount(place) && place >= list.length
+function isBeyond(index: unknown, list: readonly unknown[]): index is number {
+  return isCount(index) && index >= list.length
 }
 
 function firstOf<T>(items: readonly unknown[], find: (item: unknown) => T | undefined): T | undefined {

@@ -5,7 +5,7 @@
  */
 import { shardsOnStore, storeById } from '../../map.ts'
 import type { ShardMap, StoreId, StoreInfo } from '../../types.ts'
-import { type UpkeepKind, type UpkeepOperator, type UpkeepStep, upkeepStepToText } from './maintenance.ts'
+import { maintenanceStepToText, type UpkeepKind, type UpkeepOperator, type UpkeepStep } from './maintenance.ts'
 import { type PlannedOperator, type PlanRefusal, refusePlan } from './operator.ts'
 
 type LeavingKind = 'drain' | 'decommission'
@@ -151,6 +151,6 @@ export function storeStepToText(step: StoreStep): string {
       return `return store ${step.store} to service`
     case 'flush-store':
     case 'compact-log':
-      return upkeepStepToText(step)
+      return maintenanceStepToText(step)
   }
 }

@@ -8,14 +8,14 @@ import type { StoreId } from '../../types.ts'
 import type { OperatorStep, PlannedOperator } from './operator.ts'
 
 /**
- * Returns the rollback steps for an operator whose first `begun` steps were started. During rollback, `remove-learner`
- * counts as complete if that replica is a voter.
+ * Returns the rollback steps for an operator whose first `startedCount` steps were started. During rollback,
+ * `remove-learner` counts as complete if that replica is a voter.
  *
  * @example
  * const rollback = undoSteps(operator, failedStepIndex + 1)
  */
-export function undoSteps(operator: PlannedOperator, begun: number): readonly OperatorStep[] {
-  const done = operator.steps.slice(0, begun)
+export function undoSteps(operator: PlannedOperator, startedCount: number): readonly OperatorStep[] {
+  const done = operator.steps.slice(0, startedCount)
   const stopped = done.find((step) => step.what === 'prepare-merge')
   if (stopped?.what === 'prepare-merge') return [{ ...stopped, what: 'rollback-merge' }]
   const steps: OperatorStep[] = []

@@ -64,12 +64,12 @@ export class LoadBalance {
 
   /** Returns the hot stores for this round, hottest first. Stores that only recently became hot come last. */
   hottest(dimension: HeatDimension): readonly IndexedStore[] {
-    const lasted = (store: IndexedStore): number => Number(this.#planning.hasHeatLasted(store))
+    const sustainedRank = (store: IndexedStore): number => Number(this.#planning.hasHeatLasted(store))
     return [...this.#planning.index.stores()]
       .filter((store) => isAccepting(store) && this.isHot(store, dimension))
       .sort(
         (a, b) =>
-          lasted(b) - lasted(a) ||
+          sustainedRank(b) - sustainedRank(a) ||
           this.#heat.excess(b, dimension) - this.#heat.excess(a, dimension) ||
           (a.id < b.id ? -1 : 1),
       )
@@ -101,12 +101,12 @@ export class LoadBalance {
     let refusal: PlanRefusal | undefined
     // Try leadership transfers before replica moves. For each, prefer targets that stay well below their threshold, so
     // that the load need not move again, then accept any target that is clearly less loaded than the source.
-    const rooms = [this.#coolRooms(dimension), this.#relativeRooms(dimension, store)]
+    const headrooms = [this.#coolHeadroom(dimension), this.#relativeHeadroom(dimension, store)]
     for (const cool of dimension === 'ops' ? [planTransfer, planMove] : [planMove]) {
-      for (const room of rooms) {
+      for (const headroom of headrooms) {
         for (const entry of shards) {
           const move = { ...numbers, shard: entry[dimension] }
-          const plan = cool({ planning, heat, entry, from: store, dimension, room, numbers: move })
+          const plan = cool({ planning, heat, entry, from: store, dimension, headroom, numbers: move })
           if (plan?.ok) return plan
           refusal ??= plan
         }
@@ -130,30 +130,30 @@ export class LoadBalance {
 
   #candidates(store: IndexedStore, dimension: HeatDimension, excess: number): readonly IndexedShard[] {
     const before = this.#cachedCandidates
-    const isAgain = before?.of === store && before.by === dimension
-    const shards = isAgain
+    const isCached = before?.of === store && before.by === dimension
+    const shards = isCached
       ? reorderCandidates(before.shards, dimension, excess)
       : hotShardCandidates(store, dimension, excess, this.#planning.round)
-    if (!isAgain) this.#cachedCandidates = { of: store, by: dimension, shards }
+    if (!isCached) this.#cachedCandidates = { of: store, by: dimension, shards }
     return shards
   }
 
-  #coolRooms(dimension: HeatDimension): Headroom {
+  #coolHeadroom(dimension: HeatDimension): Headroom {
     const of = (to: IndexedStore): number => this.#heat.headroom(to, dimension)
     return { of, ...lazily(() => this.#free(dimension)) }
   }
 
-  #relativeRooms(dimension: HeatDimension, from: IndexedStore): Headroom {
+  #relativeHeadroom(dimension: HeatDimension, from: IndexedStore): Headroom {
     const of = (to: IndexedStore): number => this.#heat.relativeHeadroom(to, dimension, from)
-    const roomiest = (): readonly IndexedStore[] => {
-      const rooms: { readonly store: IndexedStore; readonly room: number }[] = []
+    const byHeadroom = (): readonly IndexedStore[] => {
+      const headrooms: { readonly store: IndexedStore; readonly headroom: number }[] = []
       for (const store of this.#free(dimension)) {
-        const room = of(store)
-        if (room > 0) rooms.push({ store, room })
+        const headroom = of(store)
+        if (headroom > 0) headrooms.push({ store, headroom })
       }
-      return rooms.sort((a, b) => b.room - a.room).map(({ store }) => store)
+      return headrooms.sort((a, b) => b.headroom - a.headroom).map(({ store }) => store)
     }
-    return { of, ...lazily(roomiest) }
+    return { of, ...lazily(byHeadroom) }
   }
 
   /** Stores below their operator limits, by descending headroom. */
@@ -171,16 +171,16 @@ export class LoadBalance {
 interface Headroom {
   readonly of: (to: IndexedStore) => number
   /** Stores that can receive a replica within their operator limits, by descending headroom. */
-  readonly roomiest: () => readonly IndexedStore[]
+  readonly byHeadroom: () => readonly IndexedStore[]
 }
 
 /** Builds the list lazily, because many searches finish without it. */
-function lazily(list: () => readonly IndexedStore[]): Pick<Headroom, 'roomiest'> {
-  let made: readonly IndexedStore[] | undefined
+function lazily(list: () => readonly IndexedStore[]): Pick<Headroom, 'byHeadroom'> {
+  let cached: readonly IndexedStore[] | undefined
   return {
-    roomiest: () => {
-      made ??= list()
-      return made
+    byHeadroom: () => {
+      cached ??= list()
+      return cached
     },
   }
 }
@@ -191,21 +191,21 @@ interface MoveCandidate {
   readonly entry: IndexedShard
   readonly from: IndexedStore
   readonly dimension: HeatDimension
-  readonly room: Headroom
+  readonly headroom: Headroom
   readonly numbers: Numbers
 }
 
-function planTransfer({ planning, entry, from, room, numbers }: MoveCandidate): Plan | undefined {
+function planTransfer({ planning, entry, from, headroom, numbers }: MoveCandidate): Plan | undefined {
   if (isInCooldown(entry, 'leader', planning.nowMs, planning.settings)) return undefined
   let best: IndexedStore | undefined
   for (const store of entry.stores) {
     if (
       !canTakeLeader(store, entry, planning.settings) ||
       hasWorseDisk(store, entry, planning.settings) ||
-      room.of(store) < entry.ops
+      headroom.of(store) < entry.ops
     )
       continue
-    if (best === undefined || room.of(store) > room.of(best)) best = store
+    if (best === undefined || headroom.of(store) > headroom.of(best)) best = store
   }
   if (best === undefined) return undefined
   const reason = `store ${from.id} serves more than its share of requests, and ${best.id} has spare capacity`
@@ -216,7 +216,7 @@ function planTransfer({ planning, entry, from, room, numbers }: MoveCandidate): 
   })
 }
 
-function planMove({ planning, heat, entry, from, dimension, room, numbers }: MoveCandidate): Plan {
+function planMove({ planning, heat, entry, from, dimension, headroom, numbers }: MoveCandidate): Plan {
   const { settings } = planning
   const limit = balancingLimit(planning.index) ?? sourceLimit(from, settings)
   if (limit !== undefined) return limit
@@ -228,8 +228,8 @@ function planMove({ planning, heat, entry, from, dimension, room, numbers }: Mov
   const sharingMax = sharingOf(entry.stores) - sharingOf(staying)
   const moves = { leader: isLeader && dimension !== 'ops', replica: dimension !== 'writes' }
   let best: IndexedStore | undefined
-  for (const store of room.roomiest()) {
-    if (room.of(store) < entry[dimension]) break
+  for (const store of headroom.byHeadroom()) {
+    if (headroom.of(store) < entry[dimension]) break
     if (!canTakeReplica(store, entry, settings) || sharingWith(store, staying) > sharingMax) continue
     if (!heat.allows(store, entry, moves)) continue
     best = store

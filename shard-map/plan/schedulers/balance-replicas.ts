@@ -5,7 +5,7 @@
  * balancing converges. No move worsens isolation or makes a store hot.
  */
 
-import { canTakeReplica, sourceLimit, takesPartInBalancing } from '../eligibility.ts'
+import { canTakeReplica, participatesInBalancing, sourceLimit } from '../eligibility.ts'
 import { Heat } from '../heat.ts'
 import { replicaIdeals } from '../ideals.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown, isMovable } from '../index-entries.ts'
@@ -98,7 +98,7 @@ export class ReplicaBalance {
     this.#goals = { replicas: goalsOf(planning, 'replicas'), bytes: goalsOf(planning, 'bytes') }
     // Include stores of weight 0: their ideal is zero, so all their replicas are moved away.
     const stores = [...planning.index.stores()].filter(
-      (store) => takesPartInBalancing(store, settings) || (isUp(store) && store.statistics.weight <= 0),
+      (store) => participatesInBalancing(store, settings) || (isUp(store) && store.statistics.weight <= 0),
     )
     this.#orders = {
       replicas: planning.order(stores, (store) => this.#relative(store, 'replicas')),
@@ -267,9 +267,9 @@ export class ReplicaBalance {
       idealTo: this.#goal(to, amount).ideal,
       bytes: entry.statistics.bytes,
     }
-    const what = amount === 'replicas' ? 'replicas' : 'bytes'
+    const unit = amount === 'replicas' ? 'replicas' : 'bytes'
     const reason =
-      `${from.planned[amount]} ${what} on ${from.id} and ${to.planned[amount]} on ${to.id}, ` +
+      `${from.planned[amount]} ${unit} on ${from.id} and ${to.planned[amount]} on ${to.id}, ` +
       `but their ideal shares are ${Math.round(numbers.idealFrom)} and ${Math.round(numbers.idealTo)}`
     return replaceVoter(entry, from, to, this.#planning.settings, { scheduler: SCHEDULER, reason, numbers })
   }

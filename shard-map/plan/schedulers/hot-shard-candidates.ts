@@ -64,8 +64,8 @@ class Best {
     // The comparison is cheaper than `isMovable` and rejects most shards.
     if ((last !== undefined && this.#compare(entry, last) >= 0) || !isMovable(entry)) return
     if (last !== undefined) found.pop()
-    let place = found.length
-    while (place > 0 && this.#compare(entry, found[place - 1] as IndexedShard) < 0) place--
-    found.splice(place, 0, entry)
+    let index = found.length
+    while (index > 0 && this.#compare(entry, found[index - 1] as IndexedShard) < 0) index--
+    found.splice(index, 0, entry)
   }
 }

@@ -64,11 +64,11 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
     const rationale = { scheduler: SCHEDULER, reason, numbers: { ...numbers, bytes: entry.statistics.bytes } } as const
     return replaceVoter(entry, from, target.store, settings, rationale)
   }
-  const why =
+  const cause =
     shards.length === 0
       ? 'none of its movable shards is large enough to help'
       : 'no other store has room for its shards without worsening isolation'
-  return refusePlan('no-target', `the disk of store ${from.id} is nearly full, and ${why}`, numbers)
+  return refusePlan('no-target', `the disk of store ${from.id} is nearly full, and ${cause}`, numbers)
 }
 
 /** Candidates by descending size. Ties prefer followers, which need no leadership transfer. */

@@ -58,9 +58,9 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   // The membership of a frozen shard cannot change, so unfreeze it first.
   if (stoppedFor !== undefined) {
     const reason = `it is frozen for an abandoned merge into shard ${stoppedFor}`
-    return rollBackOrphanedMerge(entry, planning.index.shard(stoppedFor), stoppedFor, because(reason))
+    return rollBackOrphanedMerge(entry, planning.index.shard(stoppedFor), stoppedFor, rationaleFor(reason))
   }
-  if (isJoint(shard)) return leaveJoint(entry, because('a membership change was left unfinished'))
+  if (isJoint(shard)) return leaveJoint(entry, rationaleFor('a membership change was left unfinished'))
   const leftOver = leftOverLearner(entry)
   const voters = stores.filter((_, i) => shard.replicas[i]?.role === 'voter')
   const failing = voters.filter((store) => isFailing(entry, store))
@@ -98,14 +98,14 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
     return addVoter(entry, target.store, planning.settings, { scheduler: SCHEDULER, reason, numbers })
   }
   const silent = voters.find((store) => store.statistics.liveness !== 'up')
-  const but =
+  const caveat =
     silent === undefined
       ? ''
       : `; the one on unreachable store ${silent.id} will be replaced once that store is marked down`
-  return refusePlan('nothing-to-do', `shard ${shard.id} has its ${replicas} voters${but}`, numbers)
+  return refusePlan('nothing-to-do', `shard ${shard.id} has its ${replicas} voters${caveat}`, numbers)
 }
 
-function because(reason: string): Rationale {
+function rationaleFor(reason: string): Rationale {
   return { scheduler: SCHEDULER, reason, numbers: {} }
 }
 
@@ -123,8 +123,8 @@ function mayRemoveFirst({ statistics }: IndexedShard, store: IndexedStore): bool
 
 function lossOf({ statistics }: IndexedShard, store: IndexedStore): string {
   if (isLost(store)) return `store ${store.id} is ${store.statistics.state === 'gone' ? 'gone' : 'down'}`
-  const isCertain = statistics.lostReplicas.includes(store.id)
-  return `the replica on store ${store.id} ${isCertain ? 'is lost although the store is up' : 'does not respond to its leader'}`
+  const isConfirmedLost = statistics.lostReplicas.includes(store.id)
+  return `the replica on store ${store.id} ${isConfirmedLost ? 'is lost although the store is up' : 'does not respond to its leader'}`
 }
 
 /** Finds a learner that has failed or was not requested manually. */
@@ -141,9 +141,9 @@ function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boole
   const reason = `the learner on store ${learner.id} is left over from an unfinished change`
   const { pendingReplicas } = entry.statistics
   if (isNeeded && !isFailing(entry, learner) && !pendingReplicas.includes(learner.id)) {
-    return promoteLearner(entry, learner, because(`${reason}, and a voter is missing`))
+    return promoteLearner(entry, learner, rationaleFor(`${reason}, and a voter is missing`))
   }
-  return dropLearner(entry, learner, because(reason))
+  return dropLearner(entry, learner, rationaleFor(reason))
 }
 
 /** Removes the most dispensable of `voters`. The leader can be removed only if it has a successor. */

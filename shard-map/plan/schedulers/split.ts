@@ -60,7 +60,7 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
   }
   const middle = middleOfLoad(shard, statistics.keySamples, settings)
   if (!middle.ok) return { ...middle, numbers: { ...numbers, ...middle.numbers } }
-  const share = sparedShare(planning, entry)
+  const share = exemptShare(planning, entry)
   if (share !== undefined) {
     const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests, so a split would not improve balance`
     return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
@@ -75,7 +75,7 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
 }
 
 /** If the shard is exempt from a load split, returns its fraction of its leader store's ideal load. */
-function sparedShare(planning: Planning, { leader, ops }: IndexedShard): number | undefined {
+function exemptShare(planning: Planning, { leader, ops }: IndexedShard): number | undefined {
   const { sparedStoreShare } = planning.settings.split
   if (sparedStoreShare === undefined || leader === undefined) return undefined
   const share = ops / planning.heat.ideal(leader, 'ops')
@@ -139,8 +139,8 @@ export function middleOfLoad(shard: Shard, samples: readonly KeySample[], settin
   let best: { readonly key: Key; readonly leftShare: number } | undefined
   for (const [i, { key, hits }] of sorted.entries()) {
     const leftShare = left / total
-    const isFirstOfItsKey = sorted[i - 1]?.key !== key
-    if (isFirstOfItsKey && key > shard.start && left > 0) {
+    const isFirstForKey = sorted[i - 1]?.key !== key
+    if (isFirstForKey && key > shard.start && left > 0) {
       if (best === undefined || Math.abs(leftShare - 0.5) < Math.abs(best.leftShare - 0.5)) best = { key, leftShare }
     }
     left += hits

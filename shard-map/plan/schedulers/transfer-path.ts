@@ -28,17 +28,19 @@ const EXPANDED_MAX = 12
 
 /** Returns a shortest path, starting at the source, or undefined if none is found within the limits. */
 export function shortestPath(search: PathSearch): readonly Transfer[] | undefined {
-  const begins: Side = { reachedBy: new Map([[search.source, undefined]]), frontier: [search.source], expanded: 0 }
-  const ends: Side = {
-    reachedBy: new Map(search.targets.map((taker) => [taker, undefined])),
+  const forward: Side = { reachedBy: new Map([[search.source, undefined]]), frontier: [search.source], expanded: 0 }
+  const backward: Side = {
+    reachedBy: new Map(search.targets.map((recipient) => [recipient, undefined])),
     frontier: search.targets,
     expanded: 0,
   }
   for (let hops = 0; hops < HOPS_MAX; hops++) {
     const isForwards = hops % 2 === 0
-    const met = isForwards ? expand(begins, ends, search.outOf, headOf) : expand(ends, begins, search.into, tailOf)
-    if (met === undefined) continue
-    return [...pathTo(met, begins, tailOf).reverse(), ...pathTo(met, ends, headOf)]
+    const meetingPoint = isForwards
+      ? expand(forward, backward, search.outOf, headOf)
+      : expand(backward, forward, search.into, tailOf)
+    if (meetingPoint === undefined) continue
+    return [...pathTo(meetingPoint, forward, tailOf).reverse(), ...pathTo(meetingPoint, backward, headOf)]
   }
   return undefined
 }

@@ -17,7 +17,7 @@ export class Failure extends Error {
   }
 }
 
-export interface Ask {
+export interface RequestOptions {
   readonly method?: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
   /** A JSON request body. */
   readonly json?: unknown
@@ -44,13 +44,13 @@ export class Client {
   }
 
   /** Returns the parsed body. All methods reject with Failure. */
-  async json<Shape>(path: string, ask: Ask = {}): Promise<Shape> {
-    const answer = await this.send(path, ask)
+  async json<Shape>(path: string, options: RequestOptions = {}): Promise<Shape> {
+    const answer = await this.send(path, options)
     return (answer.status === 204 ? undefined : await whole(answer.json())) as Shape
   }
 
-  async text(path: string, ask: Ask = {}): Promise<string> {
-    return whole((await this.send(path, ask)).text())
+  async text(path: string, options: RequestOptions = {}): Promise<string> {
+    return whole((await this.send(path, options)).text())
   }
 
   async bytes(path: string): Promise<{ readonly answer: Response; readonly bytes: Uint8Array<ArrayBuffer> }> {
@@ -59,20 +59,20 @@ export class Client {
   }
 
   /** Returns a successful response with an unread body. Passing a signal disables the default timeout. */
-  async send(path: string, ask: Ask = {}): Promise<Response> {
+  async send(path: string, options: RequestOptions = {}): Promise<Response> {
     const { token } = this.#credentials
-    const headers: Record<string, string> = { Accept: 'application/json', ...ask.headers }
+    const headers: Record<string, string> = { Accept: 'application/json', ...options.headers }
     if (token !== undefined) headers.Authorization = `Bearer ${token}`
-    const body = ask.bytes ?? (ask.json === undefined ? undefined : JSON.stringify(ask.json))
+    const body = options.bytes ?? (options.json === undefined ? undefined : JSON.stringify(options.json))
     let answer: Response
     try {
       answer = await fetch(path, {
-        method: ask.method ?? 'GET',
+        method: options.method ?? 'GET',
         headers,
         // An application that mounts the console may authenticate it with cookies or HTTP Basic.
         credentials: 'same-origin',
         ...(body === undefined ? {} : { body }),
-        signal: ask.signal ?? AbortSignal.timeout(REQUEST_MS_MAX),
+        signal: options.signal ?? AbortSignal.timeout(REQUEST_MS_MAX),
       })
     } catch (error) {
       // A network error, a timeout or an abort.

@@ -6,14 +6,15 @@ import type { History } from './shapes.ts'
 const SINCE = '10m'
 
 /** If no history is available, the sparklines start empty. */
-export async function beginCurves({ client, readings, redraw }: Context): Promise<void> {
-  readings.hasBegun = true
-  const ask = (query: string): Promise<History> => client.json<History>(`admin/history?since=${SINCE}&${query}`)
+export async function backfillCurves({ client, readings, redraw }: Context): Promise<void> {
+  readings.isBackfillRequested = true
+  const fetchHistory = (query: string): Promise<History> =>
+    client.json<History>(`admin/history?since=${SINCE}&${query}`)
   try {
     const { store } = await client.json<{ readonly store: string }>('version')
     const [all, own] = await Promise.all([
-      ask('figures=reads,proposals'),
-      ask(`figures=read_p99,write_p99&store=${encodeURIComponent(store)}`),
+      fetchHistory('figures=reads,proposals'),
+      fetchHistory(`figures=read_p99,write_p99&store=${encodeURIComponent(store)}`),
     ])
     readings.begin('reads', joined(all, ['reads'], sum))
     readings.begin('writes', joined(all, ['proposals'], sum))

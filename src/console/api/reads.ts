@@ -2,8 +2,8 @@
 import { asFailure, type Client, type Failure } from './client.ts'
 
 /** Why a stale read was needed, and its maximum age if the replica knows it. */
-export interface Old {
-  readonly why: Failure
+export interface Staleness {
+  readonly failure: Failure
   readonly seconds: number | undefined
 }
 
@@ -17,18 +17,18 @@ export async function readData(
   client: Client,
   path: string,
   accept = 'application/json',
-): Promise<{ readonly answer: Response; readonly old: Old | undefined }> {
+): Promise<{ readonly answer: Response; readonly old: Staleness | undefined }> {
   const headers = { Accept: accept }
   try {
     const answer = await client.send(path, { headers: { ...headers, 'Flotilla-Timeout-Ms': String(LEADER_MS) } })
     return { answer, old: undefined }
   } catch (error) {
-    const why = asFailure(error)
-    if (why.status !== 503 && why.status !== 504) throw why
+    const failure = asFailure(error)
+    if (failure.status !== 503 && failure.status !== 504) throw failure
     const stalePath = `${path}${path.includes('?') ? '&' : '?'}consistency=stale`
     // If the stale read also fails, the original error is more informative.
-    const answer = await client.send(stalePath, { headers }).catch(() => Promise.reject(why))
+    const answer = await client.send(stalePath, { headers }).catch(() => Promise.reject(failure))
     const staleMs = Number(answer.headers.get('Flotilla-Staleness-Ms') ?? STALE_MS_UNKNOWN)
-    return { answer, old: { why, seconds: staleMs < STALE_MS_UNKNOWN ? staleMs / 1000 : undefined } }
+    return { answer, old: { failure, seconds: staleMs < STALE_MS_UNKNOWN ? staleMs / 1000 : undefined } }
   }
 }

@@ -5,12 +5,12 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Painter } from '../dom/patch.ts'
 import { span } from '../parts/format.ts'
 import type { World } from '../world.ts'
-import { Answers } from './answers.ts'
+import { ResponseCache } from './answers.ts'
 import { clusterState } from './cluster-state.ts'
 import { Dialogs } from './dialogs.ts'
 import { Loaded } from './loaded.ts'
 import type { Context, OpenPage, Page } from './page.ts'
-import { Pulse } from './pulse.ts'
+import { RefreshScheduler } from './pulse.ts'
 import { Readings } from './readings.ts'
 import { link, routeOf } from './route.ts'
 import { Session } from './session.ts'
@@ -30,7 +30,7 @@ export interface Section {
   readonly openItem?: OpenPage
 }
 
-const TELL_MS = 3_000
+const TOAST_MS = 3_000
 
 export class Frame {
   readonly #world: World
@@ -40,15 +40,15 @@ export class Frame {
   readonly #session: Session
   readonly #dialogs: Dialogs
   #status: Loaded<Status>
-  #answers = new Answers()
+  #responses = new ResponseCache()
   readonly #shortcuts: Shortcuts
-  #pulse: Pulse | undefined
+  #refreshScheduler: RefreshScheduler | undefined
   #page: Page | undefined
   #view = ''
   #shownHash = ''
   #isMenuOpen = false
-  #told: string | undefined
-  #cancelTold: (() => void) | undefined
+  #toast: string | undefined
+  #cancelToast: (() => void) | undefined
   #willDraw = false
 
   constructor(root: Element, world: World, sections: readonly Section[]) {
@@ -59,42 +59,42 @@ export class Frame {
     this.#dialogs = new Dialogs(redraw)
     this.#session = new Session(world, this.#dialogs, () => {
       // Discard cached responses, which the new token may not be allowed to see.
-      this.#answers = new Answers()
+      this.#responses = new ResponseCache()
       this.#status = this.#newStatus()
       this.#begin()
     })
     const client = new Client(this.#session)
-    const answers = (): Answers => this.#answers
+    const answers = (): ResponseCache => this.#responses
     this.#context = {
       client,
       world,
       dialogs: this.#dialogs,
       readings: new Readings(),
-      get answers() {
+      get responses() {
         return answers()
       },
       endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,
-      go: (target) => {
+      navigate: (target) => {
         location.hash = target
       },
       rename: (target) => {
         this.#shownHash = target
         history.replaceState(null, '', target)
       },
-      tell: (words) => this.#tell(words),
+      showToast: (text) => this.#showToast(text),
     }
     this.#status = this.#newStatus()
     this.#shortcuts = new Shortcuts({
       goTo: new Map(
         sections.flatMap(({ shortcut, view }) =>
-          shortcut === undefined ? [] : [[shortcut, () => this.#context.go(link(view))] as const],
+          shortcut === undefined ? [] : [[shortcut, () => this.#context.navigate(link(view))] as const],
         ),
       ),
       keys: new Map([
         ['?', () => this.#dialogs.show(helpDialog(sections))],
-        ['t', () => this.#tell(`Colours: ${nextTheme(world)}`)],
-        ['r', () => this.#pulse?.soon(0)],
+        ['t', () => this.#showToast(`Colours: ${nextTheme(world)}`)],
+        ['r', () => this.#refreshScheduler?.refreshWithin(0)],
       ]),
       areOff: () => !this.#dialogs.isEmpty,
     })
@@ -122,9 +122,9 @@ export class Frame {
 
   /** Reopens the page and restarts refreshing with the current token. */
   #begin(): void {
-    this.#pulse?.stop()
+    this.#refreshScheduler?.stop()
     this.#open()
-    this.#pulse = new Pulse(
+    this.#refreshScheduler = new RefreshScheduler(
       this.#context.client,
       this.#world,
       () => this.#refresh(),
@@ -152,7 +152,7 @@ export class Frame {
     const route = routeOf(location.hash)
     const section = this.#sections.find(({ view }) => view === route.view)
     this.#view = section?.view ?? 'nowhere'
-    if (section === undefined) this.#page = lostPage()
+    if (section === undefined) this.#page = notFoundPage()
     else if (route.item !== '' && section.openItem !== undefined) this.#page = section.openItem(this.#context, route)
     else this.#page = section.open(this.#context, route)
     document.title = `${this.#page.title} · Flotilla`
@@ -160,11 +160,11 @@ export class Frame {
     this.redraw()
   }
 
-  #tell(words: string): void {
-    this.#told = words
-    this.#cancelTold?.()
-    this.#cancelTold = this.#world.after(TELL_MS, () => {
-      this.#told = undefined
+  #showToast(text: string): void {
+    this.#toast = text
+    this.#cancelToast?.()
+    this.#cancelToast = this.#world.after(TOAST_MS, () => {
+      this.#toast = undefined
       this.redraw()
     })
     this.redraw()
@@ -175,7 +175,7 @@ export class Frame {
       h('a.skip', { href: '#content', onclick: (event: Event) => this.#skip(event) }, 'Skip to content'),
       h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1' }, this.#page?.render())),
       h('div', { key: 'dialogs' }, this.#dialogs.render()),
-      h('output.toast', { key: 'toast', class: this.#told === undefined ? 'hidden' : '' }, this.#told ?? ''),
+      h('output.toast', { key: 'toast', class: this.#toast === undefined ? 'hidden' : '' }, this.#toast ?? ''),
     ]
   }
 
@@ -228,16 +228,16 @@ export class Frame {
 
   #health(): Child {
     const { value, failure, ageSeconds } = this.#status
-    const [state, words] = failure !== undefined ? failureWords(failure) : stateWords(value, ageSeconds)
+    const [state, text] = failure !== undefined ? failureText(failure) : stateText(value, ageSeconds)
     return h(
       'a.health',
       { href: link(''), title: failure?.message ?? value?.health ?? '' },
       h('span.dot', { class: state }),
-      words,
+      text,
       h(
         'span.muted',
         { title: 'Updates are driven by cluster events, or by polling' },
-        this.#pulse?.state === 'live' ? 'live' : 'polling',
+        this.#refreshScheduler?.state === 'live' ? 'live' : 'polling',
       ),
     )
   }
@@ -257,7 +257,7 @@ export class Frame {
       ),
       h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Keys (?)'),
       this.#status.failure?.status === 401 &&
-        h('button', { type: 'button', onclick: () => this.#session.ask() }, 'Enter token'),
+        h('button', { type: 'button', onclick: () => this.#session.promptForToken() }, 'Enter token'),
       this.#session.token !== undefined &&
         h('button.quiet', { type: 'button', onclick: () => this.#session.forget() }, 'Forget token'),
     )
@@ -275,22 +275,22 @@ function logo(): VirtualNode {
 }
 
 /** An authorisation error says nothing about the health of the cluster. */
-function failureWords({ status }: Failure): readonly [state: string, words: string] {
+function failureText({ status }: Failure): readonly [state: string, words: string] {
   if (status === 401) return ['idle', 'Token required']
   return status === 403 ? ['idle', 'Access denied'] : ['bad', 'Unreachable']
 }
 
 /** `ageSeconds` is set if the status is stale. */
-function stateWords(
+function stateText(
   status: Status | undefined,
   ageSeconds: number | undefined,
 ): readonly [state: string, words: string] {
   if (status === undefined) return ['idle', 'Loading …']
-  const [state, words] = clusterState(status)
-  return ageSeconds === undefined ? [state, words] : ['idle', `${words} ${span(ageSeconds)} ago`]
+  const [state, text] = clusterState(status)
+  return ageSeconds === undefined ? [state, text] : ['idle', `${text} ${span(ageSeconds)} ago`]
 }
 
-function lostPage(): Page {
+function notFoundPage(): Page {
   return {
     title: 'Not found',
     render: () =>

@@ -4,16 +4,16 @@
  */
 import { asFailure, type Failure } from '../api/client.ts'
 import type { World } from '../world.ts'
-import type { Answers, Known } from './answers.ts'
+import type { Known, ResponseCache } from './answers.ts'
 
 export interface LoadedContext {
   readonly world: World
-  readonly answers: Answers
+  readonly responses: ResponseCache
   redraw(): void
 }
 
 /** Delay before showing a cached value. Most responses arrive sooner. */
-const RECALL_MS = 300
+const CACHE_DELAY_MS = 300
 /** Delay before reporting a response as slow. */
 const LATE_MS = 1_500
 
@@ -23,27 +23,27 @@ export class Loaded<Value> {
   /** False while the value comes from the cache. */
   isOwn = false
   readonly #context: LoadedContext
-  readonly #answers: Answers
+  readonly #responses: ResponseCache
   readonly #name: () => string
   readonly #fetch: () => Promise<Value>
-  readonly #recall: () => Known<Value> | undefined
+  readonly #readCache: () => Known<Value> | undefined
   #pending: Promise<void> | undefined
-  #askedMs = 0
+  #requestedMs = 0
   #valueMs = 0
 
-  /** `name` is the cache key, and must include all query parameters. `recall` is an optional second cache lookup. */
+  /** `name` is the cache key, and must include all query parameters. `readCache` is an optional second cache lookup. */
   constructor(
     context: LoadedContext,
     name: string | (() => string),
     fetch: () => Promise<Value>,
-    recall?: () => Known<Value> | undefined,
+    readCache?: () => Known<Value> | undefined,
   ) {
     this.#context = context
     // Capture the cache, because it is replaced when the token changes.
-    this.#answers = context.answers
+    this.#responses = context.responses
     this.#name = typeof name === 'string' ? () => name : name
     this.#fetch = fetch
-    this.#recall = () => this.#answers.recall<Value>(this.#name()) ?? recall?.()
+    this.#readCache = () => this.#responses.get<Value>(this.#name()) ?? readCache?.()
   }
 
   /** The value's age if it is stale, because the last fetch failed or is slow. */
@@ -54,7 +54,7 @@ export class Loaded<Value> {
 
   /** How long the pending request has taken, if it is slow. */
   get waitedSeconds(): number | undefined {
-    const waitedMs = this.#pending === undefined ? 0 : this.#context.world.nowMs() - this.#askedMs
+    const waitedMs = this.#pending === undefined ? 0 : this.#context.world.nowMs() - this.#requestedMs
     return waitedMs < LATE_MS ? undefined : waitedMs / 1000
   }
 
@@ -69,8 +69,8 @@ export class Loaded<Value> {
   async #load(): Promise<void> {
     const { world, redraw } = this.#context
     const name = this.#name()
-    this.#askedMs = world.nowMs()
-    const cancelRecall = world.after(RECALL_MS, () => this.#remind())
+    this.#requestedMs = world.nowMs()
+    const cancelCached = world.after(CACHE_DELAY_MS, () => this.#showCached())
     const cancelLate = world.after(LATE_MS, redraw)
     try {
       const value = await this.#fetch()
@@ -78,20 +78,20 @@ export class Loaded<Value> {
       this.#valueMs = world.nowMs()
       this.isOwn = true
       this.failure = undefined
-      this.#answers.remember(name, { value, atMs: this.#valueMs })
+      this.#responses.set(name, { value, atMs: this.#valueMs })
     } catch (error) {
       this.failure = asFailure(error)
       // Do not show a cached value for a resource that is deleted or forbidden.
-      if (isPassing(this.failure)) this.#remind()
+      if (isTransient(this.failure)) this.#showCached()
       else if (!this.isOwn) this.value = undefined
     } finally {
-      cancelRecall()
+      cancelCached()
       cancelLate()
     }
   }
 
-  #remind(): void {
-    const known = this.value === undefined ? this.#recall() : undefined
+  #showCached(): void {
+    const known = this.value === undefined ? this.#readCache() : undefined
     if (known === undefined) return
     this.value = known.value
     this.#valueMs = known.atMs
@@ -100,6 +100,6 @@ export class Loaded<Value> {
 }
 
 /** A transient failure says nothing about the resource itself. */
-function isPassing({ status }: Failure): boolean {
+function isTransient({ status }: Failure): boolean {
   return status === 0 || status === 429 || status >= 500
 }

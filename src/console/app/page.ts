@@ -2,7 +2,7 @@
 import type { Client } from '../api/client.ts'
 import type { Child } from '../dom/node.ts'
 import type { World } from '../world.ts'
-import type { Answers } from './answers.ts'
+import type { ResponseCache } from './answers.ts'
 import type { Dialogs } from './dialogs.ts'
 import type { Readings } from './readings.ts'
 import type { Route } from './route.ts'
@@ -12,16 +12,16 @@ export interface Context {
   readonly world: World
   readonly dialogs: Dialogs
   readonly readings: Readings
-  readonly answers: Answers
+  readonly responses: ResponseCache
   /** The gateway's origin, for displayed command lines. */
   readonly endpoint: string
   redraw(): void
   /** Navigates to a link. */
-  go(link: string): void
+  navigate(link: string): void
   /** Replaces the URL without reopening the view. */
   rename(link: string): void
   /** Shows a toast message. */
-  tell(words: string): void
+  showToast(text: string): void
 }
 
 export interface Page {

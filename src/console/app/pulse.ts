@@ -7,38 +7,38 @@ import { follow, type StreamState } from '../api/stream.ts'
 import type { World } from '../world.ts'
 
 const AFTER_EVENT_MS = 150
-const AT_MOST_EVERY_MS = 700
-const ANYWAY_MS = 4_000
+const INTERVAL_MS_MIN = 700
+const POLL_MS = 4_000
 /** Waits this multiple of the last refresh's duration, which limits the load on a large cluster. */
-const REST_FACTOR = 4
-const REST_MS_MAX = 30_000
+const COOLDOWN_FACTOR = 4
+const COOLDOWN_MS_MAX = 30_000
 /** The shorter interval while operators are running. */
 const BUSY_MS = 1_200
 
 /** The console's own requests can emit these events, so they must not trigger a refresh. */
-const ABOUT_REQUESTS: ReadonlySet<string> = new Set(['admin_action', 'admin_refused', 'request_failed'])
+const REQUEST_EVENTS: ReadonlySet<string> = new Set(['admin_action', 'admin_refused', 'request_failed'])
 
-export class Pulse {
+export class RefreshScheduler {
   state: StreamState = 'connecting'
   readonly #world: World
-  readonly #beat: () => Promise<boolean>
+  readonly #refresh: () => Promise<boolean>
   readonly #follow: () => () => void
   #stopFollowing: (() => void) | undefined
   #cancelNext: (() => void) | undefined
-  #isBeating = false
+  #isRefreshing = false
   #isStopped = false
-  #again = false
+  #isRefreshQueued = false
   #lastMs = 0
-  #anywayMs = ANYWAY_MS
+  #pollMs = POLL_MS
 
-  /** `beat` refreshes the view, and returns whether operators are running. */
-  constructor(client: Client, world: World, beat: () => Promise<boolean>, changed: () => void) {
+  /** `refresh` refreshes the view, and returns whether operators are running. */
+  constructor(client: Client, world: World, refresh: () => Promise<boolean>, changed: () => void) {
     this.#world = world
-    this.#beat = beat
+    this.#refresh = refresh
     this.#follow = () =>
       follow(client, world, 'events?format=sse&level=info', {
         take: (messages) => {
-          if (messages.some(({ type }) => !ABOUT_REQUESTS.has(type))) this.soon(AFTER_EVENT_MS)
+          if (messages.some(({ type }) => !REQUEST_EVENTS.has(type))) this.refreshWithin(AFTER_EVENT_MS)
         },
         state: (state) => {
           this.state = state
@@ -47,7 +47,7 @@ export class Pulse {
       })
     if (!document.hidden) this.#stopFollowing = this.#follow()
     document.addEventListener('visibilitychange', this.#visible)
-    this.soon(0)
+    this.refreshWithin(0)
   }
 
   stop(): void {
@@ -57,20 +57,20 @@ export class Pulse {
     document.removeEventListener('visibilitychange', this.#visible)
   }
 
-  soon(delayMs: number): void {
-    if (this.#isBeating) {
-      this.#again = true
+  refreshWithin(delayMs: number): void {
+    if (this.#isRefreshing) {
+      this.#isRefreshQueued = true
       return
     }
     const sinceLastMs = this.#world.nowMs() - this.#lastMs
-    this.#schedule(delayMs === 0 ? 0 : Math.max(delayMs, AT_MOST_EVERY_MS - sinceLastMs))
+    this.#schedule(delayMs === 0 ? 0 : Math.max(delayMs, INTERVAL_MS_MIN - sinceLastMs))
   }
 
   /** Browsers limit connections per host across all tabs, so a hidden tab closes its stream. */
   readonly #visible = (): void => {
     this.#stopFollowing?.()
     this.#stopFollowing = document.hidden ? undefined : this.#follow()
-    if (!document.hidden) this.soon(0)
+    if (!document.hidden) this.refreshWithin(0)
   }
 
   #schedule(delayMs: number): void {
@@ -81,16 +81,16 @@ export class Pulse {
   async #run(): Promise<void> {
     // The visibility handler refreshes as soon as the tab is shown again.
     if (document.hidden) return
-    this.#isBeating = true
-    this.#again = false
+    this.#isRefreshing = true
+    this.#isRefreshQueued = false
     this.#lastMs = this.#world.nowMs()
     try {
-      this.#anywayMs = (await this.#beat()) ? BUSY_MS : ANYWAY_MS
+      this.#pollMs = (await this.#refresh()) ? BUSY_MS : POLL_MS
     } finally {
-      this.#isBeating = false
+      this.#isRefreshing = false
     }
     if (this.#isStopped) return
-    const restMs = Math.min(REST_MS_MAX, REST_FACTOR * (this.#world.nowMs() - this.#lastMs))
-    this.#schedule(Math.max(restMs, this.#again ? AT_MOST_EVERY_MS : this.#anywayMs))
+    const cooldownMs = Math.min(COOLDOWN_MS_MAX, COOLDOWN_FACTOR * (this.#world.nowMs() - this.#lastMs))
+    this.#schedule(Math.max(cooldownMs, this.#isRefreshQueued ? INTERVAL_MS_MIN : this.#pollMs))
   }
 }

@@ -5,17 +5,17 @@ export interface Reading {
   readonly value: number
 }
 
-const KEPT_MS = 10 * 60_000
+const RETENTION_MS = 10 * 60_000
 
 export class Readings {
   readonly #series = new Map<string, Reading[]>()
   /** Whether the backfill has been requested. */
-  hasBegun = false
+  isBackfillRequested = false
 
   add(name: string, atMs: number, value: number): void {
     const series = this.#series.get(name) ?? []
     series.push({ atMs, value })
-    while ((series[0]?.atMs ?? atMs) < atMs - KEPT_MS) series.shift()
+    while ((series[0]?.atMs ?? atMs) < atMs - RETENTION_MS) series.shift()
     this.#series.set(name, series)
   }
 

@@ -26,10 +26,11 @@ export class Session implements Credentials {
   }
 
   refused(failure: Failure): void {
-    if (this.#prompt === undefined && !this.#isDismissed) this.ask(this.token === undefined ? undefined : failure)
+    if (this.#prompt === undefined && !this.#isDismissed)
+      this.promptForToken(this.token === undefined ? undefined : failure)
   }
 
-  ask(failure?: Failure): void {
+  promptForToken(failure?: Failure): void {
     const prompt = new TokenDialog(failure, (token) => {
       this.#world.session.setItem(NAME, token)
       this.#dialogs.close(prompt)

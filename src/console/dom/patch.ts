@@ -18,18 +18,18 @@ type Listen = (event: Event) => unknown
 /** Dispatches to an element's current handlers, so that a render need not replace DOM listeners. */
 class Listener implements EventListenerObject {
   properties: Properties
-  readonly #afterwards: () => void
+  readonly #afterEvent: () => void
 
-  constructor(properties: Properties, afterwards: () => void) {
+  constructor(properties: Properties, afterEvent: () => void) {
     this.properties = properties
-    this.#afterwards = afterwards
+    this.#afterEvent = afterEvent
   }
 
   handleEvent(event: Event): void {
     const listen = this.properties[`on${event.type}`] as Listen | undefined
     if (listen === undefined) return
     listen(event)
-    this.#afterwards()
+    this.#afterEvent()
   }
 }
 
@@ -68,9 +68,9 @@ export class Painter {
       this.#update(known, node)
       return known
     })
-    for (const gone of old.values()) {
-      leaveAll(gone)
-      gone.dom.remove()
+    for (const removed of old.values()) {
+      leaveAll(removed)
+      removed.dom.remove()
     }
     let next: ChildNode | null = parent.firstChild
     for (const { dom } of after) {

@@ -65,7 +65,7 @@ class ActionDialog implements Dialog {
   #operator: Operator | undefined
   #cancelWaiting: (() => void) | undefined
   /** A request counter, used to discard superseded responses. */
-  #question = 0
+  #requestNumber = 0
 
   constructor(context: Context, action: Action) {
     this.#context = context
@@ -76,12 +76,12 @@ class ActionDialog implements Dialog {
   }
 
   closed(): void {
-    this.#question++
+    this.#requestNumber++
     this.#cancelWaiting?.()
   }
 
   async #try(): Promise<void> {
-    const question = ++this.#question
+    const requestNumber = ++this.#requestNumber
     this.#tried = undefined
     this.#failure = undefined
     const plan = this.#action.plan(this.#values)
@@ -89,9 +89,9 @@ class ActionDialog implements Dialog {
     try {
       const path = `${plan.path}${plan.path.includes('?') ? '&' : '?'}dry_run=true`
       const answer = await this.#context.client.json(path, requestOf(plan))
-      if (question === this.#question) this.#tried = { answer }
+      if (requestNumber === this.#requestNumber) this.#tried = { answer }
     } catch (error) {
-      if (question === this.#question) this.#failure = asFailure(error)
+      if (requestNumber === this.#requestNumber) this.#failure = asFailure(error)
     }
     this.#context.redraw()
   }
@@ -99,7 +99,7 @@ class ActionDialog implements Dialog {
   #change(name: string, value: string): void {
     this.#values[name] = value
     this.#tried = undefined
-    this.#question++
+    this.#requestNumber++
     this.#cancelWaiting?.()
     this.#cancelWaiting = this.#context.world.after(TYPING_MS, () => void this.#try())
   }
@@ -125,13 +125,13 @@ class ActionDialog implements Dialog {
     this.#operator = operator
     this.#phase = operator.state === 'running' ? 'following' : 'done'
     if (this.#phase === 'done') return
-    const question = this.#question
+    const requestNumber = this.#requestNumber
     this.#cancelWaiting = this.#context.world.after(FOLLOW_MS, () => {
       this.#context.client
         .json<Operator>(`admin/operators/${operator.id}`)
-        .then((next) => question === this.#question && this.#follow(next))
+        .then((next) => requestNumber === this.#requestNumber && this.#follow(next))
         // The placement driver may be changing leader, so keep polling.
-        .catch((error: unknown) => asFailure(error) && question === this.#question && this.#follow(operator))
+        .catch((error: unknown) => asFailure(error) && requestNumber === this.#requestNumber && this.#follow(operator))
         .finally(() => this.#context.redraw())
     })
   }
@@ -155,7 +155,7 @@ class ActionDialog implements Dialog {
       },
       h('p.muted', about),
       fields
-        .filter(({ matters }) => matters === undefined || matters(this.#values))
+        .filter(({ isVisible }) => isVisible === undefined || isVisible(this.#values))
         .map((field, position) =>
           fieldNode(field, this.#values, position === 0, (value) => this.#change(field.name, value)),
         ),
@@ -221,7 +221,7 @@ function lineOf({ command, input, method, path }: Plan, endpoint: string): strin
 }
 
 /** Wraps each word in a span, so that lines do not break at the hyphens of an option. */
-function wordsOf(command: string): Child {
+function wordSpans(command: string): Child {
   return command.split(' ').map((word, position) => [position > 0 && ' ', h('span', word)])
 }
 
@@ -229,6 +229,6 @@ function commandNode(command: string, context: Context): VirtualNode {
   return h(
     'div.command',
     h('h3', 'Equivalent command'),
-    h('div', h('code', wordsOf(command)), copyButton(command, context)),
+    h('div', h('code', wordSpans(command)), copyButton(command, context)),
   )
 }

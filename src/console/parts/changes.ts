@@ -8,7 +8,7 @@ import { follow, type StreamedMessage, type StreamState } from '../api/stream.ts
 import type { Context } from '../app/page.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { documentBytes, keyText, percentText, utf8Bytes } from './keys.ts'
-import { badge, button, card, moment } from './pieces.ts'
+import { badge, button, card, timestampNode } from './pieces.ts'
 
 const SHOWN_MAX = 50
 const VALUE_CHARS_MAX = 120
@@ -94,12 +94,12 @@ export class LiveChanges {
 
   #take(messages: readonly StreamedMessage[]): void {
     const ts = new Date(this.#context.world.nowMs()).toISOString()
-    const news = messages.flatMap(({ id, type, data }): Seen[] => {
+    const received = messages.flatMap(({ id, type, data }): Seen[] => {
       const change = type === 'put' || type === 'delete' ? (JSON.parse(data) as Change) : undefined
       return change === undefined ? [] : [{ id, type, ts, change }]
     })
-    if (news.length === 0) return
-    this.#seen = [...news.reverse(), ...this.#seen].slice(0, SHOWN_MAX)
+    if (received.length === 0) return
+    this.#seen = [...received.reverse(), ...this.#seen].slice(0, SHOWN_MAX)
     this.#changed()
     this.#context.redraw()
   }
@@ -112,7 +112,7 @@ function row({ id, type, ts, change }: Seen, nowMs: number): VirtualNode {
   return h(
     'li',
     { key: id },
-    h('span.when.muted', moment(ts, nowMs)),
+    h('span.when.muted', timestampNode(ts, nowMs)),
     h('span.type', badge(type, type === 'put' ? 'plain' : 'idle')),
     h(
       'span.what',

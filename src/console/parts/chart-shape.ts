@@ -12,8 +12,8 @@ export function pathOf(values: readonly (number | null)[], top: number, x: (step
       continue
     }
     const y = CHART_HEIGHT - 1 - (CHART_HEIGHT - 4) * (value / top)
-    const place = `${x(step).toFixed(1)},${y.toFixed(1)}`
-    path += isDrawing ? `L${place}` : `M${place}h0.1`
+    const point = `${x(step).toFixed(1)},${y.toFixed(1)}`
+    path += isDrawing ? `L${point}` : `M${point}h0.1`
     isDrawing = true
   }
   return path

@@ -5,18 +5,18 @@ const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080'
 const SEPARATOR = '--'
 
 /** `input` is a file to redirect to standard input. */
-export function commandLine(words: readonly string[], endpoint: string, input?: string): string {
+export function commandLine(args: readonly string[], endpoint: string, input?: string): string {
   const options = endpoint === DEFAULT_ENDPOINT ? [] : ['-e', endpoint]
   // Options must precede the separator.
-  const end = words.includes(SEPARATOR) ? words.indexOf(SEPARATOR) : words.length
-  const all = [...words.slice(0, end), ...options, ...words.slice(end)]
+  const end = args.includes(SEPARATOR) ? args.indexOf(SEPARATOR) : args.length
+  const all = [...args.slice(0, end), ...options, ...args.slice(end)]
   const line = ['flotilla', ...all].map(quoted).join(' ')
   return input === undefined ? line : `${line} < ${quoted(input)}`
 }
 
 /** Prepends `--` if an argument starts with a dash. A lone dash means standard input. */
-export function separated(words: readonly string[]): string[] {
-  return words.some((word) => word.startsWith('-') && word !== '-') ? [SEPARATOR, ...words] : [...words]
+export function separated(args: readonly string[]): string[] {
+  return args.some((word) => word.startsWith('-') && word !== '-') ? [SEPARATOR, ...args] : [...args]
 }
 
 /** The fallback for actions without a CLI command. */
@@ -25,7 +25,7 @@ export function curlLine(method: string, url: string): string {
 }
 
 /** Formats a key as an argument, using base64 unless it is printable text. */
-export function keyWords(key: Uint8Array): { readonly word: string; readonly flags: readonly string[] } {
+export function keyArgument(key: Uint8Array): { readonly word: string; readonly flags: readonly string[] } {
   const text = utf8Text(key)
   if (text === undefined || /\p{Cc}/u.test(text)) return { word: base64Text(key), flags: ['--key-base64'] }
   return { word: text, flags: [] }

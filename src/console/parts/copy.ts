@@ -9,8 +9,8 @@ export function copyButton(text: string, context: Context): Child {
     'Copy',
     () => {
       navigator.clipboard.writeText(text).then(
-        () => context.tell('Copied'),
-        () => context.tell('Clipboard access was denied'),
+        () => context.showToast('Copied'),
+        () => context.showToast('Clipboard access was denied'),
       )
     },
     { class: 'quiet' },

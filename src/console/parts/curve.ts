@@ -8,7 +8,7 @@ const SHOWN_MS_MAX = 5 * 60_000
 /** A minimum time span, so that two early samples do not fill the whole width. */
 const SHOWN_MS_MIN = 30_000
 
-export function curve(readings: readonly Reading[], nowMs: number, words: string): VirtualNode {
+export function curve(readings: readonly Reading[], nowMs: number, text: string): VirtualNode {
   const recent = readings.filter(({ atMs }) => atMs >= nowMs - SHOWN_MS_MAX)
   const shownMs = Math.max(SHOWN_MS_MIN, nowMs - (recent[0]?.atMs ?? nowMs))
   const highest = Math.max(...recent.map(({ value }) => value), Number.MIN_VALUE)
@@ -24,7 +24,7 @@ export function curve(readings: readonly Reading[], nowMs: number, words: string
       : `M${first.split(',')[0]},${HEIGHT} L${points.join(' L')} L${points.at(-1)?.split(',')[0]},${HEIGHT} Z`
   return h(
     'svg.curve',
-    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': words },
+    { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': text },
     h('path.area', { d: area }),
     h('polyline', { points: points.join(' ') }),
   )

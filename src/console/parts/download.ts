@@ -5,8 +5,8 @@ import type { VirtualNode } from '../dom/node.ts'
 import { saveFile } from './files.ts'
 import { button } from './pieces.ts'
 
-export function downloadButton(words: string, path: string, name: string, context: Context): VirtualNode {
-  return button(words, () => void download(path, name, context))
+export function downloadButton(text: string, path: string, name: string, context: Context): VirtualNode {
+  return button(text, () => void download(path, name, context))
 }
 
 async function download(path: string, name: string, context: Context): Promise<void> {
@@ -14,6 +14,6 @@ async function download(path: string, name: string, context: Context): Promise<v
     const { answer, bytes } = await context.client.bytes(path)
     saveFile(bytes, name, answer.headers.get('Content-Type') ?? undefined)
   } catch (error) {
-    context.tell(asFailure(error).message)
+    context.showToast(asFailure(error).message)
   }
 }

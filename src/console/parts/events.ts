@@ -2,7 +2,7 @@
 import type { EventRow } from '../api/shapes.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { visible } from './keys.ts'
-import { badge, moment, shardLink } from './pieces.ts'
+import { badge, shardLink, timestampNode } from './pieces.ts'
 import { quantity } from './quantity.ts'
 
 const LEVEL_TONES: Readonly<Record<EventRow['level'], string>> = {
@@ -21,7 +21,7 @@ export function eventList(events: readonly EventRow[], nowMs: number, isOfOne = 
       h(
         'li',
         { key: event.id },
-        h('span.when.muted', moment(event.ts, nowMs)),
+        h('span.when.muted', timestampNode(event.ts, nowMs)),
         h('span.type', levelBadge(event.level), eventType(event.type)),
         h(
           'span.what',
@@ -34,8 +34,8 @@ export function eventList(events: readonly EventRow[], nowMs: number, isOfOne = 
 }
 
 function detail(event: EventRow): string {
-  const told = eventDetail(event)
-  return told === '' ? '' : `: ${told}`
+  const detailText = eventDetail(event)
+  return detailText === '' ? '' : `: ${detailText}`
 }
 
 export function levelBadge(level: EventRow['level']): Child {

@@ -9,7 +9,7 @@ interface FieldBase {
   readonly label: string
   readonly initial: string
   /** Returns whether to show the field. By default it is always shown. */
-  readonly matters?: (values: Values) => boolean
+  readonly isVisible?: (values: Values) => boolean
 }
 
 export type Field = FieldBase &
@@ -54,7 +54,7 @@ function inputNode(field: Field, values: Values, isFirst: boolean, change: (valu
       return h(
         'select',
         { ...common, onchange: (event: Event) => change(textOf(event)) },
-        field.options.map(([option, words]) => h('option', { key: option, value: option }, words)),
+        field.options.map(([option, text]) => h('option', { key: option, value: option }, text)),
       )
   }
 }

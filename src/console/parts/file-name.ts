@@ -5,7 +5,7 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 
 const NAME_CHARS_MAX = 100
 /** Extensions of non-executable formats. Keys are untrusted, and must not produce an executable file name. */
-const HARMLESS = /\.(?:bmp|csv|gif|gz|jpe?g|json|log|md|pdf|png|txt|webp|ya?ml|zip)$/i
+const SAFE_EXTENSIONS = /\.(?:bmp|csv|gif|gz|jpe?g|json|log|md|pdf|png|txt|webp|ya?ml|zip)$/i
 
 /** Derives a safe file name from the last segment of a key. */
 export function fileNameOf(keyText: string): string {
@@ -15,5 +15,5 @@ export function fileNameOf(keyText: string): string {
     .replace(/^[._-]+/, '')
     .slice(-NAME_CHARS_MAX)
   if (name === '') return 'value.bin'
-  return HARMLESS.test(name) ? name : `${name}.bin`
+  return SAFE_EXTENSIONS.test(name) ? name : `${name}.bin`
 }

@@ -19,8 +19,8 @@ export interface ChosenFile {
 }
 
 /** `take` receives the chosen file or an error message. */
-export function uploadButton(words: Child, take: (file: ChosenFile | string) => void): VirtualNode {
-  return button(words, () => {
+export function uploadButton(text: Child, take: (file: ChosenFile | string) => void): VirtualNode {
+  return button(text, () => {
     const input = document.createElement('input')
     input.type = 'file'
     input.addEventListener('change', () => {

@@ -28,7 +28,7 @@ export class Filters {
     return Object.fromEntries([...this.#values].filter(([, value]) => value !== ''))
   }
 
-  render(...beside: readonly Child[]): VirtualNode {
+  render(...controls: readonly Child[]): VirtualNode {
     return h(
       'form.filters',
       {
@@ -41,7 +41,7 @@ export class Filters {
         h('label.field', { key: filter.name }, h('span', filter.label), this.#input(filter, position === 0)),
       ),
       h('button', { type: 'submit' }, 'Filter'),
-      beside,
+      controls,
     )
   }
 
@@ -55,7 +55,7 @@ export class Filters {
       return h(
         'select',
         { name, value, onchange },
-        options.map(([option, words]) => h('option', { key: option, value: option }, words)),
+        options.map(([option, text]) => h('option', { key: option, value: option }, text)),
       )
     }
     return h('input', {

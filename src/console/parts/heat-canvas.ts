@@ -1,7 +1,7 @@
 /**
  * Paints the heat map with one pixel per cell, which the browser scales. Colours come from CSS and follow the theme.
  */
-import { type Heat, type HeatGrid, type Window, warmth } from './heat.ts'
+import { type Heat, type HeatGrid, intensity, type Window } from './heat.ts'
 
 const STOPS = 5
 
@@ -19,7 +19,7 @@ export function paintHeat(canvas: HTMLCanvasElement, grid: HeatGrid, window: Win
     for (let x = 0; x < width; x++) {
       const value = grid.value(heat, { step: window.fromStep + x, row: window.fromRow + y })
       // Cells without data stay transparent.
-      if (value !== null) image.data.set(colourAt(stops, warmth(value, highest)), (y * width + x) * 4)
+      if (value !== null) image.data.set(colourAt(stops, intensity(value, highest)), (y * width + x) * 4)
     }
   }
   context.putImageData(image, 0, 0)
@@ -41,9 +41,9 @@ function colourStops(canvas: HTMLCanvasElement): Colour[] {
 }
 
 function colourAt(stops: readonly Colour[], part: number): readonly number[] {
-  const place = part * (stops.length - 1)
-  const lower = Math.min(Math.floor(place), stops.length - 2)
+  const position = part * (stops.length - 1)
+  const lower = Math.min(Math.floor(position), stops.length - 2)
   const [from, to] = [stops[lower] ?? [0, 0, 0], stops[lower + 1] ?? [0, 0, 0]]
-  const mix = (index: 0 | 1 | 2): number => Math.round(from[index] + (to[index] - from[index]) * (place - lower))
+  const mix = (index: 0 | 1 | 2): number => Math.round(from[index] + (to[index] - from[index]) * (position - lower))
   return [mix(0), mix(1), mix(2), 255]
 }

@@ -74,7 +74,7 @@ export class HeatGrid {
 const CONTRAST = 100
 
 /** Maps load to [0, 1] on a semi-logarithmic scale, so that ranges with a hundredth of the peak remain visible. */
-export function warmth(value: number, highest: number): number {
+export function intensity(value: number, highest: number): number {
   return highest <= 0 ? 0 : Math.log1p((CONTRAST * value) / highest) / Math.log1p(CONTRAST)
 }
 

@@ -1,7 +1,7 @@
 /** Actions on keys. Each is conditional, so that it cannot overwrite a concurrent write. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import type { Action, Plan } from './action.ts'
-import { keyWords, separated } from './command.ts'
+import { keyArgument, separated } from './command.ts'
 import type { ChosenFile } from './files.ts'
 import { bytes as size } from './format.ts'
 import { keyPath, keyText, utf8Bytes, utf8Text, visible } from './keys.ts'
@@ -65,7 +65,7 @@ export function uploadAction(key: Uint8Array, { name, bytes }: ChosenFile, done:
 }
 
 export function deleteAction(key: Uint8Array, revision: number, done: () => void): Action {
-  const { word, flags } = keyWords(key)
+  const { word, flags } = keyArgument(key)
   return {
     title: 'Delete the key',
     about: ['Deletes ', keyNode(key), ' and its value.'],
@@ -108,8 +108,8 @@ export function createAction(prefix: string, done: () => void): Action {
   }
 }
 
-function condition(what: string, when: string): Child {
-  return h('p', what, ', if ', when, '. Otherwise nothing happens.')
+function condition(description: string, when: string): Child {
+  return h('p', description, ', if ', when, '. Otherwise nothing happens.')
 }
 
 function keyNode(key: Uint8Array): VirtualNode {
@@ -122,7 +122,7 @@ function putCommand(
   conditions: readonly string[],
   file?: string,
 ): Pick<Plan, 'command' | 'input'> {
-  const { word, flags } = keyWords(key)
+  const { word, flags } = keyArgument(key)
   const text = file === undefined ? utf8Text(value) : undefined
   const isArgument = text !== undefined && text.length <= ARGUMENT_CHARS_MAX && !/\p{Cc}/u.test(text)
   const command = ['put', ...conditions, ...flags, ...separated([word, isArgument ? text : '-'])]

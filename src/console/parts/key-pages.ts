@@ -1,6 +1,8 @@
-/** Loads pages of keys with value previews. Values can be large, so a refresh reads them only if the page has changed. */
+/**
+ * Loads pages of keys with value previews. Values can be large, so a refresh reads them only if the page has changed.
+ */
 import { type Client, whole } from '../api/client.ts'
-import { type Old, readData } from '../api/reads.ts'
+import { readData, type Staleness } from '../api/reads.ts'
 import type { Entry } from '../api/shapes.ts'
 import { bytes } from './format.ts'
 import { compareKeys, documentBytes, percentText, visible } from './keys.ts'
@@ -8,7 +10,7 @@ import { compareKeys, documentBytes, percentText, visible } from './keys.ts'
 export interface KeyPage {
   readonly items: readonly (Entry & { readonly preview?: string | undefined })[]
   readonly next: string | null
-  readonly old: Old | undefined
+  readonly old: Staleness | undefined
 }
 
 const PREVIEW_CHARS = 80

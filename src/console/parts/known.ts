@@ -20,12 +20,12 @@ export function rank(value: number | null): number {
 type Size = 'bytes' | 'keys'
 
 /** Falls back to the most advanced replica of a leaderless shard. Returns null if no replica is reachable. */
-export function lastSize(shard: Shard, what: Size): number | null {
-  return shard[what] ?? shard.lastKnown?.[what] ?? null
+export function lastSize(shard: Shard, size: Size): number | null {
+  return shard[size] ?? shard.lastKnown?.[size] ?? null
 }
 
-export function shardSize(shard: Shard, what: Size, show: (value: number) => string): Child {
-  const value = lastSize(shard, what)
+export function shardSize(shard: Shard, size: Size, show: (value: number) => string): Child {
+  const value = lastSize(shard, size)
   const { lastKnown } = shard
   if (value === null || lastKnown === null || lastKnown === undefined) return known(value, show)
   return old(show(value), `Last known value from ${lastKnown.store}; no leader for ${span(lastKnown.ageSeconds)}`)
@@ -41,8 +41,8 @@ export function diskText({ availableBytes, capacityBytes, state }: NonNullable<S
   return `${bytes(availableBytes)} of ${bytes(capacityBytes)}${state === 'ample' ? '' : `, ${state}`}`
 }
 
-function old(value: string, why: string): Child {
-  return h('span.old', { title: why }, value)
+function old(value: string, reason: string): Child {
+  return h('span.old', { title: reason }, value)
 }
 
 /** Formats a store's uptime, or how long it has been unreachable. */

@@ -24,7 +24,7 @@ export function lagBar(entries: number): VirtualNode {
 
 export function lagCell(entries: number | undefined): VirtualNode {
   if (entries === undefined) return h('span.muted', 'unknown')
-  return h('span.lag-cell', { title: SCALE_WORDS }, lagBar(entries), plural(entries, 'entry', 'entries'))
+  return h('span.lag-cell', { title: SCALE_CAPTION }, lagBar(entries), plural(entries, 'entry', 'entries'))
 }
 
 /** The axis, to be placed below bars of the same width. */
@@ -36,4 +36,4 @@ export function lagScale(): VirtualNode {
   )
 }
 
-export const SCALE_WORDS = 'The scale is logarithmic: each tick is ten times the previous one.'
+export const SCALE_CAPTION = 'The scale is logarithmic: each tick is ten times the previous one.'

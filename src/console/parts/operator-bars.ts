@@ -7,10 +7,10 @@ import { link } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { zone } from './format.ts'
 import { visible } from './keys.ts'
-import { operatorError, operatorSubject, stepMark, stepTime, tookWords } from './operators.ts'
-import { moment, operatorState, timeOfDay } from './pieces.ts'
+import { durationText, operatorError, operatorSubject, stepMark, stepTime } from './operators.ts'
+import { operatorState, timeOfDay, timestampNode } from './pieces.ts'
 import { timeAxis } from './time-axis.ts'
-import { placeOf, type Span, ticksOf } from './time-shape.ts'
+import { extentOf, type Span, ticksOf } from './time-shape.ts'
 
 /** Keeps the axis readable if all operators took only milliseconds. */
 const SPAN_MS_MIN = 10_000
@@ -70,15 +70,15 @@ function row(operator: Operator, whole: Span, opened: Set<string>, nowMs: number
     h(
       'span.outcome-words',
       operatorState(operator.state),
-      h('span.muted', ` ${tookWords(own.toMs - own.fromMs)}`),
-      h('span.muted.last', moment(operator.endedAt ?? operator.createdAt, nowMs)),
+      h('span.muted', ` ${durationText(own.toMs - own.fromMs)}`),
+      h('span.muted.last', timestampNode(operator.endedAt ?? operator.createdAt, nowMs)),
     ),
     isOpen && h('div.closer', closer(operator, nowMs)),
   )
 }
 
 function bar(tone: string, part: Span, whole: Span): VirtualNode {
-  const { left, width } = placeOf(part, whole)
+  const { left, width } = extentOf(part, whole)
   // Give short bars a minimum width, and shift them left if they would overflow.
   return h('i.span', { class: tone, style: { left: `min(${left}%, 100% - 4px)`, width: `max(${width}%, 4px)` } })
 }

@@ -4,7 +4,7 @@ import { link } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { span } from './format.ts'
 import { visible } from './keys.ts'
-import { moment, operatorState, shardLink, storeLink } from './pieces.ts'
+import { operatorState, shardLink, storeLink, timestampNode } from './pieces.ts'
 
 export function operatorList(operators: readonly Operator[], nowMs: number): VirtualNode {
   if (operators.length === 0) return h('p.empty', 'No recent operators.')
@@ -22,7 +22,7 @@ export function operatorList(operators: readonly Operator[], nowMs: number): Vir
         ),
         operatorState(operator.state),
         h('span.muted.what', visible(operator.error ?? operator.reason)),
-        h('span.muted.last', moment(operator.endedAt ?? operator.createdAt, nowMs)),
+        h('span.muted.last', timestampNode(operator.endedAt ?? operator.createdAt, nowMs)),
       ),
     ),
   )
@@ -56,11 +56,11 @@ export function stepMark({ state }: OperatorStep): VirtualNode {
 
 export function stepTime(step: OperatorStep): string {
   if (step.startedAt === undefined || step.endedAt === undefined) return step.state === 'waiting' ? '' : step.state
-  return tookWords(Date.parse(step.endedAt) - Date.parse(step.startedAt))
+  return durationText(Date.parse(step.endedAt) - Date.parse(step.startedAt))
 }
 
-export function tookWords(tookMs: number): string {
-  return tookMs < 1000 ? `${tookMs} ms` : span(tookMs / 1000)
+export function durationText(durationMs: number): string {
+  return durationMs < 1000 ? `${durationMs} ms` : span(durationMs / 1000)
 }
 
 /** Renders a dry-run response, which is one operator or a list. */

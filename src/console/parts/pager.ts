@@ -27,24 +27,24 @@ export class Pager {
   }
 
   /** Renders the page controls, unless there is only one page. */
-  ways(rows: number): Child {
+  controls(rows: number): Child {
     if (rows <= PAGE_ROWS) return null
     const first = this.#page * PAGE_ROWS
     const end = Math.min(rows, first + PAGE_ROWS)
     return h(
       'footer.pages',
-      this.#way('Previous', -1, first === 0),
+      this.#pageButton('Previous', -1, first === 0),
       h(
         'span.muted',
         { role: 'status' },
         `${first + 1} to ${end} of ${rows}`,
         this.#isHeld && !this.isAtStart && ', updates paused',
       ),
-      this.#way('Next', 1, end === rows),
+      this.#pageButton('Next', 1, end === rows),
     )
   }
 
-  #way(words: string, pages: number, isEnd: boolean): VirtualNode {
+  #pageButton(text: string, pages: number, isEnd: boolean): VirtualNode {
     return h(
       'button',
       {
@@ -57,7 +57,7 @@ export class Pager {
           if ((card?.getBoundingClientRect().top ?? 0) < 0) card?.scrollIntoView()
         },
       },
-      words,
+      text,
     )
   }
 }

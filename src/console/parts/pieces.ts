@@ -1,6 +1,6 @@
 /** Shared components: cards, notices, badges, timestamps and links. */
 import type { Failure } from '../api/client.ts'
-import type { Old } from '../api/reads.ts'
+import type { Staleness } from '../api/reads.ts'
 import type { MissingStore, Operator, Store } from '../api/shapes.ts'
 import type { Loaded } from '../app/loaded.ts'
 import { link } from '../app/route.ts'
@@ -8,8 +8,8 @@ import { type Child, h, type Properties, type VirtualNode } from '../dom/node.ts
 import { ago, clockTime, span } from './format.ts'
 import { visible } from './keys.ts'
 
-export function heading(title: string, ...beside: readonly Child[]): VirtualNode {
-  return h('header.head', h('h1', title), h('div.beside', beside))
+export function heading(title: string, ...controls: readonly Child[]): VirtualNode {
+  return h('header.head', h('h1', title), h('div.beside', controls))
 }
 
 export function card(title: Child, ...content: readonly Child[]): VirtualNode {
@@ -50,7 +50,7 @@ export function missingNotice(missing: readonly MissingStore[] = []): Child {
 
 /** Renders text between backticks as code. */
 export function withCommands(text: string): Child {
-  return text.split('`').map((part, place) => (place % 2 === 0 ? visible(part) : h('code', visible(part))))
+  return text.split('`').map((part, index) => (index % 2 === 0 ? visible(part) : h('code', visible(part))))
 }
 
 /** `age` is the age of the stale data shown below the notice. */
@@ -66,14 +66,14 @@ export function failureNotice(failure: Failure, age?: string): VirtualNode {
 }
 
 /** Marks data that came from a stale read. */
-export function oldNotice({ why, seconds }: Old): VirtualNode {
+export function staleNotice({ failure, seconds }: Staleness): VirtualNode {
   const age =
     seconds === undefined ? 'The age of this data is unknown' : `This data may be ${span(Math.ceil(seconds))} old`
   return h(
     'div.notice.warn',
     { role: 'status' },
     h('p', h('b', `${age}: it was read from a replica.`)),
-    h('p', visible(why.message), '.'),
+    h('p', visible(failure.message), '.'),
   )
 }
 
@@ -107,8 +107,8 @@ export function operatorState(state: Operator['state']): VirtualNode {
   return badge(state, OPERATOR_TONES[state])
 }
 
-export function badge(words: string, tone: string): VirtualNode {
-  return h('span.badge', { class: tone }, words)
+export function badge(label: string, tone: string): VirtualNode {
+  return h('span.badge', { class: tone }, label)
 }
 
 export function shardLink(id: number): VirtualNode {
@@ -119,7 +119,7 @@ export function storeLink(id: string | null | undefined): Child {
   return id === null || id === undefined ? h('span.muted', 'none') : h('a', { href: link('stores', id) }, visible(id))
 }
 
-export function moment(timestamp: string, nowMs: number): VirtualNode {
+export function timestampNode(timestamp: string, nowMs: number): VirtualNode {
   return h('time', { datetime: timestamp, title: timestamp }, ago(timestamp, nowMs))
 }
 
@@ -134,13 +134,13 @@ export function facts(...rows: readonly (readonly [string, Child])[]): VirtualNo
   )
 }
 
-export function button(words: Child, onclick: () => void, properties: Properties = {}): VirtualNode {
-  return h('button', { type: 'button', onclick, ...properties }, words)
+export function button(label: Child, onclick: () => void, properties: Properties = {}): VirtualNode {
+  return h('button', { type: 'button', onclick, ...properties }, label)
 }
 
 export interface Choice<Value extends string> {
   readonly value: Value
-  readonly words: string
+  readonly label: string
 }
 
 /** A segmented control. */
@@ -153,8 +153,8 @@ export function choices<Value extends string>(
   return h(
     'div.choices',
     { role: 'group', 'aria-label': name },
-    all.map(({ value, words }) =>
-      h('button', { type: 'button', 'aria-pressed': String(value === chosen), onclick: () => choose(value) }, words),
+    all.map(({ value, label }) =>
+      h('button', { type: 'button', 'aria-pressed': String(value === chosen), onclick: () => choose(value) }, label),
     ),
   )
 }

@@ -13,8 +13,8 @@ export function quantity(name: string, value: unknown): string {
   if (typeof value !== 'number') return `${spaced(name)} ${String(value)}`
   const unit = UNITS.find(([end]) => end.test(name))
   if (unit === undefined) return `${spaced(name)} ${Number.isInteger(value) ? value : value.toFixed(2)}`
-  const [end, words, show] = unit
-  return `${spaced(name.replace(end, ''))}${words} ${show(value)}`.trim()
+  const [end, text, show] = unit
+  return `${spaced(name.replace(end, ''))}${text} ${show(value)}`.trim()
 }
 
 /** Converts `mapVersion` to "map version". */

@@ -17,7 +17,7 @@ interface LogEntry {
 }
 
 /** The response of `GET /debug/raft/{shard}`. */
-export interface ReplicaInside {
+export interface ReplicaDetails {
   readonly store: string
   readonly role: string
   readonly term: number
@@ -32,29 +32,29 @@ export interface ReplicaInside {
 }
 
 /** Omits unreachable replicas, which the member table already shows. */
-export async function loadReplicas(client: Client, shard: Shard | undefined): Promise<readonly ReplicaInside[]> {
+export async function loadReplicas(client: Client, shard: Shard | undefined): Promise<readonly ReplicaDetails[]> {
   if (shard === undefined) return []
-  const asked = shard.replicas.map(({ store }) =>
+  const requests = shard.replicas.map(({ store }) =>
     client
-      .json<{ replica: ReplicaInside }>(`debug/raft/${shard.id}?store=${encodeURIComponent(store)}`)
+      .json<{ replica: ReplicaDetails }>(`debug/raft/${shard.id}?store=${encodeURIComponent(store)}`)
       .catch((error: unknown) => {
         // A permission error applies to all stores, so report it.
         if (error instanceof Failure && error.status === 403) throw error
         return undefined
       }),
   )
-  return (await Promise.all(asked)).flatMap((answer) => (answer === undefined ? [] : [answer.replica]))
+  return (await Promise.all(requests)).flatMap((answer) => (answer === undefined ? [] : [answer.replica]))
 }
 
-export function replicaLogs(replicas: readonly ReplicaInside[], palette: Palette): Child {
+export function replicaLogs(replicas: readonly ReplicaDetails[], palette: Palette): Child {
   if (replicas.length === 0) return h('p.empty', 'No replica is reachable.')
   const lowest = Math.min(...replicas.map(({ firstIndex }) => firstIndex))
   const highest = Math.max(lowest + 1, ...replicas.map(({ lastIndex }) => lastIndex))
-  return table<ReplicaInside>(
+  return table<ReplicaDetails>(
     [
       { name: 'Store', cell: ({ store }) => [palette.swatch(store), storeLink(store)] },
       { name: 'Role', cell: ({ role }) => role },
-      { name: 'Kept', cell: ({ firstIndex, lastIndex }) => kept(firstIndex, lastIndex), isNumber: true },
+      { name: 'Kept', cell: ({ firstIndex, lastIndex }) => retainedText(firstIndex, lastIndex), isNumber: true },
       { name: 'Committed', cell: ({ commitIndex }) => commitIndex, isNumber: true },
       { name: 'Applied', cell: ({ appliedIndex }) => appliedIndex, isNumber: true },
       { name: 'Flushed', cell: ({ flushedIndex }) => flushedIndex, isNumber: true },
@@ -67,39 +67,39 @@ export function replicaLogs(replicas: readonly ReplicaInside[], palette: Palette
 }
 
 /** Shows the last entries of the leader, or else of any reachable replica. */
-export function logTail(replicas: readonly ReplicaInside[]): Child {
-  const teller = replicas.find(({ role }) => role === 'leader') ?? replicas[0]
-  const entries = [...(teller?.logTail ?? [])].reverse()
+export function logTail(replicas: readonly ReplicaDetails[]): Child {
+  const reference = replicas.find(({ role }) => role === 'leader') ?? replicas[0]
+  const entries = [...(reference?.logTail ?? [])].reverse()
   return table<LogEntry>(
     [
       { name: 'Index', cell: ({ index }) => index, isNumber: true },
       { name: 'Term', cell: ({ term }) => term, isNumber: true },
       { name: 'Type', cell: ({ type }) => type },
       { name: 'Bytes', cell: (entry) => bytes(entry.bytes), isNumber: true },
-      { name: 'Committed', cell: ({ index }) => (index <= (teller?.commitIndex ?? 0) ? 'yes' : 'not yet') },
+      { name: 'Committed', cell: ({ index }) => (index <= (reference?.commitIndex ?? 0) ? 'yes' : 'not yet') },
     ],
     entries,
     { label: 'Last entries', key: ({ index }) => index, empty: 'The log is empty: all entries have been compacted.' },
   )
 }
 
-function kept(firstIndex: number, lastIndex: number): string {
+function retainedText(firstIndex: number, lastIndex: number): string {
   return lastIndex < firstIndex ? 'nothing' : `${firstIndex} – ${lastIndex}`
 }
 
 function logBar(
-  { firstIndex, lastIndex, commitIndex, flushedIndex }: ReplicaInside,
+  { firstIndex, lastIndex, commitIndex, flushedIndex }: ReplicaDetails,
   lowest: number,
   highest: number,
 ): VirtualNode {
   const at = (index: number): number => (100 * (index - lowest)) / (highest - lowest)
-  const piece = (name: string, from: number, to: number): VirtualNode =>
+  const segment = (name: string, from: number, to: number): VirtualNode =>
     h('i', { class: name, style: { left: `${at(from)}%`, width: `${Math.max(0, at(to) - at(from))}%` } })
   return h(
     'span.log',
     { title: 'dark: flushed, middle: committed, light: not yet committed' },
-    piece('kept', firstIndex, lastIndex),
-    piece('committed', firstIndex, Math.min(commitIndex, lastIndex)),
-    piece('flushed', firstIndex, Math.max(firstIndex, Math.min(flushedIndex, lastIndex))),
+    segment('kept', firstIndex, lastIndex),
+    segment('committed', firstIndex, Math.min(commitIndex, lastIndex)),
+    segment('flushed', firstIndex, Math.max(firstIndex, Math.min(flushedIndex, lastIndex))),
   )
 }

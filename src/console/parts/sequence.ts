@@ -10,14 +10,14 @@ export interface Arrow {
   readonly to: string
   readonly startMs: number
   readonly endMs: number
-  readonly words: string
+  readonly label: string
   readonly isLost: boolean
 }
 
 export interface Mark {
   readonly store: string
   readonly atMs: number
-  readonly words: string
+  readonly label: string
   readonly tone: 'plain' | 'good' | 'bad'
 }
 
@@ -85,7 +85,7 @@ function markOf(event: EventRow): Mark {
   return {
     store: event.store,
     atMs: Date.parse(event.ts),
-    words: `${event.type.replaceAll('_', ' ')}${detail}`,
+    label: `${event.type.replaceAll('_', ' ')}${detail}`,
     tone: TONES[event.type] ?? 'plain',
   }
 }
@@ -94,19 +94,19 @@ function markOf(event: EventRow): Mark {
 function arrowsOf(call: Call): Arrow[] {
   const startMs = Date.parse(call.ts)
   const { from, to, type, term, latencyMs, error } = call
-  const ask: Arrow = {
+  const request: Arrow = {
     kind: 'ask',
     from,
     to,
     startMs,
     endMs: startMs + (latencyMs ?? 0) / 2,
-    words: `${type}, term ${term}`,
+    label: `${type}, term ${term}`,
     isLost: error !== null,
   }
-  if (latencyMs === null || error !== null) return [ask]
-  const words = latencyMs < 1 ? `${latencyMs.toFixed(2)} ms` : `${latencyMs.toFixed(1)} ms`
+  if (latencyMs === null || error !== null) return [request]
+  const label = latencyMs < 1 ? `${latencyMs.toFixed(2)} ms` : `${latencyMs.toFixed(1)} ms`
   return [
-    ask,
-    { kind: 'answer', from: to, to: from, startMs: ask.endMs, endMs: startMs + latencyMs, words, isLost: false },
+    request,
+    { kind: 'answer', from: to, to: from, startMs: request.endMs, endMs: startMs + latencyMs, label, isLost: false },
   ]
 }

@@ -2,12 +2,12 @@
 import type { Shard, Store } from '../api/shapes.ts'
 import { h } from '../dom/node.ts'
 import type { Action, Plan } from './action.ts'
-import { keyWords, separated } from './command.ts'
+import { keyArgument, separated } from './command.ts'
 import { keyFields, percentBytes, utf8Bytes, utf8Text } from './keys.ts'
 
-function request(shard: Shard, what: string, json: unknown, words: readonly string[]): Plan {
-  const path = `admin/shards/${shard.id}/${what}`
-  return { method: 'POST', path, json, command: ['shard', what, String(shard.id), ...words] }
+function request(shard: Shard, action: string, json: unknown, args: readonly string[]): Plan {
+  const path = `admin/shards/${shard.id}/${action}`
+  return { method: 'POST', path, json, command: ['shard', action, String(shard.id), ...args] }
 }
 
 type Options = readonly (readonly [string, string])[]
@@ -53,7 +53,7 @@ export function splitAction(shard: Shard, at?: string): Action {
         name: 'key',
         label: 'First key of the right half',
         initial: proposedText ?? at ?? '',
-        matters: (values) => values.where === 'key' || values.where === 'bytes',
+        isVisible: (values) => values.where === 'key' || values.where === 'bytes',
       },
     ],
     plan: (values) => {
@@ -63,7 +63,7 @@ export function splitAction(shard: Shard, at?: string): Action {
       if (values.key === undefined || values.key === '') return 'Enter a key.'
       const key = values.where === 'bytes' ? percentBytes(values.key) : utf8Bytes(values.key)
       if (key === undefined) return 'Each % must be followed by two hexadecimal digits.'
-      const { word, flags } = keyWords(key)
+      const { word, flags } = keyArgument(key)
       return request(shard, 'split', keyFields(key), [...flags, ...separated([word])])
     },
   }

@@ -19,18 +19,18 @@ const VERBS: Readonly<Record<Change, string>> = {
   recommission: 'Recommission',
 }
 
-function change(store: Store, what: Change): Plan {
-  const path = `admin/stores/${encodeURIComponent(store.id)}/${what}`
-  return { method: 'POST', path, command: ['store', what, store.id] }
+function change(store: Store, kind: Change): Plan {
+  const path = `admin/stores/${encodeURIComponent(store.id)}/${kind}`
+  return { method: 'POST', path, command: ['store', kind, store.id] }
 }
 
-export function storeChangeAction(store: Store, what: Change): Action {
+export function storeChangeAction(store: Store, kind: Change): Action {
   return {
-    title: `${VERBS[what]} ${visible(store.id)}`,
-    about: ABOUT[what],
-    verb: VERBS[what],
-    isDangerous: what === 'decommission',
-    plan: () => change(store, what),
+    title: `${VERBS[kind]} ${visible(store.id)}`,
+    about: ABOUT[kind],
+    verb: VERBS[kind],
+    isDangerous: kind === 'decommission',
+    plan: () => change(store, kind),
   }
 }
 
@@ -65,10 +65,10 @@ export function labelsAction(store: Store): Action {
       const patch: Record<string, string | null> = {}
       for (const name of Object.keys(store.labels)) if (!(name in labels)) patch[name] = null
       for (const [name, value] of Object.entries(labels)) if (store.labels[name] !== value) patch[name] = value
-      const words = Object.entries(patch).map(([name, value]) => `${name}=${value ?? ''}`)
-      if (words.length === 0) return 'The labels are unchanged.'
+      const args = Object.entries(patch).map(([name, value]) => `${name}=${value ?? ''}`)
+      if (args.length === 0) return 'The labels are unchanged.'
       const path = `admin/stores/${encodeURIComponent(store.id)}`
-      return { method: 'PATCH', path, json: { labels: patch }, command: ['store', 'label', store.id, ...words] }
+      return { method: 'PATCH', path, json: { labels: patch }, command: ['store', 'label', store.id, ...args] }
     },
     preview: (answer) => h('p', 'The labels will be ', labelList((answer as Store).labels), '.'),
   }
@@ -84,8 +84,8 @@ function readLabels(text: string): Readonly<Record<string, string>> | undefined 
   return Object.fromEntries(labels)
 }
 
-/** `gone` is called after the store's record is deleted. */
-export function forgetAction(store: Store, gone: () => void): Action {
+/** `onForgotten` is called after the store's record is deleted. */
+export function forgetAction(store: Store, onForgotten: () => void): Action {
   const path = `admin/nodes/${encodeURIComponent(store.id)}`
   return {
     title: `Forget ${visible(store.id)}`,
@@ -93,7 +93,7 @@ export function forgetAction(store: Store, gone: () => void): Action {
     verb: 'Forget',
     isDangerous: true,
     plan: () => ({ method: 'DELETE', path, command: ['store', 'forget', store.id] }),
-    done: gone,
+    done: onForgotten,
     preview: () => h('p', 'The store will be removed from the list.'),
   }
 }

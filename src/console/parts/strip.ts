@@ -11,11 +11,11 @@ import { known, lastSize, total } from './known.ts'
 import type { Palette } from './palette.ts'
 
 /** More segments than this would be too narrow to distinguish. */
-const PIECES_MAX = 240
+const SEGMENTS_MAX = 240
 /** This fraction of the width is divided equally, so that empty shards stay visible. */
 const EQUAL_SHARE = 0.3
 
-export interface Piece {
+export interface Segment {
   /** At least one shard, in key order. */
   readonly shards: readonly Shard[]
   /** A fraction of the total width. */
@@ -35,20 +35,20 @@ function startOf(shard: Shard): string {
   )
 }
 
-/** Groups adjacent shards if there are more than `piecesMax`. */
-export function piecesOf(shards: readonly Shard[], piecesMax = PIECES_MAX): Piece[] {
+/** Groups adjacent shards if there are more than `segmentsMax`. */
+export function segmentsOf(shards: readonly Shard[], segmentsMax = SEGMENTS_MAX): Segment[] {
   const ordered = inKeyOrder(shards)
   const { sum: all } = total(ordered.map((shard) => lastSize(shard, 'bytes')))
   const equal = ordered.length === 0 ? 0 : EQUAL_SHARE / ordered.length
   const widthOf = (shard: Shard): number =>
     all === 0 ? 1 / ordered.length : equal + (1 - EQUAL_SHARE) * ((lastSize(shard, 'bytes') ?? 0) / all)
-  const together = Math.ceil(ordered.length / piecesMax)
-  const pieces: Piece[] = []
+  const together = Math.ceil(ordered.length / segmentsMax)
+  const segments: Segment[] = []
   for (let i = 0; i < ordered.length; i += together) {
     const group = ordered.slice(i, i + together)
-    pieces.push({ shards: group, width: group.reduce((sum, shard) => sum + widthOf(shard), 0) })
+    segments.push({ shards: group, width: group.reduce((sum, shard) => sum + widthOf(shard), 0) })
   }
-  return pieces
+  return segments
 }
 
 export interface StripOptions {
@@ -60,7 +60,7 @@ export interface StripOptions {
 }
 
 export function strip(shards: readonly Shard[], options: StripOptions): VirtualNode {
-  const pieces = piecesOf(shards)
+  const segments = segmentsOf(shards)
   const busy = new Set(options.operators.filter(({ state }) => state === 'running').map(({ shard }) => shard))
   return h(
     'div.strip',
@@ -68,22 +68,22 @@ export function strip(shards: readonly Shard[], options: StripOptions): VirtualN
     h(
       'div.pieces',
       { role: 'group', 'aria-label': 'Shards in key order' },
-      pieces.map((piece) => pieceNode(piece, pieces.length, busy, options)),
+      segments.map((segment) => segmentNode(segment, segments.length, busy, options)),
     ),
     h('div.ends', { 'aria-hidden': 'true' }, h('span', 'lowest key'), h('span', 'highest key')),
   )
 }
 
-function pieceNode(
-  { shards, width }: Piece,
-  pieces: number,
+function segmentNode(
+  { shards, width }: Segment,
+  segments: number,
   busy: ReadonlySet<number | undefined>,
   { palette, marked }: StripOptions,
 ): VirtualNode {
   const [first] = shards
   const isBusy = shards.some(({ id }) => busy.has(id))
   const isMarked = shards.some(({ id }) => id === marked)
-  const words = describe(shards)
+  const text = describe(shards)
   const className = [palette.of(first?.leader ?? null), isBusy && 'busy', isMarked && 'marked']
     .filter(Boolean)
     .join(' ')
@@ -94,11 +94,13 @@ function pieceNode(
       class: className,
       href: link('shards', String(first?.id ?? '')),
       style: { 'flex-grow': String(Math.round(width * 1e6) / 1e3) },
-      title: words,
-      'aria-label': words,
+      title: text,
+      'aria-label': text,
     },
-    pieces <= 40 && h('span.id', { 'aria-hidden': 'true' }, String(first?.id ?? '')),
-    pieces <= 16 && first?.start !== '' && h('span.from', { 'aria-hidden': 'true' }, boundText(first?.start, 'lowest')),
+    segments <= 40 && h('span.id', { 'aria-hidden': 'true' }, String(first?.id ?? '')),
+    segments <= 16 &&
+      first?.start !== '' &&
+      h('span.from', { 'aria-hidden': 'true' }, boundText(first?.start, 'lowest')),
   )
 }
 

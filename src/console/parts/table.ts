@@ -62,7 +62,7 @@ export function table<Row>(
       ),
     ),
     rows.length === 0 && h('p.empty', options.empty ?? 'No entries.'),
-    pager?.ways(rows.length),
+    pager?.controls(rows.length),
   )
 }
 

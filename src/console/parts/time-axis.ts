@@ -7,9 +7,9 @@ export function timeAxis(span: Span): VirtualNode {
   return h(
     'div.time-axis',
     { 'aria-hidden': 'true' },
-    ticksOf(span).map(({ atMs, percent, words }) => [
+    ticksOf(span).map(({ atMs, percent, label }) => [
       h('i', { key: atMs, style: { left: `${percent}%` } }),
-      h('span', { key: atMs, style: { left: `${percent}%`, transform: `translateX(-${percent}%)` } }, words),
+      h('span', { key: atMs, style: { left: `${percent}%`, transform: `translateX(-${percent}%)` } }, label),
     ]),
   )
 }

@@ -10,7 +10,7 @@ export interface Tick {
   readonly atMs: number
   /** The position as a percentage of the width. */
   readonly percent: number
-  readonly words: string
+  readonly label: string
 }
 
 /** The number of labels that fit on a phone. */
@@ -36,7 +36,7 @@ export function ticksOf({ fromMs, toMs }: Span): Tick[] {
     // The UTC offset may change within the span.
     const atMs = local - aheadMs(local - aheadMs(fromMs))
     if (atMs > toMs) return ticks
-    if (atMs >= fromMs) ticks.push({ atMs, percent: (100 * (atMs - fromMs)) / lengthMs, words: wordsOf(atMs, stepMs) })
+    if (atMs >= fromMs) ticks.push({ atMs, percent: (100 * (atMs - fromMs)) / lengthMs, label: labelOf(atMs, stepMs) })
   }
 }
 
@@ -44,14 +44,14 @@ function aheadMs(atMs: number): number {
   return -new Date(atMs).getTimezoneOffset() * MINUTE
 }
 
-function wordsOf(atMs: number, stepMs: number): string {
+function labelOf(atMs: number, stepMs: number): string {
   const time = clockTime(new Date(atMs).toISOString(), atMs).slice(0, stepMs < MINUTE ? 8 : 5)
   // Label midnight with the date, to distinguish equal times on different days.
   return stepMs >= DAY || time === '00:00' ? shortDay(atMs) : time
 }
 
 /** Returns a span's offset and width as percentages of `whole`, clipped to it. */
-export function placeOf(part: Span, whole: Span): { readonly left: number; readonly width: number } {
+export function extentOf(part: Span, whole: Span): { readonly left: number; readonly width: number } {
   const lengthMs = Math.max(1, whole.toMs - whole.fromMs)
   const percent = (atMs: number): number => Math.max(0, Math.min(100, (100 * (atMs - whole.fromMs)) / lengthMs))
   const left = percent(part.fromMs)

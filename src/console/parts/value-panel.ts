@@ -3,7 +3,7 @@
  * changed since editing began.
  */
 import { asFailure, bytesOf, type Failure } from '../api/client.ts'
-import { type Old, readData } from '../api/reads.ts'
+import { readData, type Staleness } from '../api/reads.ts'
 import type { Context } from '../app/page.ts'
 import { link } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
@@ -13,7 +13,7 @@ import { type ChosenFile, saveFile, uploadButton } from './files.ts'
 import { bytes as size } from './format.ts'
 import { type Before, deleteAction, saveAction, uploadAction } from './key-actions.ts'
 import { hexBytes, hexDump, hexText, keyPath, keyText, percentText, utf8Bytes, utf8Text } from './keys.ts'
-import { button, choices, facts, failureNotice, oldNotice, textOf } from './pieces.ts'
+import { button, choices, facts, failureNotice, staleNotice, textOf } from './pieces.ts'
 
 type Form = 'text' | 'json' | 'hex'
 
@@ -41,7 +41,7 @@ export class ValuePanel {
   readonly #changed: () => void
   #stored: Stored | undefined
   /** Set if the value came from a stale read. */
-  #old: Old | undefined
+  #old: Staleness | undefined
   #isAbsent = false
   #failure: Failure | undefined
   #form: Form | undefined
@@ -93,7 +93,7 @@ export class ValuePanel {
       },
       h('h2', h('code', keyText(this.key))),
       this.#failure !== undefined && failureNotice(this.#failure),
-      this.#old !== undefined && this.#failure === undefined && !this.#isAbsent && oldNotice(this.#old),
+      this.#old !== undefined && this.#failure === undefined && !this.#isAbsent && staleNotice(this.#old),
       this.#isAbsent && [
         h('p.empty', 'The key does not exist.'),
         h(
@@ -163,9 +163,9 @@ export class ValuePanel {
     return choices<Form>(
       'Shown as',
       [
-        { value: 'text', words: 'Text' },
-        { value: 'json', words: 'JSON' },
-        { value: 'hex', words: 'Hex' },
+        { value: 'text', label: 'Text' },
+        { value: 'json', label: 'JSON' },
+        { value: 'hex', label: 'Hex' },
       ],
       form,
       choose,

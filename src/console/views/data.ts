@@ -10,7 +10,7 @@ import { createAction } from '../parts/key-actions.ts'
 import { type KeyPage, KeyPages } from '../parts/key-pages.ts'
 import { documentBytes, keyText, percentBytes, percentText, utf8Bytes } from '../parts/keys.ts'
 import { OpenSnapshotList } from '../parts/open-snapshots.ts'
-import { button, card, heading, oldNotice, shown, textOf } from '../parts/pieces.ts'
+import { button, card, heading, shown, staleNotice, textOf } from '../parts/pieces.ts'
 import { PrefixBrowser } from '../parts/prefix-browser.ts'
 import { ValuePanel } from '../parts/value-panel.ts'
 
@@ -177,7 +177,7 @@ class DataPage implements Page {
     const chosen = this.#panel === undefined ? undefined : percentText(this.#panel.key)
     const page = this.#cursors.length
     return [
-      old !== undefined && oldNotice(old),
+      old !== undefined && staleNotice(old),
       items.length === 0
         ? h('p.empty', 'No matching keys.')
         : h(

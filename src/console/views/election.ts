@@ -61,11 +61,11 @@ export function openElection(context: Context, route: Route): Page {
 }
 
 function noElection(): Page {
-  const way = h('a', { href: link('events', '', { type: 'election_won,leader_changed' }) }, 'election event')
+  const eventsLink = h('a', { href: link('events', '', { type: 'election_won,leader_changed' }) }, 'election event')
   return {
     title: 'Elections',
     refresh: () => Promise.resolve(),
-    render: () => [heading('Elections'), h('p.empty', 'Select “diagram” next to an ', way, ' to view it.')],
+    render: () => [heading('Elections'), h('p.empty', 'Select “diagram” next to an ', eventsLink, ' to view it.')],
   }
 }
 
@@ -132,7 +132,7 @@ function arrowNode(arrow: Arrow, from: number, to: number, y: number): VirtualNo
     { class: arrow.isLost ? 'lost' : arrow.kind },
     h('line', { x1: from, x2: end, y1: y, y2: y }),
     h('path', { d: `M${end + 6 * sign} ${y} L${end - 4 * sign} ${y - 4} L${end - 4 * sign} ${y + 4} Z` }),
-    h('text', { x: (from + to) / 2, y: y - 5 }, arrow.isLost ? `${arrow.words}, lost` : arrow.words),
+    h('text', { x: (from + to) / 2, y: y - 5 }, arrow.isLost ? `${arrow.label}, lost` : arrow.label),
   )
 }
 
@@ -141,6 +141,6 @@ function markNode(mark: Mark, x: number, y: number): VirtualNode {
     'g.mark',
     { class: mark.tone },
     h('circle', { cx: x, cy: y, r: 5 }),
-    h('text', { x: x + 11, y: y + 4 }, visible(mark.words)),
+    h('text', { x: x + 11, y: y + 4 }, visible(mark.label)),
   )
 }

@@ -36,7 +36,7 @@ class HeatmapPage implements Page {
   /** The link's selection, kept until the map has loaded. */
   #named: URLSearchParams | undefined
   /** The link's window is no longer in the map. */
-  #isGone = false
+  #isWindowExpired = false
   #chosen: Cell | undefined
   #dragFrom: Cell | undefined
   #dragTo: Cell | undefined
@@ -59,7 +59,7 @@ class HeatmapPage implements Page {
     const window = windowOf(grid, this.#named)
     this.#chosen = cellOf(grid, this.#named)
     if (this.#grid.isOwn) this.#named = undefined
-    this.#isGone = window === 'gone'
+    this.#isWindowExpired = window === 'gone'
     this.#window = window === 'gone' ? undefined : window
   }
 
@@ -73,7 +73,7 @@ class HeatmapPage implements Page {
 
   #showWindow(window: Window | undefined): void {
     this.#window = window
-    this.#isGone = false
+    this.#isWindowExpired = false
     this.#rename()
   }
 
@@ -95,9 +95,9 @@ class HeatmapPage implements Page {
         choices<Heat>(
           'Requests',
           [
-            { value: 'both', words: 'Both' },
-            { value: 'reads', words: 'Reads' },
-            { value: 'writes', words: 'Writes' },
+            { value: 'both', label: 'Both' },
+            { value: 'reads', label: 'Reads' },
+            { value: 'writes', label: 'Writes' },
           ],
           this.#heat,
           (heat) => {
@@ -115,7 +115,8 @@ class HeatmapPage implements Page {
         grid.isEmpty
           ? card(undefined, h('p.empty', 'No data yet. The first sample takes 15 seconds.'))
           : [
-              this.#isGone && h('p.notice.warn', 'The linked range is no longer available. Showing the whole map.'),
+              this.#isWindowExpired &&
+                h('p.notice.warn', 'The linked range is no longer available. Showing the whole map.'),
               card(`Requests per second by key range and time (${zone(this.#nowMs)})`, this.#map(grid)),
               this.#detail(grid),
             ],
@@ -158,7 +159,7 @@ class HeatmapPage implements Page {
       ),
       h(
         'div.under',
-        h('p.muted.pointed', this.#pointedWords(grid)),
+        h('p.muted.pointed', this.#hoverText(grid)),
         h('p.muted.scale', '0 ', h('i.ramp', { 'aria-hidden': 'true' }), ` ${count(highest)} per second`),
       ),
     ]
@@ -202,7 +203,7 @@ class HeatmapPage implements Page {
     if (this.#dragFrom !== undefined) this.#dragTo = this.#pointed
   }
 
-  #pointedWords(grid: HeatGrid): Child {
+  #hoverText(grid: HeatGrid): Child {
     const cell = this.#pointed
     if (cell === undefined || cell.row >= grid.rows || cell.step >= grid.steps)
       return 'Drag to zoom in, or click to select a cell.'
@@ -268,7 +269,7 @@ class HeatmapPage implements Page {
       const { shard } = await this.#context.client.json<{ shard: Shard }>(`admin/shards/lookup?key=${start}`)
       act(this.#context, splitAction(shard, start))
     } catch (error) {
-      this.#context.tell(asFailure(error).message)
+      this.#context.showToast(asFailure(error).message)
     }
   }
 }

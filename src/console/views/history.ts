@@ -33,18 +33,18 @@ const CHARTS: readonly (readonly [figure: string, title: string, meaning: string
 ]
 
 const RANGES = [
-  { value: '15m', words: '15 min' },
-  { value: '1h', words: '1 h' },
-  { value: '6h', words: '6 h' },
-  { value: '24h', words: '1 day' },
-  { value: '336h', words: '2 weeks' },
+  { value: '15m', label: '15 min' },
+  { value: '1h', label: '1 h' },
+  { value: '6h', label: '6 h' },
+  { value: '24h', label: '1 day' },
+  { value: '336h', label: '2 weeks' },
 ] as const
 type Range = (typeof RANGES)[number]['value']
 
 const POINTS = '300'
 const MARKS_SHOWN = 100
 /** The stores' sampling interval. */
-const AGAIN_MS = 10_000
+const REFRESH_MS = 10_000
 
 export function openHistory(context: Context, route: Route): Page {
   return new HistoryPage(context, route)
@@ -60,8 +60,8 @@ class HistoryPage implements Page {
 
   constructor(context: Context, route: Route) {
     this.#context = context
-    const asked = route.query.get('since')
-    this.#range = RANGES.find(({ value }) => value === asked)?.value ?? '1h'
+    const requested = route.query.get('since')
+    this.#range = RANGES.find(({ value }) => value === requested)?.value ?? '1h'
     const figures = CHARTS.map(([figure]) => figure).join(',')
     this.#history = new Loaded(
       context,
@@ -75,7 +75,7 @@ class HistoryPage implements Page {
 
   async refresh(): Promise<void> {
     const nowMs = this.#context.world.nowMs()
-    if (this.#history.failure === undefined && nowMs - this.#loadedMs < AGAIN_MS) return
+    if (this.#history.failure === undefined && nowMs - this.#loadedMs < REFRESH_MS) return
     this.#loadedMs = nowMs
     await this.#history.load()
   }
@@ -104,7 +104,7 @@ class HistoryPage implements Page {
     ]
     return [
       missingNotice(history.missing),
-      h('div.under', palette.legend(), h('span.muted', this.#moment(fromMs, Date.parse(history.to), stepMs))),
+      h('div.under', palette.legend(), h('span.muted', this.#timeCaption(fromMs, Date.parse(history.to), stepMs))),
       h(
         'div.charts',
         CHARTS.map(([figure, title, meaning]) =>
@@ -119,7 +119,7 @@ class HistoryPage implements Page {
               values: figures[figure] ?? [],
             })),
             pointed: this.#pointed,
-            show: showerOf(history.units[figure]),
+            show: formatterOf(history.units[figure]),
             isBinary: history.units[figure]?.startsWith('bytes') === true,
             point: (step) => {
               this.#pointed = step
@@ -132,7 +132,7 @@ class HistoryPage implements Page {
   }
 
   /** The time caption shared by all charts. */
-  #moment(fromMs: number, toMs: number, stepMs: number): string {
+  #timeCaption(fromMs: number, toMs: number, stepMs: number): string {
     if (this.#pointed !== undefined) return this.#clock(fromMs + this.#pointed * stepMs)
     const nowMs = this.#context.world.nowMs()
     return `${this.#clock(fromMs)} to ${this.#clock(toMs)}, ${zone(nowMs)}. Hover over a chart to see its values.`
@@ -158,7 +158,7 @@ class HistoryPage implements Page {
   }
 }
 
-function showerOf(unit: string | undefined): (value: number) => string {
+function formatterOf(unit: string | undefined): (value: number) => string {
   switch (unit) {
     case 'seconds':
       return seconds

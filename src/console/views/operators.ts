@@ -18,10 +18,10 @@ import {
   choices,
   facts,
   heading,
-  moment,
   operatorState,
   shown,
   timeOfDay,
+  timestampNode,
 } from '../parts/pieces.ts'
 import { table } from '../parts/table.ts'
 
@@ -47,8 +47,8 @@ export function openOperators(context: Context, route: Route): Page {
         choices<Form>(
           'Shown as',
           [
-            { value: 'bars', words: 'Timeline' },
-            { value: 'table', words: 'Table' },
+            { value: 'bars', label: 'Timeline' },
+            { value: 'table', label: 'Table' },
           ],
           form,
           (chosen) => {
@@ -63,7 +63,7 @@ export function openOperators(context: Context, route: Route): Page {
         shown(operators, (all) =>
           form === 'table'
             ? operatorTable(all, pager, context)
-            : [operatorBars(pager.cut(all), opened, context.world.nowMs()), pager.ways(all.length)],
+            : [operatorBars(pager.cut(all), opened, context.world.nowMs()), pager.controls(all.length)],
         ),
       ),
       card(
@@ -84,7 +84,7 @@ function operatorTable(operators: readonly Operator[], pager: Pager, context: Co
       { name: 'State', cell: ({ state }) => operatorState(state) },
       { name: 'Steps', cell: ({ steps }) => stepMarks(steps) },
       { name: 'Reason', cell: ({ reason, error }) => visible(error ?? reason) },
-      { name: 'Started', cell: ({ createdAt }) => moment(createdAt, nowMs) },
+      { name: 'Started', cell: ({ createdAt }) => timestampNode(createdAt, nowMs) },
     ],
     operators,
     { label: 'Operators', pager, key: ({ id }) => id ?? '', empty: 'No recent operators.' },
@@ -113,7 +113,7 @@ function schedulerTable(schedulers: readonly Scheduler[], context: Context): Vir
       },
       {
         name: 'Last run',
-        cell: ({ lastRunAt }) => (lastRunAt === null ? h('span.muted', 'never') : moment(lastRunAt, nowMs)),
+        cell: ({ lastRunAt }) => (lastRunAt === null ? h('span.muted', 'never') : timestampNode(lastRunAt, nowMs)),
       },
       {
         name: '',
@@ -133,7 +133,7 @@ export function openOperator(context: Context, route: Route): Page {
     context,
     `operator ${route.item}`,
     () => context.client.json<Operator>(`admin/operators/${encodeURIComponent(route.item)}`),
-    () => context.answers.recallOne<Operator>('operators', ({ id }) => id === route.item),
+    () => context.responses.find<Operator>('operators', ({ id }) => id === route.item),
   )
   return {
     title: `Operator ${route.item}`,
@@ -159,8 +159,8 @@ function operatorCards(operator: Operator, context: Context): Child {
         ['Target', operatorSubject(operator)],
         ['State', operatorState(operator.state)],
         ['Reason', visible(operator.reason)],
-        ['Started', moment(operator.createdAt, nowMs)],
-        ['Ended', operator.endedAt === null ? 'not yet' : moment(operator.endedAt, nowMs)],
+        ['Started', timestampNode(operator.createdAt, nowMs)],
+        ['Ended', operator.endedAt === null ? 'not yet' : timestampNode(operator.endedAt, nowMs)],
       ),
       operatorError(operator),
     ),

@@ -1,6 +1,6 @@
 /** The overview: health, key metrics, the key space, stores, operators and recent events. */
 import { allOperators, allShards, allStores, lastEvents } from '../api/cluster.ts'
-import { beginCurves } from '../api/curves.ts'
+import { backfillCurves } from '../api/curves.ts'
 import { type Histogram, quantile, requestHistogram, since } from '../api/latency.ts'
 import type { Shard, Status, Store } from '../api/shapes.ts'
 import { clusterState } from '../app/cluster-state.ts'
@@ -50,7 +50,7 @@ class Overview implements Page {
   }
 
   async refresh(): Promise<void> {
-    if (!this.#context.readings.hasBegun) void beginCurves(this.#context)
+    if (!this.#context.readings.isBackfillRequested) void backfillCurves(this.#context)
     await Promise.all([
       this.#status.load(),
       this.#stores.load(),
@@ -86,7 +86,7 @@ class Overview implements Page {
   render(): Child {
     return [
       heading('Overview'),
-      shown(this.#status, (status) => sentence(status)),
+      shown(this.#status, (status) => statusSummary(status)),
       this.#figures(),
       this.#keySpace(),
       h(
@@ -119,20 +119,20 @@ class Overview implements Page {
     const shards = this.#shards.value
     const { reads, writes } = totalLoad(stores ?? [])
     const silent = (stores ?? []).filter(({ load }) => load.readsPerSecond === null).length
-    const whose = silent === 0 ? 'whole cluster' : `without ${plural(silent, 'store')}`
+    const scope = silent === 0 ? 'whole cluster' : `without ${plural(silent, 'store')}`
     const latency = this.#quantiles
     return h(
       'div.figures',
       figure(
         'Reads',
         stores === undefined ? '–' : rate(reads),
-        whose,
+        scope,
         curve(readings.of('reads'), this.#nowMs, 'Reads per second'),
       ),
       figure(
         'Writes',
         stores === undefined ? '–' : rate(writes),
-        whose,
+        scope,
         curve(readings.of('writes'), this.#nowMs, 'Writes per second'),
       ),
       figure(
@@ -183,7 +183,7 @@ class Overview implements Page {
   }
 }
 
-function sentence(status: Status): VirtualNode {
+function statusSummary(status: Status): VirtualNode {
   const { shards, operators, placement } = status
   const [tone] = clusterState(status)
   return h(

@@ -15,7 +15,7 @@ import { entriesBehind, lagCell } from '../parts/lag.ts'
 import { operatorList } from '../parts/operators.ts'
 import { type Palette, paletteOf } from '../parts/palette.ts'
 import { badge, button, card, facts, heading, isUnknown, shown, storeLink } from '../parts/pieces.ts'
-import { loadReplicas, logTail, type ReplicaInside, replicaLogs } from '../parts/replica-logs.ts'
+import { loadReplicas, logTail, type ReplicaDetails, replicaLogs } from '../parts/replica-logs.ts'
 import {
   addReplicaAction,
   mergeAction,
@@ -45,9 +45,9 @@ class ShardPage implements Page {
   readonly #operators
   readonly #events
   readonly #decisions
-  readonly #replicas: Loaded<readonly ReplicaInside[]>
+  readonly #replicas: Loaded<readonly ReplicaDetails[]>
   /** The leader, term and membership epoch when the replicas were last queried. */
-  #seenInside = ''
+  #detailsVersion = ''
 
   constructor(context: Context, id: string) {
     this.#context = context
@@ -59,7 +59,7 @@ class ShardPage implements Page {
       context,
       `shard ${id}`,
       () => client.json<Shard>(`admin/shards/${name}`),
-      () => context.answers.recallOne<Shard>('shards', (shard) => String(shard.id) === id),
+      () => context.responses.find<Shard>('shards', (shard) => String(shard.id) === id),
     )
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
     this.#stores = new Loaded(context, 'stores', () => allStores(client))
@@ -75,7 +75,7 @@ class ShardPage implements Page {
 
   async refresh(): Promise<void> {
     await Promise.all([
-      this.#shard.load().then(() => this.#lookInside()),
+      this.#shard.load().then(() => this.#loadReplicaDetails()),
       this.#shards.load(),
       this.#stores.load(),
       this.#operators.load(),
@@ -85,11 +85,11 @@ class ShardPage implements Page {
   }
 
   /** Queries the replicas only after a leadership or membership change, because each query emits an audit event. */
-  async #lookInside(): Promise<void> {
+  async #loadReplicaDetails(): Promise<void> {
     const shard = this.#shard.value
     const seen = shard === undefined ? '' : `${shard.leader} ${shard.term} ${shard.epoch.membership}`
-    if (this.#replicas.isOwn && seen === this.#seenInside) return
-    this.#seenInside = seen
+    if (this.#replicas.isOwn && seen === this.#detailsVersion) return
+    this.#detailsVersion = seen
     await this.#replicas.load()
   }
 
@@ -98,13 +98,13 @@ class ShardPage implements Page {
     const palette = paletteOf(this.#stores.value, shard === undefined ? [] : [shard])
     const nowMs = this.#context.world.nowMs()
     if (isUnknown(this.#shard)) {
-      const words = h('p', h('a', { href: link('shards') }, 'All shards'))
-      return [heading(`Shard ${visible(this.#id)}`), shown(this.#shard, () => null), words]
+      const backLink = h('p', h('a', { href: link('shards') }, 'All shards'))
+      return [heading(`Shard ${visible(this.#id)}`), shown(this.#shard, () => null), backLink]
     }
     return [
       heading(`Shard ${visible(this.#id)}`, shard !== undefined && this.#buttons(shard)),
       shown(this.#shard, (found) => [
-        card(undefined, this.#place(found, palette), this.#facts(found, palette)),
+        card(undefined, this.#keySpaceCard(found, palette), this.#facts(found, palette)),
         card('Members', members(found, palette)),
         card(
           h(
@@ -138,7 +138,7 @@ class ShardPage implements Page {
     return all.filter(({ shard }) => String(shard) === this.#id).slice(0, 10)
   }
 
-  #place(shard: Shard, palette: Palette): Child {
+  #keySpaceCard(shard: Shard, palette: Palette): Child {
     const all = this.#shards.value
     if (shard.kind === 'placement')
       return h('p.muted', 'The placement driver’s Raft group, which stores the shard map and the operators.')

@@ -88,8 +88,8 @@ function requestTable(requests: readonly SlowRequest[], pager: Pager, sorting: S
 }
 
 function requestCell({ method, route, key, status, store }: SlowRequest): Child {
-  const what = key === undefined ? route : route.replace('{key}', () => key)
-  return h('span', h('code', visible(`${method} ${what}`)), h('span.muted', ` ${status} at ${visible(store)}`))
+  const description = key === undefined ? route : route.replace('{key}', () => key)
+  return h('span', h('code', visible(`${method} ${description}`)), h('span.muted', ` ${status} at ${visible(store)}`))
 }
 
 const PARTS: readonly (readonly [keyof SlowRequest['parts'], string])[] = [
@@ -105,9 +105,9 @@ const PARTS: readonly (readonly [keyof SlowRequest['parts'], string])[] = [
 ]
 
 function partList({ parts }: SlowRequest): Child {
-  const told = PARTS.flatMap(([name, words]) => {
+  const phases = PARTS.flatMap(([name, text]) => {
     const ms = parts[name]
-    return ms === undefined || ms < 1 ? [] : [`${words} ${seconds(ms / 1000)}`]
+    return ms === undefined || ms < 1 ? [] : [`${text} ${seconds(ms / 1000)}`]
   })
-  return h('p.muted.small', told.join(' · '))
+  return h('p.muted.small', phases.join(' · '))
 }

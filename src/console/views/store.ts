@@ -13,7 +13,7 @@ import { decisionList } from '../parts/decisions.ts'
 import { bytes, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/keys.ts'
 import { diskText, known, shardSize, storeBytes } from '../parts/known.ts'
-import { entriesBehind, lagBar, lagCell, lagScale, SCALE_WORDS } from '../parts/lag.ts'
+import { entriesBehind, lagBar, lagCell, lagScale, SCALE_CAPTION } from '../parts/lag.ts'
 import { metricValue } from '../parts/metrics.ts'
 import { Pager } from '../parts/pager.ts'
 import { paletteOf } from '../parts/palette.ts'
@@ -37,7 +37,7 @@ export function openStore(context: Context, route: Route): Page {
   return new StorePage(context, route.item)
 }
 
-const WORDS = { drain: 'Drain …', decommission: 'Decommission …', recommission: 'Recommission …' } as const
+const LABELS = { drain: 'Drain …', decommission: 'Decommission …', recommission: 'Recommission …' } as const
 
 class StorePage implements Page {
   readonly title: string
@@ -61,7 +61,7 @@ class StorePage implements Page {
       context,
       `store ${id}`,
       () => client.json<Store>(`admin/stores/${name}`),
-      () => context.answers.recallOne<Store>('stores', (store) => store.id === id),
+      () => context.responses.find<Store>('stores', (store) => store.id === id),
     )
     this.#all = new Loaded(context, 'stores', () => allStores(client))
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
@@ -87,8 +87,8 @@ class StorePage implements Page {
   render(): Child {
     const store = this.#store.value
     if (isUnknown(this.#store)) {
-      const words = h('p', h('a', { href: link('stores') }, 'All stores'))
-      return [heading(`Store ${visible(this.#id)}`), shown(this.#store, () => null), words]
+      const backLink = h('p', h('a', { href: link('stores') }, 'All stores'))
+      return [heading(`Store ${visible(this.#id)}`), shown(this.#store, () => null), backLink]
     }
     return [
       heading(`Store ${visible(this.#id)}`, store !== undefined && this.#buttons(store)),
@@ -105,15 +105,15 @@ class StorePage implements Page {
   #buttons(store: Store): Child {
     const forgettable = store.state === 'gone' || store.state === 'registered'
     return [
-      storeChanges(store).map((what) =>
-        button(WORDS[what], () => act(this.#context, storeChangeAction(store, what)), { key: what }),
+      storeChanges(store).map((change) =>
+        button(LABELS[change], () => act(this.#context, storeChangeAction(store, change)), { key: change }),
       ),
       button('Labels …', () => act(this.#context, labelsAction(store))),
       forgettable &&
         button('Forget …', () =>
           act(
             this.#context,
-            forgetAction(store, () => this.#context.go(link('stores'))),
+            forgetAction(store, () => this.#context.navigate(link('stores'))),
           ),
         ),
     ]
@@ -158,7 +158,7 @@ class StorePage implements Page {
         ),
         h('li.scale', { key: ' scale', 'aria-hidden': 'true' }, h('span'), lagScale(), h('span')),
       ),
-      h('p.muted', SCALE_WORDS),
+      h('p.muted', SCALE_CAPTION),
     )
   }
 

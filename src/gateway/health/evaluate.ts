@@ -2,7 +2,7 @@
  * The health model: a pure function from the cluster's state to findings. `status`, `check`, `/health`, the console,
  * the metrics and the alert rules all render its result.
  */
-import { isShortOfRoom } from '../../base/index.ts'
+import { isBelowReserve } from '../../base/index.ts'
 import type { Condition } from '../../protocol/index.ts'
 import type { FeedDocument, FindingDocument } from '../documents/index.ts'
 import { availabilityOf } from './availability.ts'
@@ -62,7 +62,7 @@ function isolationOf({
 function storeFindings(store: StoreState): FindingDocument[] {
   const { id, disk } = store
   const findings = conditionFindings(store)
-  if (disk !== null && isShortOfRoom(disk.state))
+  if (disk !== null && isBelowReserve(disk.state))
     findings.push(finding('disk-full', id, `${id}: the disk has reached its reserve`))
   return findings
 }

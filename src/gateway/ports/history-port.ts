@@ -1,9 +1,9 @@
 /** Access to the event history and the RPC log, provided by the composition root. */
 import type { LogLevel } from '../../base/index.ts'
-import type { Recalled } from '../../protocol/index.ts'
+import type { DiagnosticsTopic } from '../../protocol/index.ts'
 
 /** Runs a history query locally, in the same form as for remote stores. Returns undefined if unsupported. */
-export type Recall = (what: Recalled, query: unknown) => Promise<unknown>
+export type Recall = (what: DiagnosticsTopic, query: unknown) => Promise<unknown>
 
 /** The JSON form of an event. */
 export interface EventView {

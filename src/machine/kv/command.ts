@@ -12,11 +12,11 @@
 
 import {
   extended,
+  FORMAT_DEDUP,
   FORMAT_EXTENDED,
   FORMAT_FIRST,
   FORMAT_LIFETIMES,
   FORMAT_LOCKS,
-  FORMAT_OUTCOMES,
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
@@ -115,7 +115,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   },
   [FORMAT_EXPIRE]: {
     flagsMax: FLAG_METADATA,
-    clusterFormat: (flags) => (flags === FLAG_METADATA ? FORMAT_OUTCOMES : FORMAT_LIFETIMES),
+    clusterFormat: (flags) => (flags === FLAG_METADATA ? FORMAT_DEDUP : FORMAT_LIFETIMES),
     needsTime: never,
     mayPut: false,
     decode: decodeExpire,
@@ -153,7 +153,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_IDEMPOTENT]: {
     isExtensible: true,
     flagsMax: FLAG_TRANSACTION,
-    clusterFormat: (flags) => (flags === FLAG_TRANSACTION ? FORMAT_TRANSACTIONS : FORMAT_OUTCOMES),
+    clusterFormat: (flags) => (flags === FLAG_TRANSACTION ? FORMAT_TRANSACTIONS : FORMAT_DEDUP),
     needsTime: always,
     mayPut: true,
     decode: decodeWrapped,

@@ -10,7 +10,7 @@
  *
  * For a metadata row, the key is the row name without its prefix.
  */
-import { assert, isSideRow, LIMITS, SIDE_ROWS } from '../../base/index.ts'
+import { assert, isSideRow, LIMITS, METADATA_ROWS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { KvCommand, KvDue } from './types.ts'
@@ -37,7 +37,7 @@ export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array 
     .u48(clockMs)
   for (const { key, dueMs } of rows) {
     const isMetadata = isSideRow(key)
-    const name = isMetadata ? key.slice(SIDE_ROWS.length) : key
+    const name = isMetadata ? key.slice(METADATA_ROWS.length) : key
     writer.u48(dueMs).u16(name.length)
     if (hasMetadata) writer.flag(isMetadata)
     writer.latin1(name)
@@ -65,7 +65,7 @@ export function decodeExpire(bytes: Uint8Array): Expire | string {
     if (dueMs > clockMs) return `expiry time ${dueMs} is after the command time ${clockMs}`
     hasMetadata ||= isMetadata
     const name = reader.latin1(keyBytes)
-    rows.push({ key: isMetadata ? SIDE_ROWS + name : name, dueMs })
+    rows.push({ key: isMetadata ? METADATA_ROWS + name : name, dueMs })
   }
   if (hasMetadata !== (flags === FLAG_METADATA)) return 'the metadata flag does not match the rows'
   if (!reader.isComplete) return 'the length does not match the contents'

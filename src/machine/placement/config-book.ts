@@ -9,7 +9,7 @@ import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, Placemen
 const HISTORY_MAX = 100
 const BY_CHARS_MAX = 200
 
-export class ConfigBook {
+export class ConfigState {
   #version = 0
   #settings: ReadonlyMap<string, JsonValue> = new Map()
   /** Oldest first. */
@@ -83,7 +83,7 @@ export function configHistoryFromPlain(plain: unknown): ConfigChange[] | undefin
     const after = Array.isArray(afterPlain) ? readSettings(afterPlain) : undefined
     if (!isCount(version) || !isCount(atMs) || typeof by !== 'string' || by.length > BY_CHARS_MAX) return undefined
     if (before === undefined || after === undefined || before.length !== after.length) return undefined
-    const settings = after.map(([name, value], place) => [name, before[place]?.[1] ?? null, value] as const)
+    const settings = after.map(([name, value], index) => [name, before[index]?.[1] ?? null, value] as const)
     history.push({ version, atMs, by, settings })
   }
   return history

@@ -30,7 +30,7 @@ import { RangeChanges } from './range-changes.ts'
  */
 
 /** The history is short because it is part of every saved state. */
-const ENDED_MAX = 100
+const FINISHED_MAX = 100
 /** The cluster-wide limit on concurrent operators. */
 const RUNNING_MAX = 1_000
 
@@ -43,10 +43,10 @@ export interface SavedOperators {
   readonly rangeChanges: readonly RangeChange[] | undefined
 }
 
-export class OperatorBook {
+export class OperatorTable {
   /** In id order. */
   readonly #running = new Map<number, OperatorRecord>()
-  readonly #ended = new Map<number, OperatorRecord>()
+  readonly #finished = new Map<number, OperatorRecord>()
   readonly #pauses = new Map<SchedulerName, number>()
   #wantedLearners: readonly WantedLearner[] = []
   readonly #rangeChanges = new RangeChanges()
@@ -55,17 +55,17 @@ export class OperatorBook {
   restore(saved: SavedOperators): void {
     this.#nextId = saved.nextId
     for (const operator of saved.operators) {
-      ;(operator.state === 'running' ? this.#running : this.#ended).set(operator.id, operator)
+      ;(operator.state === 'running' ? this.#running : this.#finished).set(operator.id, operator)
     }
     for (const [scheduler, untilMs] of saved.pauses) this.#pauses.set(scheduler, untilMs)
     this.#wantedLearners = saved.wantedLearners
-    this.#rangeChanges.restore(saved.rangeChanges, this.#ended.values())
+    this.#rangeChanges.restore(saved.rangeChanges, this.#finished.values())
   }
 
   save(): SavedOperators {
     return {
       nextId: this.#nextId,
-      operators: [...this.#ended.values(), ...this.#running.values()],
+      operators: [...this.#finished.values(), ...this.#running.values()],
       pauses: [...this.#pauses].sort(([a], [b]) => (a < b ? -1 : 1)),
       wantedLearners: this.#wantedLearners,
       rangeChanges: [...this.#rangeChanges.all.values()],
@@ -77,8 +77,8 @@ export class OperatorBook {
   }
 
   /** In order of completion. */
-  get ended(): ReadonlyMap<number, OperatorRecord> {
-    return this.#ended
+  get finished(): ReadonlyMap<number, OperatorRecord> {
+    return this.#finished
   }
 
   /** The wall-clock end of each scheduler's pause, which may be in the past. */
@@ -126,9 +126,9 @@ export class OperatorBook {
     const problem = isStoreOperator(plan) ? this.#storeConflict(plan) : this.#shardConflict(plan, map)
     if (problem !== undefined) return { ok: false, message: problem }
     const id = this.#nextId++
-    const steps = plan.steps.map((step, place): StepRecord => {
+    const steps = plan.steps.map((step, index): StepRecord => {
       const given = step.what === 'add-learner' ? { ...step, replicaId: takeIds(1) } : step
-      return place === 0 ? runningStep(given, atMs) : waitingStep(given)
+      return index === 0 ? runningStep(given, atMs) : waitingStep(given)
     })
     const operator: OperatorRecord = {
       id,
@@ -176,9 +176,9 @@ export class OperatorBook {
     if (operator.steps[step]?.state !== 'running') {
       return refused('operator-conflict', `step ${step} of operator ${id} is not the running step`)
     }
-    const steps = operator.steps.map((record, place): StepRecord => {
-      if (place === step) return { ...record, state: 'done', endedMs: atMs }
-      return place === step + 1 ? { ...record, state: 'running', startedMs: atMs } : record
+    const steps = operator.steps.map((record, index): StepRecord => {
+      if (index === step) return { ...record, state: 'done', endedMs: atMs }
+      return index === step + 1 ? { ...record, state: 'running', startedMs: atMs } : record
     })
     const next: OperatorRecord = { ...operator, steps, reached: reachedAfter(operator, step, reached) }
     if (step + 1 < steps.length) return this.#replace(next)
@@ -201,7 +201,7 @@ export class OperatorBook {
       .map(
         (record): StepRecord => (record.state === 'running' ? { ...record, state: 'failed', endedMs: atMs } : record),
       )
-    const back = steps.map((step, place) => (place === 0 ? runningStep(step, atMs) : waitingStep(step)))
+    const back = steps.map((step, index) => (index === 0 ? runningStep(step, atMs) : waitingStep(step)))
     const next: OperatorRecord = {
       ...operator,
       steps: [...done, ...back],
@@ -225,18 +225,18 @@ export class OperatorBook {
   }
 
   #end(operator: OperatorRecord, state: OperatorEnd, atMs: number): OperatorResult {
-    const ended: OperatorRecord = { ...operator, state, endedMs: atMs }
-    this.#running.delete(ended.id)
-    this.#ended.set(ended.id, ended)
-    const [oldest] = this.#ended.keys()
-    if (this.#ended.size > ENDED_MAX) this.#ended.delete(present(oldest, 'the oldest operator'))
-    this.#noteLearners(ended)
-    this.#rangeChanges.note(ended)
-    return { kind: 'operator', operator: ended }
+    const finished: OperatorRecord = { ...operator, state, endedMs: atMs }
+    this.#running.delete(finished.id)
+    this.#finished.set(finished.id, finished)
+    const [oldest] = this.#finished.keys()
+    if (this.#finished.size > FINISHED_MAX) this.#finished.delete(present(oldest, 'the oldest operator'))
+    this.#trackLearners(finished)
+    this.#rangeChanges.record(finished)
+    return { kind: 'operator', operator: finished }
   }
 
   /** Tracks learners that were added on purpose, so that repair keeps them until they are promoted or removed. */
-  #noteLearners({ plan, state, steps }: OperatorRecord): void {
+  #trackLearners({ plan, state, steps }: OperatorRecord): void {
     if (isStoreOperator(plan)) return
     const { shard } = plan
     let wanted = this.#wantedLearners
@@ -258,12 +258,12 @@ export class OperatorBook {
   }
 
   #notRunning(id: number): OperatorResult {
-    const ended = this.#ended.get(id)
-    return ended === undefined
+    const finished = this.#finished.get(id)
+    return finished === undefined
       ? refused('operator-unknown', `there is no operator ${id}`)
       : refused(
           'operator-ended',
-          `operator ${id} has already ${ended.state === 'cancelled' ? 'been ' : ''}${ended.state}`,
+          `operator ${id} has already ${finished.state === 'cancelled' ? 'been ' : ''}${finished.state}`,
         )
   }
 }
@@ -289,10 +289,10 @@ function freshIds(plan: PlannedOperator, map: ShardMap, takeIds: (count: number)
 
 function reachedAfter(
   { reached, steps }: OperatorRecord,
-  place: number,
+  index: number,
   epoch: Epoch | undefined,
 ): readonly ReachedEpoch[] {
-  const step = present(steps[place], 'the completed step').step
+  const step = present(steps[index], 'the completed step').step
   if (epoch === undefined || !('shard' in step)) return reached
   return [...reached.filter(({ shard }) => shard !== step.shard), { shard: step.shard, epoch }]
 }

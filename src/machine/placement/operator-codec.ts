@@ -175,11 +175,11 @@ function recordToPlain(record: OperatorRecord): readonly unknown[] {
 
 function readRecord(plain: unknown): OperatorRecord | undefined {
   if (!Array.isArray(plain)) return undefined
-  const [id, planPlain, statePlace, unwindingPlace, stepsPlain, reachedPlain, idsPlain, createdMs, endedMs, error] =
+  const [id, planPlain, stateCode, unwindingCode, stepsPlain, reachedPlain, idsPlain, createdMs, endedMs, error] =
     plain as unknown[]
   const planned = operatorFromPlain(planPlain)
-  const state = STATES[statePlace as number]
-  const isUnwinding = isCount(unwindingPlace) && unwindingPlace < UNWINDING.length
+  const state = STATES[stateCode as number]
+  const isUnwinding = isCount(unwindingCode) && unwindingCode < UNWINDING.length
   const steps = readList(stepsPlain, OPERATORS_PER_COMMAND_MAX, readStepRecord)
   const reached = isUnreadable(planned) ? undefined : readReached(reachedPlain, planned)
   const freshIds = readList(idsPlain, OPERATORS_PER_COMMAND_MAX, (item) => (isCount(item) ? item : undefined))
@@ -193,7 +193,7 @@ function readRecord(plain: unknown): OperatorRecord | undefined {
     id,
     plan: planned,
     state,
-    unwinding: UNWINDING[unwindingPlace],
+    unwinding: UNWINDING[unwindingCode],
     steps,
     reached,
     freshIds,
@@ -204,9 +204,9 @@ function readRecord(plain: unknown): OperatorRecord | undefined {
 }
 
 function readStepRecord(plain: unknown): StepRecord | undefined {
-  const [stepPlain, statePlace, startedMs, endedMs] = Array.isArray(plain) ? (plain as unknown[]) : []
+  const [stepPlain, stateCode, startedMs, endedMs] = Array.isArray(plain) ? (plain as unknown[]) : []
   const step = stepFromPlain(stepPlain)
-  const state = STEP_STATES[statePlace as number]
+  const state = STEP_STATES[stateCode as number]
   if (isUnreadable(step) || state === undefined || !isTime(startedMs) || !isTime(endedMs)) return undefined
   return { step, state, startedMs: startedMs ?? undefined, endedMs: endedMs ?? undefined }
 }
@@ -229,8 +229,8 @@ function readLearner(plain: unknown): WantedLearner | undefined {
 function readRangeChanges(plain: unknown): RangeChange[] | undefined {
   if (!Array.isArray(plain) || plain.length % 3 !== 0) return undefined
   const changes: RangeChange[] = []
-  for (let place = 0; place < plain.length; place += 3) {
-    const [shard, code, atMs] = plain.slice(place, place + 3) as unknown[]
+  for (let index = 0; index < plain.length; index += 3) {
+    const [shard, code, atMs] = plain.slice(index, index + 3) as unknown[]
     const kind = RANGE_CHANGES[code as number]
     if (!isCount(shard) || kind === undefined || !isCount(atMs)) return undefined
     changes.push({ shard, kind, atMs })
@@ -252,11 +252,11 @@ function readList<T>(plain: unknown, countMax: number, read: (item: unknown) => 
 function firstForeign(
   plain: unknown,
   countMax: number,
-  look: (item: unknown) => string | undefined,
+  inspect: (item: unknown) => string | undefined,
 ): string | undefined {
   if (!Array.isArray(plain) || plain.length > countMax) return undefined
   for (const item of plain) {
-    const foreign = look(item)
+    const foreign = inspect(item)
     if (foreign !== undefined) return foreign
   }
   return undefined

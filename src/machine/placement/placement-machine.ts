@@ -20,8 +20,8 @@ import { assert, isCount, unreachable } from '../../base/index.ts'
 import type { StateMachine } from '../machine.ts'
 import { pack, packedArray, unpack } from '../msgpack.ts'
 import { decodePlacementCommand, foreignPlacementCommand, readSettings } from './command.ts'
-import { ConfigBook, configHistoryFromPlain, configHistoryToPlain } from './config-book.ts'
-import { OperatorBook } from './operator-book.ts'
+import { ConfigState, configHistoryFromPlain, configHistoryToPlain } from './config-book.ts'
+import { OperatorTable } from './operator-book.ts'
 import { foreignSavedOperator, savedOperatorsFromPlain, savedOperatorsToPlain } from './operator-codec.ts'
 import type { OperatorCommand } from './operator-types.ts'
 import type { ClusterConfig, ConfigChange, PlacementResult } from './types.ts'
@@ -43,8 +43,8 @@ const FIRST_ID = 2
 export class PlacementMachine implements StateMachine<PlacementResult> {
   #map: ShardMap = EMPTY_MAP
   #nextId = FIRST_ID
-  readonly #config = new ConfigBook()
-  readonly #operators = new OperatorBook()
+  readonly #config = new ConfigState()
+  readonly #operators = new OperatorTable()
   #timeMs = 0
   /** The encoded state, cached until the next change. */
   #saved: Uint8Array | undefined
@@ -117,15 +117,15 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
   }
 
   /** A read-only view of the operators and scheduler pauses. */
-  get operators(): Omit<OperatorBook, 'apply' | 'restore'> {
+  get operators(): Omit<OperatorTable, 'apply' | 'restore'> {
     return this.#operators
   }
 
   unknown(command: Uint8Array): string | undefined {
-    const what = foreignPlacementCommand(command)
-    return what === undefined
+    const description = foreignPlacementCommand(command)
+    return description === undefined
       ? undefined
-      : `a placement command of ${what} is unknown to this release; upgrade this store`
+      : `a placement command of ${description} is unknown to this release; upgrade this store`
   }
 
   skipAhead(): void {
@@ -152,7 +152,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
         this.#saved = undefined
         return this.#config.apply(decoded)
       case 'note-time':
-        return this.#noteTime(decoded.ms)
+        return this.#checkpointTime(decoded.ms)
       case 'start-operators':
       case 'advance-operator':
       case 'unwind-operator':
@@ -209,7 +209,7 @@ export class PlacementMachine implements StateMachine<PlacementResult> {
   }
 
   /** The checkpoint never decreases, even if a leader proposes an earlier time. */
-  #noteTime(ms: number): PlacementResult {
+  #checkpointTime(ms: number): PlacementResult {
     if (ms > this.#timeMs) {
       this.#timeMs = ms
       this.#saved = undefined

@@ -7,17 +7,17 @@ import type { OperatorRecord, RangeChange } from './operator-types.ts'
  */
 
 /** The longest configurable cooldown. */
-const REMEMBERED_MS = 30 * 24 * 3_600_000
+const RETENTION_MS = 30 * 24 * 3_600_000
 /** Roughly the number of shards in a map of maximum size. The oldest entries are evicted first. */
 const SHARDS_MAX = 250_000
 
 export class RangeChanges {
   readonly #changes = new Map<ShardId, RangeChange>()
 
-  /** An older state has no such entries, so they are derived from its `ended` operators. */
-  restore(saved: readonly RangeChange[] | undefined, ended: Iterable<OperatorRecord>): void {
+  /** An older state has no such entries, so they are derived from its `finished` operators. */
+  restore(saved: readonly RangeChange[] | undefined, finished: Iterable<OperatorRecord>): void {
     for (const change of saved ?? []) this.#changes.set(change.shard, change)
-    if (saved === undefined) for (const operator of ended) this.note(operator)
+    if (saved === undefined) for (const operator of finished) this.record(operator)
   }
 
   get all(): ReadonlyMap<ShardId, RangeChange> {
@@ -25,7 +25,7 @@ export class RangeChanges {
   }
 
   /** Records an ended operator if it was a successful split or merge. */
-  note(operator: OperatorRecord): void {
+  record(operator: OperatorRecord): void {
     const { plan, state, endedMs } = operator
     if (isStoreOperator(plan) || state !== 'finished' || endedMs === undefined) return
     const { kind, other } = plan
@@ -40,7 +40,7 @@ export class RangeChanges {
 
   #forgetOld(nowMs: number): void {
     for (const [shard, { atMs }] of this.#changes) {
-      if (this.#changes.size <= SHARDS_MAX && nowMs - atMs <= REMEMBERED_MS) return
+      if (this.#changes.size <= SHARDS_MAX && nowMs - atMs <= RETENTION_MS) return
       this.#changes.delete(shard)
     }
   }
@@ -54,5 +54,5 @@ export function rangesMadeBy({ plan, freshIds }: OperatorRecord): readonly Shard
   if (plan.kind !== 'split' || step?.what !== 'split') return []
   // Each split key has a block of ids, which starts with the id of the new shard.
   const width = freshIds.length / ('keys' in step.at ? step.at.keys.length : 1)
-  return [plan.shard, ...freshIds.filter((_, place) => place % width === 0)]
+  return [plan.shard, ...freshIds.filter((_, index) => index % width === 0)]
 }

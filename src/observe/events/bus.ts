@@ -63,7 +63,7 @@ export class EventBus implements EventSink {
   readonly #queueMax: number
   readonly #idPrefix: string
   readonly #parent: EventSink | undefined
-  #outlets: readonly Subscriber[] = []
+  #subscribers: readonly Subscriber[] = []
   #wanted: ReadonlySet<string> = new Set()
   #customRankMin = Number.POSITIVE_INFINITY
   #sequence = 0
@@ -92,7 +92,7 @@ export class EventBus implements EventSink {
    * const unsubscribe = bus.add({ output: consoleOutput(), level: 'warn' })
    */
   add(subscription: EventSubscription): () => void {
-    const outlet: Subscriber = {
+    const subscriber: Subscriber = {
       ...subscription,
       rankMin: LEVEL_RANK[subscription.level ?? 'info'],
       queue: [],
@@ -100,17 +100,17 @@ export class EventBus implements EventSink {
       isBusy: false,
       isBroken: false,
     }
-    this.#outlets = [...this.#outlets, outlet]
+    this.#subscribers = [...this.#subscribers, subscriber]
     this.#recount()
     return () => {
-      this.#outlets = this.#outlets.filter((other) => other !== outlet)
+      this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
       this.#recount()
     }
   }
 
   /** Changes the minimum level of a subscribed output. */
   setLevel(output: EventOutput, level: LogLevel): void {
-    for (const outlet of this.#outlets) if (outlet.output === output) outlet.rankMin = LEVEL_RANK[level]
+    for (const subscriber of this.#subscribers) if (subscriber.output === output) subscriber.rankMin = LEVEL_RANK[level]
     this.#recount()
   }
 
@@ -131,7 +131,7 @@ export class EventBus implements EventSink {
   /** Resolves when all events emitted so far have been delivered. */
   async flush(): Promise<void> {
     this.#drain()
-    while (this.#outlets.some((outlet) => outlet.isBusy || outlet.queue.length > 0)) {
+    while (this.#subscribers.some((subscriber) => subscriber.isBusy || subscriber.queue.length > 0)) {
       await new Promise<void>((resolve) => {
         this.#whenIdle.push(resolve)
       })
@@ -140,12 +140,12 @@ export class EventBus implements EventSink {
 
   /** Flushes and closes the outputs, waiting for at most two seconds. */
   async close(): Promise<void> {
-    const ended = this.flush().then(() => Promise.all(this.#outlets.map(({ output }) => output.close?.())))
+    const closed = this.flush().then(() => Promise.all(this.#subscribers.map(({ output }) => output.close?.())))
     const timeout = new Promise<void>((resolve) => {
       this.#clock.after(CLOSE_MS_MAX, resolve)
     })
-    await Promise.race([ended, timeout])
-    this.#outlets = []
+    await Promise.race([closed, timeout])
+    this.#subscribers = []
     this.#recount()
   }
 
@@ -157,15 +157,15 @@ export class EventBus implements EventSink {
     // The set reflects only default levels, so an event with its own level needs a separate check.
     if (!this.#wanted.has(record.type) && (definition?.level === level || rank < this.#customRankMin)) return
     const waiting: QueuedEvent = { record, level, store, sequence: ++this.#sequence, wallMs: this.#clock.wallMs() }
-    for (const outlet of this.#outlets) {
-      const isMeant =
-        outlet.types === undefined
-          ? rank >= outlet.rankMin && definition?.isFrequent !== true
-          : outlet.types.includes(record.type)
-      if (!isMeant) continue
-      if (outlet.queue.length < this.#queueMax) outlet.queue.push(waiting)
+    for (const subscriber of this.#subscribers) {
+      const isSelected =
+        subscriber.types === undefined
+          ? rank >= subscriber.rankMin && definition?.isFrequent !== true
+          : subscriber.types.includes(record.type)
+      if (!isSelected) continue
+      if (subscriber.queue.length < this.#queueMax) subscriber.queue.push(waiting)
       else {
-        outlet.dropped++
+        subscriber.dropped++
         this.#dropped++
       }
     }
@@ -184,42 +184,42 @@ export class EventBus implements EventSink {
   }
 
   #drain(): void {
-    for (const outlet of this.#outlets) this.#pump(outlet)
+    for (const subscriber of this.#subscribers) this.#pump(subscriber)
   }
 
   /** Writes queued batches until the queue is empty or the output returns a promise. */
-  #pump(outlet: Subscriber): void {
-    while (!outlet.isBusy && (outlet.queue.length > 0 || outlet.dropped > 0)) {
-      const events = outlet.queue.splice(0, BATCH_MAX).map((waiting) => this.#complete(waiting))
-      if (outlet.dropped > 0 && outlet.queue.length === 0) events.push(this.#droppedEvent(outlet))
-      outlet.isBusy = true
+  #pump(subscriber: Subscriber): void {
+    while (!subscriber.isBusy && (subscriber.queue.length > 0 || subscriber.dropped > 0)) {
+      const events = subscriber.queue.splice(0, BATCH_MAX).map((waiting) => this.#complete(waiting))
+      if (subscriber.dropped > 0 && subscriber.queue.length === 0) events.push(this.#droppedEvent(subscriber))
+      subscriber.isBusy = true
       try {
-        const written: unknown = outlet.output.write(events)
-        if (isPromise(written)) this.#await(outlet, written)
+        const written: unknown = subscriber.output.write(events)
+        if (isPromise(written)) this.#await(subscriber, written)
         else {
-          outlet.isBusy = false
-          outlet.isBroken = false
+          subscriber.isBusy = false
+          subscriber.isBroken = false
         }
       } catch (error) {
         // A failure in application code or diagnostic I/O must not stop the store.
-        outlet.isBusy = false
-        this.#failed(outlet, error)
+        subscriber.isBusy = false
+        this.#failed(subscriber, error)
       }
     }
-    if (!outlet.isBusy) for (const resolve of this.#whenIdle.splice(0)) resolve()
+    if (!subscriber.isBusy) for (const resolve of this.#whenIdle.splice(0)) resolve()
   }
 
-  #await(outlet: Subscriber, written: PromiseLike<unknown>): void {
+  #await(subscriber: Subscriber, written: PromiseLike<unknown>): void {
     Promise.resolve(written)
       .then(
         () => {
-          outlet.isBroken = false
+          subscriber.isBroken = false
         },
-        (error: unknown) => this.#failed(outlet, error),
+        (error: unknown) => this.#failed(subscriber, error),
       )
       .then(() => {
-        outlet.isBusy = false
-        this.#pump(outlet)
+        subscriber.isBusy = false
+        this.#pump(subscriber)
       })
   }
 
@@ -239,18 +239,19 @@ export class EventBus implements EventSink {
       sequence: ++this.#sequence,
       wallMs: this.#clock.wallMs(),
     }
-    for (const outlet of this.#outlets) {
-      const isExcluded = outlet === failing || outlet.types !== undefined || LEVEL_RANK.warn < outlet.rankMin
-      if (!isExcluded && outlet.queue.length < this.#queueMax) outlet.queue.push(waiting)
+    for (const subscriber of this.#subscribers) {
+      const isExcluded =
+        subscriber === failing || subscriber.types !== undefined || LEVEL_RANK.warn < subscriber.rankMin
+      if (!isExcluded && subscriber.queue.length < this.#queueMax) subscriber.queue.push(waiting)
     }
     this.#schedule()
   }
 
-  #droppedEvent(outlet: Subscriber): Event {
-    const count = outlet.dropped
-    outlet.dropped = 0
+  #droppedEvent(subscriber: Subscriber): Event {
+    const count = subscriber.dropped
+    subscriber.dropped = 0
     return this.#complete({
-      record: { type: 'events_dropped', data: { output: outlet.output.name, count } },
+      record: { type: 'events_dropped', data: { output: subscriber.output.name, count } },
       level: EVENT_CATALOGUE.events_dropped.level,
       store: this.#store,
       sequence: ++this.#sequence,
@@ -278,12 +279,12 @@ export class EventBus implements EventSink {
   #recount(): void {
     const wanted = new Set<string>()
     let customRankMin = Number.POSITIVE_INFINITY
-    for (const outlet of this.#outlets) {
-      for (const type of outlet.types ?? []) wanted.add(type)
-      if (outlet.types !== undefined) continue
-      customRankMin = Math.min(customRankMin, outlet.rankMin)
+    for (const subscriber of this.#subscribers) {
+      for (const type of subscriber.types ?? []) wanted.add(type)
+      if (subscriber.types !== undefined) continue
+      customRankMin = Math.min(customRankMin, subscriber.rankMin)
       for (const [type, { level, isFrequent }] of Object.entries(EVENT_CATALOGUE)) {
-        if (!isFrequent && LEVEL_RANK[level] >= outlet.rankMin) wanted.add(type)
+        if (!isFrequent && LEVEL_RANK[level] >= subscriber.rankMin) wanted.add(type)
       }
     }
     this.#wanted = wanted

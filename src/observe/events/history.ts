@@ -30,12 +30,12 @@ const NEWLINE = 0x0a
 /** Extracts the timestamp without parsing the whole line. */
 const TIME = /"ts":"([^"]+)"/
 
-interface Place {
+interface Position {
   readonly segment: number
   readonly line: number
 }
 
-const OLDEST: Place = { segment: 0, line: 0 }
+const OLDEST: Position = { segment: 0, line: 0 }
 
 export class EventHistory implements EventOutput {
   readonly name = 'history'
@@ -89,7 +89,7 @@ export class EventHistory implements EventOutput {
     }
     const { sinceMs } = filter
     if (this.#directory === undefined) {
-      const first = sinceMs === undefined ? 0 : this.#rememberedSince(sinceMs)
+      const first = sinceMs === undefined ? 0 : this.#bufferedSince(sinceMs)
       for (let i = this.#memory.length - 1; i >= first && take(this.#memory[i] as Event); i--);
       return found
     }
@@ -111,19 +111,19 @@ export class EventHistory implements EventOutput {
     await this.#writing
   }
 
-  #rememberedSince(sinceMs: number): number {
-    const beginning = new SinceSearch<number>(sinceMs, this.#wallMs())
-    this.#memory.some(({ ts }, place) => beginning.visit(place, Date.parse(ts)))
-    return beginning.place ?? this.#memory.length
+  #bufferedSince(sinceMs: number): number {
+    const search = new SinceSearch<number>(sinceMs, this.#wallMs())
+    this.#memory.some(({ ts }, position) => search.visit(position, Date.parse(ts)))
+    return search.position ?? this.#memory.length
   }
 
   /** Returns the position of the first event since the given time, if any. Skips segments known to be older. */
-  async #since(sinceMs: number): Promise<Place | undefined> {
-    const beginning = new SinceSearch<Place>(sinceMs, this.#wallMs())
+  async #since(sinceMs: number): Promise<Position | undefined> {
+    const search = new SinceSearch<Position>(sinceMs, this.#wallMs())
     for (const segment of [...this.#segments]) {
       const knownMs = this.#latestMs.get(segment)
       if (knownMs !== undefined && knownMs < sinceMs) {
-        beginning.visit({ segment, line: 0 }, knownMs)
+        search.visit({ segment, line: 0 }, knownMs)
         continue
       }
       const isFull = segment !== this.#segments.at(-1)
@@ -131,12 +131,12 @@ export class EventHistory implements EventOutput {
       for (const [line, text] of (await this.#lines(segment)).entries()) {
         const wallMs = Date.parse(TIME.exec(text)?.[1] ?? '')
         if (Number.isNaN(wallMs)) continue
-        if (beginning.visit({ segment, line }, wallMs)) return beginning.place
+        if (search.visit({ segment, line }, wallMs)) return search.position
         latestMs = Math.max(latestMs, wallMs)
       }
       if (isFull) this.#latestMs.set(segment, latestMs)
     }
-    return beginning.place
+    return search.position
   }
 
   async #lines(segment: number): Promise<string[]> {

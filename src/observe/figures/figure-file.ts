@@ -22,7 +22,7 @@ export const COLUMNS = 64
 const VALUES_AT = 16
 const ROW_BYTES = VALUES_AT + COLUMNS * 4
 
-export class FigureFile {
+export class MetricFile {
   readonly stepMs: number
   readonly rows: number
   readonly #file: FileHandle | undefined
@@ -36,8 +36,8 @@ export class FigureFile {
   }
 
   /** Resets a file whose header does not match. Rejects with a file system error. */
-  static async open(path: string | undefined, stepMs: number, rows: number): Promise<FigureFile> {
-    if (path === undefined) return new FigureFile(stepMs, rows, undefined)
+  static async open(path: string | undefined, stepMs: number, rows: number): Promise<MetricFile> {
+    if (path === undefined) return new MetricFile(stepMs, rows, undefined)
     const wanted = headerOf(stepMs, rows)
     // Create the file without truncating it, then reopen it for positional writes.
     const file = await open(path, 'a+').then(async (created) => {
@@ -51,7 +51,7 @@ export class FigureFile {
         await file.truncate(0)
         await file.write(wanted, 0, HEADER_BYTES, 0)
       }
-      return new FigureFile(stepMs, rows, file)
+      return new MetricFile(stepMs, rows, file)
     } catch (error) {
       await file.close()
       throw error
@@ -74,9 +74,9 @@ export class FigureFile {
     const found = new Map<number, Float32Array>()
     let step = Math.max(first, end - this.rows)
     while (step < end) {
-      const place = step % this.rows
-      const count = Math.min(end - step, this.rows - place)
-      const bytes = await this.#bytes(place * ROW_BYTES, count * ROW_BYTES)
+      const slot = step % this.rows
+      const count = Math.min(end - step, this.rows - slot)
+      const bytes = await this.#bytes(slot * ROW_BYTES, count * ROW_BYTES)
       for (let i = 0; i < count; i++) {
         const values = valuesOf(bytes.subarray(i * ROW_BYTES, (i + 1) * ROW_BYTES), step + i)
         if (values !== undefined) found.set(step + i, values)

@@ -5,43 +5,47 @@
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
 import { FIGURE_NAMES, FIGURES, type FigureName } from '../../base/index.ts'
-import { COLUMNS, FigureFile } from './figure-file.ts'
+import { COLUMNS, MetricFile } from './figure-file.ts'
 
-export const FIGURE_STEP_MS = 10_000
+export const HISTORY_STEP_MS = 10_000
 const DAY_MS = 86_400_000
-export const FIGURES_KEPT_MS = 14 * DAY_MS
+export const HISTORY_RETENTION_MS = 14 * DAY_MS
 /** The number of fine steps per coarse step. */
 const FOLD = 12
-const COARSE_MS = FIGURE_STEP_MS * FOLD
+const COARSE_MS = HISTORY_STEP_MS * FOLD
 
 export type Figures = Readonly<Partial<Record<FigureName, number | undefined>>>
 
 /** Selects `steps` intervals of `stepMs`. `fromMs` must be a multiple of `stepMs`. */
-export interface FigureQuery {
+export interface MetricQuery {
   readonly fromMs: number
   readonly stepMs: number
   readonly steps: number
   readonly names: readonly FigureName[]
 }
 
-export class FigureHistory {
-  readonly #fine: FigureFile
-  readonly #coarse: FigureFile
+export class MetricHistory {
+  readonly #fine: MetricFile
+  readonly #coarse: MetricFile
 
-  private constructor(fine: FigureFile, coarse: FigureFile) {
+  private constructor(fine: MetricFile, coarse: MetricFile) {
     this.#fine = fine
     this.#coarse = coarse
   }
 
   /** Keeps the history in memory if `directory` is undefined. Rejects with a file system error. */
-  static async open(directory: string | undefined, wallMs: number): Promise<FigureHistory> {
+  static async open(directory: string | undefined, wallMs: number): Promise<MetricHistory> {
     if (directory !== undefined) await mkdir(directory, { recursive: true })
-    const file = (stepMs: number, keptMs: number): Promise<FigureFile> => {
+    const file = (stepMs: number, retentionMs: number): Promise<MetricFile> => {
       const name = `figures-${stepMs / 1000}s.ring`
-      return FigureFile.open(directory === undefined ? undefined : path.join(directory, name), stepMs, keptMs / stepMs)
+      return MetricFile.open(
+        directory === undefined ? undefined : path.join(directory, name),
+        stepMs,
+        retentionMs / stepMs,
+      )
     }
-    const fine = await file(FIGURE_STEP_MS, DAY_MS)
-    const history = new FigureHistory(fine, await file(COARSE_MS, FIGURES_KEPT_MS))
+    const fine = await file(HISTORY_STEP_MS, DAY_MS)
+    const history = new MetricHistory(fine, await file(COARSE_MS, HISTORY_RETENTION_MS))
     await history.#catchUp(wallMs)
     return history
   }
@@ -49,7 +53,7 @@ export class FigureHistory {
   /** Records the sample of the step that has just ended. */
   async write(wallMs: number, figures: Figures): Promise<void> {
     // Round, because the timer may fire slightly early or late.
-    const step = Math.round(wallMs / FIGURE_STEP_MS) - 1
+    const step = Math.round(wallMs / HISTORY_STEP_MS) - 1
     const values = Float32Array.from({ length: COLUMNS }, (_, column) => {
       const name = FIGURE_NAMES[column]
       return (name === undefined ? undefined : figures[name]) ?? Number.NaN
@@ -59,7 +63,7 @@ export class FigureHistory {
   }
 
   /** Returns one value per step for each metric, or null if there is no sample. */
-  async read({ fromMs, stepMs, steps, names }: FigureQuery): Promise<Record<string, (number | null)[]>> {
+  async read({ fromMs, stepMs, steps, names }: MetricQuery): Promise<Record<string, (number | null)[]>> {
     const endMs = fromMs + steps * stepMs
     const first = Math.floor(fromMs / COARSE_MS)
     const end = Math.ceil(endMs / COARSE_MS)
@@ -69,7 +73,7 @@ export class FigureHistory {
     for (const step of fine.keys()) coarse.delete(Math.floor(step / FOLD))
     const columns = names.map((name) => ({ name, column: FIGURE_NAMES.indexOf(name), values: [] as (number | null)[] }))
     for (let fromStepMs = fromMs; fromStepMs < endMs; fromStepMs += stepMs) {
-      const within = rowsOf(fine, FIGURE_STEP_MS, fromStepMs, stepMs)
+      const within = rowsOf(fine, HISTORY_STEP_MS, fromStepMs, stepMs)
       const rows = within.length > 0 ? within : rowsOf(coarse, COARSE_MS, fromStepMs, stepMs)
       for (const { name, column, values } of columns) values.push(shownValue(joined(rows, name, column)))
     }

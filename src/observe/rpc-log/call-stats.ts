@@ -1,7 +1,7 @@
 /** Aggregates RPC counts, sizes and latencies by type and receiver. */
 import type { Call } from './call.ts'
 
-export interface CallFigures {
+export interface CallSummary {
   readonly type: string
   readonly to: string
   readonly heartbeat: boolean
@@ -18,7 +18,7 @@ export interface CallStats {
   readonly errors: number
   /** The ring's size and capacity, and the number of messages dropped before reaching it. */
   readonly ring: { readonly rows: number; readonly rowsMax: number; readonly dropped: number }
-  readonly figures: readonly CallFigures[]
+  readonly figures: readonly CallSummary[]
 }
 
 interface Sums {
@@ -62,7 +62,7 @@ export class StatsBuilder {
   }
 }
 
-function quantiles(values: number[]): CallFigures['latencyMs'] {
+function quantiles(values: number[]): CallSummary['latencyMs'] {
   if (values.length === 0) return null
   const sorted = Float64Array.from(values).sort()
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0

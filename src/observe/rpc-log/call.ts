@@ -33,7 +33,7 @@ export interface Call {
 }
 
 /** A completed call before it is assigned an id. One instance is reused to avoid allocation. */
-export interface EndedCall {
+export interface CompletedCall {
   /** Index into CALL_TYPES. */
   type: number
   heartbeat: boolean
@@ -49,7 +49,7 @@ export interface EndedCall {
   error: number
 }
 
-export function newEndedCall(): EndedCall {
+export function newCompletedCall(): CompletedCall {
   return {
     type: 0,
     heartbeat: false,

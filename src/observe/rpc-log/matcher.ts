@@ -3,8 +3,8 @@
  * acknowledgements are cumulative. Unanswered calls time out, which bounds memory.
  */
 import { RPC_KIND } from '../../base/index.ts'
-import { CALL_ERRORS, CALL_TYPES, type EndedCall, newEndedCall } from './call.ts'
-import { type Note, newNote } from './note.ts'
+import { CALL_ERRORS, CALL_TYPES, type CompletedCall, newCompletedCall } from './call.ts'
+import { newRecordedMessage, type RecordedMessage } from './note.ts'
 import { type Lane, NO_SLOT, OpenCalls } from './open-calls.ts'
 
 const NO_ANSWER_AFTER_MS = 10_000
@@ -46,17 +46,17 @@ const TYPE_OF = byKind(
 )
 
 export class Matcher {
-  readonly #ended: (call: EndedCall) => void
+  readonly #onCompleted: (call: CompletedCall) => void
   readonly #calls = new OpenCalls()
   /** Keyed by group. */
   readonly #lanes = new Map<number, Lane[]>()
   /** Scratch objects, reused for every completed call. */
-  readonly #request: Note = newNote()
-  readonly #call: EndedCall = newEndedCall()
+  readonly #request: RecordedMessage = newRecordedMessage()
+  readonly #call: CompletedCall = newCompletedCall()
 
-  /** `ended` receives a reused object and must not retain it. */
-  constructor(ended: (call: EndedCall) => void) {
-    this.#ended = ended
+  /** `onCompleted` receives a reused object and must not retain it. */
+  constructor(onCompleted: (call: CompletedCall) => void) {
+    this.#onCompleted = onCompleted
   }
 
   /** The number of outstanding calls. */
@@ -64,23 +64,23 @@ export class Matcher {
     return this.#calls.length
   }
 
-  take(note: Note): void {
-    const lane = this.#lane(note)
-    switch (note.kind) {
+  take(message: RecordedMessage): void {
+    const lane = this.#lane(message)
+    switch (message.kind) {
       case RPC_KIND.RequestVoteReply:
       case RPC_KIND.PreVoteReply:
         if (lane.first !== NO_SLOT)
-          this.#answered(lane, lane.first, NO_SLOT, note.atMs, note.failed ? ERROR.refused : ERROR.none)
+          this.#answered(lane, lane.first, NO_SLOT, message.atMs, message.failed ? ERROR.refused : ERROR.none)
         return
       case RPC_KIND.AppendEntriesReply:
-        if (note.failed) this.#completeByIndex(lane, note, ERROR.rejected)
-        else this.#acknowledged(lane, note)
+        if (message.failed) this.#completeByIndex(lane, message, ERROR.rejected)
+        else this.#acknowledged(lane, message)
         return
       case RPC_KIND.HeartbeatReply:
-        this.#completeByIndex(lane, note, ERROR.none)
+        this.#completeByIndex(lane, message, ERROR.none)
         return
       default:
-        this.#sent(lane, note)
+        this.#sent(lane, message)
     }
   }
 
@@ -108,7 +108,7 @@ export class Matcher {
     }
   }
 
-  #lane({ kind, peer, group }: Note): Lane {
+  #lane({ kind, peer, group }: RecordedMessage): Lane {
     let lanes = this.#lanes.get(group)
     if (lanes === undefined) {
       lanes = []
@@ -122,18 +122,18 @@ export class Matcher {
     return lane
   }
 
-  #sent(lane: Lane, note: Note): void {
+  #sent(lane: Lane, message: RecordedMessage): void {
     // TimeoutNow has no response.
-    if (note.failed || note.kind === RPC_KIND.TimeoutNow) {
-      this.#emit(note, Number.NaN, note.failed ? ERROR.notSent : ERROR.none)
+    if (message.failed || message.kind === RPC_KIND.TimeoutNow) {
+      this.#emit(message, Number.NaN, message.failed ? ERROR.notSent : ERROR.none)
       return
     }
-    this.#calls.push(lane, note)
+    this.#calls.push(lane, message)
     if (lane.length > LANE_CALLS_MAX) this.#lost(lane, lane.first, NO_SLOT)
   }
 
   /** A successful append response acknowledges all calls that end at or before its index. */
-  #acknowledged(lane: Lane, { index, atMs }: Note): void {
+  #acknowledged(lane: Lane, { index, atMs }: RecordedMessage): void {
     while (lane.first !== NO_SLOT && this.#calls.index(lane.first) <= index)
       this.#answered(lane, lane.first, NO_SLOT, atMs, ERROR.none)
   }
@@ -142,7 +142,7 @@ export class Matcher {
    * Completes the one call that a response identifies. A rejection carries the call's previous log index, and a
    * heartbeat response carries its read round. Earlier unanswered heartbeats are left to time out.
    */
-  #completeByIndex(lane: Lane, { index, atMs }: Note, error: number): void {
+  #completeByIndex(lane: Lane, { index, atMs }: RecordedMessage, error: number): void {
     const calls = this.#calls
     let before = NO_SLOT
     let at = lane.first
@@ -163,7 +163,7 @@ export class Matcher {
     this.#emit(this.#request, Number.NaN, ERROR.noAnswer)
   }
 
-  #emit({ kind, peer, group, term, entries, bytes, atMs }: Note, latencyMs: number, error: number): void {
+  #emit({ kind, peer, group, term, entries, bytes, atMs }: RecordedMessage, latencyMs: number, error: number): void {
     const call = this.#call
     call.type = TYPE_OF[kind] as number
     call.heartbeat = kind === RPC_KIND.Heartbeat
@@ -175,7 +175,7 @@ export class Matcher {
     call.sentMs = atMs
     call.latencyMs = latencyMs
     call.error = error
-    this.#ended(call)
+    this.#onCompleted(call)
   }
 }
 

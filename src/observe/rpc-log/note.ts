@@ -1,5 +1,5 @@
 /** A message as recorded on the hot path. Instances are reused to avoid allocation. */
-export interface Note {
+export interface RecordedMessage {
   kind: number
   peer: number
   group: number
@@ -11,6 +11,6 @@ export interface Note {
   atMs: number
 }
 
-export function newNote(): Note {
+export function newRecordedMessage(): RecordedMessage {
   return { kind: 0, peer: 0, group: 0, term: 0, index: 0, entries: 0, bytes: 0, failed: false, atMs: Number.NaN }
 }

@@ -1,5 +1,5 @@
 /** Outstanding calls, stored in typed arrays to avoid an object per call. Each lane is a linked list in send order. */
-import type { Note } from './note.ts'
+import type { RecordedMessage } from './note.ts'
 
 export interface Lane {
   /** Encodes the peer and the message kind. */
@@ -57,18 +57,18 @@ export class OpenCalls {
   }
 
   /** Appends a call to its lane. */
-  push(lane: Lane, note: Note): void {
+  push(lane: Lane, message: RecordedMessage): void {
     const at = this.#allocateSlot()
     const fields = this.#fields
     const from = at * FIELDS
-    fields[from + KIND] = note.kind
-    fields[from + PEER] = note.peer
-    fields[from + GROUP] = note.group
-    fields[from + TERM] = note.term
-    fields[from + INDEX] = note.index
-    fields[from + ENTRIES] = note.entries
-    fields[from + BYTES] = note.bytes
-    fields[from + SENT_MS] = note.atMs
+    fields[from + KIND] = message.kind
+    fields[from + PEER] = message.peer
+    fields[from + GROUP] = message.group
+    fields[from + TERM] = message.term
+    fields[from + INDEX] = message.index
+    fields[from + ENTRIES] = message.entries
+    fields[from + BYTES] = message.bytes
+    fields[from + SENT_MS] = message.atMs
     this.#next[at] = NO_SLOT
     if (lane.last === NO_SLOT) lane.first = at
     else this.#next[lane.last] = at
@@ -78,7 +78,7 @@ export class OpenCalls {
   }
 
   /** Unlinks a call and copies it into `call`. `before` is its predecessor, or NO_SLOT for the first. */
-  remove(lane: Lane, at: number, before: number, call: Note): void {
+  remove(lane: Lane, at: number, before: number, call: RecordedMessage): void {
     const fields = this.#fields
     const from = at * FIELDS
     call.kind = fields[from + KIND] as number

@@ -1,5 +1,5 @@
 /** The write buffer of the RPC log. Completed calls are encoded into it immediately, so no objects are retained. */
-import type { EndedCall } from './call.ts'
+import type { CompletedCall } from './call.ts'
 import { ROW_BYTES, writeRow } from './row.ts'
 
 const ROWS_MIN = 256
@@ -22,7 +22,7 @@ export class PendingRows {
   }
 
   /** Returns false if the buffer is full. `from` and `to` are interned store ids. */
-  add(call: EndedCall, wallMs: number, from: number, to: number): boolean {
+  add(call: CompletedCall, wallMs: number, from: number, to: number): boolean {
     if (this.#rows * ROW_BYTES === this.#bytes.length) {
       if (this.#rows >= ROWS_MAX) return false
       const bytes = allocateRows(Math.min(ROWS_MAX, this.#rows * 2))

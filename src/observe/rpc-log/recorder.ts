@@ -3,7 +3,7 @@
  * the clock is read once per frame or turn. If the ring is not drained in time, messages are dropped and counted.
  */
 import type { Clock, RpcKind, RpcRecorder } from '../../base/index.ts'
-import { type Note, newNote } from './note.ts'
+import { newRecordedMessage, type RecordedMessage } from './note.ts'
 
 const FIELDS = 9
 /** A power of two. Takes about 1 MB, and holds a few hundred milliseconds of peak traffic. */
@@ -16,7 +16,7 @@ export class Recorder implements RpcRecorder {
   readonly #fields: Float64Array
   readonly #peers = new Map<string, number>()
   readonly #names: string[] = []
-  readonly #note: Note = newNote()
+  readonly #message: RecordedMessage = newRecordedMessage()
   #first = 0
   /** The number of rows in the ring. The newest `#unstamped` rows have no timestamp yet. */
   #count = 0
@@ -41,7 +41,7 @@ export class Recorder implements RpcRecorder {
     return this.#count
   }
 
-  note(
+  record(
     kind: RpcKind,
     peer: string,
     group: number,
@@ -82,9 +82,9 @@ export class Recorder implements RpcRecorder {
   }
 
   /** Passes each timestamped row to `take`, oldest first, in a reused object. */
-  drain(take: (note: Note) => void): void {
+  drain(take: (message: RecordedMessage) => void): void {
     const fields = this.#fields
-    const note = this.#note
+    const note = this.#message
     for (; this.#count > this.#unstamped; this.#count--) {
       const at = this.#first * FIELDS
       note.kind = fields[at] as number

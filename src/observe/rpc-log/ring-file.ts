@@ -34,8 +34,8 @@ export class RingFile {
   /** The maximum timestamp in each block of `BLOCK_ROWS` rows, which lets a time search skip blocks. */
   readonly #latestMs = new Map<number, number>()
 
-  private constructor(room: RingStorage, capacity: number, next: number) {
-    this.#storage = room
+  private constructor(storage: RingStorage, capacity: number, next: number) {
+    this.#storage = storage
     this.capacity = capacity
     this.#next = next
   }
@@ -47,7 +47,7 @@ export class RingFile {
     const last = rows.at(-1)
     if (!isCurrent) await rewrite(path, capacity, rows.slice(-capacity))
     const ring = new RingFile(fileStorage(await open(path, 'r+')), capacity, (last?.row.sequence ?? 0) + 1)
-    for (const { row } of rows) ring.#noteTime(row.sequence, row.wallMs)
+    for (const { row } of rows) ring.#recordTime(row.sequence, row.wallMs)
     return ring
   }
 
@@ -63,7 +63,8 @@ export class RingFile {
   /** The rows' sequence numbers must start at `next`. */
   async append(rows: Buffer): Promise<void> {
     const view = viewOf(rows)
-    for (let at = 0; at < rows.length; at += ROW_BYTES) this.#noteTime(this.#next + at / ROW_BYTES, readTime(view, at))
+    for (let at = 0; at < rows.length; at += ROW_BYTES)
+      this.#recordTime(this.#next + at / ROW_BYTES, readTime(view, at))
     let first = this.#next
     // If the batch exceeds the capacity, skip the rows that it would overwrite itself.
     const skipped = Math.max(0, rows.length / ROW_BYTES - this.capacity)
@@ -75,9 +76,9 @@ export class RingFile {
       this.#latestMs.delete(block)
     }
     while (from < rows.length) {
-      const place = first % this.capacity
-      const count = Math.min(this.capacity - place, (rows.length - from) / ROW_BYTES)
-      await this.#storage.write(place * ROW_BYTES, rows.subarray(from, from + count * ROW_BYTES))
+      const slot = first % this.capacity
+      const count = Math.min(this.capacity - slot, (rows.length - from) / ROW_BYTES)
+      await this.#storage.write(slot * ROW_BYTES, rows.subarray(from, from + count * ROW_BYTES))
       from += count * ROW_BYTES
       first += count
     }
@@ -97,7 +98,7 @@ export class RingFile {
 
   /** Returns the sequence number of the first row since `sinceMs`, if any. Times are in Unix milliseconds. */
   async since(sinceMs: number, nowMs: number): Promise<number | undefined> {
-    const beginning = new SinceSearch<number>(sinceMs, nowMs)
+    const search = new SinceSearch<number>(sinceMs, nowMs)
     const end = this.#next
     let first = this.#first
     while (first < end) {
@@ -105,17 +106,17 @@ export class RingFile {
       const blockEnd = Math.min(end, (block + 1) * BLOCK_ROWS)
       const latestMs = this.#latestMs.get(block) ?? Number.NEGATIVE_INFINITY
       if (latestMs < sinceMs) {
-        beginning.visit(first, latestMs)
+        search.visit(first, latestMs)
         first = blockEnd
         continue
       }
       // A block may wrap around the end of the file.
       const count = Math.min(blockEnd - first, this.capacity - (first % this.capacity))
       const rows = await this.#read(first, count)
-      if (rows.some(({ sequence, wallMs }) => beginning.visit(sequence, wallMs))) return beginning.place
+      if (rows.some(({ sequence, wallMs }) => search.visit(sequence, wallMs))) return search.position
       first += count
     }
-    return beginning.place
+    return search.position
   }
 
   /** The oldest retained sequence number. */
@@ -123,7 +124,7 @@ export class RingFile {
     return Math.max(1, this.#next - this.capacity)
   }
 
-  #noteTime(sequence: number, wallMs: number): void {
+  #recordTime(sequence: number, wallMs: number): void {
     const block = Math.floor(sequence / BLOCK_ROWS)
     const latestMs = this.#latestMs.get(block)
     if (latestMs === undefined || wallMs > latestMs) this.#latestMs.set(block, wallMs)

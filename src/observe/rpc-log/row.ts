@@ -14,7 +14,7 @@
  * The checksum is a rotate-and-multiply hash of the other 15 words. It must be cheap, because every message produces a
  * row, and it only needs to detect torn writes.
  */
-import type { EndedCall } from './call.ts'
+import type { CompletedCall } from './call.ts'
 
 export const ROW_BYTES = 64
 const NO_LATENCY = 0xffffffff
@@ -39,7 +39,7 @@ export interface Row {
 export function writeRow(
   target: DataView,
   offset: number,
-  call: EndedCall,
+  call: CompletedCall,
   sequence: number,
   wallMs: number,
   from: number,

@@ -6,7 +6,7 @@
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
 import { alignedDelayMs, type Clock, type RpcRecorder, type Timer } from '../../base/index.ts'
-import { CALL_ERRORS, CALL_TYPES, type Call, type CallFilter, type CallPosition, type EndedCall } from './call.ts'
+import { CALL_ERRORS, CALL_TYPES, type Call, type CallFilter, type CallPosition, type CompletedCall } from './call.ts'
 import { type CallStats, StatsBuilder } from './call-stats.ts'
 import { Matcher } from './matcher.ts'
 import { Names } from './names.ts'
@@ -30,7 +30,7 @@ const DRAIN_INTERVAL_MS = 1_000
 const HEARTBEAT_SHARE = 10
 const ROWS_MIN = 16
 /** Rows are ordered by completion, so a call that timed out can appear this long after its send time. */
-const DISORDER_MS = 15_000
+const REORDER_WINDOW_MS = 15_000
 
 interface Track {
   readonly ring: RingFile
@@ -64,7 +64,7 @@ export class RpcLog {
     this.#calls = { ring: calls, pending: new PendingRows(calls.next) }
     this.#heartbeats = { ring: heartbeats, pending: new PendingRows(heartbeats.next) }
     this.#recorder = new Recorder(clock, () => clock.soon(() => this.#drain()))
-    this.#matcher = new Matcher((call) => this.#ended(call))
+    this.#matcher = new Matcher((call) => this.#onCompleted(call))
     this.#wallOffsetMs = clock.wallMs() - clock.nowMs()
     this.#arm()
   }
@@ -156,7 +156,7 @@ export class RpcLog {
       (peer === undefined || this.#names.name(row.from) === peer || this.#names.name(row.to) === peer) &&
       // Exclude calls sent shortly before `sinceMs`. A much older timestamp at this position means that the clock was
       // wrong.
-      (sinceMs === undefined || row.wallMs >= sinceMs || row.wallMs < sinceMs - DISORDER_MS)
+      (sinceMs === undefined || row.wallMs >= sinceMs || row.wallMs < sinceMs - REORDER_WINDOW_MS)
     )
   }
 
@@ -190,7 +190,7 @@ export class RpcLog {
 
   #drain(): void {
     if (this.#isClosed) return
-    this.#recorder.drain((note) => this.#matcher.take(note))
+    this.#recorder.drain((message) => this.#matcher.take(message))
     if (this.#isBusy || this.#hasFailed) return
     if (this.#calls.pending.isEmpty && this.#heartbeats.pending.isEmpty) return
     this.#isBusy = true
@@ -207,7 +207,7 @@ export class RpcLog {
     )
   }
 
-  #ended(call: EndedCall): void {
+  #onCompleted(call: CompletedCall): void {
     const { pending } = call.heartbeat ? this.#heartbeats : this.#calls
     const wallMs = Math.round(call.sentMs + this.#wallOffsetMs)
     const to = this.#to[call.peer] ?? this.#nameOf(call.peer)
@@ -243,7 +243,7 @@ function newestFirst(rows: readonly Row[]): Row[] {
   let atMs = 0
   const placed = rows.map((row) => {
     if (before === undefined || row.heartbeat !== before.heartbeat) aheadMs = 0
-    else if (row.wallMs - aheadMs > atMs + DISORDER_MS) aheadMs = row.wallMs - atMs
+    else if (row.wallMs - aheadMs > atMs + REORDER_WINDOW_MS) aheadMs = row.wallMs - atMs
     before = row
     atMs = row.wallMs - aheadMs
     return { row, atMs }

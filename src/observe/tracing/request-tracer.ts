@@ -25,8 +25,8 @@ const RATIO_STEPS = 1_000_000
 export class RequestTracer implements Tracer {
   readonly isOn = true
   readonly #options: RequestTracerOptions
-  #secondBeganMs = Number.NEGATIVE_INFINITY
-  #begunInSecond = 0
+  #windowStartMs = Number.NEGATIVE_INFINITY
+  #startedInWindow = 0
 
   constructor(options: RequestTracerOptions) {
     this.#options = options
@@ -49,11 +49,11 @@ export class RequestTracer implements Tracer {
 
   #isFull(): boolean {
     const nowMs = this.#options.clock.nowMs()
-    if (nowMs - this.#secondBeganMs >= 1_000) {
-      this.#secondBeganMs = nowMs
-      this.#begunInSecond = 0
+    if (nowMs - this.#windowStartMs >= 1_000) {
+      this.#windowStartMs = nowMs
+      this.#startedInWindow = 0
     }
-    return ++this.#begunInSecond > OWN_TRACES_PER_SECOND_MAX
+    return ++this.#startedInWindow > OWN_TRACES_PER_SECOND_MAX
   }
 
   #context(traceId: string): TraceContext {

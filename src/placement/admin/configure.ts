@@ -45,8 +45,8 @@ export function configure(
     done(undefined, errorValue('INVALID_ARGUMENT', message, { hint }))
     return
   }
-  const who = by === undefined ? {} : { by }
-  context.propose({ kind: 'configure', settings, expectedVersion, ...who, atMs: context.wallMs }, (result) => {
+  const author = by === undefined ? {} : { by }
+  context.propose({ kind: 'configure', settings, expectedVersion, ...author, atMs: context.wallMs }, (result) => {
     if (result?.kind === 'refused') {
       done(
         undefined,

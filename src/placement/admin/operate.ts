@@ -40,7 +40,7 @@ export interface OperateContext extends ConfigureContext {
   /** The latest shard reports from reachable leaders. */
   readonly ledNow: () => ReadonlyMap<ShardId, LeaderReport>
   /** Whether the store has sent a recent heartbeat. */
-  readonly lives: (store: StoreId) => boolean
+  readonly isLive: (store: StoreId) => boolean
   /** The replication factor. */
   readonly replicas: number
   readonly paused: ReadonlySet<SchedulerName>
@@ -215,8 +215,8 @@ function startMaintenance(
   { what: kind, shard, dryRun }: OperateRequest & { readonly what: 'snapshot' | 'compact' },
   answer: Answer,
 ): void {
-  const { machine, lives, wallMs } = context
-  const plan = planUpkeep(machine.map, kind, shard, lives)
+  const { machine, isLive, wallMs } = context
+  const plan = planUpkeep(machine.map, kind, shard, isLive)
   if (!plan.ok) answer(refused(planRefused(plan, shard)))
   else if (dryRun) answer(success(previewDocument(plan.operator, wallMs)))
   else start(context, plan.operator, answer)
@@ -296,8 +296,8 @@ function change(context: OperateContext, mapChange: MapChange & { readonly store
 }
 
 function allOperators({ machine }: OperateContext): OperatorRecord[] {
-  const { running, ended } = machine.operators
-  return [...running.values(), ...ended.values()].sort((a, b) => b.id - a.id)
+  const { running, finished } = machine.operators
+  return [...running.values(), ...finished.values()].sort((a, b) => b.id - a.id)
 }
 
 function documentOf({ executor }: OperateContext, operator: OperatorRecord): object {
@@ -311,7 +311,7 @@ function withOperator(
   use: (operator: OperatorRecord) => void,
 ): void {
   const id = /^[0-9]{1,15}$/.test(text) ? Number(text) : -1
-  const operator = machine.operators.running.get(id) ?? machine.operators.ended.get(id)
+  const operator = machine.operators.running.get(id) ?? machine.operators.finished.get(id)
   if (operator !== undefined) use(operator)
   else {
     const hint = 'flotilla operator ls lists running and recently finished operators'
@@ -343,8 +343,8 @@ function storeConflict(id: StoreId, message: string): ErrorValue {
   return errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store show ${id}` })
 }
 
-function outcomeUnknown(what: string): ErrorValue {
-  return timeout(`the placement driver lost leadership: ${what}`, 'unknown')
+function outcomeUnknown(description: string): ErrorValue {
+  return timeout(`the placement driver lost leadership: ${description}`, 'unknown')
 }
 
 function success(document: object): OperateAnswer {

@@ -21,7 +21,7 @@ const TIMEOUT_MS = 1_000
 export function refreshGroups(
   request: HandRequest,
   map: ShardMap,
-  calls: Pick<LeaderCalls, 'askStore' | 'isAbsent'>,
+  calls: Pick<LeaderCalls, 'callStore' | 'isAbsent'>,
   done: (result: RefreshResult) => void,
 ): void {
   const shards = subjectsOf(request, map)
@@ -30,7 +30,7 @@ export function refreshGroups(
   for (const shard of shards) {
     queryGroup(shard, calls, TIMEOUT_MS, (answer) => {
       answers.set(shard, answer)
-      if (answers.size === shards.length) done(conclude(answers))
+      if (answers.size === shards.length) done(summarise(answers))
     })
   }
 }
@@ -44,7 +44,7 @@ function subjectsOf(request: HandRequest, map: ShardMap): readonly Shard[] {
   return other === undefined || other === shard ? [shard] : [shard, other]
 }
 
-function conclude(answers: ReadonlyMap<Shard, GroupState>): RefreshResult {
+function summarise(answers: ReadonlyMap<Shard, GroupState>): RefreshResult {
   const groups: LedGroup[] = []
   for (const [{ id: shard }, answer] of answers) {
     if (answer.kind === 'led') groups.push(answer)

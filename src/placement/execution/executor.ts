@@ -45,8 +45,8 @@ export interface ExecutorContext extends StoreStepContext {
   /** Submits descriptors received from shard leaders to the map. */
   readonly learned: (shards: readonly Shard[]) => void
   /** Records a completed leadership transfer ahead of the next heartbeat. */
-  readonly tookOver: (shard: ShardId, store: StoreId) => void
-  readonly ended: (operator: OperatorRecord) => void
+  readonly recordTransfer: (shard: ShardId, store: StoreId) => void
+  readonly onFinished: (operator: OperatorRecord) => void
 }
 
 const REQUEST_TIMEOUT_MS = 5_000
@@ -118,13 +118,13 @@ export class OperatorExecutor {
   #drive(operator: OperatorRecord): void {
     // After losing leadership the map is unavailable, and a failed lookup must not be taken for a missing shard.
     if (!this.#context.running().has(operator.id)) return
-    const place = operator.steps.findIndex(({ state }) => state === 'running')
-    assert(place >= 0, `operator ${operator.id} has no running step`)
-    const { step } = present(operator.steps[place], 'the running step')
+    const index = operator.steps.findIndex(({ state }) => state === 'running')
+    assert(index >= 0, `operator ${operator.id} has no running step`)
+    const { step } = present(operator.steps[index], 'the running step')
     const nowMs = this.#context.clock.nowMs()
     let run = this.#runs.get(operator.id)
-    if (run === undefined || run.stepIndex !== place) {
-      run = beginExecution(place, nowMs, run?.shard)
+    if (run === undefined || run.stepIndex !== index) {
+      run = beginExecution(index, nowMs, run?.shard)
       this.#runs.set(operator.id, run)
     }
     if (run.isBusy) return
@@ -134,9 +134,9 @@ export class OperatorExecutor {
     }
     const limitMs = 'shard' in step ? timeoutMs(step) : storeStepLimitMs(step)
     if (nowMs - run.startedMs > limitMs) {
-      const why = run.waitReason === undefined ? '' : `: ${run.waitReason}`
+      const reason = run.waitReason === undefined ? '' : `: ${run.waitReason}`
       run.isBusy = true
-      this.unwind(operator, 'failed', `the step timed out after ${limitMs / 1000} s${why}`, () =>
+      this.unwind(operator, 'failed', `the step timed out after ${limitMs / 1000} s${reason}`, () =>
         this.#scheduleAttempt(operator, run),
       )
       return
@@ -170,7 +170,7 @@ export class OperatorExecutor {
       return
     }
     const epoch = requestEpoch(operator, step, shard.epoch)
-    const asked = requestOf(step, {
+    const stepRequest = requestOf(step, {
       shard,
       epoch,
       // Repair may go below the replication factor to remove a corrupt replica before recreating it.
@@ -178,14 +178,14 @@ export class OperatorExecutor {
       freshIds: operator.freshIds,
       middle: run.middle,
     })
-    if (asked.kind === 'impossible') {
-      this.#fail(operator, run, asked.reason)
+    if (stepRequest.kind === 'impossible') {
+      this.#fail(operator, run, stepRequest.reason)
       return
     }
     run.isBusy = true
-    const { request } = asked
+    const { request } = stepRequest
     const stores = shard.replicas.map(({ store }) => store)
-    calls.ask(step.shard, stores, request, REQUEST_TIMEOUT_MS, (reply) => {
+    calls.callLeader(step.shard, stores, request, REQUEST_TIMEOUT_MS, (reply) => {
       if (this.#runs.get(operator.id) !== run) return
       run.isBusy = false
       this.#onReply(operator, run, step, request, reply)
@@ -208,7 +208,7 @@ export class OperatorExecutor {
         this.#onRejection(operator, run, step, reply.error)
         return
       case 'done':
-        if (step.what === 'transfer-leader') this.#context.tookOver(step.shard, step.to)
+        if (step.what === 'transfer-leader') this.#context.recordTransfer(step.shard, step.to)
         this.#advance(operator, run, undefined)
         return
       case 'describe': {
@@ -280,14 +280,20 @@ export class OperatorExecutor {
     const { replicas } = shard(move.shard) ?? shard(step.into) ?? { replicas: [] }
     const stores = replicas.map(({ store }) => store)
     const attemptTimeoutMs = move.request.kind === 'describe' ? DESCRIBE_TIMEOUT_MS * 2 ** run.unanswered : Infinity
-    calls.ask(move.shard, stores, move.request, Math.min(attemptTimeoutMs, MERGE_REQUEST_TIMEOUT_MS), (reply) => {
-      if (this.#runs.get(operator.id) !== run) return
-      run.isBusy = false
-      if (reply === undefined) run.unanswered++
-      const next = attempt.onReply(move.request, reply)
-      if (next === undefined) this.#mergeStep(operator, run, step)
-      else this.#mergeMoved(operator, run, next)
-    })
+    calls.callLeader(
+      move.shard,
+      stores,
+      move.request,
+      Math.min(attemptTimeoutMs, MERGE_REQUEST_TIMEOUT_MS),
+      (reply) => {
+        if (this.#runs.get(operator.id) !== run) return
+        run.isBusy = false
+        if (reply === undefined) run.unanswered++
+        const next = attempt.onReply(move.request, reply)
+        if (next === undefined) this.#mergeStep(operator, run, step)
+        else this.#mergeMoved(operator, run, next)
+      },
+    )
   }
 
   #mergeMoved(operator: OperatorRecord, run: StepExecution, move: MergeOutcome): void {
@@ -353,7 +359,7 @@ export class OperatorExecutor {
       ...subject,
       data: { operator: id, kind: plan.kind, state, reason: plan.reason, ...(error === undefined ? {} : { error }) },
     })
-    this.#context.ended(operator)
+    this.#context.onFinished(operator)
   }
 
   #fail(operator: OperatorRecord, run: StepExecution, reason: string, outcome: OperatorEnd = 'failed'): void {
@@ -383,9 +389,9 @@ export class OperatorExecutor {
   /** The newer of the map's descriptor and the leader's last reply. Undefined if the shard was merged away. */
   #newest(run: StepExecution, id: ShardId): Shard | undefined {
     const mapped = this.#context.shard(id)
-    const heard = run.shard?.id === id ? run.shard : undefined
-    if (mapped === undefined || heard === undefined) return mapped
-    return newerEpoch(mapped.epoch, heard.epoch) === heard.epoch ? heard : mapped
+    const reported = run.shard?.id === id ? run.shard : undefined
+    if (mapped === undefined || reported === undefined) return mapped
+    return newerEpoch(mapped.epoch, reported.epoch) === reported.epoch ? reported : mapped
   }
 
   #wallMs(): number {

@@ -79,16 +79,16 @@ export class MergeAttempt {
 
   /** Processes a reply. If it returns undefined, the caller continues with `next`. */
   onReply(request: Request, reply: Reply | undefined): MergeOutcome | undefined {
-    if (reply === undefined) return again('a shard leader did not respond')
+    if (reply === undefined) return retry('a shard leader did not respond')
     if (reply.kind === 'error') return this.#refused(request, reply)
     if (request.kind === 'describe') {
       const [id] = request.shards
       const description = reply.kind === 'describe' ? reply.shards.find(({ shard }) => shard.id === id) : undefined
-      if (description === undefined) return again(`the leader of shard ${id} has changed`)
+      if (description === undefined) return retry(`the leader of shard ${id} has changed`)
       const { epoch } = description.shard
       const reached = this.#view.reached(description.shard.id) ?? this.#planned(description.shard.id)
       if (epoch.range < reached.range || epoch.membership < reached.membership)
-        return again(`the leader of shard ${id} has not applied epoch ${epochToText(reached)} yet`)
+        return retry(`the leader of shard ${id} has not applied epoch ${epochToText(reached)} yet`)
       if (id === this.#step.into) this.#left = description
       else this.#right = description
       return undefined
@@ -96,7 +96,7 @@ export class MergeAttempt {
     assert(reply.kind === 'shards', `unexpected reply ${reply.kind} to ${request.kind}`)
     const { shards } = reply
     if (request.kind === 'fence-merge') {
-      if (request.shard === this.#step.shard) return again(`shard ${request.shard} was fenced with a new range epoch`)
+      if (request.shard === this.#step.shard) return retry(`shard ${request.shard} was fenced with a new range epoch`)
       this.#fenced = shards[0]
       return undefined
     }
@@ -107,37 +107,37 @@ export class MergeAttempt {
 
   #refused(request: Request, { error }: Reply & { kind: 'error' }): MergeOutcome {
     const isFinal = error.code === 'INVALID_ARGUMENT' && this.#step.what !== 'rollback-merge'
-    return isFinal && request.kind !== 'describe' ? fail(error.message) : again(error.message)
+    return isFinal && request.kind !== 'describe' ? fail(error.message) : retry(error.message)
   }
 
   #prepare(): MergeMove {
     const { shard: id, into } = this.#step
     const right = this.#right
     // A shard removed by another merge has no leader to wait for.
-    if (right === undefined) return this.#view.shard(id) === undefined ? gone(id) : describe(id)
+    if (right === undefined) return this.#view.shard(id) === undefined ? shardMissing(id) : describe(id)
     if (right.merging?.id === into) return { kind: 'done', shards: [right.shard], reached: right.shard.epoch }
     if (right.merging !== undefined) return fail(`shard ${id} is being merged into shard ${right.merging.id}`)
     const left = this.#left
-    if (left === undefined) return this.#view.shard(into) === undefined ? gone(into) : describe(into)
+    if (left === undefined) return this.#view.shard(into) === undefined ? shardMissing(into) : describe(into)
     if (left.merging !== undefined) return fail(`shard ${into} is being merged into shard ${left.merging.id}`)
     for (const { shard } of [left, right]) {
       if (shard.epoch.range !== this.#planned(shard.id).range)
         return fail(`the range of shard ${shard.id} has changed since this was planned`)
     }
-    return ask(id, { kind: 'prepare-merge', shard: id, epoch: right.shard.epoch, target: left.shard })
+    return send(id, { kind: 'prepare-merge', shard: id, epoch: right.shard.epoch, target: left.shard })
   }
 
   #commit(): MergeMove {
     const { shard: id, into } = this.#step
     const left = this.#left
-    if (left === undefined) return this.#view.shard(into) === undefined ? gone(into) : describe(into)
+    if (left === undefined) return this.#view.shard(into) === undefined ? shardMissing(into) : describe(into)
     if (left.absorbed.includes(id)) return { kind: 'done', shards: [left.shard], reached: undefined }
     const right = this.#right
     if (right === undefined) return describe(id)
     if (right.merging?.id !== into) return fail(`shard ${id} is no longer frozen`)
     if (compareEpochs(right.merging.epoch, left.shard.epoch) !== 'same')
       return fail(`shard ${into} has changed since shard ${id} was frozen for the merge`)
-    return ask(into, { kind: 'commit-merge', shard: into, epoch: left.shard.epoch, source: right.shard })
+    return send(into, { kind: 'commit-merge', shard: into, epoch: left.shard.epoch, source: right.shard })
   }
 
   #rollBack(): MergeMove {
@@ -156,14 +156,14 @@ export class MergeAttempt {
       // it.
       if (merging !== undefined || shard.epoch.range > this.#planned(id).range)
         return { kind: 'done', shards: [shard], reached: shard.epoch }
-      return ask(id, { kind: 'fence-merge', shard: id, epoch: shard.epoch, source: id })
+      return send(id, { kind: 'fence-merge', shard: id, epoch: shard.epoch, source: id })
     }
     if (this.#fenced === undefined) {
       const owner = left === undefined ? this.#view.owner(merging.start) : merging
-      if (owner === undefined) return again(`the current owner of the keys of shard ${into} is unknown`)
-      return ask(owner.id, { kind: 'fence-merge', shard: owner.id, epoch: owner.epoch, source: id })
+      if (owner === undefined) return retry(`the current owner of the keys of shard ${into} is unknown`)
+      return send(owner.id, { kind: 'fence-merge', shard: owner.id, epoch: owner.epoch, source: id })
     }
-    return ask(id, { kind: 'rollback-merge', shard: id, epoch: shard.epoch, target: this.#fenced })
+    return send(id, { kind: 'rollback-merge', shard: id, epoch: shard.epoch, target: this.#fenced })
   }
 
   #planned(id: ShardId): Epoch {
@@ -173,14 +173,14 @@ export class MergeAttempt {
 }
 
 function describe(shard: ShardId): MergeMove {
-  return ask(shard, { kind: 'describe', shards: [shard] })
+  return send(shard, { kind: 'describe', shards: [shard] })
 }
 
-function ask(shard: ShardId, request: Request): MergeMove {
+function send(shard: ShardId, request: Request): MergeMove {
   return { kind: 'ask', shard, request }
 }
 
-function again(reason: string): MergeOutcome {
+function retry(reason: string): MergeOutcome {
   return { kind: 'again', reason }
 }
 
@@ -188,6 +188,6 @@ function fail(reason: string): MergeOutcome {
   return { kind: 'fail', reason }
 }
 
-function gone(shard: ShardId): MergeOutcome {
+function shardMissing(shard: ShardId): MergeOutcome {
   return fail(`shard ${shard} no longer exists`)
 }

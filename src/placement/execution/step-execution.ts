@@ -18,9 +18,9 @@ export interface StepExecution {
 }
 
 /** `shard` is the descriptor after the previous step. */
-export function beginExecution(place: number, startedMs: number, shard: Shard | undefined): StepExecution {
+export function beginExecution(index: number, startedMs: number, shard: Shard | undefined): StepExecution {
   return {
-    stepIndex: place,
+    stepIndex: index,
     startedMs,
     isBusy: false,
     notBeforeMs: 0,

@@ -28,17 +28,17 @@ export function classifyRejection(operator: OperatorRecord, step: OperatorStep, 
       return staleEpoch(operator, plan, step, error)
     case 'OPERATOR_CONFLICT':
       // The replica lags. A plain leadership transfer fails fast, while longer operators wait for it to catch up.
-      return plan.kind === 'transfer-leader' ? { kind: 'fail', reason: error.message } : AGAIN
+      return plan.kind === 'transfer-leader' ? { kind: 'fail', reason: error.message } : RETRY
     case 'INVALID_ARGUMENT':
       // During rollback, a learner that has become a voter must stay, so the step is complete.
       return operator.unwinding === undefined ? { kind: 'fail', reason: error.message } : { kind: 'done' }
     default:
       // This includes a NOT_LEADER that names the transfer target. The next attempt confirms it with that store.
-      return AGAIN
+      return RETRY
   }
 }
 
-const AGAIN = { kind: 'again', shard: undefined } as const
+const RETRY = { kind: 'again', shard: undefined } as const
 
 /** An epoch mismatch is attributed to the operator itself if it has completed a step and the range is unchanged. */
 function staleEpoch(

@@ -35,7 +35,7 @@ export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepC
       assert(step.replicaId !== undefined, `the learner on ${step.store} has no replica id`)
       return membership(context, { kind: 'add-learner', store: step.store, replica: step.replicaId })
     case 'wait-caught-up':
-      return ask({ kind: 'describe', shards: [step.shard] })
+      return send({ kind: 'describe', shards: [step.shard] })
     case 'enter-joint': {
       const voters = shard.replicas.filter(({ role }) => role === 'voter').length
       const votersMin = Math.min(context.replicas, voters)
@@ -47,15 +47,15 @@ export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepC
     case 'remove-learner':
       return membership(context, { kind: 'remove-learner', store: step.store })
     case 'transfer-leader':
-      return ask({ kind: 'transfer-leader', shard: step.shard, store: step.to })
+      return send({ kind: 'transfer-leader', shard: step.shard, store: step.to })
     case 'split': {
       const keys = 'keys' in step.at ? step.at.keys : context.middle === undefined ? undefined : [context.middle]
       if (keys === undefined)
-        return ask({ kind: 'find-middle', shard: step.shard, by: 'policy' in step.at ? step.at.policy : 'size' })
+        return send({ kind: 'find-middle', shard: step.shard, by: 'policy' in step.at ? step.at.policy : 'size' })
       const cuts = cutsOf(keys, shard.replicas.length, context.freshIds)
       if (cuts === undefined)
         return { kind: 'impossible', reason: `the replica count of shard ${shard.id} has changed` }
-      return ask({ kind: 'split', shard: step.shard, epoch, cuts })
+      return send({ kind: 'split', shard: step.shard, epoch, cuts })
     }
     default:
       return unreachable(step)
@@ -63,18 +63,18 @@ export function requestOf(step: Exclude<OperatorStep, MergeStep>, context: StepC
 }
 
 function membership({ shard, epoch }: StepContext, step: MembershipStep): StepRequest {
-  return ask({ kind: 'change-membership', shard: shard.id, epoch, step })
+  return send({ kind: 'change-membership', shard: shard.id, epoch, step })
 }
 
-function ask(request: Request): StepRequest {
+function send(request: Request): StepRequest {
   return { kind: 'ask', request }
 }
 
 function cutsOf(keys: readonly string[], replicas: number, freshIds: readonly number[]): ShardCut[] | undefined {
   const width = 1 + replicas
   if (freshIds.length !== keys.length * width) return undefined
-  return keys.map((key, place) => {
-    const [shard, ...ids] = freshIds.slice(place * width, (place + 1) * width)
+  return keys.map((key, index) => {
+    const [shard, ...ids] = freshIds.slice(index * width, (index + 1) * width)
     assert(shard !== undefined, 'a split key has no shard id')
     return { key, shard, replicas: ids }
   })
@@ -87,20 +87,20 @@ export type CaughtUp = { readonly kind: 'done' } | { readonly kind: 'again' | 'f
  * `since`, so if it is missing at that epoch or later, it was removed and the step fails.
  */
 export function caughtUp(reply: Reply & { kind: 'describe' }, shard: number, store: string, since: Epoch): CaughtUp {
-  const again = (reason: string): CaughtUp => ({ kind: 'again', reason })
+  const retry = (reason: string): CaughtUp => ({ kind: 'again', reason })
   const description = reply.shards.find((each: ShardDescription) => each.shard.id === shard)
-  if (description === undefined) return again(`the leader of shard ${shard} has changed`)
+  if (description === undefined) return retry(`the leader of shard ${shard} has changed`)
   const replica = description.replicas.find((each) => each.store === store)
   if (replica === undefined) {
     return description.shard.epoch.membership < since.membership
-      ? again(`the leader of shard ${shard} has not applied the addition of the replica on store ${store} yet`)
+      ? retry(`the leader of shard ${shard} has not applied the addition of the replica on store ${store} yet`)
       : { kind: 'fail', reason: `the replica of shard ${shard} on store ${store} was removed` }
   }
   const behind = description.commitIndex - (replica.matchIndex ?? 0)
-  if (replica.state === 'snapshot') return again(`the replica on store ${store} is receiving its snapshot`)
+  if (replica.state === 'snapshot') return retry(`the replica on store ${store} is receiving its snapshot`)
   return behind <= LAG_ENTRIES_MAX && replica.state === 'replicate'
     ? { kind: 'done' }
-    : again(`the replica on store ${store} is ${behind} entries behind`)
+    : retry(`the replica on store ${store} is ${behind} entries behind`)
 }
 
 /** The newer of two epochs of one shard. */

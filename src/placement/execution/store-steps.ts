@@ -9,7 +9,7 @@ import type { LeaderCalls } from '../leader-calls.ts'
  * for the schedulers' moves. Maintenance steps are requests to the store itself.
  */
 export interface StoreStepContext {
-  readonly calls: Pick<LeaderCalls, 'askStore'>
+  readonly calls: Pick<LeaderCalls, 'callStore'>
   /** The store's leader count according to heartbeats. */
   readonly leadersOn: (store: StoreId) => number
   /** The number of shards on the store that are not known to have a leader elsewhere. */
@@ -58,7 +58,7 @@ export function tryStoreStep(
       return
     case 'give-replicas': {
       const replicas = context.replicasOn(store)
-      verdict(replicas === 0 ? DONE : again(`store ${store} holds ${replicas} replicas`))
+      verdict(replicas === 0 ? DONE : retry(`store ${store} holds ${replicas} replicas`))
       return
     }
     case 'retire':
@@ -66,7 +66,7 @@ export function tryStoreStep(
       const state = step.what === 'retire' ? 'gone' : 'up'
       context.propose({ kind: 'change', change: { kind: 'set-store-state', store, state } }, (result) => {
         if (result?.kind === 'applied') verdict(DONE)
-        else verdict(again(result?.kind === 'refused' ? result.message : 'the proposal to group 1 was not confirmed'))
+        else verdict(retry(result?.kind === 'refused' ? result.message : 'the proposal to group 1 was not confirmed'))
       })
       return
     }
@@ -116,15 +116,15 @@ function checkNoLeaders(
   verdict: (verdict: StoreStepVerdict) => void,
 ): void {
   const leads = (count: number): StoreStepVerdict =>
-    count === 0 ? DONE : again(`store ${store} leads ${count} shards`)
-  const heard = leadersOn(store)
-  if (heard > 0) {
-    verdict(leads(heard))
+    count === 0 ? DONE : retry(`store ${store} leads ${count} shards`)
+  const reported = leadersOn(store)
+  if (reported > 0) {
+    verdict(leads(reported))
     return
   }
-  calls.askStore(store, { kind: 'describe', shards: [NO_SHARD] }, DESCRIBE_TIMEOUT_MS, (reply) => {
+  calls.callStore(store, { kind: 'describe', shards: [NO_SHARD] }, DESCRIBE_TIMEOUT_MS, (reply) => {
     if (reply?.kind === 'describe') verdict(leads(reply.store.leaders))
-    else verdict(maybeLedOn(store) === 0 ? DONE : again(`store ${store} is unreachable and may still lead shards`))
+    else verdict(maybeLedOn(store) === 0 ? DONE : retry(`store ${store} is unreachable and may still lead shards`))
   })
 }
 
@@ -134,14 +134,14 @@ function requestMaintenance(
   { calls }: StoreStepContext,
   verdict: (verdict: StoreStepVerdict) => void,
 ): void {
-  calls.askStore(store, request, MAINTENANCE_TIMEOUT_MS, (reply: Reply | undefined) => {
+  calls.callStore(store, request, MAINTENANCE_TIMEOUT_MS, (reply: Reply | undefined) => {
     if (reply?.kind === 'done') verdict(DONE)
-    else verdict(again(reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`))
+    else verdict(retry(reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`))
   })
 }
 
 const DONE: StoreStepVerdict = { kind: 'done' }
 
-function again(reason: string): StoreStepVerdict {
+function retry(reason: string): StoreStepVerdict {
   return { kind: 'again', reason }
 }

@@ -18,11 +18,11 @@ type StepDocument = readonly [number: number, columns: readonly (readonly [strin
 
 export class HeatCopy {
   readonly #heat: HeatHistory
-  readonly #calls: Pick<LeaderCalls, 'askStore'>
+  readonly #calls: Pick<LeaderCalls, 'callStore'>
   readonly #clock: Clock
   #polledMs = Number.NEGATIVE_INFINITY
 
-  constructor(heat: HeatHistory, calls: Pick<LeaderCalls, 'askStore'>, clock: Clock) {
+  constructor(heat: HeatHistory, calls: Pick<LeaderCalls, 'callStore'>, clock: Clock) {
     this.#heat = heat
     this.#calls = calls
     this.#clock = clock
@@ -36,7 +36,7 @@ export class HeatCopy {
     if (!isNewer || nowMs < this.#polledMs + POLL_INTERVAL_MS) return
     this.#polledMs = nowMs
     const request = { kind: 'operate', request: { what: 'heat-steps', after: last } } as const
-    this.#calls.askStore(leader, request, TIMEOUT_MS, (reply) => {
+    this.#calls.callStore(leader, request, TIMEOUT_MS, (reply) => {
       // Older releases and deposed leaders reject this request.
       if (reply?.kind !== 'operate' || !reply.answer.ok) return
       const steps = readSteps(reply.answer.document)

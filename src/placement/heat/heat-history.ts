@@ -118,9 +118,9 @@ export class HeatHistory {
   after(number: number, stepsMax: number, keyCharsMax: number): readonly HeatStep[] {
     const wanted = this.#steps.filter((step) => step.number > number).slice(0, stepsMax)
     let chars = 0
-    const fits = wanted.findIndex(({ columns }, place) => {
+    const fits = wanted.findIndex(({ columns }, index) => {
       chars += columns.reduce((sum, { start }) => sum + start.length, 0)
-      return place > 0 && chars > keyCharsMax
+      return index > 0 && chars > keyCharsMax
     })
     return fits < 0 ? wanted : wanted.slice(0, fits)
   }
@@ -148,8 +148,8 @@ export class HeatHistory {
 
   /** Fills gaps. A single missing step, typical of a failover, repeats its predecessor. Longer gaps stay unknown. */
   #withoutHoles(): readonly { readonly number: number; readonly columns: HeatStep['columns'] | undefined }[] {
-    return this.#steps.flatMap((step, place) => {
-      const before = this.#steps[place - 1]
+    return this.#steps.flatMap((step, index) => {
+      const before = this.#steps[index - 1]
       if (before === undefined) return [step]
       const missing = step.number - before.number - 1
       const columns = missing === 1 ? before.columns : undefined

@@ -9,7 +9,7 @@ import { FlotillaError } from '../../protocol/index.ts'
 import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { contains } from '../scatter.ts'
-import { ask } from '../snapshot/take-snapshot.ts'
+import { send } from '../snapshot/take-snapshot.ts'
 import type { CallOptions, Router } from '../types.ts'
 
 type Put = KvOperation & { readonly kind: 'put' }
@@ -63,7 +63,7 @@ async function admit(context: RoutingContext, key: Key, bytes: number, deadlineM
     const leader = shard && view.leaderOf(shard.id)
     if (leader === undefined) return
     const timeoutMs = Math.min(ADMISSION_MS, deadlineMs - clock.nowMs())
-    const reply = await ask(context, leader, { kind: 'admit-ingest', bytes }, timeoutMs)
+    const reply = await send(context, leader, { kind: 'admit-ingest', bytes }, timeoutMs)
     if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'OVERLOADED') return
     if (clock.nowMs() + ADMISSION_MS >= deadlineMs) throw new FlotillaError(reply.error)
     await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))

@@ -7,8 +7,8 @@ import {
   type StoreId,
 } from '../../../shard-map/index.ts'
 import { type ClusterConfig, KvMachine, PlacementMachine } from '../../machine/index.ts'
-import type { RecoveryStep, StoreSurvey } from '../../protocol/index.ts'
-import { EPOCHS_SKIPPED, type Inventories, type ShardOutlook } from './plan.ts'
+import type { RecoveryStep, StoreInventory } from '../../protocol/index.ts'
+import { EPOCHS_SKIPPED, type Inventories, type ShardPlan } from './plan.ts'
 
 /**
  * Plans the bootstrap of shards without a surviving replica. The placement shard is rebuilt from cached maps and
@@ -18,23 +18,23 @@ import { EPOCHS_SKIPPED, type Inventories, type ShardOutlook } from './plan.ts'
 export type BootstrapStep = RecoveryStep & { readonly kind: 'found' }
 
 /** Chooses the first surviving store. The placement driver rebalances later. */
-export function bootstrapStore(surveys: ReadonlyMap<StoreId, StoreSurvey>): StoreId {
-  return [...surveys.keys()].sort()[0] ?? ''
+export function bootstrapStore(inventories: ReadonlyMap<StoreId, StoreInventory>): StoreId {
+  return [...inventories.keys()].sort()[0] ?? ''
 }
 
 export function bootstrapPlacement(
-  shards: readonly ShardOutlook[],
-  { map, surveys }: Inventories,
+  shards: readonly ShardPlan[],
+  { map, inventories }: Inventories,
   mapped: Shard,
 ): BootstrapStep {
-  const known = map ?? mapOf(shards, surveys)
+  const known = map ?? mapOf(shards, inventories)
   const all = [mapped, ...known.shards].flatMap(({ id, replicas }) => [id, ...replicas.map((replica) => replica.id)])
-  const had = [...surveys.values()].flatMap(({ replicas }) => replicas.map(({ replica }) => replica))
+  const had = [...inventories.values()].flatMap(({ replicas }) => replicas.map(({ replica }) => replica))
   // Deterministic, and far above any id that the lost placement driver allocated.
   const replica = all.concat(had).reduce((highest, id) => Math.max(highest, id), 0) + EPOCHS_SKIPPED
-  const shard = begun(mapped, mapped.id, replica, bootstrapStore(surveys))
-  const [config] = [...surveys.values()]
-    .map((survey) => survey.config)
+  const shard = emptyShard(mapped, mapped.id, replica, bootstrapStore(inventories))
+  const [config] = [...inventories.values()]
+    .map((inventory) => inventory.config)
     .sort((one, other) => other.version - one.version)
   const settings: ClusterConfig = config ?? { version: 0, settings: new Map() }
   return {
@@ -46,11 +46,11 @@ export function bootstrapPlacement(
 }
 
 /** Reconstructs a map from the surviving replicas. Uncovered ranges get placeholder shards. */
-function mapOf(outlooks: readonly ShardOutlook[], surveys: Inventories['surveys']): ShardMap {
-  const held = outlooks
+function mapOf(plans: readonly ShardPlan[], inventories: Inventories['inventories']): ShardMap {
+  const held = plans
     .filter(({ shard, state }) => shard.id !== PLACEMENT_SHARD && state !== 'gone' && state !== 'covered')
     .map(({ shard }) => shard)
-  const stores = new Map([...surveys.values()].map(({ info }) => [info.id, info]))
+  const stores = new Map([...inventories.values()].map(({ info }) => [info.id, info]))
   for (const { replicas } of held)
     for (const { store } of replicas) if (!stores.has(store)) stores.set(store, { ...NO_STORE, id: store })
   let next = held.reduce((highest, { id }) => Math.max(highest, id), PLACEMENT_SHARD) + EPOCHS_SKIPPED
@@ -59,7 +59,7 @@ function mapOf(outlooks: readonly ShardOutlook[], surveys: Inventories['surveys'
   const fill = (until: Shard['end']): void => {
     // Avoid the bootstrap epoch, for which stores would create the shard by themselves.
     const epoch = { membership: 2, range: 1 }
-    const replicas = [{ id: next + 1, store: bootstrapStore(surveys), role: 'voter' }] as const
+    const replicas = [{ id: next + 1, store: bootstrapStore(inventories), role: 'voter' }] as const
     if (end !== undefined && end !== until) shards.push({ id: next, start: end, end: until, epoch, replicas })
     next += 2
   }
@@ -79,22 +79,23 @@ function mapOf(outlooks: readonly ShardOutlook[], surveys: Inventories['surveys'
 
 const NO_STORE = { address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
 
-export function foundEmpty(
+export function bootstrapEmpty(
   gone: Shard,
-  surveys: ReadonlyMap<StoreId, StoreSurvey>,
+  inventories: ReadonlyMap<StoreId, StoreInventory>,
   id: ShardId,
   replica: ReplicaId,
   wallMs: number,
 ): BootstrapStep {
-  const shard = begun(gone, id, replica, bootstrapStore(surveys))
+  const shard = emptyShard(gone, id, replica, bootstrapStore(inventories))
   let revision = 0
-  for (const { replicas } of surveys.values()) for (const each of replicas) revision = Math.max(revision, each.revision)
+  for (const { replicas } of inventories.values())
+    for (const each of replicas) revision = Math.max(revision, each.revision)
   const machine = new KvMachine(shard, revision)
   machine.skipAhead(wallMs)
   return { kind: 'found', shard, replica, machine: machine.save() }
 }
 
-function begun({ start, end, epoch }: Shard, id: ShardId, replica: ReplicaId, store: StoreId): Shard {
+function emptyShard({ start, end, epoch }: Shard, id: ShardId, replica: ReplicaId, store: StoreId): Shard {
   const next = { membership: epoch.membership + EPOCHS_SKIPPED, range: epoch.range + EPOCHS_SKIPPED }
   const range = id === PLACEMENT_SHARD ? { start: '', end: undefined } : { start, end }
   return { id, ...range, epoch: next, replicas: [{ id: replica, store, role: 'voter' }] }

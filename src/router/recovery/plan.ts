@@ -11,7 +11,7 @@ import {
   type StoreId,
   shardsById,
 } from '../../../shard-map/index.ts'
-import type { RecoveryStep, ReplicaSurvey, StoreSurvey } from '../../protocol/index.ts'
+import type { InventoryEntry, RecoveryStep, StoreInventory } from '../../protocol/index.ts'
 import { ALL_KEYS, common, type Range, without } from './ranges.ts'
 
 /**
@@ -25,18 +25,18 @@ import { ALL_KEYS, common, type Range, without } from './ranges.ts'
  * 3. Epochs, terms and indexes jump far ahead, because the lost stores may have used and published higher ones.
  */
 export interface Inventories {
-  readonly surveys: ReadonlyMap<StoreId, StoreSurvey>
+  readonly inventories: ReadonlyMap<StoreId, StoreInventory>
   /** The newest map cached by any survivor. */
   readonly map: ShardMap | undefined
 }
 
-export interface Holder extends ReplicaSurvey {
+export interface Holder extends InventoryEntry {
   readonly store: StoreId
 }
 
 export type Renewal = RecoveryStep & { readonly kind: 'renew' }
 
-export interface ShardOutlook {
+export interface ShardPlan {
   /** The newest surviving descriptor or, without a surviving replica, the one in the map. */
   readonly shard: Shard
   /**
@@ -65,16 +65,16 @@ export const EPOCHS_SKIPPED = 2 ** 16
 const TERMS_SKIPPED = 2 ** 10
 
 /** Plans all known shards: the placement shard first, then the others by start key. */
-export function planRecovery(picture: Inventories): readonly ShardOutlook[] {
-  const { map = EMPTY_MAP } = picture
+export function planRecovery(cluster: Inventories): readonly ShardPlan[] {
+  const { map = EMPTY_MAP } = cluster
   const mapped = shardsById(map)
-  const found: ShardOutlook[] = []
-  for (const [id, holders] of holdersByShard(picture)) {
+  const found: ShardPlan[] = []
+  for (const [id, holders] of holdersByShard(cluster)) {
     // Skip shards with only uninitialised replicas. Their data is still in the parent shard.
-    if (!holders.every(({ isBare }) => isBare)) found.push(planShard(id, holders, mapped.get(id), picture))
+    if (!holders.every(({ isBare }) => isBare)) found.push(planShard(id, holders, mapped.get(id), cluster))
   }
   const ranges = settleRanges(found.filter(({ shard }) => shard.id !== PLACEMENT_SHARD))
-  const placed = found.map((outlook) => withRange(outlook, ranges.get(outlook.shard.id), map))
+  const placed = found.map((plan) => withRange(plan, ranges.get(plan.shard.id), map))
   return [...placed, ...goneShards(placed, map)].sort((one, other) => order(one.shard, other.shard))
 }
 
@@ -84,9 +84,9 @@ function order(one: Shard, other: Shard): number {
   return one.id - other.id
 }
 
-function holdersByShard({ surveys }: Inventories): Map<ShardId, Holder[]> {
+function holdersByShard({ inventories }: Inventories): Map<ShardId, Holder[]> {
   const groups = new Map<ShardId, Holder[]>()
-  for (const { store, replicas } of surveys.values()) {
+  for (const { store, replicas } of inventories.values()) {
     for (const replica of replicas) {
       const holder = { ...replica, store }
       const known = groups.get(replica.shard.id)
@@ -101,14 +101,14 @@ function planShard(
   id: ShardId,
   holders: readonly Holder[],
   mapped: Shard | undefined,
-  picture: Inventories,
-): ShardOutlook {
+  cluster: Inventories,
+): ShardPlan {
   const shard = newestOf(holders.filter(({ isBare }) => !isBare).map((holder) => holder.shard))
   // The map may list members that no survivor has applied yet.
   const { replicas } = newestOf(mapped === undefined ? [shard] : [shard, mapped])
-  const lives = (member: Replica): boolean => isAlive(id, member, holders, picture)
-  const missing = replicas.filter((member) => !lives(member)).map(({ store }) => store)
-  const best = hasQuorum(replicas, lives) ? undefined : furthest(holders)
+  const isLive = (member: Replica): boolean => isAlive(id, member, holders, cluster)
+  const missing = replicas.filter((member) => !isLive(member)).map(({ store }) => store)
+  const best = hasQuorum(replicas, isLive) ? undefined : furthest(holders)
   const isSettled = best === undefined || best.appliedIndex === best.lastIndex
   return { shard, state: best === undefined ? 'served' : 'lost', holders, missing, best, isSettled, renewal: undefined }
 }
@@ -120,18 +120,18 @@ function newestOf(shards: readonly Shard[]): Shard {
 }
 
 /** A replica that is not created yet can still vote if its store is up. A corrupt one has lost its votes and cannot. */
-function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { surveys }: Inventories): boolean {
-  const survey = surveys.get(member.store)
-  if (survey === undefined || survey.damaged.some(({ shard }) => shard === id)) return false
+function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { inventories }: Inventories): boolean {
+  const inventory = inventories.get(member.store)
+  if (inventory === undefined || inventory.damaged.some(({ shard }) => shard === id)) return false
   const holder = holders.find(({ store }) => store === member.store)
   return holder === undefined || holder.replica === member.id
 }
 
 /** Raft §6: a joint configuration needs a majority of both voter sets. */
-function hasQuorum(members: readonly Replica[], lives: (member: Replica) => boolean): boolean {
+function hasQuorum(members: readonly Replica[], isLive: (member: Replica) => boolean): boolean {
   return (['incoming', 'outgoing'] as const).every((half) => {
     const voters = members.filter(({ role }) => role === 'voter' || role === half)
-    return voters.filter(lives).length * 2 > voters.length
+    return voters.filter(isLive).length * 2 > voters.length
   })
 }
 
@@ -145,9 +145,9 @@ function furthest(holders: readonly Holder[]): Holder | undefined {
 }
 
 /** The ranges that each shard keeps after those with higher range epochs have claimed theirs. */
-function settleRanges(outlooks: readonly ShardOutlook[]): Map<ShardId, readonly Range[]> {
+function settleRanges(plans: readonly ShardPlan[]): Map<ShardId, readonly Range[]> {
   const ranges = new Map<ShardId, readonly Range[]>()
-  const shards = outlooks.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
+  const shards = plans.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
   // Overlaps are rare, so process only short runs of overlapping shards together.
   let run: Shard[] = []
   let end: Range['end'] = ''
@@ -164,7 +164,7 @@ function settleRanges(outlooks: readonly ShardOutlook[]): Map<ShardId, readonly 
 }
 
 /** The descriptor of the replica from which the shard is rebuilt. */
-function holdingOf({ best, shard, renewal }: ShardOutlook): Shard {
+function holdingOf({ best, shard, renewal }: ShardPlan): Shard {
   return renewal?.shard ?? best?.shard ?? shard
 }
 
@@ -177,13 +177,13 @@ function settleRun(run: readonly Shard[], ranges: Map<ShardId, readonly Range[]>
   }
 }
 
-function withRange(outlook: ShardOutlook, parts: readonly Range[] | undefined, map: ShardMap): ShardOutlook {
-  const { best, state } = outlook
-  if (state !== 'lost' || best === undefined) return outlook
+function withRange(plan: ShardPlan, parts: readonly Range[] | undefined, map: ShardMap): ShardPlan {
+  const { best, state } = plan
+  if (state !== 'lost' || best === undefined) return plan
   const range = best.shard.id === PLACEMENT_SHARD ? ALL_KEYS : parts?.[0]
-  if (range === undefined) return { ...outlook, state: 'covered' }
-  if (parts !== undefined && parts.length > 1) return { ...outlook, state: 'divided' }
-  return { ...outlook, renewal: renewalOf(best, range, outlook.holders, map) }
+  if (range === undefined) return { ...plan, state: 'covered' }
+  if (parts !== undefined && parts.length > 1) return { ...plan, state: 'divided' }
+  return { ...plan, renewal: renewalOf(best, range, plan.holders, map) }
 }
 
 function renewalOf(best: Holder, range: Range, holders: readonly Holder[], map: ShardMap): Renewal {
@@ -227,8 +227,8 @@ const PLACEMENT_UNKNOWN: Shard = {
 }
 
 /** The ranges without a surviving replica, divided at the map's shard boundaries. */
-function goneShards(outlooks: readonly ShardOutlook[], map: ShardMap): ShardOutlook[] {
-  const data = outlooks.filter(({ shard }) => shard.id !== PLACEMENT_SHARD)
+function goneShards(plans: readonly ShardPlan[], map: ShardMap): ShardPlan[] {
+  const data = plans.filter(({ shard }) => shard.id !== PLACEMENT_SHARD)
   const held = data.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
   const gone: Shard[] = []
   let end: Range['end'] = ''
@@ -240,7 +240,7 @@ function goneShards(outlooks: readonly ShardOutlook[], map: ShardMap): ShardOutl
     }
     end = next.end === undefined || next.end > end ? next.end : end
   }
-  if (data.length === outlooks.length) gone.push(map.placement ?? PLACEMENT_UNKNOWN)
+  if (data.length === plans.length) gone.push(map.placement ?? PLACEMENT_UNKNOWN)
   return gone.map((shard) => ({
     shard,
     state: 'gone',
@@ -261,6 +261,6 @@ function mappedOver(map: ShardMap, id: ShardId, range: Range): readonly Shard[] 
 export function votersFor({
   holders,
   renewal,
-}: ShardOutlook): readonly { readonly store: StoreId; readonly replica: ReplicaId }[] {
+}: ShardPlan): readonly { readonly store: StoreId; readonly replica: ReplicaId }[] {
   return holders.filter(({ replica }) => replica !== renewal?.replica)
 }

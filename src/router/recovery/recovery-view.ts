@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import type { Survey } from './inventory.ts'
-import type { ShardOutlook } from './plan.ts'
+import type { ClusterInventory } from './inventory.ts'
+import type { ShardPlan } from './plan.ts'
 
 /** The request, plan and report types of unsafe recovery. */
 export interface RecoveryRequest {
@@ -11,8 +11,8 @@ export interface RecoveryRequest {
 }
 
 export interface RecoveryView {
-  readonly survey: Survey
-  readonly shards: readonly ShardOutlook[]
+  readonly inventory: ClusterInventory
+  readonly shards: readonly ShardPlan[]
   /** Unreachable stores that were not declared lost. */
   readonly awaited: readonly StoreId[]
 }

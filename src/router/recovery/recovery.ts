@@ -1,10 +1,10 @@
 import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../../shard-map/index.ts'
-import { errorValue, FlotillaError, type GivenUpStore, type RecoveryStep } from '../../protocol/index.ts'
+import { errorValue, type FencedStore, FlotillaError, type RecoveryStep } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { bootstrapPlacement, bootstrapStore, foundEmpty } from './bootstrap.ts'
+import { bootstrapEmpty, bootstrapPlacement, bootstrapStore } from './bootstrap.ts'
 import { releaseStopped } from './frozen-shards.ts'
-import { ask, surveyAll } from './inventory.ts'
-import { type Inventories, planRecovery, type Renewal, type ShardOutlook, votersFor } from './plan.ts'
+import { collectInventories, query } from './inventory.ts'
+import { type Inventories, planRecovery, type Renewal, type ShardPlan, votersFor } from './plan.ts'
 import type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery-view.ts'
 
 /**
@@ -25,14 +25,14 @@ import type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery-v
  */
 const STEP_MS = 3_000
 /** The number of shards recovered concurrently. Each needs a few disk writes. */
-const AT_ONCE = 16
+const CONCURRENCY = 16
 /** The limit on shards listed individually in a report. */
 const REPORTED_MAX = 1_000
 const PAUSE_MS = 100
 /** The time allowed for discovering stores that have just started. */
 const RETURN_MS = 2_000
 /** The number of arbitrary stores contacted by a router that knows none for certain. */
-const FIRST_ASKED = 8
+const SEED_STORES = 8
 
 export class Recovery {
   readonly #context: RoutingContext
@@ -44,7 +44,7 @@ export class Recovery {
     this.#allocate = allocate
   }
 
-  async look(lost: readonly StoreId[]): Promise<RecoveryView> {
+  async inspect(lost: readonly StoreId[]): Promise<RecoveryView> {
     const { channel, view, clock } = this.#context
     const untilMs = clock.nowMs() + RETURN_MS
     const awaits = async (store: StoreId): Promise<boolean> => {
@@ -53,10 +53,14 @@ export class Recovery {
       return true
     }
     // A local store knows all members. Without one, try several, because some may be lost.
-    const likely = [...view.allStores, ...Array.from({ length: FIRST_ASKED }, () => channel.anyStore)]
-    const survey = await surveyAll(channel, channel.localId === undefined ? likely : [channel.localId], awaits)
-    const awaited = [...survey.silent.keys()].filter((store) => !lost.includes(store)).sort()
-    return { survey, shards: planRecovery(survey), awaited }
+    const likely = [...view.allStores, ...Array.from({ length: SEED_STORES }, () => channel.anyStore)]
+    const inventory = await collectInventories(
+      channel,
+      channel.localId === undefined ? likely : [channel.localId],
+      awaits,
+    )
+    const awaited = [...inventory.silent.keys()].filter((store) => !lost.includes(store)).sort()
+    return { inventory, shards: planRecovery(inventory), awaited }
   }
 
   /**
@@ -66,16 +70,16 @@ export class Recovery {
   async recover(request: RecoveryRequest, timeoutMs: number): Promise<RecoveryView> {
     const { clock } = this.#context
     const untilMs = clock.nowMs() + timeoutMs
-    let view = await this.look(request.lost)
+    let view = await this.inspect(request.lost)
     refuse(view, request.lost)
-    if (view.shards.some(({ state }) => state !== 'served')) await this.#giveUp(view, request.lost)
+    if (view.shards.some(({ state }) => state !== 'served')) await this.#fence(view, request.lost)
     while (clock.nowMs() < untilMs && (await this.#nextPhase(view, request))) {
       await this.#pause()
-      view = await this.look(request.lost)
+      view = await this.inspect(request.lost)
       refuse(view, request.lost)
     }
     // Unless a recovery has happened, the placement driver still has the merge operator and completes it itself.
-    if ([...view.survey.surveys.values()].some(({ reports }) => reports.length > 0))
+    if ([...view.inventory.inventories.values()].some(({ reports }) => reports.length > 0))
       await releaseStopped(this.#context.channel, view)
     return view
   }
@@ -86,12 +90,12 @@ export class Recovery {
     })
   }
 
-  async #giveUp({ survey }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
-    const stores = [...survey.silent]
+  async #fence({ inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
+    const stores = [...inventory.silent]
       .filter(([store]) => lost.includes(store))
-      .map(([store, incarnation]): GivenUpStore => ({ store, incarnation }))
+      .map(([store, incarnation]): FencedStore => ({ store, incarnation }))
     const step = { kind: 'give-up', stores, atMs: Math.floor(this.#context.clock.wallMs()) } as const
-    const answers = await Promise.all([...survey.surveys.keys()].map((store) => this.#do(store, step)))
+    const answers = await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, step)))
     const failure = answers.find((answer) => answer !== undefined)
     if (failure !== undefined) throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
   }
@@ -100,14 +104,14 @@ export class Recovery {
   async #forceCommit({ shards }: RecoveryView): Promise<boolean> {
     const unsettled = shards.filter(({ state, isSettled }) => isUnserved(state) && !isSettled)
     // In key order, so that a left shard commits its merge before the right shard's log is force-committed.
-    const byStore = new Map<StoreId, ShardOutlook[]>()
-    for (const outlook of unsettled) {
-      const { store } = outlook.best ?? { store: '' }
-      byStore.set(store, [...(byStore.get(store) ?? []), outlook])
+    const byStore = new Map<StoreId, ShardPlan[]>()
+    for (const plan of unsettled) {
+      const { store } = plan.best ?? { store: '' }
+      byStore.set(store, [...(byStore.get(store) ?? []), plan])
     }
     await Promise.all(
-      [...byStore].map(async ([store, outlooks]) => {
-        for (const { shard, best } of outlooks)
+      [...byStore].map(async ([store, plans]) => {
+        for (const { shard, best } of plans)
           await this.#do(store, { kind: 'settle', shard: shard.id, replica: best?.replica ?? 0 })
       }),
     )
@@ -116,55 +120,55 @@ export class Recovery {
 
   /** Performs the next phase. Returns false if nothing remains. */
   async #nextPhase(view: RecoveryView, { lost, beginEmpty }: RecoveryRequest): Promise<boolean> {
-    const { shards, survey } = view
+    const { shards, inventory } = view
     const gone = shards.filter(({ state }) => state === 'gone').map(({ shard }) => shard)
     const placement = gone.find(({ id }) => id === PLACEMENT_SHARD)
     if (!isWhole(view)) {
       if (await this.#forceCommit(view)) await this.#renewAll(view, lost)
     } else if (placement !== undefined) {
       // The placement shard's state can be rebuilt from the survivors.
-      await this.#do(bootstrapStore(survey.surveys), bootstrapPlacement(shards, survey, placement))
-    } else if (beginEmpty && gone.length > 0) await this.#beginEmpty(gone, survey.surveys)
+      await this.#do(bootstrapStore(inventory.inventories), bootstrapPlacement(shards, inventory, placement))
+    } else if (beginEmpty && gone.length > 0) await this.#beginEmpty(gone, inventory.inventories)
     else return false
     return true
   }
 
   /** Recreates shards that have no surviving replica. */
-  async #beginEmpty(gone: readonly Shard[], surveys: Inventories['surveys']): Promise<void> {
+  async #beginEmpty(gone: readonly Shard[], inventories: Inventories['inventories']): Promise<void> {
     for (const shard of gone) {
       const first = await this.#allocate(2)
       if (first === undefined) return
       await this.#do(
-        bootstrapStore(surveys),
-        foundEmpty(shard, surveys, first, first + 1, this.#context.clock.wallMs()),
+        bootstrapStore(inventories),
+        bootstrapEmpty(shard, inventories, first, first + 1, this.#context.clock.wallMs()),
       )
     }
   }
 
-  async #renewAll({ shards, survey }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
+  async #renewAll({ shards, inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
     const waiting = shards.filter(({ renewal }) => renewal !== undefined)
-    const renewed: ShardOutlook[] = []
+    const renewed: ShardPlan[] = []
     const work = async (): Promise<void> => {
-      for (let outlook = waiting.shift(); outlook !== undefined; outlook = waiting.shift())
-        if (await this.#renew(outlook, outlook.renewal as Renewal)) renewed.push(outlook)
+      for (let plan = waiting.shift(); plan !== undefined; plan = waiting.shift())
+        if (await this.#renew(plan, plan.renewal as Renewal)) renewed.push(plan)
     }
-    await Promise.all(Array.from({ length: AT_ONCE }, work))
+    await Promise.all(Array.from({ length: CONCURRENCY }, work))
     if (renewed.length === 0) return
     const report = JSON.stringify(this.#reportOf(renewed, lost))
-    await Promise.all([...survey.surveys.keys()].map((store) => this.#do(store, { kind: 'note', report })))
+    await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, { kind: 'note', report })))
   }
 
-  async #renew(outlook: ShardOutlook, renewal: Renewal): Promise<boolean> {
+  async #renew(plan: ShardPlan, renewal: Renewal): Promise<boolean> {
     const { replica: to, term, lastIndex, lastTerm, shard } = renewal
-    const asked = { kind: 'yield', shard: shard.id, to, term, lastIndex, lastTerm } as const
+    const request = { kind: 'yield', shard: shard.id, to, term, lastIndex, lastTerm } as const
     const votes = await Promise.all(
-      votersFor(outlook).map(({ store, replica }) => this.#do(store, { ...asked, replica })),
+      votersFor(plan).map(({ store, replica }) => this.#do(store, { ...request, replica })),
     )
     if (votes.some((refusal) => refusal !== undefined)) return false
-    return (await this.#do(outlook.best?.store ?? '', renewal)) === undefined
+    return (await this.#do(plan.best?.store ?? '', renewal)) === undefined
   }
 
-  #reportOf(renewed: readonly ShardOutlook[], lost: readonly StoreId[]): RecoveryReport {
+  #reportOf(renewed: readonly ShardPlan[], lost: readonly StoreId[]): RecoveryReport {
     return {
       at: new Date(this.#context.clock.wallMs()).toISOString(),
       lost,
@@ -186,7 +190,7 @@ export class Recovery {
 
   /** Sends a step. Returns the reason for a failure, or undefined on success. */
   async #do(store: StoreId, step: RecoveryStep): Promise<string | undefined> {
-    const reply = await ask(this.#context.channel, store, { kind: 'recover', step }, STEP_MS)
+    const reply = await query(this.#context.channel, store, { kind: 'recover', step }, STEP_MS)
     if (reply?.kind === 'done') return undefined
     return reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`
   }
@@ -197,12 +201,12 @@ function isWhole({ shards }: RecoveryView): boolean {
   return !shards.some(({ state }) => isUnserved(state))
 }
 
-function isUnserved(state: ShardOutlook['state']): boolean {
+function isUnserved(state: ShardPlan['state']): boolean {
   return state === 'lost'
 }
 
-function refuse({ survey, awaited, shards }: RecoveryView, lost: readonly StoreId[]): void {
-  const alive = lost.filter((store) => survey.surveys.has(store))
+function refuse({ inventory, awaited, shards }: RecoveryView, lost: readonly StoreId[]): void {
+  const alive = lost.filter((store) => inventory.inventories.has(store))
   if (alive.length > 0) {
     const message = `${names(alive)} ${alive.length === 1 ? 'is' : 'are'} reachable and therefore not lost`
     throw new FlotillaError(
@@ -211,7 +215,9 @@ function refuse({ survey, awaited, shards }: RecoveryView, lost: readonly StoreI
   }
   // Accept stores that an earlier recovery removed, so that the command is idempotent.
   const isKnown = (store: StoreId): boolean =>
-    survey.silent.has(store) || survey.givenUp.has(store) || survey.map?.stores.some(({ id }) => id === store) === true
+    inventory.silent.has(store) ||
+    inventory.givenUp.has(store) ||
+    inventory.map?.stores.some(({ id }) => id === store) === true
   const unknown = lost.filter((store) => !isKnown(store))
   if (unknown.length > 0) {
     const message = `no store knows ${names(unknown)}`

@@ -19,7 +19,7 @@ import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, ChunkAnswer, ChunkRequest, ScanAnswer, Snapshot, SnapshotScan } from '../types.ts'
 import { answerTooLarge } from '../write-shapes.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
-import { ask, closeParts, type SnapshotPart } from './take-snapshot.ts'
+import { closeParts, type SnapshotPart, send } from './take-snapshot.ts'
 
 /**
  * Reads a cross-shard snapshot from the stores that hold its views. Stores release idle views, so reading one view also
@@ -34,7 +34,7 @@ const CHUNK_ATTEMPT_MS = 10_000
 const PAUSE_MS = 100
 
 /** A key range and the view that holds it. */
-interface Piece extends KeySpan {
+interface PinnedRange extends KeySpan {
   readonly part: SnapshotPart
 }
 
@@ -52,9 +52,9 @@ export class PinnedSnapshot implements Snapshot {
   readonly #context: RoutingContext
   readonly #parts: readonly SnapshotPart[]
   /** Contiguous and in key order. */
-  readonly #pieces: readonly Piece[]
+  readonly #ranges: readonly PinnedRange[]
   /** The time at which each store last confirmed its view. */
-  readonly #heardMs = new Map<StoreId, number>()
+  readonly #confirmedMs = new Map<StoreId, number>()
   readonly #touching = new Set<StoreId>()
   /** Set once the snapshot is closed or any of its views is lost. */
   #lost: FlotillaError | undefined
@@ -62,15 +62,15 @@ export class PinnedSnapshot implements Snapshot {
   constructor(context: RoutingContext, parts: readonly SnapshotPart[]) {
     this.#context = context
     this.#parts = parts
-    this.#pieces = parts
+    this.#ranges = parts
       .flatMap((part) => part.pinned.spans.map((span) => ({ ...span, part })))
       .sort((one, other) => (one.start < other.start ? -1 : 1))
     this.id = encodeSnapshotId(parts.map(({ store, pinned }) => ({ store, view: pinned.view })))
-    this.parts = this.#pieces.map(({ start, end }) => ({ start, end }))
-    this.start = this.#pieces[0]?.start ?? ''
-    this.end = this.#pieces.at(-1)?.end
+    this.parts = this.#ranges.map(({ start, end }) => ({ start, end }))
+    this.start = this.#ranges[0]?.start ?? ''
+    this.end = this.#ranges.at(-1)?.end
     this.revision = Math.max(...parts.map(({ pinned }) => pinned.revision))
-    for (const { store } of parts) this.#heardMs.set(store, context.clock.nowMs())
+    for (const { store } of parts) this.#confirmedMs.set(store, context.clock.nowMs())
   }
 
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]> {
@@ -81,7 +81,7 @@ export class PinnedSnapshot implements Snapshot {
     const deadlineMs = deadlineOf(this.#context, options)
     const byPart = new Map<SnapshotPart, Key[]>()
     for (const key of new Set(keys)) {
-      const { part } = this.#pieceOf(key)
+      const { part } = this.#rangeOf(key)
       const others = byPart.get(part)
       if (others === undefined) byPart.set(part, [key])
       else others.push(key)
@@ -99,7 +99,7 @@ export class PinnedSnapshot implements Snapshot {
     options: CallOptions,
   ): Promise<void> {
     const request: Request = { kind: 'read-view', view: part.pinned.view, keys }
-    const reply = await this.#ask(part, request, 'view-items', deadlineMs, options)
+    const reply = await this.#request(part, request, 'view-items', deadlineMs, options)
     for (const { key, ...record } of reply.items) {
       found.records.set(key, record)
       found.bytes += record.value.length
@@ -122,12 +122,12 @@ export class PinnedSnapshot implements Snapshot {
     const items: Item[] = []
     let bytes = 0
     while (end === undefined || start < end) {
-      const piece = reverse ? this.#lastBelow(end) : this.#pieceOf(start)
-      const from = piece.start > start ? piece.start : start
-      const to = earlier(piece.end, end)
+      const range = reverse ? this.#lastBelow(end) : this.#rangeOf(start)
+      const from = range.start > start ? range.start : start
+      const to = earlier(range.end, end)
       const scan: Request = {
         kind: 'scan-view',
-        view: piece.part.pinned.view,
+        view: range.part.pinned.view,
         start: from,
         end: to,
         reverse,
@@ -135,7 +135,7 @@ export class PinnedSnapshot implements Snapshot {
         itemsMax: itemsMax - items.length,
         bytesMax: LIMITS.scanPageBytesMax,
       }
-      const page = await this.#ask(piece.part, scan, 'view-items', deadlineMs, options)
+      const page = await this.#request(range.part, scan, 'view-items', deadlineMs, options)
       for (const item of page.items) {
         items.push(item)
         bytes += item.key.length + item.value.length
@@ -154,12 +154,24 @@ export class PinnedSnapshot implements Snapshot {
 
   async chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkAnswer> {
     const { start, end } = this.#within(request)
-    const piece = this.#pieceOf(start)
+    const range = this.#rangeOf(start)
     // Beyond this piece, the store has only follower data, which may be stale.
-    const pieceEnd = earlier(piece.end, end)
-    const asked: Request = { ...request, kind: 'export-view', view: piece.part.pinned.view, start, end: pieceEnd }
-    const reply = await this.#ask(piece.part, asked, 'view-chunk', deadlineOf(this.#context, options), options)
-    return { ...reply, next: reply.more ? `${reply.last}\0` : pieceEnd === end ? undefined : pieceEnd }
+    const rangeEnd = earlier(range.end, end)
+    const exportRequest: Request = {
+      ...request,
+      kind: 'export-view',
+      view: range.part.pinned.view,
+      start,
+      end: rangeEnd,
+    }
+    const reply = await this.#request(
+      range.part,
+      exportRequest,
+      'view-chunk',
+      deadlineOf(this.#context, options),
+      options,
+    )
+    return { ...reply, next: reply.more ? `${reply.last}\0` : rangeEnd === end ? undefined : rangeEnd }
   }
 
   async close(): Promise<void> {
@@ -176,20 +188,20 @@ export class PinnedSnapshot implements Snapshot {
     return { start: start === '' ? this.start : start, end: end ?? this.end }
   }
 
-  #pieceOf(key: Key): Piece {
+  #rangeOf(key: Key): PinnedRange {
     const isInside = key >= this.start && (this.end === undefined || key < this.end)
-    const piece = this.#pieces.findLast(({ start }) => start <= key)
-    if (isInside && piece !== undefined) return piece
+    const range = this.#ranges.findLast(({ start }) => start <= key)
+    if (isInside && range !== undefined) return range
     throw otherKeys()
   }
 
-  #lastBelow(end: Key | undefined): Piece {
-    const piece = this.#pieces.findLast(({ start }) => end === undefined || start < end)
-    return piece ?? this.#pieceOf(this.start)
+  #lastBelow(end: Key | undefined): PinnedRange {
+    const range = this.#ranges.findLast(({ start }) => end === undefined || start < end)
+    return range ?? this.#rangeOf(this.start)
   }
 
   /** Snapshot reads are idempotent, so they are retried until the deadline. */
-  async #ask<Kind extends 'view-items' | 'view-chunk'>(
+  async #request<Kind extends 'view-items' | 'view-chunk'>(
     part: SnapshotPart,
     request: Request,
     kind: Kind,
@@ -204,11 +216,11 @@ export class PinnedSnapshot implements Snapshot {
         this.#assertReadable(signal)
         this.#touchOthers(part.store)
         const timeoutMs = Math.min(attemptMs, deadlineMs - clock.nowMs())
-        const reply = await ask(this.#context, part.store, request, timeoutMs).then<Reply | string | boolean>(
+        const reply = await send(this.#context, part.store, request, timeoutMs).then<Reply | string | boolean>(
           (received) => backpressure.admit(received),
         )
         if (typeof reply === 'object' && reply.kind === kind) {
-          this.#heardMs.set(part.store, clock.nowMs())
+          this.#confirmedMs.set(part.store, clock.nowMs())
           return reply as Extract<Reply, { readonly kind: Kind }>
         }
         const error = typeof reply === 'boolean' ? memoryExhausted() : this.#errorOf(part.store, reply)
@@ -236,7 +248,7 @@ export class PinnedSnapshot implements Snapshot {
       return namingOlderStore(reply.error, store)
     }
     if (reply === 'closed') return errorValue('CLOSED', 'the client is closed', { retryable: false })
-    const silentMs = this.#context.clock.nowMs() - (this.#heardMs.get(store) ?? 0)
+    const silentMs = this.#context.clock.nowMs() - (this.#confirmedMs.get(store) ?? 0)
     if (silentMs <= LIMITS.pinnedViewIdleMsMax) return errorValue('TIMEOUT', `store ${store} did not respond`)
     // Even if the store is alive, its view has exceeded the idle timeout.
     const error = errorValue(
@@ -251,11 +263,11 @@ export class PinnedSnapshot implements Snapshot {
     const nowMs = this.#context.clock.nowMs()
     for (const { store, pinned } of this.#parts) {
       if (store === reading || this.#touching.has(store)) continue
-      if (nowMs - (this.#heardMs.get(store) ?? 0) < TOUCH_MS) continue
+      if (nowMs - (this.#confirmedMs.get(store) ?? 0) < TOUCH_MS) continue
       this.#touching.add(store)
       void touch(this.#context, store, pinned.view, ATTEMPT_MS).then((reply) => {
         this.#touching.delete(store)
-        if (typeof reply !== 'string' && reply.kind === 'pinned') this.#heardMs.set(store, nowMs)
+        if (typeof reply !== 'string' && reply.kind === 'pinned') this.#confirmedMs.set(store, nowMs)
         // Record a lost view, so that readers fail early.
         else this.#errorOf(store, reply)
       })
@@ -264,7 +276,7 @@ export class PinnedSnapshot implements Snapshot {
 }
 
 export function touch(context: RoutingContext, store: StoreId, view: number, timeoutMs: number) {
-  return ask(context, store, { kind: 'view', view, step: 'touch' }, timeoutMs)
+  return send(context, store, { kind: 'view', view, step: 'touch' }, timeoutMs)
 }
 
 export function isPinned(reply: Reply | string): reply is PinnedReply {

@@ -9,7 +9,7 @@ import { closeParts, type SnapshotPart, takeSnapshot } from './take-snapshot.ts'
 /** Takes snapshots, and opens existing ones by id. */
 
 /** The size of an LRU cache of open snapshots, which saves querying their stores for every page. */
-const REMEMBERED_MAX = 1024
+const CACHED_MAX = 1024
 const ATTEMPT_MS = 2_000
 
 export class Snapshots {
@@ -24,19 +24,19 @@ export class Snapshots {
     if (range.end !== undefined && range.start >= range.end)
       throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the range must not be empty'))
     const parts = await takeSnapshot(this.#context, range, options)
-    return this.#remember(new PinnedSnapshot(this.#context, parts))
+    return this.#touch(new PinnedSnapshot(this.#context, parts))
   }
 
   async find(id: string, options: CallOptions): Promise<Snapshot> {
     const known = this.#known.get(id)
-    if (known !== undefined) return this.#remember(known)
+    if (known !== undefined) return this.#touch(known)
     const views = decodeSnapshotId(id)
     if (views === undefined) throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the snapshot id is invalid'))
     const deadlineMs = deadlineOf(this.#context, options)
     const found = await Promise.allSettled(views.map((view) => this.#partOf(view, deadlineMs)))
     const parts = found.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : []))
     const failed = found.find((part) => part.status === 'rejected')
-    if (failed === undefined) return this.#remember(new PinnedSnapshot(this.#context, parts))
+    if (failed === undefined) return this.#touch(new PinnedSnapshot(this.#context, parts))
     const error: unknown = failed.reason
     // The remaining views are useless once one is lost.
     if (error instanceof FlotillaError && error.code === 'SNAPSHOT_LOST') closeParts(this.#context, parts)
@@ -57,11 +57,11 @@ export class Snapshots {
   }
 
   /** Moves the snapshot to the most recently used position. */
-  #remember(snapshot: PinnedSnapshot): PinnedSnapshot {
+  #touch(snapshot: PinnedSnapshot): PinnedSnapshot {
     this.#known.delete(snapshot.id)
     this.#known.set(snapshot.id, snapshot)
     const [oldest] = this.#known.keys()
-    if (this.#known.size > REMEMBERED_MAX && oldest !== undefined) this.#known.delete(oldest)
+    if (this.#known.size > CACHED_MAX && oldest !== undefined) this.#known.delete(oldest)
     return snapshot
   }
 }

@@ -33,13 +33,13 @@ export interface SnapshotPart {
 
 /** The limit on failed write barriers, each of which delays writes. */
 const TRIES_MAX = 5
-const REST_MS_FIRST = LIMITS.restMsMax / 5
+const BARRIER_MS_FIRST = LIMITS.restMsMax / 5
 /** The reply timeout, in addition to the duration of the barrier. */
 const ANSWER_MS = 1_000
 const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
 
-interface Trial {
+interface Attempt {
   readonly isBackup: boolean
   readonly deadlineMs: number
   readonly round: number
@@ -48,7 +48,7 @@ interface Trial {
   readonly isFirst: boolean
 }
 
-interface Asked {
+interface LeaderShards {
   readonly store: StoreId
   readonly shards: readonly Shard[]
 }
@@ -72,7 +72,7 @@ export async function takeSnapshot(
   await refresher.whenKnown(options.timeoutMs)
   let tries = 0
   for (let round = 0; ; round++) {
-    const restMs = Math.min(LIMITS.restMsMax, REST_MS_FIRST * 2 ** tries)
+    const restMs = Math.min(LIMITS.restMsMax, BARRIER_MS_FIRST * 2 ** tries)
     const result = await attempt(context, range, {
       deadlineMs,
       round,
@@ -97,24 +97,24 @@ export async function takeSnapshot(
 async function attempt(
   context: RoutingContext,
   range: KeySpan,
-  { deadlineMs, round, restMs, isFirst, isBackup }: Trial,
+  { deadlineMs, round, restMs, isFirst, isBackup }: Attempt,
 ): Promise<readonly SnapshotPart[] | Refusal> {
-  const asked = byLeader(context, range, round)
-  const isOne = asked.length === 1 && isFirst
-  const askAll = (
+  const targets = byLeader(context, range, round)
+  const isOne = targets.length === 1 && isFirst
+  const sendAll = (
     request: (shards: readonly Shard[], position: number) => Request,
     answerMsMax = Number.POSITIVE_INFINITY,
   ): Promise<(Reply | RequestFailure)[]> => {
     const timeoutMs = Math.min(answerMsMax, deadlineMs - context.clock.nowMs())
-    return Promise.all(asked.map(({ store, shards }, i) => ask(context, store, request(shards, i), timeoutMs)))
+    return Promise.all(targets.map(({ store, shards }, i) => send(context, store, request(shards, i), timeoutMs)))
   }
 
   if (!isOne) {
-    const drained = await askAll((shards) => ({ kind: 'drain', shards: shards.map(nameOf) }))
-    const undrained = refusalIn(context, asked, drained, 'done')
+    const drained = await sendAll((shards) => ({ kind: 'drain', shards: shards.map(nameOf) }))
+    const undrained = refusalIn(context, targets, drained, 'done')
     if (undrained !== undefined) return { ...undrained, usedBarrier: false }
   }
-  const pins = await askAll(
+  const pins = await sendAll(
     (shards) => ({
       kind: 'pin',
       shards: shards.map(nameOf),
@@ -125,20 +125,20 @@ async function attempt(
     restMs + ANSWER_MS,
   )
   const parts = pins.flatMap((reply, i): SnapshotPart[] => {
-    const { store } = asked[i] as Asked
+    const { store } = targets[i] as LeaderShards
     return typeof reply !== 'string' && reply.kind === 'pinned' ? [{ store, pinned: reply }] : []
   })
-  const unpinned = refusalIn(context, asked, pins, 'pinned') ?? holeIn(range, parts)
+  const unpinned = refusalIn(context, targets, pins, 'pinned') ?? holeIn(range, parts)
   if (unpinned !== undefined) {
     closeParts(context, parts)
     return unpinned
   }
   if (isOne) return parts
-  const released = await askAll((_, i) => {
+  const released = await sendAll((_, i) => {
     const { view } = (parts[i] as SnapshotPart).pinned
     return { kind: 'view', view, step: 'release' }
   }, ANSWER_MS)
-  const unreleased = refusalIn(context, asked, released, 'done')
+  const unreleased = refusalIn(context, targets, released, 'done')
   if (unreleased === undefined) return parts
   closeParts(context, parts)
   return unreleased
@@ -149,10 +149,10 @@ function nameOf({ id, epoch }: Shard) {
 }
 
 /** Groups the range's shards by their cached leader. A wrong guess is corrected by the rejection. */
-function byLeader({ view, channel }: RoutingContext, range: KeySpan, round: number): readonly Asked[] {
+function byLeader({ view, channel }: RoutingContext, range: KeySpan, round: number): readonly LeaderShards[] {
   const parts = new Map<StoreId, Shard[]>()
   for (const shard of view.covering(range.start, range.end)) {
-    const known = channel.whomToAsk(shard.id) ?? view.leaderOf(shard.id)
+    const known = channel.leaderTarget(shard.id) ?? view.leaderOf(shard.id)
     const isUseful = known !== undefined && !channel.isAbsent(known)
     const store = isUseful ? known : (channel.oneOf(view.storesOf(shard), round) ?? channel.anyStore)
     const part = parts.get(store)
@@ -162,7 +162,7 @@ function byLeader({ view, channel }: RoutingContext, range: KeySpan, round: numb
   return [...parts].map(([store, shards]) => ({ store, shards }))
 }
 
-export function ask(
+export function send(
   { channel }: RoutingContext,
   store: StoreId,
   request: Request,
@@ -176,14 +176,14 @@ export function ask(
 /** Returns the first unexpected reply as a failure, and updates the cache from the rejections. */
 function refusalIn(
   context: RoutingContext,
-  asked: readonly Asked[],
+  targets: readonly LeaderShards[],
   replies: readonly (Reply | RequestFailure)[],
   kind: Reply['kind'],
 ): Refusal | undefined {
   let first: Refusal | undefined
   replies.forEach((reply, i) => {
     if (typeof reply !== 'string' && reply.kind === kind) return
-    const { store, shards } = asked[i] as Asked
+    const { store, shards } = targets[i] as LeaderShards
     const refusal =
       typeof reply !== 'string' && reply.kind === 'error'
         ? refused(context, store, reply.error)
@@ -215,10 +215,10 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
       return refusal
     case 'INVALID_ARGUMENT': {
       // These requests are always valid, so the store must predate them. Released tools match "older release".
-      const what = `store ${store} runs an older release, which does not support snapshots`
+      const description = `store ${store} runs an older release, which does not support snapshots`
       return {
         ...refusal,
-        error: errorValue('NOT_READY', what, {
+        error: errorValue('NOT_READY', description, {
           retryable: false,
           reason: 'upgrade-required',
           hint: 'upgrade that store',
@@ -248,7 +248,7 @@ function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]): Refusa
 /** Best effort, because an unclosed view expires. */
 export function closeParts(context: RoutingContext, parts: readonly SnapshotPart[]): void {
   for (const { store, pinned } of parts)
-    void ask(context, store, { kind: 'view', view: pinned.view, step: 'close' }, ANSWER_MS)
+    void send(context, store, { kind: 'view', view: pinned.view, step: 'close' }, ANSWER_MS)
 }
 
 /** Outages keep their usual codes, on which scripts rely. */

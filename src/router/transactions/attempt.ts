@@ -30,8 +30,8 @@ import { type CallTarget, RoutedCall } from '../routed-call.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Receipts } from '../types.ts'
 import { keyReused } from '../write-shapes.ts'
-import { type Finished, finishParts } from './finish.ts'
-import { coversSpan, type Piece, repartition } from './partition.ts'
+import { type Finished, resolveIntents } from './finish.ts'
+import { coversSpan, type Partition, repartition } from './partition.ts'
 
 export interface Shared {
   readonly transaction: KvTransaction
@@ -39,9 +39,9 @@ export interface Shared {
   readonly options: CallOptions
   /** On the router's monotonic clock. */
   readonly deadlineMs: number
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
   /** Maps each operation of the caller's request to its index in the transaction; undefined for a read. */
-  readonly places: readonly (number | undefined)[]
+  readonly positions: readonly (number | undefined)[]
 }
 
 /** The result of an attempt. Only `committed` and `remembered` mean that the writes took effect. */
@@ -63,11 +63,11 @@ export type AttemptResult =
   /**
    * A transient failure, such as a lock on `key`. `isMistimed` means that only the router's time estimate was wrong.
    */
-  | { readonly kind: 'again'; readonly why: string; readonly isMistimed: boolean; readonly key: Key | undefined }
+  | { readonly kind: 'again'; readonly reason: string; readonly isMistimed: boolean; readonly key: Key | undefined }
 
 interface Prepared {
   readonly name: ParticipantId
-  readonly piece: Piece
+  readonly partition: Partition
   readonly results: readonly KvOperationResult[]
   /** The primary's share, prepared only to lock it in shard order. Its writes are applied by `decide`. */
   readonly isPrimary: boolean
@@ -88,10 +88,10 @@ const DECISION_MS = 2_000
 
 /** Thrown to end an attempt that has had no effect. */
 class AttemptAborted {
-  readonly ending: AttemptResult
+  readonly result: AttemptResult
 
-  constructor(ending: AttemptResult) {
-    this.ending = ending
+  constructor(result: AttemptResult) {
+    this.result = result
   }
 }
 
@@ -99,7 +99,7 @@ export class Attempt {
   readonly #context: RoutingContext
   readonly #shared: Shared
   /** The transaction, partitioned by shard. */
-  readonly #pieces: readonly Piece[]
+  readonly #partitions: readonly Partition[]
   readonly #attempt: KvAttempt
   #prepared: Prepared[] = []
   readonly #defersFinish: boolean
@@ -108,16 +108,16 @@ export class Attempt {
   #parts = 0
 
   /** With `defersFinish`, leaders may batch the `finish` of a committed attempt with their store's next write. */
-  constructor(context: RoutingContext, shared: Shared, pieces: readonly Piece[], defersFinish: boolean) {
+  constructor(context: RoutingContext, shared: Shared, partitions: readonly Partition[], defersFinish: boolean) {
     const { operations, checks, ranges } = shared.transaction
     const { random, time } = context
     this.#context = context
     this.#shared = shared
-    this.#pieces = pieces
+    this.#partitions = partitions
     this.#defersFinish = defersFinish
     let id = ''
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
-    this.#staged = receiptsToStage(shared, pieces)
+    this.#staged = receiptsToStage(shared, partitions)
     const instance = this.#staged === undefined ? shared.receipts?.instance : undefined
     const home = instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
     this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
@@ -128,46 +128,52 @@ export class Attempt {
    * makes progress. Rejects if a shard is unreachable or the outcome is unknown.
    */
   async run(isOrdered: boolean): Promise<AttemptResult> {
-    const pieces = this.#pieces
+    const partitions = this.#partitions
     const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
     const home = present(
-      pieces.find(({ span }) => isWithin(this.#attempt.home, span)),
+      partitions.find(({ span }) => isWithin(this.#attempt.home, span)),
       'the piece with the primary key',
     )
     try {
-      if (isOrdered) for (const piece of pieces) await this.#prepare(piece, piece === home && !isReading)
-      else await all(pieces.filter((piece) => piece !== home || isReading).map((piece) => this.#prepare(piece, false)))
+      if (isOrdered)
+        for (const partition of partitions) await this.#prepare(partition, partition === home && !isReading)
+      else
+        await all(
+          partitions
+            .filter((partition) => partition !== home || isReading)
+            .map((partition) => this.#prepare(partition, false)),
+        )
       return isReading ? await this.#validateReadOnly() : await this.#decide(home)
     } catch (error) {
       // Release the locks only if it is certain that the attempt can never commit.
       const isOver = error instanceof AttemptAborted || (error instanceof FlotillaError && error.outcome === 'none')
       if (isOver) void this.finish(false)
-      if (error instanceof AttemptAborted) return error.ending
+      if (error instanceof AttemptAborted) return error.result
       throw error
     }
   }
 
-  async #prepare(piece: Piece, isHome: boolean): Promise<void> {
+  async #prepare(partition: Partition, isPrimary: boolean): Promise<void> {
     const part = this.#parts++
-    const { transaction } = piece
+    const { transaction } = partition
     const attempt = this.#attempt
-    const answer = await this.#send(piece.span, true, (rangeEpoch) => ({
+    const answer = await this.#send(partition.span, true, (rangeEpoch) => ({
       kind: 'prepare',
       rangeEpoch,
       attempt,
       part,
       proposedMs: 0,
       transaction,
-      receipts: this.#staged && isWithin(this.#staged.instance, piece.span) ? this.#staged : undefined,
+      receipts: this.#staged && isWithin(this.#staged.instance, partition.span) ? this.#staged : undefined,
     }))
     if (answer === undefined) {
-      await all(repartition(piece, this.#context.view).map((smaller) => this.#prepare(smaller, isHome)))
+      await all(repartition(partition, this.#context.view).map((smaller) => this.#prepare(smaller, isPrimary)))
       return
     }
     const { result } = answer
-    if (result.kind !== 'prepared') throw this.#failureOf(answer, piece)
+    if (result.kind !== 'prepared') throw this.#failureOf(answer, partition)
     const name = { id: attempt.id, part, number: result.number }
-    this.#prepared = appended(this.#prepared, { name, piece, results: result.results, isPrimary: isHome })
+    this.#prepared = appended(this.#prepared, { name, partition, results: result.results, isPrimary })
   }
 
   /** A read-only transaction needs no decision: its reads are consistent if all locks were held at the same time. */
@@ -177,15 +183,15 @@ export class Attempt {
       throw new FlotillaError(
         errorValue('TIMEOUT', 'the reads of the transaction could not be validated in time', { outcome: 'none' }),
       )
-    if (!finished.isHeld) return again(ENDED)
+    if (!finished.isHeld) return retryResult(TIMED_OUT)
     return { kind: 'committed', results: [], written: Promise.resolve([]) }
   }
 
-  async #decide(home: Piece): Promise<AttemptResult> {
-    const { deadlineMs, repetition } = this.#shared
-    const elsewhere = this.#prepared.filter(({ isPrimary: isHome }) => !isHome)
-    const parts = elsewhere.map(({ name: { part, number }, piece: { span } }) => ({ part, number, span }))
-    const once = repetition && extended(repetition.once(), { results: this.#resultsToStore(elsewhere) })
+  async #decide(home: Partition): Promise<AttemptResult> {
+    const { deadlineMs, retry } = this.#shared
+    const elsewhere = this.#prepared.filter(({ isPrimary }) => !isPrimary)
+    const parts = elsewhere.map(({ name: { part, number }, partition: { span } }) => ({ part, number, span }))
+    const once = retry && extended(retry.envelope(), { results: this.#resultsToStore(elsewhere) })
     const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
     const commit = { parts, transaction: home.transaction, once, receipts }
     const attempt = this.#attempt
@@ -195,12 +201,12 @@ export class Attempt {
       if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()
       throw error
     })
-    if (answer === undefined) throw new AttemptAborted(again('its primary shard was split'))
+    if (answer === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
     const { result } = answer
     if (result.kind !== 'decided') throw this.#failureOf(answer, home)
-    if (!result.isCommitted) throw new AttemptAborted(again(ENDED))
+    if (!result.isCommitted) throw new AttemptAborted(retryResult(TIMED_OUT))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
-    for (const { piece, results: own } of elsewhere) fillIn(results, piece, own)
+    for (const { partition, results: own } of elsewhere) fillIn(results, partition, own)
     fillIn(results, home, result.results)
     return { kind: 'committed', results, written: this.finish(true).then(({ written }) => written) }
   }
@@ -222,28 +228,30 @@ export class Attempt {
   /** The results for the deduplication record. Those of the primary shard are undefined; it fills them in. */
   #resultsToStore(elsewhere: readonly Prepared[]): readonly (KvOperationResult | undefined)[] {
     const known = new Map(
-      elsewhere.flatMap(({ piece, results }) => piece.operations.map((position, i) => [position, results[i]] as const)),
+      elsewhere.flatMap(({ partition, results }) =>
+        partition.operations.map((position, i) => [position, results[i]] as const),
+      ),
     )
-    return this.#shared.places.map((place) => (place === undefined ? READ : known.get(place)))
+    return this.#shared.positions.map((index) => (index === undefined ? READ : known.get(index)))
   }
 
   /** Finishes all participants in their current shards. On failure, lock resolution does it later. */
   finish(isCommitted: boolean): Promise<Finished> {
-    const parts = this.#prepared.map(({ name, piece, isPrimary: isHome }) => ({
+    const parts = this.#prepared.map(({ name, partition, isPrimary }) => ({
       name,
-      span: piece.span,
-      isCommitted: isCommitted && !isHome,
+      span: partition.span,
+      isCommitted: isCommitted && !isPrimary,
     }))
-    return finishParts(this.#context, parts, isCommitted && this.#defersFinish ? true : undefined)
+    return resolveIntents(this.#context, parts, isCommitted && this.#defersFinish ? true : undefined)
   }
 
   /**
-   * Sends a step. Resolves to undefined, without any effect, if the span is no longer in one shard. `isRepeatable`
+   * Sends a step. Resolves to undefined, without any effect, if the span is no longer in one shard. `isIdempotent`
    * allows resending after a lost reply, which applies to every step except a commit decision.
    */
   #send(
     span: KeySpan,
-    isRepeatable: boolean,
+    isIdempotent: boolean,
     step: Step,
     timeoutMs = Number.POSITIVE_INFINITY,
   ): Promise<Answer | undefined> {
@@ -256,7 +264,7 @@ export class Attempt {
         if (!coversSpan(shard, span)) return new FlotillaError(staleEpoch(shard.id, []))
         return { kind: 'write', shard: shard.id, rangeEpoch, command: encodeKvCommand(step(rangeEpoch)) }
       },
-      isRead: isRepeatable,
+      isRead: isIdempotent,
       anyReplica: false,
     }
     const left = until(context, options, Math.min(deadlineMs, context.clock.nowMs() + timeoutMs))
@@ -271,30 +279,30 @@ export class Attempt {
   }
 
   /** Converts a shard's rejection into the end of the attempt or an error. */
-  #failureOf({ result, shard }: Answer, piece: Piece): AttemptAborted | FlotillaError {
-    const { time, meet } = this.#context
+  #failureOf({ result, shard }: Answer, partition: Partition): AttemptAborted | FlotillaError {
+    const { time, resolveConflict } = this.#context
     switch (result.kind) {
       case 'conflict': {
-        const { checks, ranges } = piece
+        const { checks, ranges } = partition
         const isCheck = result.index < checks.length
-        const place = isCheck ? checks[result.index] : ranges[result.index - checks.length]
-        const index = (isCheck ? 0 : this.#shared.transaction.checks.length) + (place ?? 0)
+        const position = isCheck ? checks[result.index] : ranges[result.index - checks.length]
+        const index = (isCheck ? 0 : this.#shared.transaction.checks.length) + (position ?? 0)
         return new AttemptAborted({ kind: 'refused', result: { kind: 'conflict', index }, shard })
       }
       case 'aborted': {
-        const index = piece.operations[result.index] ?? 0
+        const index = partition.operations[result.index] ?? 0
         return new AttemptAborted({ kind: 'refused', result: { ...result, index }, shard })
       }
       case 'operations':
         return new AttemptAborted({ kind: 'remembered', results: result.results })
       case 'busy':
-        meet(result)
-        return new AttemptAborted(again('other transactions have locked its keys', result.key))
+        resolveConflict(result)
+        return new AttemptAborted(retryResult('other transactions have locked its keys', result.key))
       case 'locks-full':
-        return new AttemptAborted(again(`shard ${shard.id} is not accepting new locks`))
+        return new AttemptAborted(retryResult(`shard ${shard.id} is not accepting new locks`))
       case 'late':
-        if (this.#shared.repetition?.corrected(result.clockMs) === undefined) time.heard(result.clockMs)
-        return new AttemptAborted({ ...again(ENDED), isMistimed: true })
+        if (this.#shared.retry?.corrected(result.clockMs) === undefined) time.observe(result.clockMs)
+        return new AttemptAborted({ ...retryResult(TIMED_OUT), isMistimed: true })
       case 'key-reused':
         return keyReused('none')
       default:
@@ -305,19 +313,19 @@ export class Attempt {
   }
 }
 
-const ENDED = 'it took too long and was aborted'
+const TIMED_OUT = 'it took too long and was aborted'
 const READ: KvOperationResult = { kind: 'get', found: false }
 const UNKNOWN: KvOperationResult = { kind: 'put', revision: 0 }
 
 /** The primary shard takes no locks, so a counter that many instances share is a better primary than the instance. */
 function receiptsToStage(
   { receipts, transaction: { operations } }: Shared,
-  pieces: readonly Piece[],
+  partitions: readonly Partition[],
 ): Receipts | undefined {
   if (receipts === undefined) return undefined
   const [first] = operations
   if (first?.kind !== 'increment') return undefined
-  const isTogether = pieces.some(({ span }) => isWithin(first.key, span) && isWithin(receipts.instance, span))
+  const isTogether = partitions.some(({ span }) => isWithin(first.key, span) && isWithin(receipts.instance, span))
   return !isTogether && receipts.canStage() ? receipts : undefined
 }
 
@@ -325,7 +333,7 @@ function decide(attempt: KvAttempt, commit: KvCommit | undefined): Step {
   return (rangeEpoch) => ({ kind: 'decide', rangeEpoch, attempt, proposedMs: 0, commit })
 }
 
-function fillIn(results: KvOperationResult[], { operations }: Piece, own: readonly KvOperationResult[]): void {
+function fillIn(results: KvOperationResult[], { operations }: Partition, own: readonly KvOperationResult[]): void {
   for (let i = 0; i < operations.length; i++) results[operations[i] as number] = own[i] ?? UNKNOWN
 }
 
@@ -333,8 +341,8 @@ function fourChars(bits: number): string {
   return String.fromCharCode(bits >>> 24, (bits >>> 16) & 0xff, (bits >>> 8) & 0xff, bits & 0xff)
 }
 
-function again(why: string, key?: Key): AttemptResult & { readonly kind: 'again' } {
-  return { kind: 'again', why, isMistimed: false, key }
+function retryResult(reason: string, key?: Key): AttemptResult & { readonly kind: 'again' } {
+  return { kind: 'again', reason, isMistimed: false, key }
 }
 
 function undecided(): FlotillaError {
@@ -357,6 +365,6 @@ async function allOfSeveral(steps: readonly Promise<void>[]): Promise<void> {
     .map(({ reason }) => reason)
   if (failures.length === 0) return
   throw (
-    failures.find((failure) => !(failure instanceof AttemptAborted) || failure.ending.kind === 'refused') ?? failures[0]
+    failures.find((failure) => !(failure instanceof AttemptAborted) || failure.result.kind === 'refused') ?? failures[0]
   )
 }

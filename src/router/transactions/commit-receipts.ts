@@ -17,15 +17,15 @@ export async function commitReceipts(
 ): Promise<(ReceiptConflict | undefined)[] | undefined> {
   const excess = transactionExcess(transaction)
   if (excess !== undefined) throw transactionTooLarge(excess)
-  const { results, isRemembered } = await commitCrossShard(context, {
+  const { results, isDeduplicated } = await commitCrossShard(context, {
     transaction,
     receipts,
     options,
     deadlineMs: deadlineOf(context, options),
-    repetition: undefined,
+    retry: undefined,
     wantsRevisions: false,
-    places: transaction.operations.map((_, position) => position),
-    remembered: async () => undefined,
+    positions: transaction.operations.map((_, position) => position),
+    findStoredResults: async () => undefined,
   })
-  return isRemembered ? results.map(receiptConflictOf) : undefined
+  return isDeduplicated ? results.map(receiptConflictOf) : undefined
 }

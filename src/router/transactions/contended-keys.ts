@@ -1,16 +1,16 @@
 /** Keys on which this router's transactions recently conflicted. Writers queue for them first (`hot-key-ticket.ts`). */
 import type { Key } from '../../../shard-map/index.ts'
 
-const LASTS_MS = 10_000
+const RETENTION_MS = 10_000
 const KEYS_MAX = 1_000
 
 export class ContendedKeys {
   /** Expiry times, ordered from the least to the most recent conflict. */
   readonly #untilMs = new Map<Key, number>()
 
-  note(key: Key, nowMs: number): void {
+  mark(key: Key, nowMs: number): void {
     this.#untilMs.delete(key)
-    this.#untilMs.set(key, nowMs + LASTS_MS)
+    this.#untilMs.set(key, nowMs + RETENTION_MS)
     const [oldest] = this.#untilMs.keys()
     if (this.#untilMs.size > KEYS_MAX && oldest !== undefined) this.#untilMs.delete(oldest)
   }

@@ -10,14 +10,14 @@ import type { IdempotentRetry } from '../idempotent-retry.ts'
 import { until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions, Router } from '../types.ts'
-import { type AcrossAnswer, commitCrossShard } from './cross-shard-commit.ts'
+import { type CrossShardResult, commitCrossShard } from './cross-shard-commit.ts'
 import { storedResults } from './stored-results.ts'
 
 export interface CrossShardBatch {
   readonly operations: readonly KvOperation[]
   readonly options: CallOptions
   readonly deadlineMs: number
-  readonly repetition: IdempotentRetry | undefined
+  readonly retry: IdempotentRetry | undefined
 }
 
 /** The limit on retries after concurrent writes invalidate the reads. */
@@ -27,18 +27,18 @@ const READS_MAX = 10
 export async function crossShardBatch(
   context: RoutingContext,
   router: Pick<Router, 'getMany'>,
-  { operations, options, deadlineMs, repetition }: CrossShardBatch,
-): Promise<AcrossAnswer> {
+  { operations, options, deadlineMs, retry }: CrossShardBatch,
+): Promise<CrossShardResult> {
   const writes = operations.flatMap((operation): KvWrite[] => (operation.kind === 'get' ? [] : [operation]))
   const home = present(writes[0], 'a write operation').key
   let written = 0
-  const places = operations.map(({ kind }) => (kind === 'get' ? undefined : written++))
+  const positions = operations.map(({ kind }) => (kind === 'get' ? undefined : written++))
   const keys = unwrittenReads(operations)
-  const remembered = async (): Promise<readonly KvOperationResult[] | undefined> =>
-    repetition && (await storedResults(context, home, repetition, until(context, options, deadlineMs)))
+  const findStoredResults = async (): Promise<readonly KvOperationResult[] | undefined> =>
+    retry && (await storedResults(context, home, retry, until(context, options, deadlineMs)))
   // A failed read must not hide that an earlier request with this idempotency key committed.
-  const before = await remembered()
-  if (before !== undefined) return { results: before, isRemembered: true }
+  const before = await findStoredResults()
+  if (before !== undefined) return { results: before, isDeduplicated: true }
   for (let reads = 1; ; reads++) {
     const left = until(context, options, deadlineMs)
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
@@ -48,14 +48,14 @@ export async function crossShardBatch(
         transaction: { checks, ranges: [], operations: writes },
         options,
         deadlineMs,
-        repetition,
+        retry,
         wantsRevisions: true,
-        places,
-        remembered,
+        positions,
+        findStoredResults,
       })
-      if (answer.isRemembered) return answer
+      if (answer.isDeduplicated) return answer
       const known = new Map(keys.map((key, i) => [key, found[i]]))
-      return { results: withReads(operations, answer.results, known), isRemembered: false }
+      return { results: withReads(operations, answer.results, known), isDeduplicated: false }
     } catch (error) {
       // Only an invalidated read has an index; lock conflicts do not.
       const isOutdated =

@@ -7,7 +7,7 @@ import type { RoutingContext } from '../routing-context.ts'
 import { refusalOf } from '../write-shapes.ts'
 import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
 import { HotKeyTicket } from './hot-key-ticket.ts'
-import { type Piece, partitionTransaction } from './partition.ts'
+import { type Partition, partitionTransaction } from './partition.ts'
 
 const ATTEMPTS_MAX = 10
 /** After this many attempts, shards are locked in key order to prevent livelock. */
@@ -22,56 +22,56 @@ export interface CrossShardCommit extends Shared {
   /** Whether to wait for `finish`, which assigns the revisions in the other shards. */
   readonly wantsRevisions: boolean
   /** Looks up the results of an earlier request with the same idempotency key. */
-  readonly remembered: () => Promise<readonly KvOperationResult[] | undefined>
+  readonly findStoredResults: () => Promise<readonly KvOperationResult[] | undefined>
 }
 
 type Refusal = (AttemptResult & { readonly kind: 'refused' })['result']
 
-export interface AcrossAnswer {
-  /** Results of the transaction's writes or, with `isRemembered`, the stored results of the whole request. */
+export interface CrossShardResult {
+  /** Results of the transaction's writes or, with `isDeduplicated`, the stored results of the whole request. */
   readonly results: readonly KvOperationResult[]
-  readonly isRemembered: boolean
+  readonly isDeduplicated: boolean
 }
 
-export async function commitCrossShard(context: RoutingContext, across: CrossShardCommit): Promise<AcrossAnswer> {
-  let pieces = partitionTransaction(across.transaction, context.view)
-  const excess = excessOf(pieces)
+export async function commitCrossShard(context: RoutingContext, commit: CrossShardCommit): Promise<CrossShardResult> {
+  let partitions = partitionTransaction(commit.transaction, context.view)
+  const excess = excessOf(partitions)
   if (excess !== undefined) throw new FlotillaError(errorValue('BATCH_TOO_LARGE', excess))
   const ticket = new HotKeyTicket(context)
   let mistimed = 0
   for (let attempts = 1; ; attempts++) {
-    if (attempts > 1) pieces = partitionTransaction(across.transaction, context.view)
-    const outdated = await ticket.ask(across.transaction, across.options, across.deadlineMs)
+    if (attempts > 1) partitions = partitionTransaction(commit.transaction, context.view)
+    const outdated = await ticket.waitForTurn(commit.transaction, commit.options, commit.deadlineMs)
     const isOrdered = attempts > ORDERED_FROM
     // An ordered attempt also locks the primary's keys, and only `finish` releases them.
-    const handsOver = !across.wantsRevisions && !isOrdered && ticket.endsWithDecision(pieces)
-    const ending = outdated ?? (await new Attempt(context, across, pieces, handsOver).run(isOrdered))
-    noteContended(context, across, ending)
-    if (ending.kind === 'refused' && outdated === undefined) ticket.release()
-    switch (ending.kind) {
+    const defersFinish = !commit.wantsRevisions && !isOrdered && ticket.endsWithDecision(partitions)
+    const result = outdated ?? (await new Attempt(context, commit, partitions, defersFinish).run(isOrdered))
+    markContended(context, commit, result)
+    if (result.kind === 'refused' && outdated === undefined) ticket.release()
+    switch (result.kind) {
       case 'committed': {
         // Delay the winner of a hot key, or it would always return ahead of the waiting transactions.
-        if (handsOver) await ticket.giveHeadStart(across.deadlineMs)
-        const waits = across.wantsRevisions || (ticket.isContested && !handsOver)
-        return { results: waits ? await withRevisions(context, across, ending) : ending.results, isRemembered: false }
+        if (defersFinish) await ticket.giveHeadStart(commit.deadlineMs)
+        const waits = commit.wantsRevisions || (ticket.isContested && !defersFinish)
+        return { results: waits ? await withRevisions(context, commit, result) : result.results, isDeduplicated: false }
       }
       case 'remembered':
-        return { results: ending.results, isRemembered: true }
+        return { results: result.results, isDeduplicated: true }
       case 'refused': {
         // The conflicting write may be an earlier request with the same idempotency key.
-        const results = await across.remembered()
-        if (results !== undefined) return { results, isRemembered: true }
-        throw refusalOf(inRequest(ending.result, across), ending.shard)
+        const results = await commit.findStoredResults()
+        if (results !== undefined) return { results, isDeduplicated: true }
+        throw refusalOf(inRequest(result.result, commit), result.shard)
       }
       default:
-        if (ending.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
-        else if (!(await pauseAfter(context, across, attempts))) {
+        if (result.isMistimed && mistimed++ < MISTIMED_MAX) attempts--
+        else if (!(await pauseAfter(context, commit, attempts))) {
           ticket.release()
           // An earlier request with the same idempotency key may have committed before the keys were locked.
-          const results = await across.remembered()
-          if (results !== undefined) return { results, isRemembered: true }
+          const results = await commit.findStoredResults()
+          if (results !== undefined) return { results, isDeduplicated: true }
           throw new FlotillaError(
-            errorValue('TRANSACTION_CONFLICT', `nothing was written after ${attempts} attempts: ${ending.why}`),
+            errorValue('TRANSACTION_CONFLICT', `nothing was written after ${attempts} attempts: ${result.reason}`),
           )
         }
     }
@@ -79,19 +79,19 @@ export async function commitCrossShard(context: RoutingContext, across: CrossSha
 }
 
 /** Marks the key that caused a conflict as contended. */
-function noteContended(
+function markContended(
   { contended, clock }: RoutingContext,
   { transaction }: CrossShardCommit,
-  ending: AttemptResult,
+  result: AttemptResult,
 ): void {
-  let key = ending.kind === 'again' ? ending.key : undefined
-  if (ending.kind === 'refused' && ending.result.kind === 'conflict') key = transaction.checks[ending.result.index]?.key
-  if (key !== undefined) contended.note(key, clock.nowMs())
+  let key = result.kind === 'again' ? result.key : undefined
+  if (result.kind === 'refused' && result.result.kind === 'conflict') key = transaction.checks[result.result.index]?.key
+  if (key !== undefined) contended.mark(key, clock.nowMs())
 }
 
 /** Translates the index of a failed write to its position in the caller's request. */
-function inRequest(result: Refusal, { places }: CrossShardCommit): Refusal {
-  return result.kind === 'aborted' ? { ...result, index: places.indexOf(result.index) } : result
+function inRequest(result: Refusal, { positions }: CrossShardCommit): Refusal {
+  return result.kind === 'aborted' ? { ...result, index: positions.indexOf(result.index) } : result
 }
 
 async function withRevisions(
@@ -100,8 +100,8 @@ async function withRevisions(
   { results, written }: AttemptResult & { readonly kind: 'committed' },
 ): Promise<readonly KvOperationResult[]> {
   // The transaction has committed, so return at the deadline even without the revisions.
-  const heard = (await unlessLate(context, written, deadlineMs)) ?? []
-  const revisions = new Map(heard.map(({ key, revision }) => [key, revision]))
+  const finished = (await unlessLate(context, written, deadlineMs)) ?? []
+  const revisions = new Map(finished.map(({ key, revision }) => [key, revision]))
   // Several writes to a key form one intent, so only the last has a revision.
   const lastOf = new Map(transaction.operations.map(({ key }, position) => [key, position]))
   return results.map((result, position) => {
@@ -126,8 +126,8 @@ async function pauseAfter(
 }
 
 /** Describes the cross-shard limit that the transaction exceeds, if any. */
-function excessOf(pieces: readonly Piece[]): string | undefined {
-  if (pieces.length > LIMITS.transactionShardsMax)
-    return `a transaction over ${pieces.length} shards; the limit is ${LIMITS.transactionShardsMax}`
+function excessOf(partitions: readonly Partition[]): string | undefined {
+  if (partitions.length > LIMITS.transactionShardsMax)
+    return `a transaction over ${partitions.length} shards; the limit is ${LIMITS.transactionShardsMax}`
   return undefined
 }

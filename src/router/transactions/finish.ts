@@ -10,7 +10,7 @@ import type { CallOptions } from '../types.ts'
 /** After this timeout, the remaining locks are left to lock resolution. */
 const OPTIONS: CallOptions = { timeoutMs: 5_000 }
 
-export interface PartToFinish {
+export interface UnresolvedParticipant {
   readonly name: ParticipantId
   readonly span: KeySpan
   readonly isCommitted: boolean
@@ -27,25 +27,25 @@ export interface Finished {
  * Finishes the participants in parallel, and the shards of each in sequence. With `isDeferrable`, leaders may batch the
  * command with their next write.
  */
-export function finishParts(
+export function resolveIntents(
   context: RoutingContext,
-  parts: readonly PartToFinish[],
+  parts: readonly UnresolvedParticipant[],
   isDeferrable?: true,
 ): Promise<Finished> {
   return new Promise((resolve, reject) => {
     const written: KvCheck[] = []
     let isHeld = true
     let open = parts.length
-    const ended = (): void => {
+    const onDone = (): void => {
       if (--open === 0) resolve({ isHeld, written })
     }
     const failed = (): void => {
       isHeld = false
-      ended()
+      onDone()
     }
-    const send = (part: PartToFinish, from: Key | undefined): void => {
+    const send = (part: UnresolvedParticipant, from: Key | undefined): void => {
       if (from === undefined || (part.span.end !== undefined && from >= part.span.end)) {
-        ended()
+        onDone()
         return
       }
       const answered = (reply: Reply, shard: Shard): void => {
@@ -70,11 +70,11 @@ class FinishTarget implements CallTarget {
   readonly isRead = true
   readonly anyReplica = false
   readonly #context: RoutingContext
-  readonly #part: PartToFinish
+  readonly #part: UnresolvedParticipant
   readonly #key: Key
   readonly #isDeferrable: true | undefined
 
-  constructor(context: RoutingContext, part: PartToFinish, key: Key, isDeferrable: true | undefined) {
+  constructor(context: RoutingContext, part: UnresolvedParticipant, key: Key, isDeferrable: true | undefined) {
     this.#context = context
     this.#part = part
     this.#key = key

@@ -11,7 +11,7 @@ import { route, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import type { CallOptions } from '../types.ts'
 import type { AttemptResult } from './attempt.ts'
-import type { Piece } from './partition.ts'
+import type { Partition } from './partition.ts'
 
 /** Slightly above the longest wait in the leader's queue. */
 const WAIT_TIMEOUT_MS = 400
@@ -41,11 +41,11 @@ export class HotKeyTicket {
    * Whether it writes contended keys only in the primary shard, so that the next transaction need not wait for
    * `finish`.
    */
-  endsWithDecision(pieces: readonly Piece[]): boolean {
+  endsWithDecision(partitions: readonly Partition[]): boolean {
     if (!this.isContested) return false
     const { contended, clock } = this.#context
     const nowMs = clock.nowMs()
-    return pieces.every(
+    return partitions.every(
       ({ operations, transaction }) =>
         operations[0] === 0 || !transaction.checks.some(({ key }) => contended.has(key, nowMs)),
     )
@@ -60,7 +60,7 @@ export class HotKeyTicket {
   }
 
   /** Waits for a turn. Returns a conflict if the key changed meanwhile, or undefined if the transaction may proceed. */
-  async ask(
+  async waitForTurn(
     { checks, operations }: KvTransaction,
     options: CallOptions,
     deadlineMs: number,

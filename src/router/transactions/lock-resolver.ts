@@ -7,7 +7,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
 import { encodeKvCommand, type KvHolder, type LockConflict, type ParticipantId } from '../../machine/index.ts'
 import {
-  type CommittedPart,
+  type CommittedParticipant,
   FlotillaError,
   type KeySpan,
   type LockResolver,
@@ -16,7 +16,7 @@ import {
 } from '../../protocol/index.ts'
 import { route } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { finishParts } from './finish.ts'
+import { resolveIntents } from './finish.ts'
 
 /** The grace period before an abort. A live coordinator decides within a few milliseconds. */
 const GRACE_MS = 500
@@ -42,7 +42,7 @@ export class RouterLockResolver implements LockResolver {
   }
 
   /** Resolves a lock that blocks a request, aborting its attempt only after the grace period. */
-  meet(lock: LockConflict): void {
+  resolveConflict(lock: LockConflict): void {
     this.#begin(lock, GRACE_MS)
   }
 
@@ -52,20 +52,20 @@ export class RouterLockResolver implements LockResolver {
   }
 
   /** Returns the participants that hold no more locks, and finishes the others if their shards are reachable. */
-  async finished(parts: readonly CommittedPart[]): Promise<ReadonlySet<CommittedPart>> {
+  async finished(parts: readonly CommittedParticipant[]): Promise<ReadonlySet<CommittedParticipant>> {
     const known: ShardLocks[] = []
-    const finished = new Set<CommittedPart>()
+    const finished = new Set<CommittedParticipant>()
     for (const part of parts) {
       const isHeld = await this.#isHeld(part, known)
       if (isHeld === false) finished.add(part)
-      if (isHeld === true) await finishParts(this.#context(), [{ name: part, span: part.span, isCommitted: true }])
+      if (isHeld === true) await resolveIntents(this.#context(), [{ name: part, span: part.span, isCommitted: true }])
       if (known.filter(({ held }) => held === undefined).length >= SILENT_MAX) break
     }
     return finished
   }
 
   /** Checks all shards in the participant's span. Undefined if one does not respond. `known` caches the queries. */
-  async #isHeld(part: CommittedPart, known: ShardLocks[]): Promise<boolean | undefined> {
+  async #isHeld(part: CommittedParticipant, known: ShardLocks[]): Promise<boolean | undefined> {
     const { start, end } = part.span
     let isHeld = false
     let from: Key | undefined = start
@@ -86,7 +86,7 @@ export class RouterLockResolver implements LockResolver {
   /** Linearizably lists the locks of the key's shard. A released prepare revision is never held again. */
   async #locksAt(key: Key): Promise<ShardLocks> {
     try {
-      const { reply, shard } = await this.#ask(
+      const { reply, shard } = await this.#query(
         key,
         ({ shard, rangeEpoch }) => ({ kind: 'locks', shard, rangeEpoch }),
         QUERY_TIMEOUT_MS,
@@ -101,13 +101,13 @@ export class RouterLockResolver implements LockResolver {
     }
   }
 
-  #begin(lock: LockConflict, patienceMs: number): void {
+  #begin(lock: LockConflict, graceMs: number): void {
     const name = `${nameOf(lock.holder)} ${lock.key}`
     if (this.#running.has(name) || this.#running.size >= RUNNING_MAX) return
     this.#running.add(name)
     const run = async (): Promise<void> => {
       try {
-        await this.#end(lock, patienceMs)
+        await this.#end(lock, graceMs)
       } catch (error) {
         // A shard is unreachable. Blocked requests will report the lock again.
         if (!(error instanceof FlotillaError)) throw error
@@ -118,21 +118,21 @@ export class RouterLockResolver implements LockResolver {
     void run()
   }
 
-  async #end({ key, holder }: LockConflict, patienceMs: number): Promise<void> {
+  async #end({ key, holder }: LockConflict, graceMs: number): Promise<void> {
     let isCommitted = await this.#verdict(holder)
     if (isCommitted === undefined) {
       const { clock } = this.#context()
-      if (patienceMs > 0) await new Promise<void>((resolve) => clock.after(patienceMs, resolve))
+      if (graceMs > 0) await new Promise<void>((resolve) => clock.after(graceMs, resolve))
       isCommitted = (await this.#tryAbort(holder)) ? await this.#verdict(holder) : false
     }
     if (isCommitted === undefined) return
-    await finishParts(this.#context(), [{ name: holder, span: { start: key, end: `${key}\0` }, isCommitted }])
+    await resolveIntents(this.#context(), [{ name: holder, span: { start: key, end: `${key}\0` }, isCommitted }])
   }
 
   /** Whether this prepare revision committed, or undefined if undecided. Only the primary shard's clock counts. */
   async #verdict(holder: KvHolder): Promise<boolean | undefined> {
     const { id, home, deadlineMs, part, number } = holder
-    const { reply } = await this.#ask(home, ({ shard, rangeEpoch }) => ({
+    const { reply } = await this.#query(home, ({ shard, rangeEpoch }) => ({
       kind: 'decision',
       shard,
       rangeEpoch,
@@ -147,7 +147,7 @@ export class RouterLockResolver implements LockResolver {
 
   /** Tries to abort an undecided attempt. Returns true if it committed first. */
   async #tryAbort({ id, home, deadlineMs }: KvHolder): Promise<boolean> {
-    const { reply } = await this.#ask(home, ({ shard, rangeEpoch }) => ({
+    const { reply } = await this.#query(home, ({ shard, rangeEpoch }) => ({
       kind: 'write',
       shard,
       rangeEpoch,
@@ -163,7 +163,7 @@ export class RouterLockResolver implements LockResolver {
     return reply.result.isCommitted
   }
 
-  #ask(
+  #query(
     key: Key,
     request: (shard: { readonly shard: number; readonly rangeEpoch: number }) => Request,
     timeoutMs = TIMEOUT_MS,

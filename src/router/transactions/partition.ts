@@ -5,7 +5,7 @@ import type { KvTransaction } from '../../machine/index.ts'
 import type { KeySpan } from '../../protocol/index.ts'
 
 /** One shard's share of a transaction. */
-export interface Piece {
+export interface Partition {
   readonly transaction: KvTransaction
   /** The smallest span that covers all of its keys and ranges. */
   readonly span: KeySpan
@@ -19,7 +19,7 @@ interface View {
   locate(key: Key): Shard | undefined
 }
 
-interface Growing {
+interface MutablePartition {
   readonly shard: Shard
   checks: number[]
   readonly ranges: { readonly position: number; readonly span: KeySpan }[]
@@ -27,51 +27,51 @@ interface Growing {
 }
 
 /** Returns one piece per affected shard, in key order. */
-export function partitionTransaction(whole: KvTransaction, view: View): Piece[] {
-  const byShard = new Map<Shard, Growing>()
-  let pieces: Growing[] = []
-  const pieceAt = (key: Key): Growing => {
+export function partitionTransaction(whole: KvTransaction, view: View): Partition[] {
+  const byShard = new Map<Shard, MutablePartition>()
+  let partitions: MutablePartition[] = []
+  const partitionAt = (key: Key): MutablePartition => {
     const shard = present(view.locate(key), 'the shard of a key')
     const known = byShard.get(shard)
     if (known !== undefined) return known
-    const piece = { shard, checks: [], ranges: [], operations: [] }
-    byShard.set(shard, piece)
-    pieces = appended(pieces, piece)
-    return piece
+    const partition = { shard, checks: [], ranges: [], operations: [] }
+    byShard.set(shard, partition)
+    partitions = appended(partitions, partition)
+    return partition
   }
   whole.checks.forEach(({ key }, position) => {
-    const piece = pieceAt(key)
-    piece.checks = appended(piece.checks, position)
+    const partition = partitionAt(key)
+    partition.checks = appended(partition.checks, position)
   })
   whole.operations.forEach(({ key }, position) => {
-    const piece = pieceAt(key)
-    piece.operations = appended(piece.operations, position)
+    const partition = partitionAt(key)
+    partition.operations = appended(partition.operations, position)
   })
   whole.ranges.forEach(({ start, end }, position) => {
     let from: Key | undefined = start
     while (from !== undefined && (end === undefined || from < end)) {
-      const { shard, ranges }: Growing = pieceAt(from)
+      const { shard, ranges }: MutablePartition = partitionAt(from)
       const isLast = shard.end === undefined || (end !== undefined && end <= shard.end)
       ranges.push({ position, span: { start: from, end: isLast ? end : shard.end } })
       from = isLast ? undefined : shard.end
     }
   })
-  return sortBy(pieces, ({ shard }) => shard.start).map((piece) => pieceOf(whole, piece))
+  return sortBy(partitions, ({ shard }) => shard.start).map((partition) => transactionOf(whole, partition))
 }
 
 /** Partitions a piece again after a split. The indexes still refer to the whole transaction. */
-export function repartition({ transaction, checks, ranges, operations }: Piece, view: View): Piece[] {
-  const placesIn = (places: readonly number[], own: readonly number[]): number[] =>
-    own.map((position) => present(places[position], 'an index'))
-  return partitionTransaction(transaction, view).map((piece) => ({
-    ...piece,
-    checks: placesIn(checks, piece.checks),
-    ranges: placesIn(ranges, piece.ranges),
-    operations: placesIn(operations, piece.operations),
+export function repartition({ transaction, checks, ranges, operations }: Partition, view: View): Partition[] {
+  const positionsIn = (positions: readonly number[], own: readonly number[]): number[] =>
+    own.map((position) => present(positions[position], 'an index'))
+  return partitionTransaction(transaction, view).map((partition) => ({
+    ...partition,
+    checks: positionsIn(checks, partition.checks),
+    ranges: positionsIn(ranges, partition.ranges),
+    operations: positionsIn(operations, partition.operations),
   }))
 }
 
-function pieceOf(whole: KvTransaction, { checks, ranges, operations }: Growing): Piece {
+function transactionOf(whole: KvTransaction, { checks, ranges, operations }: MutablePartition): Partition {
   const transaction: KvTransaction = {
     checks: checks.map((position) => present(whole.checks[position], 'a check')),
     ranges: ranges.map(({ position, span }) => {

@@ -12,17 +12,17 @@ import { resultsOf, writeRequest } from '../write-shapes.ts'
 export async function storedResults(
   context: RoutingContext,
   home: Key,
-  repetition: IdempotentRetry,
+  retry: IdempotentRetry,
   options: CallOptions,
 ): Promise<readonly KvOperationResult[] | undefined> {
   const { reply } = await route(
     context,
     {
       shard: () => context.view.locate(home),
-      request: (shard) => writeRequest(shard, [{ kind: 'get', key: home }], true, repetition.once()),
+      request: (shard) => writeRequest(shard, [{ kind: 'get', key: home }], true, retry.envelope()),
       isRead: false,
       anyReplica: false,
-      repetition,
+      retry,
     },
     options,
   )

@@ -25,5 +25,5 @@ export function tokenCoverage(span: KeySpan, token: string): (key: Key, revision
 
 /** Adds the end key to each position. */
 export function partsOf(positions: Positions, { end }: KeySpan): (Position & KeySpan)[] {
-  return positions.map((position, place) => ({ ...position, end: positions[place + 1]?.start ?? end }))
+  return positions.map((position, index) => ({ ...position, end: positions[index + 1]?.start ?? end }))
 }

@@ -21,11 +21,11 @@ import type { Watcher } from './watcher.ts'
 /** Callbacks into the hub. */
 export interface InitialScanHooks {
   /** Subscribes the watcher to a span whose scan is complete. */
-  place(span: KeySpan): void
+  subscribe(span: KeySpan): void
   feed(shard: Shard): ShardFeed
   /** Reports an unreachable shard. The scan keeps retrying. */
   failed(error: ErrorValue): void
-  gone(error: ErrorValue): void
+  onCompacted(error: ErrorValue): void
 }
 
 const RETRY_MS = 200
@@ -82,9 +82,9 @@ export class InitialScan {
   /** The first span that has not been scanned. */
   #unread(): KeySpan | undefined {
     const { positions, range } = this.#watcher
-    const place = positions.findIndex(({ revision }) => revision === UNREAD)
-    const first = positions[place]
-    return first === undefined ? undefined : { start: first.start, end: positions[place + 1]?.start ?? range.end }
+    const index = positions.findIndex(({ revision }) => revision === UNREAD)
+    const first = positions[index]
+    return first === undefined ? undefined : { start: first.start, end: positions[index + 1]?.start ?? range.end }
   }
 
   /** Scans the part of `unread` that lies in the shard, stopping early if the shard changes. */
@@ -102,7 +102,7 @@ export class InitialScan {
       const page = await this.#queuePage(start, unread)
       if (page === undefined) {
         // The scan resumes after the earlier pages, whose changes must still be delivered.
-        if (start !== unread.start && !this.#isOver) this.#hooks.place({ start: unread.start, end: start })
+        if (start !== unread.start && !this.#isOver) this.#hooks.subscribe({ start: unread.start, end: start })
         return
       }
       if (page === 'refused') continue
@@ -110,7 +110,7 @@ export class InitialScan {
       const listed = { start: unread.start, end }
       const isLast = !page.more || page.shard.id !== shard.id || page.shard.epoch.range !== shard.epoch.range
       if (isLast || end === undefined) {
-        this.#hooks.place(listed)
+        this.#hooks.subscribe(listed)
         return
       }
       if (!(await this.#deliverChanges(shard, listed))) return
@@ -137,10 +137,10 @@ export class InitialScan {
       if (polled.kind === 'read') {
         if (!polled.more) return true
       } else if (polled.kind === 'gone') {
-        this.#hooks.gone(polled.error)
+        this.#hooks.onCompacted(polled.error)
         return false
       } else {
-        this.#hooks.place(listed)
+        this.#hooks.subscribe(listed)
         if (polled.kind === 'failed') await this.#pause(polled.error)
         return false
       }

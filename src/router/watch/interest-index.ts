@@ -114,17 +114,17 @@ export class InterestIndex<T> {
 
 function joinSpans(groups: readonly Group<unknown>[], most: number): readonly KeySpan[] {
   const sorted = [...groups].sort((one, other) => (one.start < other.start ? -1 : one.start > other.start ? 1 : 0))
-  const apart: { readonly start: Key; end: Key }[] = []
+  const disjoint: { readonly start: Key; end: Key }[] = []
   for (const { start, end } of sorted) {
-    const last = apart[apart.length - 1]
-    if (last === undefined || start > last.end) apart.push({ start, end })
+    const last = disjoint[disjoint.length - 1]
+    if (last === undefined || start > last.end) disjoint.push({ start, end })
     else if (end > last.end) last.end = end
   }
-  const together = Math.ceil(apart.length / most)
+  const together = Math.ceil(disjoint.length / most)
   const spans: KeySpan[] = []
-  for (let i = 0; i < apart.length; i += together) {
-    const { end } = apart[Math.min(i + together, apart.length) - 1] as { readonly end: Key }
-    spans.push({ start: (apart[i] as { readonly start: Key }).start, end: end === OPEN ? undefined : end })
+  for (let i = 0; i < disjoint.length; i += together) {
+    const { end } = disjoint[Math.min(i + together, disjoint.length) - 1] as { readonly end: Key }
+    spans.push({ start: (disjoint[i] as { readonly start: Key }).start, end: end === OPEN ? undefined : end })
   }
   return spans
 }

@@ -38,22 +38,22 @@ const BACKOFF_MS_MAX = 200
 export function pollChanges(
   context: RoutingContext,
   shard: Shard,
-  question: PollRequest,
+  request: PollRequest,
   isWanted: () => boolean,
   refused: (error: ErrorValue) => void,
 ): Promise<PollResult> {
-  return new Promise((resolve) => new Asking(context, shard, question, isWanted, refused, resolve).next())
+  return new Promise((resolve) => new LongPoll(context, shard, request, isWanted, refused, resolve).next())
 }
 
-class Asking {
+class LongPoll {
   readonly #context: RoutingContext
   readonly #shard: Shard
-  readonly #question: PollRequest
+  readonly #request: PollRequest
   readonly #isWanted: () => boolean
   readonly #refused: (error: ErrorValue) => void
   readonly #done: (result: PollResult) => void
   /** Stores whose replica lacks the required history. */
-  readonly #lacking = new Map<StoreId, ErrorValue>()
+  readonly #withoutHistory = new Map<StoreId, ErrorValue>()
   #leaderHint: StoreId | undefined
   #attempts = 0
   #failingSinceMs: number | undefined
@@ -61,14 +61,14 @@ class Asking {
   constructor(
     context: RoutingContext,
     shard: Shard,
-    question: PollRequest,
+    request: PollRequest,
     isWanted: () => boolean,
     refused: (error: ErrorValue) => void,
     done: (result: PollResult) => void,
   ) {
     this.#context = context
     this.#shard = shard
-    this.#question = question
+    this.#request = request
     this.#isWanted = isWanted
     this.#refused = refused
     this.#done = done
@@ -86,19 +86,19 @@ class Asking {
     stats.attempts++
     channel.request(
       store,
-      { kind: 'changes', shard: id, rangeEpoch: epoch.range, ...this.#question },
-      this.#question.waitMs + CONFIRM_MS,
+      { kind: 'changes', shard: id, rangeEpoch: epoch.range, ...this.#request },
+      this.#request.waitMs + CONFIRM_MS,
       (reply) => this.#answered(reply, store),
     )
   }
 
   #choose(): StoreId {
     const { channel, view } = this.#context
-    const stores = view.storesOf(this.#now() ?? this.#shard).filter((store) => !this.#lacking.has(store))
-    const cure = this.#leaderHint
+    const stores = view.storesOf(this.#now() ?? this.#shard).filter((store) => !this.#withoutHistory.has(store))
+    const hint = this.#leaderHint
     this.#leaderHint = undefined
-    const leader = cure ?? channel.whomToAsk(this.#shard.id) ?? view.leaderOf(this.#shard.id)
-    if (leader !== undefined && !this.#lacking.has(leader) && !channel.isAbsent(leader)) return leader
+    const leader = hint ?? channel.leaderTarget(this.#shard.id) ?? view.leaderOf(this.#shard.id)
+    if (leader !== undefined && !this.#withoutHistory.has(leader) && !channel.isAbsent(leader)) return leader
     return channel.oneOf(stores, this.#attempts) ?? channel.anyStore
   }
 
@@ -113,10 +113,10 @@ class Asking {
       this.#done({ kind: 'failed', error: errorValue('CLOSED', 'the client is closed') })
     } else if (typeof reply === 'string') {
       if (view.leaderOf(this.#shard.id) === store) view.learnLeader(this.#shard.id, undefined)
-      this.#again(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))
+      this.#retry(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))
     } else if (reply.kind === 'changes') this.#done({ kind: 'changes', reply })
     else if (reply.kind === 'error') this.#answeredNo(reply.error, store)
-    else this.#again(errorValue('INTERNAL', `unexpected reply ${reply.kind} to a changes request`))
+    else this.#retry(errorValue('INTERNAL', `unexpected reply ${reply.kind} to a changes request`))
   }
 
   #answeredNo(error: ErrorValue, store: StoreId): void {
@@ -126,7 +126,7 @@ class Asking {
         view.learnLeader(this.#shard.id, error.leader === store ? undefined : error.leader)
         if (error.leader !== store) this.#leaderHint = error.leader
         // Redirects are internal to the router. If they persist, report that there is no leader.
-        this.#again(errorValue('NO_LEADER', `shard ${this.#shard.id} has no leader`, { shard: this.#shard.id }))
+        this.#retry(errorValue('NO_LEADER', `shard ${this.#shard.id} has no leader`, { shard: this.#shard.id }))
         return
       case 'STALE_EPOCH':
       case 'SHARD_NOT_FOUND':
@@ -134,17 +134,17 @@ class Asking {
         if (this.#hasMoved()) this.#done({ kind: 'moved' })
         else
           refresher.refresh(RETRY_PERIOD_MS, () =>
-            this.#hasMoved() ? this.#done({ kind: 'moved' }) : this.#again(error),
+            this.#hasMoved() ? this.#done({ kind: 'moved' }) : this.#retry(error),
           )
         return
       case 'WATCH_COMPACTED':
-        this.#lacking.set(store, error)
-        if (view.storesOf(this.#now() ?? this.#shard).every((each) => this.#lacking.has(each)))
+        this.#withoutHistory.set(store, error)
+        if (view.storesOf(this.#now() ?? this.#shard).every((each) => this.#withoutHistory.has(each)))
           this.#done({ kind: 'gone', error })
         else this.next()
         return
       default:
-        this.#again(namingOlderStore(error, store))
+        this.#retry(namingOlderStore(error, store))
     }
   }
 
@@ -159,15 +159,17 @@ class Asking {
     return now !== undefined && (now.id !== this.#shard.id || now.epoch.range !== this.#shard.epoch.range)
   }
 
-  #again(error: ErrorValue): void {
+  #retry(error: ErrorValue): void {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
     this.#failingSinceMs ??= nowMs
     if (nowMs - this.#failingSinceMs >= RETRY_PERIOD_MS) {
       // An unreachable replica may have the history, but the reachable ones do not.
-      const [lacking] = this.#lacking.values()
+      const [withoutHistory] = this.#withoutHistory.values()
       this.#done(
-        lacking === undefined ? { kind: 'failed', error: this.#publicError(error) } : { kind: 'gone', error: lacking },
+        withoutHistory === undefined
+          ? { kind: 'failed', error: this.#publicError(error) }
+          : { kind: 'gone', error: withoutHistory },
       )
       return
     }

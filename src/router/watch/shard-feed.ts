@@ -28,7 +28,7 @@ export interface FeedHooks {
   /** The shard split or merged, and its subscriptions must be reassigned. */
   moved(feed: ShardFeed, subscriptions: readonly Subscription[]): void
   /** The history that the subscription needs is compacted. */
-  gone(subscription: Subscription, error: ErrorValue): void
+  onCompacted(subscription: Subscription, error: ErrorValue): void
   /** The subscription's queue is full. It resubscribes when the queue has drained. */
   paused(subscription: Subscription): void
   /** The subscription has caught up. */
@@ -58,12 +58,12 @@ export class ShardFeed {
   readonly #behindNumber: number
   /** The sequence number of the live poll. Replies to earlier polls are ignored. */
   #turn = 0
-  #askedMs = Number.NEGATIVE_INFINITY
+  #polledMs = Number.NEGATIVE_INFINITY
   /** The time since which the live subscriptions have had no reply. Undefined if there are none. */
   #silentMs: number | undefined
   #timer: Timer | undefined
   /** The time at which the shard last reported its revision. */
-  heardMs = Number.NEGATIVE_INFINITY
+  reportedMs = Number.NEGATIVE_INFINITY
   /** The latest error since the last successful reply. */
   refusal: ErrorValue | undefined
   #behind: (readonly Subscription[])[] = []
@@ -123,9 +123,9 @@ export class ShardFeed {
       subscription.watcher.advance(subscription.span, only.revision)
       return
     }
-    const heard = positionsWithin(this.#at, subscription.span)
-    for (const [place, { start, revision }] of heard.entries())
-      advanceWithin(subscription, { start, end: heard[place + 1]?.start ?? subscription.span.end, revision })
+    const reported = positionsWithin(this.#at, subscription.span)
+    for (const [index, { start, revision }] of reported.entries())
+      advanceWithin(subscription, { start, end: reported[index + 1]?.start ?? subscription.span.end, revision })
   }
 
   /** Whether the subscription receives the shard's current changes, or will from the next poll on. */
@@ -145,7 +145,7 @@ export class ShardFeed {
   #join(subscription: Subscription): void {
     this.#joining.push(subscription)
     this.#hooks.joined(subscription)
-    const waitMs = this.#askedMs + JOIN_EVERY_MS - this.#context.clock.nowMs()
+    const waitMs = this.#polledMs + JOIN_EVERY_MS - this.#context.clock.nowMs()
     if (waitMs <= 0) this.#pollLive()
     else this.#timer ??= this.#context.clock.after(waitMs, () => this.#pollLive())
   }
@@ -157,10 +157,10 @@ export class ShardFeed {
     const turn = ++this.#turn
     if (this.#live.subscriptions.size === 0) this.#silentMs = undefined
     if (this.#live.subscriptions.size === 0 || this.#isOver) return
-    this.#askedMs = this.#context.clock.nowMs()
-    this.#silentMs ??= this.#askedMs
+    this.#polledMs = this.#context.clock.nowMs()
+    this.#silentMs ??= this.#polledMs
     // A superseding poll inherits the remaining wait, so that constant joins cannot postpone the reply forever.
-    const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#askedMs))
+    const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#polledMs))
     const request = this.#pollRequest(this.#live.spans, this.#at, waitMs, this.#liveNumber)
     void this.#poll(request, () => turn === this.#turn).then((polled) => {
       if (turn === this.#turn) this.#handleLivePoll(polled)
@@ -224,8 +224,8 @@ export class ShardFeed {
       }
       this.#at = raiseWithin(this.#at, section, section.revision, this.shard.end)
     }
-    this.heardMs = this.#context.clock.nowMs()
-    this.#silentMs = this.heardMs
+    this.reportedMs = this.#context.clock.nowMs()
+    this.#silentMs = this.reportedMs
     return true
   }
 
@@ -276,7 +276,7 @@ export class ShardFeed {
         const group = [...subscriptions]
         const [only] = group
         if (group.length === 1 && only !== undefined) {
-          this.#hooks.gone(only, polled.error)
+          this.#hooks.onCompacted(only, polled.error)
           return
         }
         // Bisect the group, because only its oldest positions may be compacted.
@@ -312,7 +312,7 @@ export class ShardFeed {
       this.#context.clock.soon(() => {
         this.#now = undefined
         const request = this.#pollRequest([], [], 0, this.#hooks.newNumber())
-        resolve(this.#askOnce(request, () => !this.#isOver))
+        resolve(this.#pollOnce(request, () => !this.#isOver))
       })
     })
     return this.#now
@@ -326,7 +326,7 @@ export class ShardFeed {
     return polled
   }
 
-  async #askOnce(request: PollRequest, isWanted: () => boolean): Promise<PollResult> {
+  async #pollOnce(request: PollRequest, isWanted: () => boolean): Promise<PollResult> {
     this.#unsubscribedPolls++
     const polled = await this.#poll(request, isWanted)
     this.#unsubscribedPolls--
@@ -341,7 +341,7 @@ export class ShardFeed {
     subscribers.add(subscription)
     const after = positionsOf([subscription], this.shard)
     const request = this.#pollRequest(subscribers.spans, after, 0, this.#hooks.newNumber())
-    const polled = await this.#askOnce(request, () => !subscription.watcher.isOver)
+    const polled = await this.#pollOnce(request, () => !subscription.watcher.isOver)
     if (polled.kind !== 'changes') return polled
     for (const section of polled.reply.sections) {
       if (subscribers.deliver(section)?.length !== 0) return { kind: 'read', more: true }
@@ -357,8 +357,8 @@ export class ShardFeed {
 
 /** Advances a subscription's position past a delivered section. */
 function advanceWithin({ watcher, span }: Subscription, section: KeySpan & { readonly revision: number }): void {
-  const heard = commonSpan(span, section)
-  if (heard !== undefined) watcher.advance(heard, section.revision)
+  const reported = commonSpan(span, section)
+  if (reported !== undefined) watcher.advance(reported, section.revision)
 }
 
 /**

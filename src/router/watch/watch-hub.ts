@@ -34,8 +34,8 @@ const QUIET_MS = 8_900
  */
 const STAGGER_MS = 617
 /** Progress events are staggered again if one tick has this many, and this multiple of its even share. */
-const CROWD_MIN = 100
-const CROWD_FACTOR = 4
+const BURST_MIN = 100
+const BURST_FACTOR = 4
 /** An established watch survives an outage of at least this long. */
 const OUTAGE_TIMEOUT_MS = 60_000
 /** Failures further apart than this belong to separate outages. */
@@ -51,12 +51,12 @@ interface WatchState {
   /** How much earlier than `QUIET_MS` its next progress event is sent. */
   earlyMs: number
   /** Set once the watch has caught up on all shards. */
-  hasBegun: boolean
+  isEstablished: boolean
   /** Its bucket in the progress timer queue. Undefined until it has caught up. */
   step: number | undefined
   /** The first and latest failure of the current outage. */
-  trouble: { readonly sinceMs: number; lastMs: number } | undefined
-  listing: InitialScan | undefined
+  outage: { readonly sinceMs: number; lastMs: number } | undefined
+  initialScan: InitialScan | undefined
   /** Spans that are suspended until its queue drains. */
   paused: KeySpan[]
   /** Removes the listener from the caller's abort signal. */
@@ -88,7 +88,7 @@ export class WatchHub {
   }
 
   watch(request: WatchRequest, { timeoutMs = LIMITS.requestTimeoutMsDefault, signal, memory }: CallOptions): Watch {
-    const positions = beginningOf(request)
+    const positions = startPositionsOf(request)
     const nowMs = this.#context.clock.nowMs()
     const watcher = new Watcher(
       request,
@@ -98,7 +98,7 @@ export class WatchHub {
       {
         drained: (drained) => this.#resume(drained),
         closed: (closed) => this.#end(closed),
-        news: (updated) => {
+        onAvailable: (updated) => {
           if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
         },
       },
@@ -110,10 +110,10 @@ export class WatchHub {
       subscriptions: new Map(),
       startsUntilMs: nowMs + timeoutMs,
       earlyMs: this.#nextEarlyMs(),
-      hasBegun: false,
+      isEstablished: false,
       step: undefined,
-      trouble: undefined,
-      listing: undefined,
+      outage: undefined,
+      initialScan: undefined,
       paused: [],
       forget: () => signal?.removeEventListener('abort', abort),
     }
@@ -155,12 +155,15 @@ export class WatchHub {
    * watch would skip changes. The watch runs during this check, so that one unreachable shard does not block the
    * others.
    */
-  async #validateToken(watcher: Watcher, began: Positions): Promise<void> {
+  async #validateToken(watcher: Watcher, startPositions: Positions): Promise<void> {
     const now = joined(await this.#now(watcher, watcher.range))
     if (watcher.isOver) return
-    const isAhead = partsOf(began, watcher.range).some((part) => part.revision > lowestWithin(now, part))
+    const isAhead = partsOf(startPositions, watcher.range).some((part) => part.revision > lowestWithin(now, part))
     if (isAhead)
-      this.#gone(watcher, errorValue('WATCH_COMPACTED', 'the resume token is ahead of the history of this cluster'))
+      this.#onCompacted(
+        watcher,
+        errorValue('WATCH_COMPACTED', 'the resume token is ahead of the history of this cluster'),
+      )
   }
 
   /** Subscribes to the ranges that have a position, and starts the initial scan for the rest. */
@@ -168,23 +171,23 @@ export class WatchHub {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
     for (const { start, revision, end } of partsOf(watcher.positions, watcher.range))
-      if (revision !== UNREAD) this.place(watcher, { start, end })
+      if (revision !== UNREAD) this.subscribe(watcher, { start, end })
     if (watcher.positions.every(({ revision }) => revision !== UNREAD)) return
-    const listing = new InitialScan(this.#context, watcher, {
-      place: (span) => this.place(watcher, span),
+    const initialScan = new InitialScan(this.#context, watcher, {
+      subscribe: (span) => this.subscribe(watcher, span),
       feed: (shard) => this.#feed(shard, watcher.request.previous),
       failed: (error) => this.#failed(watcher, error),
-      gone: (error) => this.#gone(watcher, error),
+      onCompacted: (error) => this.#onCompacted(watcher, error),
     })
-    state.listing = listing
-    listing.run().then(
+    state.initialScan = initialScan
+    initialScan.run().then(
       (isWhole) => {
-        if (!isWhole || state.listing !== listing) return
-        state.listing = undefined
-        watcher.note('synced')
-        if (state.hasBegun) return
-        this.#hasBegun(state)
-        this.#tellLater(state)
+        if (!isWhole || state.initialScan !== initialScan) return
+        state.initialScan = undefined
+        watcher.enqueueMarker('synced')
+        if (state.isEstablished) return
+        this.#markEstablished(state)
+        this.#scheduleProgress(state)
       },
       (error: unknown) => {
         if (!(error instanceof FlotillaError)) throw error
@@ -211,7 +214,7 @@ export class WatchHub {
   // ---- Subscriptions ----
 
   /** Subscribes a watcher to the changes in the span after its position. */
-  place(watcher: Watcher, span: KeySpan): void {
+  subscribe(watcher: Watcher, span: KeySpan): void {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
     for (const shard of this.#context.view.covering(span.start, span.end)) {
@@ -227,8 +230,8 @@ export class WatchHub {
   /** Combines the span with the watcher's adjacent subscriptions to the same shard, to deliver them in log order. */
   #withNeighbours(state: WatchState, feed: ShardFeed, span: KeySpan): KeySpan {
     let { start, end } = span
-    for (const [subscription, heard] of [...state.subscriptions]) {
-      if (heard !== feed) continue
+    for (const [subscription, reported] of [...state.subscriptions]) {
+      if (reported !== feed) continue
       if (subscription.span.end !== start && subscription.span.start !== end) continue
       this.#remove(state, subscription)
       if (subscription.span.end === start) start = subscription.span.start
@@ -250,7 +253,7 @@ export class WatchHub {
     if (known !== undefined && !known.isOver) return known
     const feed = new ShardFeed(this.#context, shard, withPrevious, {
       moved: (_, subscriptions) => this.#move(subscriptions),
-      gone: ({ watcher }, error) => this.#gone(watcher, error),
+      onCompacted: ({ watcher }, error) => this.#onCompacted(watcher, error),
       paused: (subscription) => {
         const state = this.#watches.get(subscription.watcher)
         if (state === undefined) return
@@ -275,7 +278,7 @@ export class WatchHub {
     for (const subscription of subscriptions) {
       const state = this.#watches.get(subscription.watcher)
       if (state === undefined || !state.subscriptions.delete(subscription)) continue
-      this.place(subscription.watcher, subscription.span)
+      this.subscribe(subscription.watcher, subscription.span)
     }
   }
 
@@ -286,9 +289,9 @@ export class WatchHub {
     if (state.paused.length > 0) {
       const { paused } = state
       state.paused = []
-      for (const span of paused) this.place(watcher, span)
+      for (const span of paused) this.subscribe(watcher, span)
     }
-    state.listing?.resume()
+    state.initialScan?.resume()
   }
 
   #callListeners(): void {
@@ -302,14 +305,14 @@ export class WatchHub {
   #joined(watcher: Watcher): void {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
-    if (state.hasBegun || state.listing !== undefined || state.paused.length > 0) return
+    if (state.isEstablished || state.initialScan !== undefined || state.paused.length > 0) return
     for (const [subscription, feed] of state.subscriptions) if (!feed.hasJoined(subscription)) return
-    this.#hasBegun(state)
-    this.#tellProgress(state)
+    this.#markEstablished(state)
+    this.#sendProgress(state)
   }
 
-  #hasBegun(state: WatchState): void {
-    state.hasBegun = true
+  #markEstablished(state: WatchState): void {
+    state.isEstablished = true
     this.#starting.delete(state)
   }
 
@@ -318,27 +321,29 @@ export class WatchHub {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
     const nowMs = this.#context.clock.nowMs()
-    if (state.trouble === undefined || nowMs - state.trouble.lastMs > OUTAGE_GAP_MS)
-      state.trouble = { sinceMs: nowMs, lastMs: nowMs }
-    state.trouble.lastMs = nowMs
-    const isOver = state.hasBegun ? nowMs - state.trouble.sinceMs >= OUTAGE_TIMEOUT_MS : nowMs >= state.startsUntilMs
+    if (state.outage === undefined || nowMs - state.outage.lastMs > OUTAGE_GAP_MS)
+      state.outage = { sinceMs: nowMs, lastMs: nowMs }
+    state.outage.lastMs = nowMs
+    const isOver = state.isEstablished
+      ? nowMs - state.outage.sinceMs >= OUTAGE_TIMEOUT_MS
+      : nowMs >= state.startsUntilMs
     if (isOver || error.code === 'CLOSED') watcher.fail(error)
   }
 
   /** Handles compacted history. A watch with `initial` restarts its scan; any other fails. */
-  #gone(watcher: Watcher, error: ErrorValue): void {
+  #onCompacted(watcher: Watcher, error: ErrorValue): void {
     const state = this.#watches.get(watcher)
     if (state === undefined) return
     if (!watcher.request.initial) {
       watcher.fail(errorValue('WATCH_COMPACTED', error.message))
       return
     }
-    state.listing?.stop()
-    state.listing = undefined
+    state.initialScan?.stop()
+    state.initialScan = undefined
     state.paused = []
     for (const subscription of [...state.subscriptions.keys()]) this.#remove(state, subscription)
     watcher.positions = [{ start: watcher.range.start, revision: UNREAD }]
-    watcher.note('restart')
+    watcher.enqueueMarker('restart')
     this.#follow(watcher)
   }
 
@@ -349,7 +354,7 @@ export class WatchHub {
     this.#starting.delete(state)
     if (state.step !== undefined) this.#quiet.forget(state, state.step)
     state.forget()
-    state.listing?.stop()
+    state.initialScan?.stop()
     for (const subscription of [...state.subscriptions.keys()]) this.#remove(state, subscription)
   }
 
@@ -361,11 +366,11 @@ export class WatchHub {
     for (const state of this.#starting) if (nowMs + TICK_MS >= state.startsUntilMs) this.#failStart(state)
     const due = this.#quiet.take(nowMs)
     // After a process pause most watches are due together, and would stay synchronised.
-    const isCrowd = due.length > CROWD_MIN && due.length * QUIET_MS > CROWD_FACTOR * TICK_MS * this.#watches.size
+    const isBurst = due.length > BURST_MIN && due.length * QUIET_MS > BURST_FACTOR * TICK_MS * this.#watches.size
     for (const state of due) {
-      if (state.listing === undefined && state.paused.length === 0 && (state.earlyMs > 0 || hasAllReports(state))) {
-        state.earlyMs = isCrowd ? this.#nextEarlyMs() : 0
-        this.#tellProgress(state)
+      if (state.initialScan === undefined && state.paused.length === 0 && (state.earlyMs > 0 || hasAllReports(state))) {
+        state.earlyMs = isBurst ? this.#nextEarlyMs() : 0
+        this.#sendProgress(state)
       } else state.step = this.#quiet.put(state, nowMs + TICK_MS)
     }
     for (const [name, feed] of this.#feeds) {
@@ -387,30 +392,30 @@ export class WatchHub {
     }
   }
 
-  #tellProgress(state: WatchState): void {
+  #sendProgress(state: WatchState): void {
     const { watcher, subscriptions } = state
     for (const [subscription, feed] of subscriptions) feed.settle(subscription)
     watcher.sendProgress(this.#context.clock.nowMs())
-    this.#tellLater(state)
+    this.#scheduleProgress(state)
   }
 
   #nextEarlyMs(): number {
     return (this.#spread++ * STAGGER_MS) % QUIET_MS
   }
 
-  #tellLater(state: WatchState): void {
+  #scheduleProgress(state: WatchState): void {
     state.step = this.#quiet.put(state, state.watcher.positionSentMs + QUIET_MS - state.earlyMs)
   }
 }
 
 /** Whether all of its shards have reported since its last position was delivered. */
 function hasAllReports({ watcher: { positionSentMs }, subscriptions }: WatchState): boolean {
-  for (const feed of subscriptions.values()) if (feed.heardMs < positionSentMs) return false
+  for (const feed of subscriptions.values()) if (feed.reportedMs < positionSentMs) return false
   return true
 }
 
 /** The starting positions, or undefined to start at the current revisions. */
-function beginningOf(request: WatchRequest): Positions | undefined {
+function startPositionsOf(request: WatchRequest): Positions | undefined {
   const { start, end, from, initial } = request
   if (from !== undefined) {
     const positions = decodeToken({ start, end }, from)
@@ -425,5 +430,5 @@ function beginningOf(request: WatchRequest): Positions | undefined {
 
 function joined(positions: readonly Position[]): Positions {
   const sorted = [...positions].sort((one, other) => (one.start < other.start ? -1 : 1))
-  return sorted.filter(({ revision }, place) => sorted[place - 1]?.revision !== revision)
+  return sorted.filter(({ revision }, subscribe) => sorted[subscribe - 1]?.revision !== revision)
 }

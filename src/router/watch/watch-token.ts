@@ -24,9 +24,9 @@ export function encodeToken(range: KeySpan, positions: Positions): string {
   const checksum = checksumOf(range)
   for (let shift = 24; shift >= 0; shift -= 8) writer.byte((checksum >>> shift) & 0xff)
   let before = range.start
-  for (let place = 0; place < positions.length; place++) {
-    const { start, revision } = positions[place] as Position
-    if (place > 0) {
+  for (let index = 0; index < positions.length; index++) {
+    const { start, revision } = positions[index] as Position
+    if (index > 0) {
       let common = 0
       while (common < before.length && common < start.length && before[common] === start[common]) common++
       writer.number(common)

@@ -51,7 +51,7 @@ export interface WatcherHooks {
   /** Called when the queue becomes empty. */
   drained(watcher: Watcher): void
   /** Called when events are available. */
-  news(watcher: Watcher): void
+  onAvailable(watcher: Watcher): void
   closed(watcher: Watcher): void
 }
 
@@ -68,7 +68,7 @@ export class Watcher implements Watch {
   #queue: Batch[] = []
   #bytes = 0
   /** Set if a progress event must follow the queued events. */
-  #owesPosition = false
+  #isProgressDue = false
   #end: FlotillaError | 'closed' | undefined
   #wake: (() => void) | undefined
   #listener: (() => void) | undefined
@@ -131,8 +131,8 @@ export class Watcher implements Watch {
     this.positions = raiseWithin(this.positions, span, revision, this.range.end)
   }
 
-  note(type: 'synced' | 'restart'): void {
-    if (type === 'restart') this.#owesPosition = false
+  enqueueMarker(type: 'synced' | 'restart'): void {
+    if (type === 'restart') this.#isProgressDue = false
     this.#add({ kind: 'note', type, positions: this.positions }, 0)
   }
 
@@ -140,9 +140,9 @@ export class Watcher implements Watch {
   sendProgress(nowMs: number): void {
     this.positionSentMs = nowMs
     if (this.#end !== undefined) return
-    this.#owesPosition = true
+    this.#isProgressDue = true
     this.#memory?.dropReserve()
-    this.#tell()
+    this.#notify()
   }
 
   /** Ends the watch with an error, after the queued events have been delivered. */
@@ -150,7 +150,7 @@ export class Watcher implements Watch {
     if (this.#end !== undefined) return
     this.#end = error instanceof FlotillaError ? error : new FlotillaError(error)
     this.#hooks.closed(this)
-    this.#tell()
+    this.#notify()
   }
 
   #hasRoom(bytes: number): boolean {
@@ -163,7 +163,7 @@ export class Watcher implements Watch {
     this.#queue.push(batch)
     this.#bytes += bytes
     this.#budget.bytes += bytes
-    this.#tell()
+    this.#notify()
   }
 
   // ---- Consumer side ----
@@ -182,7 +182,7 @@ export class Watcher implements Watch {
   poll(): readonly WatchEvent[] | undefined {
     if (this.#end === 'closed') return undefined
     this.#memory?.retain(this.#bytes)
-    if (!this.#hasNews) {
+    if (!this.#hasEvents) {
       if (this.#end !== undefined) throw this.#end
       return NO_EVENTS
     }
@@ -192,21 +192,21 @@ export class Watcher implements Watch {
       batches.length === 1 && only !== undefined
         ? this.#eventsOf(only)
         : batches.flatMap((batch) => this.#eventsOf(batch))
-    if (this.#owesPosition) {
-      this.#owesPosition = false
+    if (this.#isProgressDue) {
+      this.#isProgressDue = false
       events.push({ type: 'progress', token: this.#token(this.positions) })
     }
     if (batches.length > 0 && this.#end === undefined && this.isReady) this.#hooks.drained(this)
     return events
   }
 
-  get #hasNews(): boolean {
-    return this.#owesPosition || !this.isEmpty
+  get #hasEvents(): boolean {
+    return this.#isProgressDue || !this.isEmpty
   }
 
   listen(listener: () => void): void {
     this.#listener = listener
-    if (this.#hasNews || this.isOver) this.#tell()
+    if (this.#hasEvents || this.isOver) this.#notify()
   }
 
   /** Called by the hub, which batches the listeners of one turn. */
@@ -214,18 +214,18 @@ export class Watcher implements Watch {
     this.#listener?.()
   }
 
-  #tell(): void {
+  #notify(): void {
     this.#wake?.()
-    if (this.#listener !== undefined) this.#hooks.news(this)
+    if (this.#listener !== undefined) this.#hooks.onAvailable(this)
   }
 
   close(): void {
     if (this.#end === 'closed') return
-    const isNews = this.#end === undefined
+    const wasOpen = this.#end === undefined
     this.#end = 'closed'
     this.#empty()
-    if (isNews) this.#hooks.closed(this)
-    this.#tell()
+    if (wasOpen) this.#hooks.closed(this)
+    this.#notify()
   }
 
   #empty(): readonly Batch[] {

@@ -57,7 +57,7 @@ function transportContradictions({ transport }: Config): Finding[] {
     findings.push({ name: 'transport.password', sentence: 'requires transport.user' })
   }
   const unusable = findUnusableKey({ clusterKey, clusterKeyAccepted })
-  if (unusable !== undefined) findings.push({ name: `transport.${unusable.name}`, sentence: unusable.why })
+  if (unusable !== undefined) findings.push({ name: `transport.${unusable.name}`, sentence: unusable.reason })
   const addresses = brokerAddresses(transport)
   if (tls === null && addresses.some((address) => address.isEncrypted)) {
     const sentence = 'must not be null (TLS disabled) when transport.servers has a tls:// address'

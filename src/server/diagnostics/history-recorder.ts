@@ -9,10 +9,10 @@ import type { Recall } from '../../gateway/index.ts'
 import {
   type EventBus,
   EventHistory,
-  FIGURE_STEP_MS,
-  FIGURES_KEPT_MS,
-  FigureHistory,
   type Figures,
+  HISTORY_RETENTION_MS,
+  HISTORY_STEP_MS,
+  MetricHistory,
 } from '../../observe/index.ts'
 
 const FOLDER = 'history'
@@ -41,7 +41,7 @@ const MARKS_MAX = 5_000
 
 const querySchema = z.object({
   fromMs: z.number().min(0),
-  stepMs: z.int().min(FIGURE_STEP_MS).max(FIGURES_KEPT_MS),
+  stepMs: z.int().min(HISTORY_STEP_MS).max(HISTORY_RETENTION_MS),
   steps: z.int().min(1).max(STEPS_MAX),
   /** The end time for annotations, which may be later than the last sample. */
   untilMs: z.number(),
@@ -61,7 +61,7 @@ export interface HistoryRecorderOptions {
 
 export class HistoryRecorder {
   readonly #options: HistoryRecorderOptions
-  readonly #figures: FigureHistory
+  readonly #figures: MetricHistory
   readonly #marks: EventHistory
   readonly #unfollow: () => void
   #timer: Timer | undefined
@@ -69,7 +69,7 @@ export class HistoryRecorder {
   #isBroken = false
   #writing: Promise<void> = Promise.resolve()
 
-  private constructor(options: HistoryRecorderOptions, figures: FigureHistory, marks: EventHistory) {
+  private constructor(options: HistoryRecorderOptions, figures: MetricHistory, marks: EventHistory) {
     this.#options = options
     this.#figures = figures
     this.#marks = marks
@@ -85,7 +85,7 @@ export class HistoryRecorder {
     const wallMs = (): number => clock.wallMs()
     const openIn = async (folder: string | undefined): Promise<HistoryRecorder> => {
       const directory = folder === undefined ? undefined : path.join(folder, MARKS_FOLDER)
-      const figures = await FigureHistory.open(folder, wallMs())
+      const figures = await MetricHistory.open(folder, wallMs())
       try {
         const marks = await EventHistory.open({ directory, wallMs, segmentsMax: MARK_SEGMENTS_MAX })
         return new HistoryRecorder(options, figures, marks)
@@ -125,9 +125,9 @@ export class HistoryRecorder {
   /** Aligns samples to the wall clock, so that all stores use the same intervals. */
   #arm(): void {
     const { clock } = this.#options
-    const leftMs = FIGURE_STEP_MS - (clock.wallMs() % FIGURE_STEP_MS)
+    const leftMs = HISTORY_STEP_MS - (clock.wallMs() % HISTORY_STEP_MS)
     // If the timer fired early, skip to the next boundary to avoid a duplicate sample.
-    this.#timer = clock.after(leftMs < FIGURE_STEP_MS / 10 ? leftMs + FIGURE_STEP_MS : leftMs, () => {
+    this.#timer = clock.after(leftMs < HISTORY_STEP_MS / 10 ? leftMs + HISTORY_STEP_MS : leftMs, () => {
       this.#take()
       this.#arm()
     })

@@ -2,13 +2,13 @@
  * Dispatches diagnostics queries by name. Handlers register late, because the store starts before their data is open.
  */
 import type { Recall } from '../../gateway/index.ts'
-import type { Recalled } from '../../protocol/index.ts'
+import type { DiagnosticsTopic } from '../../protocol/index.ts'
 
 export class DiagnosticsRegistry {
-  readonly #handlers = new Map<Recalled, Recall>()
+  readonly #handlers = new Map<DiagnosticsTopic, Recall>()
   readonly #closers: (() => void | Promise<void>)[] = []
 
-  add(what: Recalled, handler: Recall, close?: () => void | Promise<void>): void {
+  add(what: DiagnosticsTopic, handler: Recall, close?: () => void | Promise<void>): void {
     this.#handlers.set(what, handler)
     if (close !== undefined) this.#closers.push(close)
   }

@@ -34,7 +34,7 @@ export class SwitchedRpcLog implements RpcRecorder {
   }
 
   // The parameters are explicit, because a rest parameter would allocate an array per message.
-  note(
+  record(
     kind: RpcKind,
     peer: string,
     group: number,
@@ -44,7 +44,7 @@ export class SwitchedRpcLog implements RpcRecorder {
     bytes: number,
     failed: boolean,
   ): void {
-    this.#recorder?.note(kind, peer, group, term, index, entries, bytes, failed)
+    this.#recorder?.record(kind, peer, group, term, index, entries, bytes, failed)
   }
 
   stamp(): void {

@@ -103,7 +103,9 @@ export class SlowRequests implements SlowPort {
     if (written === undefined || servedBy === undefined || parts.commitMs === undefined) return request
     const query = { shard, ...written }
     const { admin } = this.#router
-    const answer = await admin.recall(servedBy, 'write-parts', query, { timeoutMs: ASK_MS }).catch(() => undefined)
+    const answer = await admin
+      .queryDiagnostics(servedBy, 'write-parts', query, { timeoutMs: ASK_MS })
+      .catch(() => undefined)
     const known = partsSchema.safeParse(answer)
     if (!known.success) return request
     const { commitMs: _together, ...others } = parts

@@ -1,6 +1,6 @@
 import { PLACEMENT_SHARD, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { askStore, type Reply, type Request } from '../../protocol/index.ts'
+import { callStore, type Reply, type Request } from '../../protocol/index.ts'
 import { INITIAL_INDEX, wrongDirectoryMessage } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'
 
@@ -45,7 +45,7 @@ export function decideBootstrap(options: {
       if (newOnes.size * 2 > founders.length) end({ kind: 'found' })
     }
     const request = (founder: StoreId, what: Request, answered: (reply: Reply | undefined) => void): void => {
-      askStore(transport, founder, what, ATTEMPT_TIMEOUT_MS, (reply, failure) => {
+      callStore(transport, founder, what, ATTEMPT_TIMEOUT_MS, (reply, failure) => {
         if (!isOver && failure !== 'closed') answered(reply)
       })
     }

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { askStore, type Reply, type Request, type StoreInstance } from '../../protocol/index.ts'
+import { callStore, type Reply, type Request, type StoreInstance } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { checkRegistration } from './bootstrap.ts'
 import { alreadyRunningError, fencedError, IdentityError } from './identity-error.ts'
@@ -137,7 +137,7 @@ async function queryStore(
 
 function ask(asker: Transport, to: StoreId, request: Request): Promise<Reply | 'unreadable' | 'silent'> {
   return new Promise((resolve) => {
-    askStore(asker, to, request, ATTEMPT_MS, (reply, failure) => {
+    callStore(asker, to, request, ATTEMPT_MS, (reply, failure) => {
       resolve(reply ?? (failure === undefined ? 'unreadable' : 'silent'))
     })
     asker.flush()

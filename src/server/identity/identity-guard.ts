@@ -1,15 +1,15 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Logger, Random, Timer } from '../../base/index.ts'
 import {
-  decodeWord,
-  encodeWord,
-  type GivenUpStore,
+  decodeAnnouncement,
+  encodeAnnouncement,
+  type FencedStore,
   type ProcessInfo,
   type StoreInstance,
 } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
-import { type Admission, stampedSession, type Transport } from '../../transport/index.ts'
+import { type Admission, sessionForGeneration, type Transport } from '../../transport/index.ts'
 import { claim } from './claim.ts'
 import { fencedError, type IdentityError, rollbackReason, rolledBackError, supersededError } from './identity-error.ts'
 import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
@@ -39,7 +39,7 @@ export interface IdentityGuardOptions {
   readonly logger: Logger
   /** Absent for an in-memory store, which has a new incarnation on every start. */
   readonly record: SmallRecord | undefined
-  readonly transport: Pick<Transport, 'say'>
+  readonly transport: Pick<Transport, 'announce'>
   /** Returns a store's incarnation in the shard map, if any. */
   readonly registeredAs: (store: StoreId) => string | undefined
   /** Returns all known store ids. */
@@ -90,7 +90,7 @@ export class IdentityGuard {
     this.#changesWritten = this.#registry.changes
     this.#writtenMs = clock.nowMs()
     this.#generation = (written?.stamp ?? 0) + 1
-    this.#session = stampedSession(this.#generation, random)
+    this.#session = sessionForGeneration(this.#generation, random)
     this.#setBack = written?.setBack
   }
 
@@ -120,7 +120,7 @@ export class IdentityGuard {
   }
 
   /** Fences these incarnations. Resolves once that is durable, and rejects if the write fails. */
-  async fence(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
+  async fence(stores: readonly FencedStore[], atMs: number): Promise<void> {
     const known = new Set(this.others.filter(isFenced).map(({ incarnation }) => incarnation))
     // A store with an unknown incarnation cannot be recognised, and so cannot be fenced.
     for (const store of stores)
@@ -137,7 +137,7 @@ export class IdentityGuard {
     if (verdict.kind === 'granted') return
     this.#setBack = { reason: rollbackReason(whereabouts, verdict.furthest), upTo: undefined }
     this.#generation = verdict.furthest.stamp + 1
-    this.#session = stampedSession(this.#generation, random)
+    this.#session = sessionForGeneration(this.#generation, random)
   }
 
   /** Persists this instance's generation. Rejects if the write fails. */
@@ -203,7 +203,7 @@ export class IdentityGuard {
   }
 
   onAnnouncement(word: Uint8Array): void {
-    const life = decodeWord(word)
+    const life = decodeAnnouncement(word)
     if (life === undefined || this.#isOver) return
     if (life.store === this.#options.id) {
       this.#heardOfSelf(life)
@@ -231,16 +231,16 @@ export class IdentityGuard {
   }
 
   #announce(): void {
-    this.#options.transport.say(this.#options.id, encodeWord(this.self))
+    this.#options.transport.announce(this.#options.id, encodeAnnouncement(this.self))
   }
 
   #announceToPeers(): void {
     const { id, stores, transport } = this.#options
     const others = stores().filter((store) => store !== id)
-    const word = encodeWord(this.self)
+    const word = encodeAnnouncement(this.self)
     for (let i = 0; i < Math.min(PEERS_PER_INTERVAL, others.length); i++) {
       const to = others[this.#nextPeer++ % others.length]
-      if (to !== undefined) transport.say(to, word)
+      if (to !== undefined) transport.announce(to, word)
     }
   }
 
@@ -252,7 +252,7 @@ export class IdentityGuard {
     if (life === undefined || nowMs < (this.#notifiedMs.get(store) ?? Number.NEGATIVE_INFINITY) + NOTICE_INTERVAL_MS)
       return
     this.#notifiedMs.set(store, nowMs)
-    transport.say(store, encodeWord(life))
+    transport.announce(store, encodeAnnouncement(life))
   }
 
   /** Increments the generation if the log has been written since the last increment, and saves pending changes. */

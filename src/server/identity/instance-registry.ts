@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Random } from '../../base/index.ts'
-import type { GivenUpStore, StoreInstance } from '../../protocol/index.ts'
-import { type Admission, sessionStamp, stampedSession } from '../../transport/index.ts'
+import type { FencedStore, StoreInstance } from '../../protocol/index.ts'
+import { type Admission, sessionForGeneration, sessionGeneration } from '../../transport/index.ts'
 
 /**
  * The instance registry tracks the legitimate process for each store id. It performs no I/O, and all stores apply the
@@ -54,8 +54,8 @@ export class InstanceRegistry {
   }
 
   /** Permanently fences a store's incarnation. */
-  fence({ store, incarnation }: GivenUpStore, atMs: number, random: Random): void {
-    const session = stampedSession(FENCED_GENERATION, random)
+  fence({ store, incarnation }: FencedStore, atMs: number, random: Random): void {
+    const session = sessionForGeneration(FENCED_GENERATION, random)
     const whereabouts = { host: '', directory: '', pid: 0, sinceMs: atMs }
     this.#keep({ store, incarnation, session, stamp: FENCED_GENERATION, hasData: true, whereabouts })
   }
@@ -65,7 +65,7 @@ export class InstanceRegistry {
     // The registered incarnation has priority. If it is gone, admit this one so that it can learn that its data was
     // lost.
     if (this.#isForeign(store, incarnation)) return 'when-gone'
-    const stamp = sessionStamp(session)
+    const stamp = sessionGeneration(session)
     const known = this.of(store)
     if (known?.incarnation === incarnation && isFenced(known)) return 'never'
     if (stamp === undefined) return 'now'

@@ -1,4 +1,4 @@
-import type { GivenUpStore } from '../../protocol/index.ts'
+import type { FencedStore } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { StoreOptions } from '../../store/index.ts'
 import type { IdentityGuard } from './identity-guard.ts'
@@ -29,11 +29,11 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
     return others.filter(isFenced).map(({ incarnation }) => incarnation)
   }
 
-  get known(): readonly GivenUpStore[] {
+  get known(): readonly FencedStore[] {
     return this.#presence()?.others.map(({ store, incarnation }) => ({ store, incarnation })) ?? []
   }
 
-  async giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void> {
+  async giveUp(stores: readonly FencedStore[], atMs: number): Promise<void> {
     await this.#presence()?.fence(stores, atMs)
   }
 

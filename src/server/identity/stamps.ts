@@ -5,7 +5,7 @@
  * - `stores`: the known peer instances, in their wire representation.
  * - `setBack`: null, or `[reason, replica id or null]` after a rollback.
  */
-import { FieldReader, lifeToPlain, readLife, type StoreInstance } from '../../protocol/index.ts'
+import { FieldReader, instanceToPlain, readInstance, type StoreInstance } from '../../protocol/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 
 export interface Stamps {
@@ -18,7 +18,7 @@ const FORMAT = 1
 
 export function writeStamps({ stamp, stores, setBack }: Stamps): string {
   const plain = setBack === undefined ? null : [setBack.reason, setBack.upTo ?? null]
-  return JSON.stringify({ format: FORMAT, stamp, stores: stores.map(lifeToPlain), setBack: plain })
+  return JSON.stringify({ format: FORMAT, stamp, stores: stores.map(instanceToPlain), setBack: plain })
 }
 
 /** Returns undefined if the record is absent or has an unknown format. */
@@ -29,7 +29,7 @@ export function readStamps(text: string | undefined): Stamps | undefined {
   const fields = new FieldReader([stamp, stores, setBack])
   const stamps = {
     stamp: fields.count(),
-    stores: fields.list(readLife),
+    stores: fields.list(readInstance),
     setBack: fields.optional(() => fields.nested(readSetBack)),
   }
   return fields.failed ? undefined : stamps

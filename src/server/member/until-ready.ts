@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Logger } from '../../base/index.ts'
 import { throwIfAborted } from '../../client/index.ts'
-import { askStore } from '../../protocol/index.ts'
+import { callStore } from '../../protocol/index.ts'
 import type { Node } from '../node.ts'
 import { systemClock } from '../system.ts'
 
@@ -42,7 +42,7 @@ async function missingStores({ id, store, transport }: Node, initialMembers: rea
   const missing = new Set(registered.length > 0 ? registered : initialMembers)
   missing.delete(id)
   for (const peer of missing) {
-    askStore(transport, peer, { kind: 'map', since: Number.MAX_SAFE_INTEGER }, PROBE_MS, (reply) => {
+    callStore(transport, peer, { kind: 'map', since: Number.MAX_SAFE_INTEGER }, PROBE_MS, (reply) => {
       if (reply !== undefined) missing.delete(peer)
     })
   }

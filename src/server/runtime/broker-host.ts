@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '../../base/index.ts'
 import { type Broker, BrokerListenError, startBroker } from '../../broker/index.ts'
-import { findBrokerTrouble, parseBrokerAddress } from '../../transport/index.ts'
+import { findBrokerFailure, parseBrokerAddress } from '../../transport/index.ts'
 import { isLoopbackHost } from '../config/address.ts'
 import { systemClock } from '../system.ts'
 
@@ -49,5 +49,5 @@ export async function hostBroker(options: {
 
 /** Describes why none of these NATS servers accepts a connection, or returns undefined if one does. */
 export async function brokerTrouble(servers: readonly string[]): Promise<string | undefined> {
-  return await findBrokerTrouble({ servers, clock: systemClock })
+  return await findBrokerFailure({ servers, clock: systemClock })
 }

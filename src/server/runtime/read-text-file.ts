@@ -17,6 +17,6 @@ export function readTextFile(file: string): ReadText {
   }
   const decoded = decodeTextFile(bytes)
   if (decoded.ok) return decoded
-  const { line, why } = decoded
-  return { ok: false, why: `line ${line} ${why}; save the file as UTF-8`, line }
+  const { line, reason } = decoded
+  return { ok: false, why: `line ${line} ${reason}; save the file as UTF-8`, line }
 }

@@ -1,5 +1,5 @@
 import { statfs } from 'node:fs/promises'
-import { type DiskState, isShortOfRoom } from '../../base/index.ts'
+import { type DiskState, isBelowReserve } from '../../base/index.ts'
 
 /** Measures free disk space and classifies it against the warning thresholds and the reserve. */
 export interface DiskSpace {
@@ -60,6 +60,6 @@ export function judgeDisk(space: DiskSpace, limits: DiskLimits, before: DiskJudg
   const passed = limits.warnAt.filter((mark) => used >= (mark <= before.mark ? mark - MARK_RELIEF : mark))
   const mark = Math.max(0, ...passed)
   if (isBelow(reserve / 2, before.state === 'exhausted')) return { state: 'exhausted', mark }
-  if (isBelow(reserve, isShortOfRoom(before.state))) return { state: 'full', mark }
+  if (isBelow(reserve, isBelowReserve(before.state))) return { state: 'full', mark }
   return { state: mark > 0 ? 'filling' : 'ample', mark }
 }

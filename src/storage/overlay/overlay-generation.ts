@@ -2,7 +2,7 @@
  * The writes and state records between two flushes. A null value is a tombstone. Write intents are kept in a separate
  * unordered map, because most live for milliseconds and would slow down other lookups.
  */
-import { isStagedRow, KeyMap } from '../../base/index.ts'
+import { isIntentRow, KeyMap } from '../../base/index.ts'
 import { belongsTo, reachesSideRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
@@ -47,7 +47,7 @@ export class OverlayGeneration {
 
   /** Returns the value, null for a tombstone, or undefined if the key is not in this generation. */
   get(key: DataKey): Uint8Array | null | undefined {
-    return isStagedRow(key) ? this.#staged.get(key) : this.#entries.get(key)
+    return isIntentRow(key) ? this.#staged.get(key) : this.#entries.get(key)
   }
 
   /** The underlying maps. The generation must not be written while they are in use. */
@@ -67,7 +67,7 @@ export class OverlayGeneration {
 
   /** Records a write and returns the previous entry, if any. */
   write(key: DataKey, value: Uint8Array | null): Uint8Array | null | undefined {
-    const isStaged = isStagedRow(key)
+    const isStaged = isIntentRow(key)
     const previous = (isStaged ? this.#staged : this.#entries).set(key, value)
     if (previous === undefined && !isStaged) this.order.add(key)
     const replaced = previous === undefined ? 0 : weighEntry(key, previous)
@@ -83,7 +83,7 @@ export class OverlayGeneration {
   }
 
   forget(key: DataKey): void {
-    const value = (isStagedRow(key) ? this.#staged : this.#entries).delete(key)
+    const value = (isIntentRow(key) ? this.#staged : this.#entries).delete(key)
     if (value === undefined) return
     this.#bytes -= weighEntry(key, value)
   }

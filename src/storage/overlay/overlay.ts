@@ -5,7 +5,7 @@
  * Invariant: for each group, a frozen generation holds exactly the writes covered by its state record. Freezing uses an
  * undo log to move uncovered writes to the new active generation.
  */
-import { assert, isStagedRow, shorten } from '../../base/index.ts'
+import { assert, isIntentRow, shorten } from '../../base/index.ts'
 import { belongsTo, reachesSideRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
@@ -84,7 +84,7 @@ export class Overlay {
   /** Returns the unflushed value, null for a tombstone, or undefined. */
   pending(key: DataKey): Uint8Array | null | undefined {
     this.#asked++
-    if (isStagedRow(key)) this.#writeLazyRows()
+    if (isIntentRow(key)) this.#writeLazyRows()
     const value = this.#active.get(key)
     return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
   }
@@ -99,12 +99,12 @@ export class Overlay {
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
-    if (isStagedRow(key)) this.#writeLazyRows()
+    if (isIntentRow(key)) this.#writeLazyRows()
     this.#write(group, key, ownable(value))
   }
 
   delete(group: GroupId, key: DataKey): void {
-    if (isStagedRow(key)) this.#writeLazyRows()
+    if (isIntentRow(key)) this.#writeLazyRows()
     this.#write(group, key, null)
   }
 
@@ -150,7 +150,7 @@ export class Overlay {
     const keys = this.#uncoveredKeys
     for (let i = 0; i < keys.length; i++) {
       const key = keys[i] as DataKey
-      if (this.#uncoveredPrevious[i] === undefined || this.#uncoveredGroups[i] !== group || !isStagedRow(key)) continue
+      if (this.#uncoveredPrevious[i] === undefined || this.#uncoveredGroups[i] !== group || !isIntentRow(key)) continue
       const hidesNothing = this.#frozen?.get(key) === undefined && this.#engineLacks(key)
       if (hidesNothing && this.#active.get(key) === null) this.#active.forget(key)
     }

@@ -101,7 +101,7 @@ export class ChangeBuffer implements BlockHolder {
       const before = block?.bytes.length ?? 0
       if (block !== undefined) block.isSealed = true
       block = this.#history.open(bytes.length, before)
-      this.#hold(block, this.#span)
+      this.#retain(block, this.#span)
     }
     assert(revision > this.#revision, `change at revision ${revision} must be newer than ${this.#revision}`)
     block.add(bytes, revision)
@@ -145,7 +145,7 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = positionsWithin(whole.previousFloors, part)
     for (const { block, span } of runs) {
       const common = commonSpan(span, part)
-      if (common !== undefined) this.#hold(block, common)
+      if (common !== undefined) this.#retain(block, common)
     }
     for (const { block } of runs) {
       // A shared block must not grow; each shard continues in a new one.
@@ -163,7 +163,7 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = joined(this.#previousFloors, right.#previousFloors)
     for (const { block, span } of right.#runs) {
       block.isSealed = true
-      this.#hold(block, span)
+      this.#retain(block, span)
     }
     right.close()
     this.#revision = Math.max(this.#revision, right.#revision)
@@ -176,11 +176,11 @@ export class ChangeBuffer implements BlockHolder {
       const common = commonSpan(span, part)
       if (common === undefined) continue
       block.isSealed = true
-      this.#hold(block, common)
+      this.#retain(block, common)
     }
   }
 
-  #hold(block: ChangeBlock, span: KeySpan): void {
+  #retain(block: ChangeBlock, span: KeySpan): void {
     block.holders.add(this)
     this.#runs.push({ block, span })
   }
@@ -224,8 +224,8 @@ export class ChangeBuffer implements BlockHolder {
     // Fast path for waiting polls, which are checked after every write.
     if (floors.every(({ revision }) => revision <= lowest)) return true
     return spans.every((span) =>
-      floors.every(({ start, revision }, place) => {
-        const part = commonSpan(span, { start, end: floors[place + 1]?.start })
+      floors.every(({ start, revision }, index) => {
+        const part = commonSpan(span, { start, end: floors[index + 1]?.start })
         return part === undefined || lowestWithin(after, part) >= revision
       }),
     )
@@ -235,8 +235,8 @@ export class ChangeBuffer implements BlockHolder {
   read(query: ChangeQuery, present: number): ChangePage {
     const sections: Section[] = []
     let bytes = 0
-    for (let place = this.#firstAfter(lowestWithin(query.after, this.#span)); place < this.#runs.length; place++) {
-      const { block, span } = this.#runs[place] as Run
+    for (let index = this.#firstAfter(lowestWithin(query.after, this.#span)); index < this.#runs.length; index++) {
+      const { block, span } = this.#runs[index] as Run
       const lowest = lowestWithin(query.after, span)
       let section = sections[sections.length - 1]
       if (section === undefined || section.span.start !== span.start || section.span.end !== span.end) {
@@ -261,9 +261,9 @@ export class ChangeBuffer implements BlockHolder {
    */
   #firstAfter(revision: number): number {
     const { start, end } = this.#span
-    for (let place = this.#runs.length; place > 0; place--) {
-      const { block, span } = this.#runs[place - 1] as Run
-      if (block.lastRevision <= revision && span.start === start && span.end === end) return place
+    for (let index = this.#runs.length; index > 0; index--) {
+      const { block, span } = this.#runs[index - 1] as Run
+      if (block.lastRevision <= revision && span.start === start && span.end === end) return index
     }
     return 0
   }
@@ -295,7 +295,7 @@ class Section {
   readonly span: KeySpan
   revision: number
   isCut = false
-  readonly #pieces: Uint8Array[] = []
+  readonly #slices: Uint8Array[] = []
   #block: Uint8Array | undefined
   #start = 0
   #end = 0
@@ -310,22 +310,22 @@ class Section {
       this.#end = end
       return
     }
-    this.#finishPiece()
+    this.#finishSlice()
     this.#block = block
     this.#start = start
     this.#end = end
   }
 
   finish(): ChangesSection {
-    this.#finishPiece()
+    this.#finishSlice()
     const { start, end } = this.span
     // Copy, so that the response does not retain the block.
-    const changes = this.#pieces.length === 0 ? NOTHING : Buffer.concat(this.#pieces)
+    const changes = this.#slices.length === 0 ? NOTHING : Buffer.concat(this.#slices)
     return { start, end, revision: this.revision, changes }
   }
 
-  #finishPiece(): void {
-    if (this.#block !== undefined) this.#pieces.push(this.#block.subarray(this.#start, this.#end))
+  #finishSlice(): void {
+    if (this.#block !== undefined) this.#slices.push(this.#block.subarray(this.#start, this.#end))
     this.#block = undefined
   }
 }

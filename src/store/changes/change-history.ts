@@ -88,9 +88,9 @@ export class ChangeHistory {
 
   /** Releases a block that has no holders left. */
   free(block: ChangeBlock): void {
-    const place = this.#blocks.indexOf(block)
-    if (place < 0) return
-    this.#blocks.splice(place, 1)
+    const index = this.#blocks.indexOf(block)
+    if (index < 0) return
+    this.#blocks.splice(index, 1)
     this.#bytes -= block.bytes.length
   }
 

@@ -15,7 +15,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
-import type { Precedence } from '../../protocol/index.ts'
+import type { QueueTicket } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
@@ -116,7 +116,7 @@ export class ContentionManager {
   }
 
   /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */
-  admitRead(replica: Replica, call: Call, key: Key, precedence: Precedence): boolean {
+  admitRead(replica: Replica, call: Call, key: Key, precedence: QueueTicket): boolean {
     return this.#hotKeys.admits(replica, call, key, precedence)
   }
 

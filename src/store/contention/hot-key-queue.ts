@@ -9,7 +9,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
 import { isInvalidated } from '../../machine/index.ts'
-import type { Precedence } from '../../protocol/index.ts'
+import type { QueueTicket } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { closing, notLeader } from '../replica/errors.ts'
@@ -56,7 +56,7 @@ export class HotKeyQueue {
   }
 
   /** Returns true if the read is served now, or queues it. Revision 0 releases the caller's grant. Leader only. */
-  admits(replica: Replica, call: Call, key: Key, { name, revision }: Precedence): boolean {
+  admits(replica: Replica, call: Call, key: Key, { name, revision }: QueueTicket): boolean {
     const nowMs = this.#clock.nowMs()
     const grant = this.#grants.get(key)
     if (revision === 0) {
@@ -66,7 +66,7 @@ export class HotKeyQueue {
     }
     if (this.#isWritten(key, revision) || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
     const isFree = grant === undefined || grant.name === UNASSIGNED || grant.name === name
-    if (!isFree && !this.#hasEnded(key, grant, nowMs)) {
+    if (!isFree && !this.#isGrantOver(key, grant, nowMs)) {
       this.#waiting.push({ replica, call, key })
       return false
     }
@@ -98,16 +98,16 @@ export class HotKeyQueue {
   readonly #sweep = (): void => {
     this.#wake(() => true)
     const nowMs = this.#clock.nowMs()
-    for (const [key, grant] of this.#grants) if (this.#hasEnded(key, grant, nowMs)) this.#grants.delete(key)
+    for (const [key, grant] of this.#grants) if (this.#isGrantOver(key, grant, nowMs)) this.#grants.delete(key)
     const isOver = this.#grants.size === 0 && this.isEmpty
     this.#timer = isOver ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
 
   /** Resubmits the oldest waiter of each key without an active grant, and all that timed out or lost their leader. */
-  #wake(isConcerned: (waiting: Waiting) => boolean): void {
+  #wake(matches: (waiting: Waiting) => boolean): void {
     const nowMs = this.#clock.nowMs()
     this.#take(
-      (waiting) => isConcerned(waiting) && this.#mayWake(waiting, nowMs),
+      (waiting) => matches(waiting) && this.#mayWake(waiting, nowMs),
       ({ replica, call }) => this.#resubmit(replica, call),
     )
   }
@@ -115,12 +115,12 @@ export class HotKeyQueue {
   #mayWake({ replica, call, key }: Waiting, nowMs: number): boolean {
     if (!replica.isLeader || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
     const grant = this.#grants.get(key)
-    if (grant !== undefined && !this.#hasEnded(key, grant, nowMs)) return false
+    if (grant !== undefined && !this.#isGrantOver(key, grant, nowMs)) return false
     this.#grants.set(key, { name: UNASSIGNED, revision: Number.MAX_SAFE_INTEGER, untilMs: nowMs + RETURN_MS })
     return true
   }
 
-  #hasEnded(key: Key, { revision, untilMs }: Grant, nowMs: number): boolean {
+  #isGrantOver(key: Key, { revision, untilMs }: Grant, nowMs: number): boolean {
     return untilMs <= nowMs || this.#isWritten(key, revision)
   }
 

@@ -17,7 +17,7 @@ const WAIT_MS_MAX = 20
 interface Waiting {
   readonly replica: Replica
   readonly call: Call
-  readonly met: LockConflict
+  readonly conflict: LockConflict
   readonly untilMs: number
 }
 
@@ -38,8 +38,8 @@ export class LockWaits {
     return this.#waiting.length === 0
   }
 
-  wait(replica: Replica, call: Call, met: LockConflict): void {
-    this.#waiting.push({ replica, call, met, untilMs: this.#clock.nowMs() + WAIT_MS_MAX })
+  wait(replica: Replica, call: Call, conflict: LockConflict): void {
+    this.#waiting.push({ replica, call, conflict, untilMs: this.#clock.nowMs() + WAIT_MS_MAX })
     this.#timer ??= this.#clock.after(WAIT_MS_MAX, this.#sweep)
   }
 
@@ -47,7 +47,7 @@ export class LockWaits {
   wakeWaiters(replica: Replica): void {
     const { locks } = replica.machine
     this.#take(
-      (waiting) => waiting.replica === replica && locks?.get(waiting.met.holder) === undefined,
+      (waiting) => waiting.replica === replica && locks?.get(waiting.conflict.holder) === undefined,
       ({ call }) => this.#resubmit(replica, call),
     )
   }
@@ -71,8 +71,8 @@ export class LockWaits {
     this.#timer = next && this.#clock.after(next.untilMs - nowMs, this.#sweep)
   }
 
-  readonly #reject = ({ replica, call, met }: Waiting): void => {
-    answerError(call, locked(replica.group, this.#storeId, met))
+  readonly #reject = ({ replica, call, conflict }: Waiting): void => {
+    answerError(call, locked(replica.group, this.#storeId, conflict))
   }
 
   /** Removes waiters before handling them, because `handle` may park them again synchronously. */

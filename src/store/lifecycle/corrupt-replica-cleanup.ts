@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type Shard, type ShardId, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
-import { askStore, type Reply } from '../../protocol/index.ts'
+import { callStore, type Reply } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import { type DataStore, type LogStore, UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
@@ -171,8 +171,8 @@ export class CorruptReplicaCleanup {
   #idOf(group: number): ReplicaId | undefined {
     const onDisk = replicaOnDisk(this.#options, group)
     // Only the tombstone remains if the process crashed at the end of the deletion.
-    const buried = this.#options.table.tombstoneOf(group)?.replica
-    const ids = [onDisk, buried, this.#mapped.get(group)].filter((id) => id !== undefined)
+    const tombstoned = this.#options.table.tombstoneOf(group)?.replica
+    const ids = [onDisk, tombstoned, this.#mapped.get(group)].filter((id) => id !== undefined)
     return ids.length === 0 ? undefined : Math.max(...ids)
   }
 
@@ -187,7 +187,7 @@ export class CorruptReplicaCleanup {
     const target = chooseQueryTarget(this.#round, storeId, leaderOf(group), others)
     if (target === undefined) return
     this.#querying.add(group)
-    askStore(transport, target, { kind: 'read-shard', shard: group }, REQUEST_TIMEOUT_MS, (reply) => {
+    callStore(transport, target, { kind: 'read-shard', shard: group }, REQUEST_TIMEOUT_MS, (reply) => {
       this.#querying.delete(group)
       if (reply !== undefined) this.#onReply(group, id, reply)
     })
@@ -198,10 +198,10 @@ export class CorruptReplicaCleanup {
     const { table, destruction, log, storeId } = this.#options
     if (!table.damaged.has(group) || table.isBeingDeleted(group)) return
     const [shard] = reply.kind === 'shards' ? reply.shards : []
-    const isStill = (member: Shard['replicas'][number]): boolean =>
+    const isSameMember = (member: Shard['replicas'][number]): boolean =>
       member.id === id || (member.store === storeId && this.#isLost(member.id))
-    const isGone = reply.kind === 'merged' || (shard?.id === group && !shard.replicas.some(isStill))
-    if (!isGone) return
+    const isRemoved = reply.kind === 'merged' || (shard?.id === group && !shard.replicas.some(isSameMember))
+    if (!isRemoved) return
     const record = recordOf(this.#options.data, group)
     // If another replica owns or has claimed any of the range, delete none of it; a future owner replaces its whole
     // range anyway. Otherwise delete the data to reclaim space.

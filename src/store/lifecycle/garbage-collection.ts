@@ -1,6 +1,6 @@
 import { isBootstrapped, locate, type Shard, type ShardMap, shardsById } from '../../../shard-map/index.ts'
 import { alignedDelayMs, type Clock, type Timer } from '../../base/index.ts'
-import { askStore, type Reply } from '../../protocol/index.ts'
+import { callStore, type Reply } from '../../protocol/index.ts'
 import { hasAbsorbed, type Replica } from '../replica/replica.ts'
 import { isFullScanRound, type RecentlyActive } from '../turn/recently-active.ts'
 import { type CleanupOptions, CorruptReplicaCleanup, chooseQueryTarget } from './corrupt-replica-cleanup.ts'
@@ -96,7 +96,7 @@ export class GarbageCollection {
     const target = chooseQueryTarget(this.#round, storeId, leaderOf(group), [...stores])
     if (target === undefined) return
     this.#querying.add(group)
-    askStore(transport, target, { kind: 'read-shard', shard: group }, REQUEST_TIMEOUT_MS, (reply) => {
+    callStore(transport, target, { kind: 'read-shard', shard: group }, REQUEST_TIMEOUT_MS, (reply) => {
       this.#querying.delete(group)
       if (reply !== undefined) this.#onReply(replica, reply)
     })

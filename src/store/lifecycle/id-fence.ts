@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import { askStore, type Reply, type Request } from '../../protocol/index.ts'
+import { callStore, type Reply, type Request } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -47,7 +47,7 @@ export class IdFence {
   }
 
   /** Requests a fence from the placement driver if one is needed. Called after each successful heartbeat. */
-  ask(driver: StoreId): void {
+  requestIfNeeded(driver: StoreId): void {
     const { id, damaged, options } = this.#host
     if (this.#isRequesting || !damaged.has(UNKNOWN_GROUP)) return
     this.#isRequesting = true
@@ -55,7 +55,7 @@ export class IdFence {
       this.#host.request(REQUEST, REQUEST_TIMEOUT_MS, (reply) => this.#onReply(reply))
       return
     }
-    askStore(options.transport, driver, REQUEST, REQUEST_TIMEOUT_MS, (reply) => this.#onReply(reply))
+    callStore(options.transport, driver, REQUEST, REQUEST_TIMEOUT_MS, (reply) => this.#onReply(reply))
     options.transport.flush()
   }
 

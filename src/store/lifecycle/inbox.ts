@@ -29,7 +29,7 @@ export interface InboxOptions {
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
   readonly traces: TracedWrites
-  readonly liveness: Pick<StoreLiveness, 'heard' | 'receive'>
+  readonly liveness: Pick<StoreLiveness, 'recordTraffic' | 'receive'>
   readonly receive: (replica: Replica, message: Message) => unknown
   readonly rpc?: RpcRecorder | undefined
 }
@@ -49,7 +49,7 @@ export class Inbox {
       for (const item of items) liveness.receive(from, item)
       return
     }
-    liveness.heard(from)
+    liveness.recordTraffic(from)
     if (lane === 'raft') {
       for (const item of items) this.#onRaftItem(from, item)
       this.#options.rpc?.stamp()
@@ -71,8 +71,8 @@ export class Inbox {
     const { logger, replicas, receive, traces } = this.#options
     if (isTraceNote(item)) {
       const note = decodeTraceNote(item)
-      const noted = note === undefined ? undefined : replicas.get(note.group)
-      if (note !== undefined && noted !== undefined) traces.noted(noted, note)
+      const traced = note === undefined ? undefined : replicas.get(note.group)
+      if (note !== undefined && traced !== undefined) traces.noted(traced, note)
       return
     }
     const decoded = decodeRaftMessage(item)

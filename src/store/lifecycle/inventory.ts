@@ -1,6 +1,6 @@
 import type { ShardId } from '../../../shard-map/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
-import type { GivenUpStore, ReplicaSurvey, StoreSurvey } from '../../protocol/index.ts'
+import type { FencedStore, InventoryEntry, StoreInventory } from '../../protocol/index.ts'
 import type { RecoveryNotes } from '../replica/recovery-notes.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -12,10 +12,10 @@ const REPLICAS_MAX = 10_000
 
 export function inventoryOf(
   store: StoreContext,
-  notes: RecoveryNotes,
+  journal: RecoveryNotes,
   after: ShardId,
   config: ClusterConfig,
-): StoreSurvey {
+): StoreInventory {
   const nowMs = store.options.clock.nowMs()
   const replicas = [...store.replicas.values()]
     .filter(({ group }) => group > after)
@@ -23,21 +23,21 @@ export function inventoryOf(
   return {
     store: store.id,
     info: store.options.info,
-    known: knownStores(store, notes),
-    givenUp: notes.givenUp,
+    known: knownStores(store, journal),
+    givenUp: journal.givenUp,
     replicas: replicas.slice(0, REPLICAS_MAX).map((replica) => inventoryEntry(replica, nowMs)),
     hasMore: replicas.length > REPLICAS_MAX,
     damaged: [...store.damaged].map(([shard, reason]) => ({ shard, reason })),
     mapVersion: store.map.map.version,
     config,
-    reports: notes.reports,
+    reports: journal.reports,
   }
 }
 
-function knownStores({ map, replicas }: StoreContext, notes: RecoveryNotes): GivenUpStore[] {
+function knownStores({ map, replicas }: StoreContext, journal: RecoveryNotes): FencedStore[] {
   const known = new Map<string, string>()
   for (const { shard } of replicas.values()) for (const { store } of shard.replicas) known.set(store, '')
-  for (const { store, incarnation } of notes.known) known.set(store, incarnation)
+  for (const { store, incarnation } of journal.known) known.set(store, incarnation)
   // A store that was decommissioned or has never registered holds no data.
   for (const { id, incarnation, state } of map.map.stores) {
     if (state === 'gone') known.delete(id)
@@ -46,7 +46,7 @@ function knownStores({ map, replicas }: StoreContext, notes: RecoveryNotes): Giv
   return [...known].map(([store, incarnation]) => ({ store, incarnation }))
 }
 
-function inventoryEntry(replica: Replica, nowMs: number): ReplicaSurvey {
+function inventoryEntry(replica: Replica, nowMs: number): InventoryEntry {
   const { raft, shard, id, appliedIndex, machine, leaderStore, leaderlessSinceMs, merging } = replica
   const { term, lastIndex, lastTerm, commitIndex } = raft.status()
   return {

@@ -21,7 +21,7 @@ export interface LifecycleOptions {
   readonly table: ReplicaTable
   readonly fence: Pick<IdFence, 'lossOf'>
   /** Fails the pending work and releases the resources of a replica that has left the store. */
-  readonly gone: (replica: Replica, reason: string) => void
+  readonly onRemoved: (replica: Replica, reason: string) => void
   /** Reports a changed shard descriptor to the placement driver. */
   readonly changed: (replica: Replica) => void
   /** The cluster settings in effect on this store. */
@@ -37,8 +37,8 @@ export class Lifecycle {
   readonly #garbage: GarbageCollection
   readonly #table: ReplicaTable
 
-  constructor(store: StoreContext, { table, fence, gone, changed, settings }: LifecycleOptions) {
-    const common = { ...store.options, storeId: store.id, table, fence, gone, retention: store.loop.retention }
+  constructor(store: StoreContext, { table, fence, onRemoved, changed, settings }: LifecycleOptions) {
+    const common = { ...store.options, storeId: store.id, table, fence, onRemoved, retention: store.loop.retention }
     const wake = (replica: Replica): void => store.loop.wake(replica)
     this.#table = table
     this.quarantine = new Quarantine(common)
@@ -85,7 +85,7 @@ export class Lifecycle {
    * copy of the data, so it is left for `GarbageCollection`, which requires a leader's confirmation.
    */
   leaveIfRemoved(replica: Replica): void {
-    if (this.recovery.isUnderWay && replica.leaderStore === undefined) return
+    if (this.recovery.isInProgress && replica.leaderStore === undefined) return
     if (!replica.isMember) this.destruction.destroy(replica, replica.shard.epoch.membership, 'the group has removed it')
   }
 

@@ -11,7 +11,7 @@ const PAGE_BYTES = 256 * 1024
 const PAGE_ITEMS = 1_000
 /** Each step halves the key space, so long common prefixes need many. The remaining window is scanned at any size. */
 const NARROWINGS_MAX = 200
-const PLACES_MAX = 100_000
+const POSITIONS_MAX = 100_000
 /** Key bytes considered in one bisection step. */
 const DIGITS = 6
 
@@ -65,7 +65,7 @@ async function walk(data: DataStore, range: KeyRange, first: DataKey, part: numb
     if (!page.more || end === undefined) break
     start = `${end}\0`
     // Bound memory in an oversized window by dropping every second candidate.
-    if (sizes.length > PLACES_MAX) sizes = sizes.filter((_, place) => place % 2 === 0)
+    if (sizes.length > POSITIONS_MAX) sizes = sizes.filter((_, index) => index % 2 === 0)
   }
   return (sizes.find(({ before }) => before >= part * total) ?? sizes.at(-1))?.key ?? range.start
 }

@@ -21,7 +21,7 @@ export interface QuarantineOptions {
   /** Persists a detected directory rollback for later starts. */
   readonly onSetBack?: (rollback: DirectoryRollback) => void
   /** Fails all pending work of a replica that has stopped. */
-  readonly gone: (replica: Replica, reason: string) => void
+  readonly onRemoved: (replica: Replica, reason: string) => void
 }
 
 export class Quarantine {
@@ -61,7 +61,7 @@ export class Quarantine {
 
   /** Stops a running replica that has encountered corruption. Its group continues if it still has a quorum. */
   retire(replica: Replica, reason: string): void {
-    const { data, events, table, gone } = this.#options
+    const { data, events, table, onRemoved } = this.#options
     // Several reads may report the same corruption.
     if (!table.retire(replica)) return
     persistCorruption(data, replica)
@@ -69,7 +69,7 @@ export class Quarantine {
     if (replica.isInitialised) data.examine(dataRange(replica.shard))
     events.emit({ type: 'replica_damaged', group: replica.group, data: { reason } })
     table.markDamaged(replica.group, reason)
-    gone(replica, reason)
+    onRemoved(replica, reason)
   }
 
   /** Stops the replicas that overlap the range. Returns false while another replica has a pending claim on it. */

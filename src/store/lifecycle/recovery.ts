@@ -33,21 +33,21 @@ const DONE: Reply = { kind: 'done' }
 export class StoreRecovery {
   readonly #store: StoreContext
   readonly #parts: RecoveryParts
-  readonly #notes: RecoveryNotes
-  #hasBegun = false
+  readonly #journal: RecoveryNotes
+  #hasStarted = false
 
   constructor(store: StoreContext, parts: RecoveryParts) {
     this.#store = store
     this.#parts = parts
-    this.#notes = store.options.recovery ?? new MemoryNotes()
+    this.#journal = store.options.recovery ?? new MemoryNotes()
   }
 
   /**
    * True once this store has taken part in a recovery. A leaderless replica may then apply entries that its group never
    * committed.
    */
-  get isUnderWay(): boolean {
-    return this.#hasBegun || this.#notes.givenUp.length > 0 || this.#notes.reports.length > 0
+  get isInProgress(): boolean {
+    return this.#hasStarted || this.#journal.givenUp.length > 0 || this.#journal.reports.length > 0
   }
 
   handle(call: Call, step: RecoveryStep): void {
@@ -55,14 +55,14 @@ export class StoreRecovery {
       case 'survey':
         call.answer({
           kind: 'survey',
-          survey: inventoryOf(this.#store, this.#notes, step.after, this.#parts.settings()),
+          survey: inventoryOf(this.#store, this.#journal, step.after, this.#parts.settings()),
         })
         return
       case 'give-up':
         this.#fence(call, step)
         return
       case 'note':
-        this.#answer(call, 0, this.#notes.note(step.report))
+        this.#answer(call, 0, this.#journal.note(step.report))
         return
       case 'settle': {
         const replica = this.#replica(call, step)
@@ -92,8 +92,8 @@ export class StoreRecovery {
       answerError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
       return
     }
-    this.#hasBegun = true
-    this.#answer(call, 0, this.#notes.giveUp(stores, atMs))
+    this.#hasStarted = true
+    this.#answer(call, 0, this.#journal.giveUp(stores, atMs))
   }
 
   /** Responds when `work` is durable, or with NOT_READY if the write fails. */
@@ -108,7 +108,7 @@ export class StoreRecovery {
   /** Returns the step's replica, or responds with an error if it cannot take part. */
   #replica(call: Call, { shard, replica: id }: { readonly shard: number; readonly replica: ReplicaId }) {
     const replica = this.#store.replicas.get(shard)
-    if (!this.#hasBegun) answerError(call, invalidChange(shard, 'the lost stores must be fenced on this store first'))
+    if (!this.#hasStarted) answerError(call, invalidChange(shard, 'the lost stores must be fenced on this store first'))
     else if (replica?.id !== id || replica.installing)
       answerError(call, notReady(shard, `replica ${id} of shard ${shard} is not running on store ${this.#store.id}`))
     else return replica
@@ -216,19 +216,19 @@ export class StoreRecovery {
       call.answer(DONE)
       return
     }
-    const obstacle = whyNotFounded(shard, this.#hasBegun) ?? this.#obstacle(table, shard, replica)
-    if (obstacle !== undefined) answerError(call, notReady(shard.id, obstacle))
+    const rejection = bootstrapRejection(shard, this.#hasStarted) ?? this.#findConflict(table, shard, replica)
+    if (rejection !== undefined) answerError(call, notReady(shard.id, rejection))
     else this.#answer(call, shard.id, creation.recreateEmpty(initialRecord(shard, replica, machine)))
   }
 
-  #obstacle(table: ReplicaTable, shard: Shard, replica: ReplicaId): string | undefined {
+  #findConflict(table: ReplicaTable, shard: Shard, replica: ReplicaId): string | undefined {
     if (table.replicas.has(shard.id)) return `shard ${shard.id} has a replica on store ${this.#store.id}`
     return table.findConflict({ group: shard.id, replica, keys: dataRange(shard) })?.reason
   }
 }
 
-function whyNotFounded(shard: Shard, hasBegun: boolean): string | undefined {
-  if (!hasBegun) return 'the lost stores must be fenced on this store first'
+function bootstrapRejection(shard: Shard, hasStarted: boolean): string | undefined {
+  if (!hasStarted) return 'the lost stores must be fenced on this store first'
   return shardProblems(shard)[0]
 }
 

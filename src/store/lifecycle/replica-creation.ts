@@ -39,7 +39,7 @@ export interface CreationOptions {
   readonly fence: Pick<IdFence, 'lossOf'>
   readonly wake: (replica: Replica) => void
   /** Fails the pending work of a replica object that is being replaced. */
-  readonly gone: (replica: Replica, reason: string) => void
+  readonly onRemoved: (replica: Replica, reason: string) => void
   readonly isStopping: () => boolean
   readonly liveness: Pick<StoreLiveness, 'mayHaveFortified' | 'membershipChanged'>
   readonly retention: Pick<ChangeRetention, 'resume'>
@@ -106,8 +106,8 @@ export class ReplicaCreation {
       return
     }
     const { appliedIndex, appliedTerm } = record
-    const termThere = groupLog.term(appliedIndex)
-    if (termThere === 'unavailable' || (termThere !== 'compacted' && termThere !== appliedTerm)) {
+    const logTerm = groupLog.term(appliedIndex)
+    if (logTerm === 'unavailable' || (logTerm !== 'compacted' && logTerm !== appliedTerm)) {
       // The process crashed between installing a snapshot and resetting the log, which is too short or holds a deposed
       // leader's entries. The snapshot is committed, so the log restarts there.
       groupLog.reset(appliedIndex, appliedTerm)
@@ -120,7 +120,7 @@ export class ReplicaCreation {
     }
     const replica = this.#add(group, record)
     // A sole member cannot have fortified another leader, so it can campaign immediately.
-    if (isAlone(record) && groupLog.lastIndex() === appliedIndex) {
+    if (isSoleMember(record) && groupLog.lastIndex() === appliedIndex) {
       replica.raft.narrowFortification(0)
       replica.raft.campaign()
     }
@@ -140,7 +140,7 @@ export class ReplicaCreation {
 
   async #bootstrapFromMap(map: ShardMap): Promise<void> {
     const { storeId, table, fence, events } = this.#options
-    const founded: Shard[] = []
+    const bootstrapped: Shard[] = []
     const records: StateRecord[] = []
     if (this.#options.isStopping()) return
     for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {
@@ -152,15 +152,15 @@ export class ReplicaCreation {
       if (present?.isInitialised === true || present?.installing === true) continue
       // The map may be stale: the replica was already destroyed, or its keys have another owner.
       if (table.findConflict({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
-      founded.push(shard)
+      bootstrapped.push(shard)
       records.push(initialRecord(shard, own.id))
     }
     if (records.length === 0) return
     events.emit({ type: 'replicas_creating', data: { mapVersion: map.version } })
     const replicas = await this.#initialise(records)
-    if (founded.length > UNPACED_SHARDS_MAX) return
+    if (bootstrapped.length > UNPACED_SHARDS_MAX) return
     // The first listed replica campaigns, which spreads leaders and avoids waiting for an election timeout.
-    for (const shard of founded) {
+    for (const shard of bootstrapped) {
       const replica = replicas.get(shard.id)
       if (replica !== undefined && shard.replicas[0]?.store === storeId) this.campaignUntilLed(replica)
     }
@@ -214,8 +214,8 @@ export class ReplicaCreation {
       const claim = table.claim('deletion', shard.id, dataRange(shard))
       await data.destroyGroup(shard.id, dataRange(shard))
       table.release(claim)
-      const begun = (await this.#initialise([record])).get(shard.id)
-      if (begun?.id === replica) this.campaignUntilLed(begun)
+      const initialised = (await this.#initialise([record])).get(shard.id)
+      if (initialised?.id === replica) this.campaignUntilLed(initialised)
     }
     return this.#track(found())
   }
@@ -230,13 +230,13 @@ export class ReplicaCreation {
    * In the opposite order, the replica could lead in a term lower than that of its last entry.
    */
   forceConfiguration(replica: Replica, record: StateRecord, written: () => Promise<void>): Promise<void> {
-    const { data, table, gone, isStopping } = this.#options
+    const { data, table, onRemoved, isStopping } = this.#options
     const { group, id, raft } = replica
     const { log } = replica.log
     const renewed = async (): Promise<void> => {
       const claim = table.claim('arrival', group, dataRange(record.shard))
       table.retire(replica)
-      gone(replica, 'its group is being recovered with a new configuration')
+      onRemoved(replica, 'its group is being recovered with a new configuration')
       log.append([], { term: record.appliedTerm, votedFor: id, commitIndex: raft.commitIndex })
       await written()
       const { appliedIndex, appliedTerm } = record
@@ -268,19 +268,19 @@ export class ReplicaCreation {
       data.setState(shard.id, encodeStateRecord(appliedIndex, appliedTerm, encodeDescriptor(record), machine.save()))
       return { record, claim }
     })
-    const begun = new Map<number, Replica>()
+    const initialised = new Map<number, Replica>()
     try {
       await data.flush()
     } catch {
       // The data store has already reported the failure, and the process is exiting.
-      return begun
+      return initialised
     }
     for (const { record, claim } of arrivals) {
       table.release(claim)
       const replica = this.#begin(record)
-      if (replica !== undefined) begun.set(replica.group, replica)
+      if (replica !== undefined) initialised.set(replica.group, replica)
     }
-    return begun
+    return initialised
   }
 
   /**
@@ -288,7 +288,7 @@ export class ReplicaCreation {
    * meanwhile been initialised here or marked as corrupt.
    */
   #begin(record: StateRecord): Replica | undefined {
-    const { table, isStopping, gone } = this.#options
+    const { table, isStopping, onRemoved } = this.#options
     const { id: group } = record.shard
     const uninitialised = table.replicas.get(group)
     if (table.damaged.has(group)) return undefined
@@ -296,7 +296,7 @@ export class ReplicaCreation {
     if (uninitialised !== undefined) {
       // A message created this replica before the split was applied here. Its hard state, including any vote, is kept.
       table.retire(uninitialised)
-      gone(uninitialised, 'it is being initialised by a split')
+      onRemoved(uninitialised, 'it is being initialised by a split')
       uninitialised.log.log.reset(record.appliedIndex, record.appliedTerm)
     }
     return this.#add(group, record)
@@ -321,7 +321,7 @@ export class ReplicaCreation {
 }
 
 /** Whether the replica is the only member in its applied configuration. */
-function isAlone({ replica, membership }: StateRecord): boolean {
+function isSoleMember({ replica, membership }: StateRecord): boolean {
   const { voters, votersOutgoing, learners, learnersNext } = membership
   return (
     voters.length === 1 && voters[0] === replica && votersOutgoing.length + learners.length + learnersNext.length === 0

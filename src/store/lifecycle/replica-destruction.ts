@@ -21,7 +21,7 @@ export interface DestructionOptions {
   readonly log: LogStore
   readonly table: ReplicaTable
   /** Fails all pending work of a replica that has stopped. */
-  readonly gone: (replica: Replica, reason: string) => void
+  readonly onRemoved: (replica: Replica, reason: string) => void
   /** Schedules a log write. `written` is called once it is durable, and never if the store stops first. */
   readonly writeSoon: (written?: () => void) => void
 }
@@ -62,9 +62,9 @@ export class ReplicaDestruction {
     const { group } = replica
     const range = dataRange(replica.shard)
     this.#options.events.emit({ type: 'replica_removed', group, data: { replica: replica.id, reason } })
-    this.#options.gone(replica, reason)
+    this.#options.onRemoved(replica, reason)
     // The current turn may still be applying this replica's entries.
-    const over = this.#soon().then(() => replica.queue.clear())
+    const over = this.#nextTurn().then(() => replica.queue.clear())
     this.#run(group, range, async () => {
       await over
       await this.#delete(group, range, tombstone)
@@ -176,7 +176,7 @@ export class ReplicaDestruction {
     const tombstone = { replica: replica.id, membership: replica.shard.epoch.membership, mergedInto: into }
     replica.queue.clear()
     table.addTombstone(group, tombstone)
-    this.#options.gone(replica, `it was merged into shard ${into}`)
+    this.#options.onRemoved(replica, `it was merged into shard ${into}`)
     return tombstone
   }
 
@@ -214,7 +214,7 @@ export class ReplicaDestruction {
     this.#options.table.addTombstone(group, tombstone)
   }
 
-  #soon(): Promise<void> {
+  #nextTurn(): Promise<void> {
     return new Promise((resolve) => {
       this.#options.clock.soon(resolve)
     })

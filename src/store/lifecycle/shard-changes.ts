@@ -124,9 +124,9 @@ export class ShardChanges {
       else this.#dispose(replica, child, own?.id ?? 0)
     }
     creation.createChildren(created, isLeader, (child) => {
-      const place = children.findIndex(({ id }) => id === child.group)
-      child.load = loads[place] ?? child.load
-      retention.adopt(child, histories[place])
+      const index = children.findIndex(({ id }) => id === child.group)
+      child.load = loads[index] ?? child.load
+      retention.adopt(child, histories[index])
       Object.assign(child, size)
     })
     events.emit({
@@ -207,8 +207,8 @@ export class ShardChanges {
     const { table, destruction, events } = this.#options
     const neighbour = table.replicas.get(source.id)
     if (neighbour === undefined) {
-      const isGoing = table.isBeingDeleted(source.id) && table.tombstoneOf(source.id) === undefined
-      if (table.isArriving(source.id) || isGoing) return this.#wait(replica)
+      const isDeleting = table.isBeingDeleted(source.id) && table.tombstoneOf(source.id) === undefined
+      if (table.isArriving(source.id) || isDeleting) return this.#wait(replica)
       this.#options.broken(replica, `it must absorb shard ${source.id}, which has no replica on this store`)
       return undefined
     }

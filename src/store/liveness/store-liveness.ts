@@ -1,12 +1,12 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Random, SuspendAwareClock } from '../../base/index.ts'
 import {
+  type DefortificationNotice,
   decodeSupportItem,
-  type Ended,
   encodeSupportItem,
-  type SupportAnswer,
+  type FortifiedGroup,
   type SupportItem,
-  type WatchedGroup,
+  type SupportResponse,
 } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Transport } from '../../transport/index.ts'
@@ -45,7 +45,7 @@ export interface LivenessOptions {
   readonly isStuck: () => boolean
 }
 
-const ASK_EVERY_MS = 200
+const REQUEST_INTERVAL_MS = 200
 /**
  * A lease has gaps unless the request interval, the round trip and the delay of the response fit into its 425 ms. With
  * a peer beyond this round-trip time, a store responds at once and requests twice as often. The duration of a lease
@@ -53,11 +53,11 @@ const ASK_EVERY_MS = 200
  */
 const DISTANT_RTT_MS = 20
 /** A response is piggybacked on the next request if that is due within this time. */
-const ANSWER_WAITS_MS = ASK_EVERY_MS / 2
+const RESPONSE_DELAY_MS = REQUEST_INTERVAL_MS / 2
 /** Minimum interval between scans of all groups for peers. A new group uses heartbeats until the next scan. */
-const PEERS_LAST_MS = 1_000
+const PEERS_TTL_MS = 1_000
 /** The scan interval while groups and memberships are unchanged. */
-const SAME_PEERS_LAST_MS = 100_000
+const UNCHANGED_PEERS_TTL_MS = 100_000
 /** Groups per message, about 60 KB. */
 const GROUPS_MAX = 2_000
 /** Staggers the campaigns of a group's members by the duration of an election. */
@@ -68,25 +68,25 @@ const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
 export class StoreLiveness {
   readonly #options: LivenessOptions
   readonly #table: SupportTable
-  readonly #answers = new Map<StoreId, SupportAnswer>()
+  readonly #answers = new Map<StoreId, SupportResponse>()
   readonly #notices = new DefortificationNotices()
-  readonly #fortifyRequests = new Map<StoreId, WatchedGroup[]>()
+  readonly #fortifyRequests = new Map<StoreId, FortifiedGroup[]>()
   /** By group, the time until which a promise made by an earlier replica or process may still be in force. */
   readonly #bound = new Map<number, number>()
   /** Stores that had no subscriber at the broker and have been silent since. */
-  readonly #gone = new Set<StoreId>()
+  readonly #absent = new Set<StoreId>()
   #restartedUntilMs = Number.NEGATIVE_INFINITY
-  #askedMs = Number.NEGATIVE_INFINITY
+  #requestedMs = Number.NEGATIVE_INFINITY
   /** The time of the last check for expired support. */
   #expiryCheckedMs = Number.POSITIVE_INFINITY
   /** A new de-fortification notice is pending, so the next tick sends a request regardless of the interval. */
-  #hasNews = false
+  #hasNewNotice = false
   /** Stores that share a group with this one. */
   #peers: ReadonlySet<StoreId> = new Set()
   #peersMs = Number.NEGATIVE_INFINITY
   /** The number of groups at the last scan for peers. */
   #groups = 0
-  #askEveryMs = ASK_EVERY_MS
+  #requestIntervalMs = REQUEST_INTERVAL_MS
   #havePeersChanged = false
   #answeredMs = Number.NEGATIVE_INFINITY
 
@@ -133,17 +133,17 @@ export class StoreLiveness {
       if (store !== this.#options.storeId) this.#notify(store, { group: replica.group, replica: replica.id, term })
   }
 
-  #notify(store: StoreId, ended: Ended): void {
-    this.#notices.add(store, ended, this.#options.clock.nowMs())
-    this.#hasNews = true
+  #notify(store: StoreId, notice: DefortificationNotice): void {
+    this.#notices.add(store, notice, this.#options.clock.nowMs())
+    this.#hasNewNotice = true
   }
 
   // Ticks
 
   /** Returns the time until a tick is needed: the next request is due, or support expires. */
   restMs(nowMs: number): number {
-    if (this.#hasNews || this.#bound.size > 0) return 0
-    return Math.max(0, Math.min(this.#askedMs + this.#askEveryMs - nowMs, this.#table.restMs()))
+    if (this.#hasNewNotice || this.#bound.size > 0) return 0
+    return Math.max(0, Math.min(this.#requestedMs + this.#requestIntervalMs - nowMs, this.#table.idleMs()))
   }
 
   /** Runs before the replicas are ticked. */
@@ -152,23 +152,25 @@ export class StoreLiveness {
     this.#expire()
     for (const store of this.#table.takeLapsed()) this.#dropSupportersOn(store)
     this.#expireInherited(nowMs)
-    if ((this.#hasNews || nowMs - this.#askedMs >= this.#askEveryMs) && !this.#options.isStuck()) this.#ask(nowMs)
+    if ((this.#hasNewNotice || nowMs - this.#requestedMs >= this.#requestIntervalMs) && !this.#options.isStuck())
+      this.#sendRequests(nowMs)
   }
 
   /** Asks the broker whether the store is still connected. A dead store gets no grace period, unlike a slow one. */
   async #checkWithBroker(store: StoreId): Promise<void> {
     this.#options.transport.selector?.suspect()
-    if ((await this.#options.transport.isTaken(store)) === false && this.#table.gone(store)) this.#gone.add(store)
+    if ((await this.#options.transport.isTaken(store)) === false && this.#table.markAbsent(store))
+      this.#absent.add(store)
   }
 
   #expire(): void {
     const { clock, tickMs } = this.#options
     const nowMs = clock.nowMs()
     // Even a quiescent store ticks once per request, so a longer gap means that this process stalled.
-    if (nowMs - this.#expiryCheckedMs > ASK_EVERY_MS + 2 * tickMs) this.#table.noteLocalStall()
+    if (nowMs - this.#expiryCheckedMs > REQUEST_INTERVAL_MS + 2 * tickMs) this.#table.onLocalStall()
     this.#expiryCheckedMs = nowMs
     for (const store of this.#table.takeExpired())
-      this.#release(({ pledge }) => pledge?.store === store, this.#gone.has(store) ? 0 : this.#table.graceMs(store))
+      this.#release(({ pledge }) => pledge?.store === store, this.#absent.has(store) ? 0 : this.#table.graceMs(store))
   }
 
   /** Runs before the Raft core receives a vote request from `member`. */
@@ -194,10 +196,10 @@ export class StoreLiveness {
     }
   }
 
-  #release(isConcerned: (replica: Replica) => boolean, patienceMs = 0): void {
-    const laterTicks = Math.ceil(patienceMs / this.#options.tickMs)
+  #release(isAffected: (replica: Replica) => boolean, graceMs = 0): void {
+    const laterTicks = Math.ceil(graceMs / this.#options.tickMs)
     for (const replica of this.#options.replicas.values())
-      if (replica.raft.isFortifying && isConcerned(replica)) this.#releaseOne(replica, laterTicks)
+      if (replica.raft.isFortifying && isAffected(replica)) this.#releaseOne(replica, laterTicks)
   }
 
   #releaseOne(replica: Replica, laterTicks: number): void {
@@ -235,21 +237,21 @@ export class StoreLiveness {
     return this.#answeredMs
   }
 
-  #ask(nowMs: number): void {
-    this.#askedMs = nowMs
-    this.#hasNews = false
+  #sendRequests(nowMs: number): void {
+    this.#requestedMs = nowMs
+    this.#hasNewNotice = false
     const arePeersOld = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
-    if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_LAST_MS : SAME_PEERS_LAST_MS)) this.#findPeers(nowMs)
+    if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_TTL_MS : UNCHANGED_PEERS_TTL_MS)) this.#findPeers(nowMs)
     for (const store of this.#answers.keys()) this.#notices.renewing(store, nowMs)
-    const told = this.#notices.due(nowMs)
-    const asked = told.length === 0 ? this.#peers : new Set([...this.#peers, ...told])
-    if (asked.size === 0) return
-    const ask = this.#table.ask()
-    this.#askEveryMs = ASK_EVERY_MS
-    for (const peer of asked) {
-      if (this.#isDistant(peer)) this.#askEveryMs = ASK_EVERY_MS / 2
-      const ended = told.includes(peer) ? this.#notices.tell(peer, ask.id) : []
-      this.#send(peer, { kind: 'exchange', ask, answer: this.#answers.get(peer), ended })
+    const notified = this.#notices.due(nowMs)
+    const targets = notified.length === 0 ? this.#peers : new Set([...this.#peers, ...notified])
+    if (targets.size === 0) return
+    const request = this.#table.createRequest()
+    this.#requestIntervalMs = REQUEST_INTERVAL_MS
+    for (const peer of targets) {
+      if (this.#isDistant(peer)) this.#requestIntervalMs = REQUEST_INTERVAL_MS / 2
+      const notices = notified.includes(peer) ? this.#notices.noticesFor(peer, request.id) : []
+      this.#send(peer, { kind: 'exchange', request, response: this.#answers.get(peer), notices })
       // Sent every time, because the peer may have restarted.
       this.#send(peer, FRAMES)
       this.#answers.delete(peer)
@@ -276,13 +278,13 @@ export class StoreLiveness {
   }
 
   /** Records other traffic from this store. */
-  heard(store: StoreId): void {
-    this.#gone.delete(store)
-    this.#table.heard(store)
+  recordTraffic(store: StoreId): void {
+    this.#absent.delete(store)
+    this.#table.recordTraffic(store)
   }
 
   receive(from: StoreId, bytes: Uint8Array): void {
-    this.#gone.delete(from)
+    this.#absent.delete(from)
     const item = decodeSupportItem(bytes)
     if (item?.kind === 'watch') this.#onFortifyRequest(from, item.groups)
     else if (item?.kind === 'watching') this.#onFortifyResponse(from, item.series, item.groups)
@@ -290,21 +292,21 @@ export class StoreLiveness {
       if (item.inOneMessage > 1) this.#options.transport.joinFramesTo(from)
     } else if (item?.kind === 'exchange') {
       // Apply notices before renewing support.
-      for (const ended of item.ended) this.#ended(from, ended)
-      if (item.answer !== undefined) this.#answered(from, item.answer)
-      if (item.ask === undefined) return
+      for (const notice of item.notices) this.#onNotice(from, notice)
+      if (item.response !== undefined) this.#answered(from, item.response)
+      if (item.request === undefined) return
       const nowMs = this.#options.clock.nowMs()
-      const answer = this.#table.give(from, item.ask)
-      if (answer === undefined) return
-      this.#answers.set(from, answer)
+      const response = this.#table.grant(from, item.request)
+      if (response === undefined) return
+      this.#answers.set(from, response)
       // Piggyback the response on our own request if that is due soon.
-      if (nowMs - this.#askedMs >= ANSWER_WAITS_MS && !this.#options.isStuck()) this.#ask(nowMs)
+      if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS && !this.#options.isStuck()) this.#sendRequests(nowMs)
       else if (this.#isDistant(from) && !this.#options.isStuck())
-        this.#send(from, { kind: 'exchange', ask: undefined, answer, ended: [] })
+        this.#send(from, { kind: 'exchange', request: undefined, response, notices: [] })
     }
   }
 
-  #answered(from: StoreId, answer: SupportAnswer): void {
+  #answered(from: StoreId, answer: SupportResponse): void {
     const series = this.#table.epochOf(from)
     if (!this.#table.answered(from, answer)) return
     this.#answeredMs = this.#options.clock.nowMs()
@@ -313,7 +315,7 @@ export class StoreLiveness {
     this.#notices.answered(from, answer.id)
   }
 
-  #ended(from: StoreId, { group, replica: other, term }: Ended): void {
+  #onNotice(from: StoreId, { group, replica: other, term }: DefortificationNotice): void {
     const replica = this.#options.replicas.get(group)
     if (replica === undefined) return
     const { pledge } = replica
@@ -338,30 +340,30 @@ export class StoreLiveness {
     const { raft, shard } = replica
     if (!raft.isLeader) return raft.isFortifying
     const { commitIndex, term } = raft
-    let isWatched = true
-    let away: readonly ReplicaId[] = NO_REPLICAS
+    let isFortified = true
+    let unreachable: readonly ReplicaId[] = NO_REPLICAS
     for (const { id, store } of shard.replicas) {
       if (id === replica.id) continue
       if (this.#isUnreachable(store)) {
-        away = [...away, id]
+        unreachable = [...unreachable, id]
         continue
       }
       const watcher = replica.supporters.get(id)
       if (watcher !== undefined && watcher.term === term && watcher.index === commitIndex) continue
-      isWatched = false
+      isFortified = false
       if (!watch || this.#table.epochOf(store) === undefined) continue
       const entry = { group: replica.group, leader: replica.id, member: id, term, index: raft.committedAt(id) }
       const groups = this.#fortifyRequests.get(store)
       if (groups === undefined) this.#fortifyRequests.set(store, [entry])
       else groups.push(entry)
     }
-    return isWatched && raft.canQuiesce(away)
+    return isFortified && raft.canQuiesce(unreachable)
   }
 
   /** An unreachable store does not prevent quiescence. Its return, or a message from its replicas, wakes the groups. */
   #isUnreachable(store: StoreId): boolean {
     return (
-      this.#table.epochOf(store) === undefined && (this.#gone.has(store) || this.#options.transport.isAbsent(store))
+      this.#table.epochOf(store) === undefined && (this.#absent.has(store) || this.#options.transport.isAbsent(store))
     )
   }
 
@@ -374,14 +376,14 @@ export class StoreLiveness {
     this.#fortifyRequests.clear()
   }
 
-  #onFortifyRequest(from: StoreId, groups: readonly WatchedGroup[]): void {
-    const series = this.#table.givenTo(from)
+  #onFortifyRequest(from: StoreId, groups: readonly FortifiedGroup[]): void {
+    const series = this.#table.grantedTo(from)
     if (series === undefined) return
-    const watched = groups.filter((each) => this.#fortify(from, each))
-    if (watched.length > 0) this.#send(from, { kind: 'watching', series, groups: watched })
+    const fortified = groups.filter((each) => this.#fortify(from, each))
+    if (fortified.length > 0) this.#send(from, { kind: 'watching', series, groups: fortified })
   }
 
-  #fortify(from: StoreId, { group, leader, member, term, index }: WatchedGroup): boolean {
+  #fortify(from: StoreId, { group, leader, member, term, index }: FortifiedGroup): boolean {
     const { replicas, wake, contain } = this.#options
     const replica = replicas.get(group)
     if (replica === undefined || replica.id !== member || replica.installing) return false
@@ -396,7 +398,7 @@ export class StoreLiveness {
     return true
   }
 
-  #onFortifyResponse(from: StoreId, series: number, groups: readonly WatchedGroup[]): void {
+  #onFortifyResponse(from: StoreId, series: number, groups: readonly FortifiedGroup[]): void {
     // The support epoch has ended or is not yet known here. The request will be repeated.
     if (this.#table.epochOf(from) !== series) return
     for (const { group, leader, member, term, index } of groups) {

@@ -1,6 +1,6 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import type { Clock, Random, SuspendAwareClock } from '../../base/index.ts'
-import type { SupportAnswer, SupportAsk } from '../../protocol/index.ts'
+import type { SupportRequest, SupportResponse } from '../../protocol/index.ts'
 
 /**
  * The support that this store gives and receives. Support is a timed promise between two processes, renewed several
@@ -35,23 +35,23 @@ const STRETCHED_MS = 700
  * responses.
  */
 const LAPSED_MS = 2 * SUPPORT_MS
-const ASKS_KEPT = 16
+const REQUESTS_RETAINED = 16
 /** The longest interval between requests that counts as punctual. */
-const CALM_PACE_MS = 260
+const PUNCTUAL_PACE_MS = 260
 /** The interval assumed for a store with no history. */
 const UNKNOWN_PACE_MS = 360
 /** Decay per request; the half-life is about 30 seconds. */
 const DECAY = 0.995
 const GRACE_MS_MAX = 1_000
 /** A longer interval earns no more grace and would only take longer to decay. */
-const PACE_MS_MAX = CALM_PACE_MS + GRACE_MS_MAX / 2
+const PACE_MS_MAX = PUNCTUAL_PACE_MS + GRACE_MS_MAX / 2
 /** After this long without a request, ask the broker whether the store's process is gone. */
 const OVERDUE_MS = 320
 
-interface Given {
-  readonly life: number
+interface Granted {
+  readonly instanceId: number
   readonly series: number
-  askedMs: number
+  requestedMs: number
   /** The end of the promise that the requester may rely on. */
   promisedMs: number
   /** Invariant: never before `promisedMs`. */
@@ -63,20 +63,20 @@ interface Given {
   /** Another instance of the store is requesting support, so this instance has stopped or will stop. */
   isReplaced: boolean
   /** Support was extended since the last request, because the local process stalled. */
-  isExcused: boolean
+  isExtendedForStall: boolean
 }
 
 interface Received {
   series: number
   /** The id of the latest request that got a response. */
   id: number
-  askedMs: number
+  requestedMs: number
   /** When heartbeats resume. */
   lapsesMs: number
-  isExcused: boolean
+  isExtendedForStall: boolean
 }
 
-interface Asked {
+interface SentRequest {
   readonly id: number
   readonly ms: number
 }
@@ -84,11 +84,11 @@ interface Asked {
 export class SupportTable {
   readonly #clock: Clock
   readonly #passed: SuspendAwareClock
-  readonly #life: number
+  readonly #instanceId: number
   #series: number
   #lastId = 0
-  #asks: Asked[] = []
-  readonly #given = new Map<StoreId, Given>()
+  #requests: SentRequest[] = []
+  readonly #granted = new Map<StoreId, Granted>()
   /** By store, a decaying maximum of the interval between its requests, in milliseconds. */
   readonly #pace = new Map<StoreId, number>()
   readonly #received = new Map<StoreId, Received>()
@@ -96,26 +96,33 @@ export class SupportTable {
   constructor(clock: Clock, passed: SuspendAwareClock, random: Random) {
     this.#clock = clock
     this.#passed = passed
-    this.#life = anyNumber(random)
+    this.#instanceId = anyNumber(random)
     this.#series = anyNumber(random)
   }
 
   // Support received
 
   /** Creates one request, to be sent to all peers. */
-  ask(): SupportAsk {
+  createRequest(): SupportRequest {
     const id = ++this.#lastId
-    this.#asks.push({ id, ms: this.#passed.nowMs() })
-    if (this.#asks.length > ASKS_KEPT) this.#asks.shift()
-    return { life: this.#life, id, forMs: SUPPORT_MS }
+    this.#requests.push({ id, ms: this.#passed.nowMs() })
+    if (this.#requests.length > REQUESTS_RETAINED) this.#requests.shift()
+    return { instanceId: this.#instanceId, id, forMs: SUPPORT_MS }
   }
 
   /** Records a response. Returns false if it is stale or a duplicate. */
-  answered(store: StoreId, { life, id, series }: SupportAnswer): boolean {
-    const asked = this.#asks.find((each) => each.id === id)
+  answered(store: StoreId, { instanceId, id, series }: SupportResponse): boolean {
+    const request = this.#requests.find((each) => each.id === id)
     const known = this.#received.get(store)
-    if (life !== this.#life || asked === undefined || (known !== undefined && known.id >= id)) return false
-    this.#received.set(store, { series, id, askedMs: asked.ms, lapsesMs: asked.ms + LAPSED_MS, isExcused: false })
+    if (instanceId !== this.#instanceId || request === undefined || (known !== undefined && known.id >= id))
+      return false
+    this.#received.set(store, {
+      series,
+      id,
+      requestedMs: request.ms,
+      lapsesMs: request.ms + LAPSED_MS,
+      isExtendedForStall: false,
+    })
     return true
   }
 
@@ -128,7 +135,7 @@ export class SupportTable {
   isSupportedBy(store: StoreId, series: number): boolean {
     const received = this.#received.get(store)
     if (received === undefined || received.series !== series) return false
-    return this.#passed.nowMs() - received.askedMs < USABLE_MS
+    return this.#passed.nowMs() - received.requestedMs < USABLE_MS
   }
 
   /** Removes and returns the stores whose responses have lapsed. */
@@ -140,47 +147,47 @@ export class SupportTable {
   // Support given
 
   /** Grants or renews support. Returns undefined while another instance of that store may still rely on it. */
-  give(store: StoreId, { life, id, forMs }: SupportAsk): SupportAnswer | undefined {
+  grant(store: StoreId, { instanceId, id, forMs }: SupportRequest): SupportResponse | undefined {
     const nowMs = this.#clock.nowMs()
     // Reject a longer promise, which this release could not honour across a restart.
     if (forMs > SUPPORT_MS) return undefined
     const untilMs = nowMs + forMs
-    const given = this.#given.get(store)
+    const given = this.#granted.get(store)
     if (given === undefined)
-      this.#given.set(store, {
-        life,
+      this.#granted.set(store, {
+        instanceId,
         series: ++this.#series,
-        askedMs: nowMs,
+        requestedMs: nowMs,
         promisedMs: untilMs,
         untilMs,
         silence: 'none',
         isReplaced: false,
-        isExcused: false,
+        isExtendedForStall: false,
       })
-    else if (given.life !== life) {
+    else if (given.instanceId !== instanceId) {
       given.isReplaced = true
       return undefined
     } else {
       const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * DECAY
-      this.#pace.set(store, Math.max(slowestMs, Math.min(PACE_MS_MAX, nowMs - given.askedMs)))
-      given.askedMs = nowMs
+      this.#pace.set(store, Math.max(slowestMs, Math.min(PACE_MS_MAX, nowMs - given.requestedMs)))
+      given.requestedMs = nowMs
       given.promisedMs = untilMs
       given.untilMs = untilMs
       given.silence = 'none'
-      given.isExcused = false
+      given.isExtendedForStall = false
     }
-    return { life, id, series: given?.series ?? this.#series }
+    return { instanceId, id, series: given?.series ?? this.#series }
   }
 
   /**
    * Extends support on any traffic from a store, which is always safe. The extension is bounded, because a store with a
    * stalled disk keeps sending but stops requesting support.
    */
-  heard(store: StoreId): void {
-    const given = this.#given.get(store)
+  recordTraffic(store: StoreId): void {
+    const given = this.#granted.get(store)
     if (given === undefined || given.isReplaced || given.silence === 'gone') return
     const nowMs = this.#clock.nowMs()
-    given.untilMs = Math.max(given.untilMs, Math.min(nowMs + SUPPORT_MS, given.askedMs + STRETCHED_MS))
+    given.untilMs = Math.max(given.untilMs, Math.min(nowMs + SUPPORT_MS, given.requestedMs + STRETCHED_MS))
   }
 
   /**
@@ -188,17 +195,17 @@ export class SupportTable {
    * stalled machine. Each peer gets one extension until it is heard again, so that a store that stalls repeatedly still
    * detects failures. Leases are not extended.
    */
-  noteLocalStall(): void {
+  onLocalStall(): void {
     const untilMs = this.#clock.nowMs() + SUPPORT_MS
-    for (const given of this.#given.values()) {
-      if (given.isExcused || given.isReplaced || given.silence === 'gone') continue
-      given.isExcused = true
+    for (const given of this.#granted.values()) {
+      if (given.isExtendedForStall || given.isReplaced || given.silence === 'gone') continue
+      given.isExtendedForStall = true
       given.untilMs = Math.max(given.untilMs, untilMs)
     }
     const lapsesMs = this.#passed.nowMs() + LAPSED_MS
     for (const received of this.#received.values()) {
-      if (!received.isExcused) received.lapsesMs = lapsesMs
-      received.isExcused = true
+      if (!received.isExtendedForStall) received.lapsesMs = lapsesMs
+      received.isExtendedForStall = true
     }
   }
 
@@ -206,8 +213,8 @@ export class SupportTable {
   takeOverdue(): StoreId[] {
     const nowMs = this.#clock.nowMs()
     const overdue: StoreId[] = []
-    for (const [store, given] of this.#given) {
-      if (given.silence !== 'none' || nowMs - given.askedMs < OVERDUE_MS) continue
+    for (const [store, given] of this.#granted) {
+      if (given.silence !== 'none' || nowMs - given.requestedMs < OVERDUE_MS) continue
       given.silence = 'overdue'
       overdue.push(store)
     }
@@ -219,8 +226,8 @@ export class SupportTable {
    * because the process may only have lost its connection. Returns false if the store has since sent a request or its
    * support has ended.
    */
-  gone(store: StoreId): boolean {
-    const given = this.#given.get(store)
+  markAbsent(store: StoreId): boolean {
+    const given = this.#granted.get(store)
     if (given?.silence !== 'overdue') return false
     given.silence = 'gone'
     given.untilMs = given.promisedMs
@@ -232,30 +239,30 @@ export class SupportTable {
    * only be overloaded, and elections would add to its load.
    */
   graceMs(store: StoreId): number {
-    const lateMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) - CALM_PACE_MS
+    const lateMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) - PUNCTUAL_PACE_MS
     return Math.min(GRACE_MS_MAX, Math.max(0, 2 * lateMs))
   }
 
   /** The current epoch of the support given to a store. */
-  givenTo(store: StoreId): number | undefined {
-    return this.#given.get(store)?.series
+  grantedTo(store: StoreId): number | undefined {
+    return this.#granted.get(store)?.series
   }
 
   /** Milliseconds until `takeOverdue`, `takeExpired` or `takeLapsed` can return a store; 0 if one would now. */
-  restMs(): number {
-    let restMs = Number.POSITIVE_INFINITY
+  idleMs(): number {
+    let idleMs = Number.POSITIVE_INFINITY
     const nowMs = this.#clock.nowMs()
-    for (const { askedMs, untilMs, silence } of this.#given.values())
-      restMs = Math.min(restMs, untilMs - nowMs, silence === 'none' ? askedMs + OVERDUE_MS - nowMs : restMs)
+    for (const { requestedMs, untilMs, silence } of this.#granted.values())
+      idleMs = Math.min(idleMs, untilMs - nowMs, silence === 'none' ? requestedMs + OVERDUE_MS - nowMs : idleMs)
     const passedMs = this.#passed.nowMs()
-    for (const { lapsesMs } of this.#received.values()) restMs = Math.min(restMs, lapsesMs - passedMs)
-    return Math.max(0, restMs)
+    for (const { lapsesMs } of this.#received.values()) idleMs = Math.min(idleMs, lapsesMs - passedMs)
+    return Math.max(0, idleMs)
   }
 
   /** Withdraws expired support and returns the affected stores. */
   takeExpired(): StoreId[] {
     const nowMs = this.#clock.nowMs()
-    return takeFrom(this.#given, ({ untilMs }) => nowMs >= untilMs)
+    return takeFrom(this.#granted, ({ untilMs }) => nowMs >= untilMs)
   }
 }
 

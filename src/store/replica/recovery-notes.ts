@@ -1,25 +1,25 @@
-import type { GivenUpStore } from '../../protocol/index.ts'
+import type { FencedStore } from '../../protocol/index.ts'
 
 /** The port for persistent records of unsafe recoveries. The composition root supplies the file-based adapter. */
 export interface RecoveryNotes {
   /** The incarnations that this store has permanently fenced. */
   readonly givenUp: readonly string[]
   /** The stores known to this one, with their incarnations. */
-  readonly known: readonly GivenUpStore[]
+  readonly known: readonly FencedStore[]
   /** The most recent recovery reports, oldest first. */
   readonly reports: readonly string[]
   /** Fences the stores permanently. Once this resolves, their messages are rejected. */
-  giveUp(stores: readonly GivenUpStore[], atMs: number): Promise<void>
+  giveUp(stores: readonly FencedStore[], atMs: number): Promise<void>
   note(report: string): Promise<void>
 }
 
 /** An in-memory adapter for stores without a persistent identity. */
 export class MemoryNotes implements RecoveryNotes {
   givenUp: readonly string[] = []
-  readonly known: readonly GivenUpStore[] = []
+  readonly known: readonly FencedStore[] = []
   reports: readonly string[] = []
 
-  async giveUp(stores: readonly GivenUpStore[]): Promise<void> {
+  async giveUp(stores: readonly FencedStore[]): Promise<void> {
     this.givenUp = [...this.givenUp, ...stores.map(({ incarnation }) => incarnation)]
   }
 

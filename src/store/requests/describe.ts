@@ -13,9 +13,10 @@ import type { RequestContext } from './request-context.ts'
 
 /** Describes the store and its replicas of `shards`. An empty list selects all shards that it leads. */
 export function describeAll(store: RequestContext, shards: readonly ShardId[]): Reply {
-  const asked = new Set(shards)
-  const replicas = [...store.replicas.values()].filter(({ group }) => asked.size === 0 || asked.has(group))
-  const followed = asked.size === 0 ? [] : replicas.filter(({ isLeader, isInitialised }) => !isLeader && isInitialised)
+  const requested = new Set(shards)
+  const replicas = [...store.replicas.values()].filter(({ group }) => requested.size === 0 || requested.has(group))
+  const followed =
+    requested.size === 0 ? [] : replicas.filter(({ isLeader, isInitialised }) => !isLeader && isInitialised)
   const nowMs = store.options.clock.nowMs()
   return {
     kind: 'describe',

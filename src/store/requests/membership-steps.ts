@@ -54,7 +54,7 @@ export function validateStep(step: MembershipStep, context: StepContext): StepVe
     case 'leave-joint': {
       if (!isJoint(shard)) return { kind: 'done' }
       const own = shard.replicas.find((replica) => replica.store === context.self)
-      if (own?.role === 'outgoing') return handOver(context)
+      if (own?.role === 'outgoing') return transferToSuccessor(context)
       return propose({ transition: 'auto', operations: [], context: EMPTY_BYTES })
     }
     case 'remove-learner': {
@@ -109,8 +109,8 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
     const behind = lastIndex - (seen?.matchIndex ?? 0)
     // A new learner counts as active before its first response, and lags little if the log is short. Only a match index
     // proves that it exists.
-    const isThere = seen !== undefined && seen.matchIndex > 0 && seen.heardLately
-    if (!isThere || seen.state === 'snapshot' || behind > step.lagEntriesMax) {
+    const isReachable = seen !== undefined && seen.matchIndex > 0 && seen.heardLately
+    if (!isReachable || seen.state === 'snapshot' || behind > step.lagEntriesMax) {
       const how =
         seen?.state === 'snapshot'
           ? 'is still receiving its snapshot'
@@ -139,14 +139,14 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
   )
   const silent = stay.filter((member) => member.store !== self && progress.get(member.id)?.heardLately !== true)
   if (2 * silent.length >= stay.length) {
-    const who = silent.map(({ store }) => store).join(', ')
-    return refuse(notReady(id, `the new voters of shard ${id} would have no quorum: no response from ${who}`))
+    const storeList = silent.map(({ store }) => store).join(', ')
+    return refuse(notReady(id, `the new voters of shard ${id} would have no quorum: no response from ${storeList}`))
   }
   return propose({ transition: 'joint-explicit', operations, context: EMPTY_BYTES })
 }
 
 /** Chooses the most up-to-date voter of the new configuration. */
-function handOver({ shard, progress }: StepContext): StepVerdict {
+function transferToSuccessor({ shard, progress }: StepContext): StepVerdict {
   let best: Member | undefined
   for (const member of shard.replicas) {
     if (member.role !== 'voter' && member.role !== 'incoming') continue

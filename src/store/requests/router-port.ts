@@ -20,16 +20,16 @@ export class RouterPort {
    * Returns the shard's leader, or this store if its replica knows none, since it will learn of one before the router
    * does. Returns undefined if there is no local replica.
    */
-  whomToAsk(group: number): StoreId | undefined {
+  leaderTarget(group: number): StoreId | undefined {
     const replica = this.#store.replicas.get(group)
     return replica === undefined ? undefined : (replica.leaderStore ?? this.id)
   }
 
   /** Chooses the store for the first attempt of a linearizable read, which a local follower may serve. */
-  whomToRead(group: number): StoreId | undefined {
+  readTarget(group: number): StoreId | undefined {
     const replica = this.#store.replicas.get(group)
     if (replica?.followerReads.shouldServe(replica, this.#store.options.clock.nowMs()) === true) return this.id
-    return this.whomToAsk(group)
+    return this.leaderTarget(group)
   }
 
   /** Returns the local replica's voucher for a linearizable read that is about to be sent to the leader. */

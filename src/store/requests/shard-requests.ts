@@ -139,8 +139,8 @@ export class ShardRequests {
   #isBehind(replica: Replica, call: Call, epoch: Epoch): boolean {
     const { shard, group } = replica
     if (epoch.membership <= shard.epoch.membership && epoch.range <= shard.epoch.range) return false
-    const asked = epochToText(epoch)
-    answerError(call, notReady(group, `this leader of shard ${group} has not applied epoch ${asked} yet`))
+    const requested = epochToText(epoch)
+    answerError(call, notReady(group, `this leader of shard ${group} has not applied epoch ${requested} yet`))
     return true
   }
 

@@ -25,7 +25,7 @@ const IDLE_MS = 1_000
 const SAMPLES_MIN = 10
 const SAMPLES_MAX = 1_024
 /** Flushes, compactions and installations continue for a while after the last chunk. */
-const AFTERMATH_MS = 3_000
+const COOLDOWN_MS = 3_000
 const BASELINE_WEIGHT = 0.1
 /** Latency that persists at the minimum rate is probably due to a changed workload, so the baseline follows slowly. */
 const THROTTLED_BASELINE_WEIGHT = 0.01
@@ -76,7 +76,9 @@ export class BulkPacer implements CallObserver {
     return this.isIdle ? 0 : Math.max(0, this.#freeMs - this.#clock.nowMs())
   }
 
-  /** Reserves `bytes` after all earlier reservations, and returns the delay in milliseconds before they may be moved. */
+  /**
+   * Reserves `bytes` after all earlier reservations, and returns the delay in milliseconds before they may be moved.
+   */
   reserve(bytes: number): number {
     const delayMs = this.backlogMs
     this.#freeMs = this.#clock.nowMs() + delayMs + (bytes * 1000) / this.#bytesPerSecond
@@ -87,7 +89,7 @@ export class BulkPacer implements CallObserver {
   /** Like `reserve`, for bytes that will arrive as ordinary writes, which must not count as foreground load. */
   reserveIngest(bytes: number): number {
     const delayMs = this.reserve(bytes)
-    this.#ingestUntilMs = this.#freeMs + AFTERMATH_MS
+    this.#ingestUntilMs = this.#freeMs + COOLDOWN_MS
     return delayMs
   }
 
@@ -108,7 +110,7 @@ export class BulkPacer implements CallObserver {
     const p99Ms = sorted[Math.floor(0.99 * sorted.length)] as number
     const rate = this.#bytesPerSecond
     const baselineMs = this.#baselineMs ?? p99Ms
-    if (nowMs > this.#freeMs + AFTERMATH_MS) {
+    if (nowMs > this.#freeMs + COOLDOWN_MS) {
       this.#baselineMs = baselineMs + (p99Ms - baselineMs) * BASELINE_WEIGHT
       this.#bytesPerSecond = BYTES_PER_SECOND_MIN
     } else if (rate === Number.POSITIVE_INFINITY) {

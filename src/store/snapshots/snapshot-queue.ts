@@ -26,16 +26,16 @@ export class SnapshotQueue<Waiter> {
     if (line === undefined) return true
     line.waiting.set(waiter, nowMs)
     if (nowMs < line.pausedUntilMs) return false
-    for (const [first, askedMs] of line.waiting) {
+    for (const [first, requestedMs] of line.waiting) {
       if (first === waiter) return true
-      if (nowMs - askedMs < WAITER_FORGOTTEN_MS) return false
+      if (nowMs - requestedMs < WAITER_FORGOTTEN_MS) return false
       line.waiting.delete(first)
     }
     return true
   }
 
   /** Dequeues a waiter whose transfer starts. If rejected, it rejoins at the back. */
-  begins(store: StoreId, waiter: Waiter): void {
+  dequeue(store: StoreId, waiter: Waiter): void {
     const line = this.#lines.get(store)
     if (line === undefined) return
     line.waiting.delete(waiter)

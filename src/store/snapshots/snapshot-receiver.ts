@@ -164,13 +164,13 @@ export class SnapshotReceiver {
     const conflict = this.#options.table.findConflict({ group, replica: id, keys: dataRange(shard), absorbed })
     if (replica.isRetired || conflict?.kind === 'arrival') return 'the replica is already being initialised'
     if (shard.id !== group) return `it holds shard ${shard.id}`
-    return this.#whyUnreadable(shard, machine) ?? conflict?.reason
+    return this.#unreadableReason(shard, machine) ?? conflict?.reason
   }
 
   /**
    * During a rolling upgrade, the leader's state may be unreadable here. The replica then waits for its own upgrade.
    */
-  #whyUnreadable(shard: Shard, machine: Uint8Array): string | undefined {
+  #unreadableReason(shard: Shard, machine: Uint8Array): string | undefined {
     try {
       this.#options.createMachine(shard, machine)
       return undefined
@@ -199,13 +199,13 @@ export class SnapshotReceiver {
 
   #credit(incoming: Incoming, sequence: number, bytes: number): void {
     const { store, transfer, replica } = incoming
-    const give = (): void => {
+    const grantCredit = (): void => {
       if (this.#incoming.get(replica.group) === incoming)
         this.#reply(store, { kind: 'acknowledged', transfer, sequence })
     }
     const waitMs = this.#options.budget.reserve(bytes)
-    if (waitMs === 0) give()
-    else this.#options.clock.after(waitMs, give)
+    if (waitMs === 0) grantCredit()
+    else this.#options.clock.after(waitMs, grantCredit)
   }
 
   /** Runs `step` after all earlier steps. The first failure aborts the transfer. */
@@ -249,9 +249,9 @@ export class SnapshotReceiver {
       install: async () => {
         // Also clear the replica's old keys outside the snapshot's range, which have no other local owner.
         const covered = hull(dataRange(replica.shard), dataRange(record.shard))
-        const buryDisplaced = await this.#options.displace(replica, covered)
+        const tombstoneDisplaced = await this.#options.displace(replica, covered)
         await sink.install(covered, state)
-        buryDisplaced()
+        tombstoneDisplaced()
       },
       confirm: () => {
         this.failures.succeed()

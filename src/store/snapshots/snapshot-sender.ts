@@ -23,7 +23,8 @@ import { SnapshotQueue } from './snapshot-queue.ts'
 const CHUNKS_UNACKNOWLEDGED_MAX = 16
 /**
  * Under foreground load, a transfer also pauses between chunks. Timer lateness measures the time that requests wait for
- * the event loop before the pacer sees them. The pause grows by a multiple of it, up to a limit that guarantees progress.
+ * the event loop before the pacer sees them. The pause grows by a multiple of it, up to a limit that guarantees
+ * progress.
  */
 const CHUNK_PAUSE_MS = 1
 const CHUNK_PAUSE_MS_MAX = 20
@@ -53,10 +54,10 @@ interface Transfer {
    * Entries after this index are retained during the transfer. The snapshot may be newer, but the core resumes
    * replication here, and would need another snapshot if these entries were compacted.
    */
-  readonly holdIndex: number
+  readonly retainIndex: number
   acknowledged: number
   sent: number
-  ended: boolean
+  isFinished: boolean
   wakeUp: (() => void) | undefined
   timer: Timer | undefined
 }
@@ -101,10 +102,10 @@ export class SnapshotSender {
   }
 
   /** Returns the highest index up to which the replica's running transfers allow log compaction. */
-  holdIndex(replica: Replica): number {
+  retainIndex(replica: Replica): number {
     let index = Number.MAX_SAFE_INTEGER
     for (const transfer of this.#transfers.values()) {
-      if (transfer.replica === replica) index = Math.min(index, transfer.holdIndex)
+      if (transfer.replica === replica) index = Math.min(index, transfer.retainIndex)
     }
     return index
   }
@@ -122,7 +123,7 @@ export class SnapshotSender {
       this.#report(replica, message.to, false)
       return
     }
-    this.#queue.begins(store, replica)
+    this.#queue.dequeue(store, replica)
     const range = dataRange(replica.shard)
     const transfer: Transfer = {
       id: ++this.#lastId,
@@ -131,10 +132,10 @@ export class SnapshotSender {
       store,
       source: this.#data.exportSnapshot(replica.group, range),
       range,
-      holdIndex: message.snapshot.index,
+      retainIndex: message.snapshot.index,
       acknowledged: 0,
       sent: 0,
-      ended: false,
+      isFinished: false,
       wakeUp: undefined,
       timer: undefined,
     }
@@ -156,7 +157,7 @@ export class SnapshotSender {
     if (transfer === undefined || transfer.store !== store) return
     this.#expectProgress(transfer)
     transfer.acknowledged = Math.max(transfer.acknowledged, sequence + 1)
-    if (transfer.ended && transfer.acknowledged > transfer.sent) {
+    if (transfer.isFinished && transfer.acknowledged > transfer.sent) {
       this.failures.succeed()
       this.#end(transfer, undefined)
     } else {
@@ -221,7 +222,7 @@ export class SnapshotSender {
       const bytes = await transfer.source.next()
       if (!this.#transfers.has(transfer.id)) return
       if (bytes === undefined) {
-        transfer.ended = true
+        transfer.isFinished = true
         this.#send(transfer, { kind: 'end', transfer: transfer.id, chunks: transfer.sent })
         return
       }

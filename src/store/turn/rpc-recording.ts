@@ -21,21 +21,21 @@ export function recordSent(
   switch (message.type) {
     case 'AppendEntries': {
       const { length } = message.entries
-      recorder.note(RPC_KIND.AppendEntries, peer, group, term, message.prevLogIndex + length, length, bytes, !isSent)
+      recorder.record(RPC_KIND.AppendEntries, peer, group, term, message.prevLogIndex + length, length, bytes, !isSent)
       return
     }
     case 'Heartbeat':
-      recorder.note(RPC_KIND.Heartbeat, peer, group, term, message.readId, 0, bytes, !isSent)
+      recorder.record(RPC_KIND.Heartbeat, peer, group, term, message.readId, 0, bytes, !isSent)
       return
     case 'RequestVote':
     case 'PreVote':
-      recorder.note(RPC_KIND[message.type], peer, group, term, message.lastLogIndex, 0, bytes, !isSent)
+      recorder.record(RPC_KIND[message.type], peer, group, term, message.lastLogIndex, 0, bytes, !isSent)
       return
     case 'InstallSnapshot':
-      recorder.note(RPC_KIND.InstallSnapshot, peer, group, term, message.snapshot.index, 0, bytes, !isSent)
+      recorder.record(RPC_KIND.InstallSnapshot, peer, group, term, message.snapshot.index, 0, bytes, !isSent)
       return
     case 'TimeoutNow':
-      recorder.note(RPC_KIND.TimeoutNow, peer, group, term, 0, 0, bytes, !isSent)
+      recorder.record(RPC_KIND.TimeoutNow, peer, group, term, 0, 0, bytes, !isSent)
       return
     default:
     // Replies are recorded by their receiver. Requests from followers are not recorded.
@@ -50,14 +50,14 @@ export function recordReceived(recorder: RpcRecorder | undefined, replica: Recor
   const { group } = replica
   switch (message.type) {
     case 'AppendEntriesReply':
-      recorder.note(RPC_KIND.AppendEntriesReply, peer, group, term, message.index, 0, 0, message.rejected)
+      recorder.record(RPC_KIND.AppendEntriesReply, peer, group, term, message.index, 0, 0, message.rejected)
       return
     case 'HeartbeatReply':
-      recorder.note(RPC_KIND.HeartbeatReply, peer, group, term, message.readId, 0, 0, false)
+      recorder.record(RPC_KIND.HeartbeatReply, peer, group, term, message.readId, 0, 0, false)
       return
     case 'RequestVoteReply':
     case 'PreVoteReply':
-      recorder.note(RPC_KIND[message.type], peer, group, term, 0, 0, 0, !message.granted)
+      recorder.record(RPC_KIND[message.type], peer, group, term, 0, 0, 0, !message.granted)
       return
     default:
     // Requests are recorded by their sender.

@@ -14,7 +14,7 @@ import type {
   RpcRecorder,
 } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
-import type { MapCache, Recalled, Reply, Request, StoreInstance } from '../../protocol/index.ts'
+import type { DiagnosticsTopic, MapCache, Reply, Request, StoreInstance } from '../../protocol/index.ts'
 import type { DataStore, DiskLimits, DiskRole, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -52,7 +52,7 @@ export interface StoreOptions {
   /** Returns the known instance of a store, which may be this one. */
   readonly identify?: (store: StoreId) => StoreInstance | undefined
   /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
-  readonly recall?: ((what: Recalled, query: unknown) => Promise<unknown>) | undefined
+  readonly recall?: ((what: DiagnosticsTopic, query: unknown) => Promise<unknown>) | undefined
   /** Persists a detected directory rollback for later starts. */
   readonly onSetBack?: (rollback: DirectoryRollback) => void
   /** Persists fenced stores and recovery reports. */

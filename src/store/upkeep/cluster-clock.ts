@@ -19,13 +19,13 @@ const USED_MS = 10_000
 /** The most that a wall-clock jump can extend a TTL. */
 const SLEPT_MS_MAX = 5_000
 
-interface Word {
+interface TimeSample {
   readonly ms: number
   /** On `SuspendAwareClock`. */
-  readonly askedMs: number
-  readonly heardMs: number
+  readonly requestedMs: number
+  readonly receivedMs: number
   /** On the monotonic clock. */
-  readonly heardAtMs: number
+  readonly receivedAtMs: number
   /** The total suspension time. */
   readonly sleptMs: number
 }
@@ -33,7 +33,7 @@ interface Word {
 export class ClusterClock implements ClusterTime {
   readonly #clock: Clock
   readonly #passed: SuspendAwareClock
-  #word: Word | undefined
+  #sample: TimeSample | undefined
   #usedMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
@@ -43,48 +43,48 @@ export class ClusterClock implements ClusterTime {
 
   low(): number | undefined {
     this.#usedMs = this.#clock.nowMs()
-    const word = this.#word
-    if (word === undefined || this.#passed.nowMs() - word.heardMs >= FRESH_MS) return undefined
-    return this.#low(word)
+    const sample = this.#sample
+    if (sample === undefined || this.#passed.nowMs() - sample.receivedMs >= FRESH_MS) return undefined
+    return this.#low(sample)
   }
 
   high(): number | undefined {
     this.#usedMs = this.#clock.nowMs()
-    const word = this.#word
-    return word === undefined || this.#sleptMs - word.sleptMs >= SLEPT_MS_MAX ? undefined : this.#high(word)
+    const sample = this.#sample
+    return sample === undefined || this.#sleptMs - sample.sleptMs >= SLEPT_MS_MAX ? undefined : this.#high(sample)
   }
 
   get #sleptMs(): number {
     return this.#passed.nowMs() - this.#clock.nowMs()
   }
 
-  #low({ ms, heardAtMs }: Word): number {
-    return Math.floor(ms + (this.#clock.nowMs() - heardAtMs) / CLOCK_RATE_RATIO_MAX)
+  #low({ ms, receivedAtMs }: TimeSample): number {
+    return Math.floor(ms + (this.#clock.nowMs() - receivedAtMs) / CLOCK_RATE_RATIO_MAX)
   }
 
-  #high({ ms, askedMs }: Word): number {
-    return Math.ceil(ms + (this.#passed.nowMs() - askedMs) * CLOCK_RATE_RATIO_MAX)
+  #high({ ms, requestedMs }: TimeSample): number {
+    return Math.ceil(ms + (this.#passed.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
-  /** The timestamp to take before a request and pass to `heard`. */
-  get askedMs(): number {
+  /** The timestamp to take before a request and pass to `observe`. */
+  get requestedMs(): number {
     return this.#passed.nowMs()
   }
 
   /** For a heartbeat. */
   get report(): StoreTime {
-    const word = this.#word
+    const sample = this.#sample
     return {
       isUsed: this.#clock.nowMs() - this.#usedMs < USED_MS,
-      bounds: word && { low: this.#low(word), high: this.#high(word) },
+      bounds: sample && { low: this.#low(sample), high: this.#high(sample) },
     }
   }
 
   /** `ms` is undefined if the driver has not established cluster time. */
-  heard(ms: number | undefined, askedMs: number): void {
-    const heardMs = this.#passed.nowMs()
+  observe(ms: number | undefined, requestedMs: number): void {
+    const receivedMs = this.#passed.nowMs()
     // A delay this long means that the machine was suspended meanwhile.
-    if (ms === undefined || heardMs - askedMs >= SLEPT_MS_MAX) return
-    this.#word = { ms, askedMs, heardMs, heardAtMs: this.#clock.nowMs(), sleptMs: this.#sleptMs }
+    if (ms === undefined || receivedMs - requestedMs >= SLEPT_MS_MAX) return
+    this.#sample = { ms, requestedMs, receivedMs, receivedAtMs: this.#clock.nowMs(), sleptMs: this.#sleptMs }
   }
 }

@@ -2,7 +2,7 @@
  * Measures disk usage once per second and emits events at the thresholds. If usage cannot be measured, as for an
  * in-memory store, the state is `ample`. `DiskReserve` acts on the state. The monitor also runs the `StallDetector`.
  */
-import { alignedDelayMs, type DiskFigures, type DiskState, isShortOfRoom, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Timer } from '../../base/index.ts'
 import {
   type DiskJudgement,
   type DiskLimits,
@@ -26,8 +26,8 @@ export class DiskMonitor {
   /** Called after each successful measurement. */
   readonly #onMeasured: () => void
   readonly #stalls: StallDetector
-  #figures: DiskFigures | undefined
-  #judgement: DiskJudgement = UNKNOWN_DISK
+  #figures: DiskStats | undefined
+  #assessment: DiskJudgement = UNKNOWN_DISK
   #timer: Timer | undefined
   #stopped = false
 
@@ -43,26 +43,26 @@ export class DiskMonitor {
   }
 
   /** The last successful measurement, if any. */
-  get figures(): DiskFigures | undefined {
+  get figures(): DiskStats | undefined {
     return this.#figures
   }
 
   get state(): DiskState {
-    return this.#judgement.state
+    return this.#assessment.state
   }
 
   start(): void {
     this.#stalls.start()
     const { diskSpace, clock } = this.#options
     if (diskSpace === undefined) return
-    const again = (): void => {
+    const reschedule = (): void => {
       if (!this.#stopped) this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), measure)
     }
     const measure = (): void => {
       void diskSpace().then((space) => {
         // A failed measurement keeps the previous state.
         if (space !== undefined && !this.#stopped) this.#take(space)
-        again()
+        reschedule()
       })
     }
     measure()
@@ -76,9 +76,9 @@ export class DiskMonitor {
 
   #take(space: DiskSpace): void {
     const { diskLimits } = this.#options
-    const before = this.#judgement
+    const before = this.#assessment
     const now = judgeDisk(space, diskLimits, before)
-    this.#judgement = now
+    this.#assessment = now
     this.#figures = {
       ...space,
       reserveBytes: Math.round(reserveBytes(diskLimits, space.capacityBytes)),
@@ -89,7 +89,7 @@ export class DiskMonitor {
   }
 
   #emitEvents(
-    { capacityBytes, availableBytes, reserveBytes }: DiskFigures,
+    { capacityBytes, availableBytes, reserveBytes }: DiskStats,
     before: DiskJudgement,
     now: DiskJudgement,
   ): void {
@@ -99,8 +99,8 @@ export class DiskMonitor {
       events.emit({ type: 'disk_filling', data: { markPercent, availableBytes, capacityBytes } })
     }
     const data = { availableBytes, reserveBytes, capacityBytes }
-    const isShort = isShortOfRoom(now.state)
-    if (isShort === isShortOfRoom(before.state)) return
+    const isShort = isBelowReserve(now.state)
+    if (isShort === isBelowReserve(before.state)) return
     events.emit({ type: isShort ? 'disk_reserve_reached' : 'disk_reserve_restored', data })
   }
 }

@@ -12,7 +12,7 @@
  * The restrictions lift automatically when space returns. The placement driver also moves replicas and leaders away.
  */
 import type { StoreId } from '../../../shard-map/index.ts'
-import { type DiskState, isShortOfRoom } from '../../base/index.ts'
+import { type DiskState, isBelowReserve } from '../../base/index.ts'
 import { type ErrorValue, encodeRequest, type Request } from '../../protocol/index.ts'
 import type { ReplicaId } from '../../raft/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -29,9 +29,9 @@ const REQUEST_TIMEOUT_MS = 1_000
 /** Catching up needs temporary space, so it must shrink the replica by at least this much and by at least 10%. */
 const GAIN_BYTES_MIN = 1024 * 1024
 
-interface PeerRoom {
+interface PeerDisk {
   readonly state: DiskState
-  readonly heardMs: number
+  readonly receivedMs: number
   /** Sizes of the peer's replicas of the groups led by this store. */
   readonly bytes: ReadonlyMap<number, number>
 }
@@ -41,7 +41,7 @@ type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state'> }
 export class DiskReserve {
   readonly #store: Host
   /** Contains only peers that are low on space. */
-  readonly #peers = new Map<StoreId, PeerRoom>()
+  readonly #peers = new Map<StoreId, PeerDisk>()
   #announcedMs = Number.NEGATIVE_INFINITY
   #announced: DiskState = 'ample'
 
@@ -52,9 +52,9 @@ export class DiskReserve {
   /** Returns an error if rule 1 rejects the write. Returns immediately while no store is low on space. */
   refusal(replica: Replica, command: Uint8Array): ErrorValue | undefined {
     const { disk } = this.#store
-    if (this.#peers.size === 0 && !isShortOfRoom(disk.state)) return undefined
+    if (this.#peers.size === 0 && !isBelowReserve(disk.state)) return undefined
     if (replica.machine.grows?.(command) === false) return undefined
-    const isShort = (store: StoreId): boolean => isShortOfRoom(this.#stateOf(store))
+    const isShort = (store: StoreId): boolean => isBelowReserve(this.#stateOf(store))
     const short = replica.shard.replicas.filter(({ store }) => isShort(store)).map(({ store }) => store)
     if (short.length === 0) return undefined
     // Only prolonged silence counts, because a new leader has had no responses yet.
@@ -69,8 +69,8 @@ export class DiskReserve {
     const { disk, options } = this.#store
     const { state } = disk
     const nowMs = options.clock.nowMs()
-    const isNews = isShortOfRoom(state) ? state !== this.#announced : isShortOfRoom(this.#announced)
-    if (!isNews && (!isShortOfRoom(state) || nowMs - this.#announcedMs < REPEAT_MS)) return
+    const hasChanged = isBelowReserve(state) ? state !== this.#announced : isBelowReserve(this.#announced)
+    if (!hasChanged && (!isBelowReserve(state) || nowMs - this.#announcedMs < REPEAT_MS)) return
     this.#announced = state
     this.#announcedMs = nowMs
     this.#notifyPeers(state)
@@ -78,8 +78,8 @@ export class DiskReserve {
 
   /** Handles a peer's disk notification. */
   onPeerState(call: Call, { store, state, bytes }: Request & { readonly kind: 'store-room' }): void {
-    if (isShortOfRoom(state)) {
-      this.#peers.set(store, { state, heardMs: this.#store.options.clock.nowMs(), bytes: new Map(bytes) })
+    if (isBelowReserve(state)) {
+      this.#peers.set(store, { state, receivedMs: this.#store.options.clock.nowMs(), bytes: new Map(bytes) })
     } else this.#peers.delete(store)
     this.#updateReplication(store)
     call.answer({ kind: 'done' })
@@ -87,8 +87,8 @@ export class DiskReserve {
 
   /** Expires old notifications. Called several times per second. */
   sweep(nowMs: number): void {
-    for (const [store, { heardMs }] of this.#peers) {
-      if (nowMs - heardMs < FORGET_MS) continue
+    for (const [store, { receivedMs }] of this.#peers) {
+      if (nowMs - receivedMs < FORGET_MS) continue
       this.#peers.delete(store)
       this.#updateReplication(store)
     }
@@ -120,25 +120,26 @@ export class DiskReserve {
 
   /** Applies rules 2 and 3 to the peer's replicas of all groups led here. */
   #updateReplication(store: StoreId): void {
-    const room = this.#peers.get(store)
-    const shrinking = room?.state === 'exhausted' ? this.#mostShrunken(room) : undefined
+    const peerDisk = this.#peers.get(store)
+    const shrinking = peerDisk?.state === 'exhausted' ? this.#mostShrunken(peerDisk) : undefined
     for (const replica of this.#store.replicas.values()) {
       const member = replica.isLeader ? replica.replicaOn(store) : undefined
       if (member === undefined) continue
-      const isHeld = room?.state === 'exhausted' && replica.group !== shrinking && this.#isDispensable(replica, member)
+      const isHeld =
+        peerDisk?.state === 'exhausted' && replica.group !== shrinking && this.#hasQuorumWithout(replica, member)
       replica.raft.withhold(member, isHeld)
       if (!isHeld) this.#store.loop.wake(replica)
     }
   }
 
   /** Returns the group whose catch-up would free the most space on the peer. */
-  #mostShrunken({ bytes }: PeerRoom): number | undefined {
+  #mostShrunken({ bytes }: PeerDisk): number | undefined {
     let best: number | undefined
     let mostFreed = 0
-    for (const [group, there] of bytes) {
+    for (const [group, peerState] of bytes) {
       const replica = this.#store.replicas.get(group)
-      const freed = there - (replica?.bytes ?? there)
-      if (replica?.isLeader !== true || freed < Math.max(GAIN_BYTES_MIN, there / 10) || freed <= mostFreed) continue
+      const freed = peerState - (replica?.bytes ?? peerState)
+      if (replica?.isLeader !== true || freed < Math.max(GAIN_BYTES_MIN, peerState / 10) || freed <= mostFreed) continue
       best = group
       mostFreed = freed
     }
@@ -146,7 +147,7 @@ export class DiskReserve {
   }
 
   /** Whether the other responsive voters with unexhausted disks form a quorum. */
-  #isDispensable(replica: Replica, member: ReplicaId): boolean {
+  #hasQuorumWithout(replica: Replica, member: ReplicaId): boolean {
     const { progress } = replica.raft.status()
     return isQuorum(replica, (store, id) => {
       const answers = id === replica.id || progress.get(id)?.heardLately === true

@@ -34,7 +34,7 @@ const PAUSE_RATIO = 0.35
 const PROPOSAL_TIMEOUT_MS = 1_000
 /** Retry delay after a failed index scan. */
 const FAILED_MS = 10_000
-const EVERYTHING = { start: '', end: undefined }
+const ALL_KEYS = { start: '', end: undefined }
 
 type Entry = readonly [replica: Replica, due: readonly KvDue[]]
 
@@ -138,7 +138,7 @@ export class Expiry {
     const { clock, data, logger } = this.#store.options
     this.#sweptMs = clock.nowMs() + FAILED_MS - INTERVAL_MS
     logger.log('warn', `the expiry index could not be read: ${error.message}`)
-    if (error.code === 'DAMAGED') data.examine(EVERYTHING)
+    if (error.code === 'DAMAGED') data.examine(ALL_KEYS)
   }
 
   /** Reads one round of expired index entries, in expiry order. */
@@ -171,17 +171,17 @@ export class Expiry {
   /** Groups the rows of locally led shards into waves of at most `WAVE_KEYS` keys. */
   #wavesOf(rows: readonly KvDue[]): Entry[][] {
     const waves: Entry[][] = []
-    let room = 0
+    let capacity = 0
     for (const [replica, due] of this.#byLeader(rows)) {
       for (let from = 0; from < due.length; ) {
-        if (room === 0) {
+        if (capacity === 0) {
           waves.push([])
-          room = WAVE_KEYS
+          capacity = WAVE_KEYS
         }
-        const part = due.slice(from, from + room)
+        const part = due.slice(from, from + capacity)
         waves.at(-1)?.push([replica, part])
         from += part.length
-        room -= part.length
+        capacity -= part.length
       }
     }
     return waves
@@ -226,9 +226,9 @@ export class Expiry {
     })
   }
 
-  #pauseAfter(tookMs: number): Promise<void> {
+  #pauseAfter(elapsedMs: number): Promise<void> {
     if (this.#stopped) return Promise.resolve()
-    const ms = Math.max(WAVE_MS_MIN - tookMs, PAUSE_RATIO * tookMs)
+    const ms = Math.max(WAVE_MS_MIN - elapsedMs, PAUSE_RATIO * elapsedMs)
     return new Promise((resolve) => {
       this.#pause = { timer: this.#store.options.clock.after(ms, resolve), end: resolve }
     })

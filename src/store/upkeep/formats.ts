@@ -25,18 +25,18 @@ interface Host {
 
 export class Formats implements FormatsInUse {
   readonly #host: Host
-  readonly #hurry: () => void
+  readonly #expediteHeartbeat: () => void
   /** Requested formats, and when each request expires. */
   readonly #wanted = new Map<number, number>()
   #inUse = FORMAT_FIRST
-  #obstacle: string | undefined
+  #blockedReason: string | undefined
   #isMarking = false
   #isTooOld = false
 
-  /** `hurry` triggers an immediate heartbeat. */
-  constructor(host: Host, hurry: () => void) {
+  /** `expediteHeartbeat` triggers an immediate heartbeat. */
+  constructor(host: Host, expediteHeartbeat: () => void) {
     this.#host = host
-    this.#hurry = hurry
+    this.#expediteHeartbeat = expediteHeartbeat
     host.settings.follow((config) => {
       this.#inUse = formatInUse(config)
     })
@@ -49,21 +49,21 @@ export class Formats implements FormatsInUse {
   whyNotYet(format: number): string | undefined {
     if (format <= this.#inUse) return undefined
     const nowMs = this.#host.options.clock.nowMs()
-    const isNews = (this.#wanted.get(format) ?? Number.NEGATIVE_INFINITY) <= nowMs
+    const isNewRequest = (this.#wanted.get(format) ?? Number.NEGATIVE_INFINITY) <= nowMs
     this.#wanted.set(format, Math.max(nowMs + WANTED_MS, this.#wanted.get(format) ?? 0))
-    if (isNews) {
-      this.#obstacle = undefined
-      this.#hurry()
+    if (isNewRequest) {
+      this.#blockedReason = undefined
+      this.#expediteHeartbeat()
     }
-    return `the cluster cannot do this yet: ${this.#obstacle ?? PREPARING}`
+    return `the cluster cannot do this yet: ${this.#blockedReason ?? PREPARING}`
   }
 
   /** Requests the newest format for a new cluster, which has no earlier release to downgrade to. */
-  wantNewest(): void {
+  requestNewest(): void {
     const { formatRead = FORMAT_READ } = this.#host.options
     if (formatRead <= this.#inUse) return
     this.#wanted.set(formatRead, Number.POSITIVE_INFINITY)
-    this.#hurry()
+    this.#expediteHeartbeat()
   }
 
   /** The format status for the next heartbeat. */
@@ -82,7 +82,7 @@ export class Formats implements FormatsInUse {
   /** Handles the driver's response to the last report. `answer` is undefined if the driver runs an older release. */
   answered(answer: FormatsAnswer | undefined, driver: StoreId): void {
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
-    this.#obstacle = answer === undefined ? isOld : answer.obstacle
+    this.#blockedReason = answer === undefined ? isOld : answer.obstacle
     if (answer !== undefined && answer.mark > this.#host.options.formatMark.format) this.#mark(answer.mark)
   }
 
@@ -99,7 +99,7 @@ export class Formats implements FormatsInUse {
     formatMark.raiseFormat(format).then(
       () => {
         this.#isMarking = false
-        this.#hurry()
+        this.#expediteHeartbeat()
       },
       (error: Error) => {
         // The driver repeats the request in its next response.

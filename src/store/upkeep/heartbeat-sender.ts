@@ -1,6 +1,6 @@
 import { isRegistered, PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
 import { alignedDelayMs, type Timer } from '../../base/index.ts'
-import { askStore, type Reply, type Request, type ShardFigures, type StoreHeartbeat } from '../../protocol/index.ts'
+import { callStore, type Reply, type Request, type ShardStats, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
@@ -27,8 +27,8 @@ interface Host extends StoreContext {
   readonly settings: SettingsCache
   readonly formats: Formats
   readonly time: ClusterClock
-  readonly fence: Pick<IdFence, 'ask'>
-  readonly readiness: Pick<Readiness, 'heard'>
+  readonly fence: Pick<IdFence, 'requestIfNeeded'>
+  readonly readiness: Pick<Readiness, 'recordResponse'>
 }
 
 interface Held {
@@ -40,11 +40,11 @@ export class HeartbeatSender {
   readonly #store: Host
   readonly #changed = new Set<number>()
   /** The shards that the driver believes this store leads, with their last reported statistics. */
-  readonly #reported = new Map<number, ShardFigures>()
+  readonly #reported = new Map<number, ShardStats>()
   #timer: Timer | undefined
   #stopped = false
   #isInFlight = false
-  #isHurried = false
+  #isExpedited = false
   #sequence = 0
   /** Log sync totals at the last heartbeat. */
   #syncs = { sum: 0, count: 0 }
@@ -57,17 +57,17 @@ export class HeartbeatSender {
   #disproved: string | undefined
   /** The store that last acted as placement driver. Tried once if no other leader is known. */
   #announced: string | undefined
-  #nextFounder = 0
-  #heardMs: number
+  #nextInitialMember = 0
+  #lastResponseMs: number
 
   constructor(store: Host) {
     this.#store = store
-    this.#heardMs = store.options.clock.nowMs()
+    this.#lastResponseMs = store.options.clock.nowMs()
   }
 
   /** Milliseconds since the last acknowledged heartbeat, or since construction if there was none. */
   get unansweredMs(): number {
-    return this.#store.options.clock.nowMs() - this.#heardMs
+    return this.#store.options.clock.nowMs() - this.#lastResponseMs
   }
 
   start(): void {
@@ -85,15 +85,15 @@ export class HeartbeatSender {
   }
 
   /** Sends the next heartbeat as soon as possible. */
-  hurry(): void {
-    this.#isHurried = true
+  expedite(): void {
+    this.#isExpedited = true
     if (this.#isInFlight || this.#timer === undefined) return
     this.#timer.cancel()
     this.#arm(0)
   }
 
   /** Records a store that has acted as placement driver. The hint may be stale, so it is used only once. */
-  driverSpoke(store: StoreId): void {
+  recordDriverHint(store: StoreId): void {
     this.#announced = store
   }
 
@@ -105,24 +105,24 @@ export class HeartbeatSender {
   #send(): void {
     const { transport, clock } = this.#store.options
     this.#isInFlight = true
-    this.#isHurried = false
+    this.#isExpedited = false
     const heartbeat = this.#compose()
     const request: Request = { kind: 'store-heartbeat', heartbeat }
-    const { askedMs } = this.#store.time
+    const { requestedMs } = this.#store.time
     const sentChanges = [...this.#changed]
     this.#changed.clear()
     const target = this.#chooseTarget()
     const done = (reply: Reply | undefined): void => {
       if (this.#stopped) return
       this.#isInFlight = false
-      if (reply !== undefined && target !== this.#store.id) this.#store.readiness.heard()
+      if (reply !== undefined && target !== this.#store.id) this.#store.readiness.recordResponse()
       if (reply?.kind === 'store-heartbeat') {
-        this.#heardMs = clock.nowMs()
+        this.#lastResponseMs = clock.nowMs()
         this.#announced = undefined
         if (target === this.#disproved) this.#disproved = undefined
         if (target !== undefined) {
           this.#store.map.learnLeader(PLACEMENT_SHARD, target)
-          this.#store.fence.ask(target)
+          this.#store.fence.requestIfNeeded(target)
         }
         this.#full = reply.answer.resend
         for (const led of heartbeat.led) this.#reported.set(led.shard.id, led)
@@ -131,28 +131,28 @@ export class HeartbeatSender {
         if (config !== undefined) this.#store.settings.learn(config)
         if (snapshotBytesPerSecond !== undefined) this.#store.budgets.limit(snapshotBytesPerSecond)
         this.#store.formats.answered(formats, target ?? this.#store.id)
-        this.#store.time.heard(timeMs, askedMs)
+        this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
       } else {
         for (const group of sentChanges) this.#changed.add(group)
         const error = reply?.kind === 'error' ? reply.error : undefined
-        const isInVain = error === undefined || error.code === 'NOT_LEADER'
-        if (isInVain && target === this.#believed) this.#disproved = target
+        const missedDriver = error === undefined || error.code === 'NOT_LEADER'
+        if (missedDriver && target === this.#presumedDriver) this.#disproved = target
         // Ignore the local replica if it names the disproved leader again.
-        const isNews = target !== this.#store.id || error?.leader !== this.#disproved
-        this.#target = isNews ? error?.leader : undefined
+        const isNewHint = target !== this.#store.id || error?.leader !== this.#disproved
+        this.#target = isNewHint ? error?.leader : undefined
       }
       const isKnown = isRegistered(this.#store.map.map, this.#store.options.info)
       const eager = reply?.kind !== 'store-heartbeat' || this.#full || this.#changed.size > 0 || !isKnown
-      this.#arm(this.#isHurried ? 0 : eager ? EAGER_INTERVAL_MS : alignedDelayMs(clock, INTERVAL_MS))
+      this.#arm(this.#isExpedited ? 0 : eager ? EAGER_INTERVAL_MS : alignedDelayMs(clock, INTERVAL_MS))
     }
     if (target === this.#store.id) {
       this.#store.request(request, REQUEST_TIMEOUT_MS, done)
     } else if (target === undefined) {
       clock.soon(() => done(undefined))
     } else {
-      askStore(transport, target, request, REQUEST_TIMEOUT_MS, (reply) => done(reply))
+      callStore(transport, target, request, REQUEST_TIMEOUT_MS, (reply) => done(reply))
       transport.flush()
     }
   }
@@ -222,7 +222,7 @@ export class HeartbeatSender {
     return count === before.count ? undefined : ((sum - before.sum) * 1000) / (count - before.count)
   }
 
-  get #believed(): string | undefined {
+  get #presumedDriver(): string | undefined {
     return this.#store.replicas.get(PLACEMENT_SHARD)?.leaderStore
   }
 
@@ -232,15 +232,15 @@ export class HeartbeatSender {
    * members, or its initial members if there is no map.
    */
   #chooseTarget(): string | undefined {
-    const believed = this.#believed
-    if (believed !== undefined && believed !== this.#disproved) return believed
+    const presumedDriver = this.#presumedDriver
+    if (presumedDriver !== undefined && presumedDriver !== this.#disproved) return presumedDriver
     if (this.#target !== undefined) return this.#target
     const announced = this.#announced
     this.#announced = undefined
     if (announced !== undefined) return announced
     const { replicas } = this.#store.map.map.placement ?? this.#store.options.placementShard
     const members = replicas.map((replica) => replica.store)
-    return members[this.#nextFounder++ % Math.max(1, members.length)]
+    return members[this.#nextInitialMember++ % Math.max(1, members.length)]
   }
 }
 

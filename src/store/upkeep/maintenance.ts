@@ -149,11 +149,11 @@ export class Maintenance {
 
   #track(flush: Promise<void>): void {
     this.#flushStartedMs = this.#store.options.clock.nowMs()
-    const ended = (): void => {
+    const onDone = (): void => {
       this.#flushing = undefined
     }
-    this.#flushing = flush.then(ended, (error: unknown) => {
-      ended()
+    this.#flushing = flush.then(onDone, (error: unknown) => {
+      onDone()
       // A failed flush has already stopped the store through `onFatal`. Any other error is a bug.
       if (!(error instanceof DataStoreError)) throw error
     })
@@ -186,14 +186,14 @@ export class Maintenance {
     this.#store.loop.stats.flushSeconds.observe(durationMs / 1000)
     events.emit({ type: 'data_flushed', data: { bytes, durationMs: Math.round(durationMs * 1000) / 1000 } })
     for (const replica of this.#store.replicas.values()) {
-      this.#noteFlushed(replica)
+      this.#recordFlushed(replica)
       this.#compact(replica)
       // Resume replicas that stopped applying because the overlay was full, before or during the flush.
       if (!replica.queue.isEmpty) this.#store.loop.wake(replica)
     }
   }
 
-  #noteFlushed(replica: Replica): void {
+  #recordFlushed(replica: Replica): void {
     if (replica.installing) return
     const record = this.#store.options.data.durableState(replica.group)
     // An uninitialised replica may still have its predecessor's tombstone as its stored state.
@@ -213,9 +213,9 @@ export class Maintenance {
     const { log } = replica.log
     const first = log.firstIndex()
     const flushed = replica.log.flushed.index
-    const kept = flushed - first + 1
+    const retained = flushed - first + 1
     const isLarge = log.bytes > LOG_BYTES_ENOUGH
-    if (kept < 2 * compactEntries && !isLarge) return
+    if (retained < 2 * compactEntries && !isLarge) return
     const isTooLarge = log.bytes > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
     const laggardLimit = flushed - LAGGARD_FACTOR * compactEntries
     const wanted = isLarge ? flushed : flushed - compactEntries
@@ -236,7 +236,7 @@ export class Maintenance {
   }
 
   #shorten(replica: Replica, wanted: number): void {
-    const upTo = Math.min(wanted, this.#sender.holdIndex(replica))
+    const upTo = Math.min(wanted, this.#sender.retainIndex(replica))
     if (upTo < replica.log.firstIndex()) return
     try {
       replica.log.compact(upTo)
@@ -277,7 +277,7 @@ export class Maintenance {
       if (this.#stopped) return
       replica.sizedMs = this.#lastEstimateMs
       replica.unsizedBytes = 0
-      const size = await this.#surveySize(replica, itemsMax)
+      const size = await this.#scanSize(replica, itemsMax)
       if (size === undefined) continue
       // A split during the scan has made this result obsolete.
       if (replica.shard.end !== shard.end) continue
@@ -291,7 +291,7 @@ export class Maintenance {
   }
 
   /** Returns undefined if the scan, which may touch rarely read data, finds the replica corrupt. */
-  async #surveySize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
+  async #scanSize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
     try {
       return await this.#store.options.data.surveySize(replica.shard, replica.changedIndex, itemsMax)
     } catch (error) {

@@ -3,9 +3,9 @@
  * crashes or is unreachable, this class finds the old locks in locally led shards and passes them to the local router's
  * lock resolver, which contacts the other shards.
  */
-import { FORMAT_LOCKS, isSideRow, kindOfSideRow, SIDE_ROW_DECISION } from '../../base/index.ts'
+import { FORMAT_LOCKS, isSideRow, METADATA_TXN_RECORD, metadataKindOf } from '../../base/index.ts'
 import { attemptOfRow, decodeTransactionRecord, type KvDue } from '../../machine/index.ts'
-import type { CommittedPart, LockResolver } from '../../protocol/index.ts'
+import type { CommittedParticipant, LockResolver } from '../../protocol/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -21,11 +21,11 @@ const RECHECK_MS = 10_000
 export class OrphanSweeper {
   readonly #store: StoreContext
   /** The local router's lock resolver; undefined until the router exists. */
-  settler: LockResolver | undefined
+  lockResolver: LockResolver | undefined
   /** When each lock holder was first seen in a locally led shard. */
   #since = new Map<string, number>()
   /** Transaction records that are still needed, and when to check each again. */
-  readonly #kept = new Map<string, number>()
+  readonly #retained = new Map<string, number>()
   #sweptMs = Number.NEGATIVE_INFINITY
   #round = 0
   /** Replicas that had locks in the last sweep. They must be revisited even if they are idle. */
@@ -54,7 +54,7 @@ export class OrphanSweeper {
         const name = `${id}${part}/${number}`
         const firstMs = this.#since.get(name) ?? nowMs
         since.set(name, firstMs)
-        if (nowMs - firstMs >= ABANDONED_MS) this.settler?.settle(lock)
+        if (nowMs - firstMs >= ABANDONED_MS) this.lockResolver?.settle(lock)
       }
     }
     this.#since = since
@@ -65,31 +65,31 @@ export class OrphanSweeper {
    * intents, so it is kept until all its participants are resolved, however long that takes.
    */
   async deletable(rows: readonly KvDue[]): Promise<readonly KvDue[]> {
-    const names = rows.flatMap(({ key }) => (isDecision(key) ? [key] : []))
+    const names = rows.flatMap(({ key }) => (isTransactionRecord(key) ? [key] : []))
     if (names.length === 0) return rows
     const nowMs = this.#store.options.clock.nowMs()
-    for (const [name, untilMs] of this.#kept) if (untilMs <= nowMs) this.#kept.delete(name)
-    const asked = names.filter((name) => !this.#kept.has(name))
-    const stored = await this.#store.options.data.getMany(asked)
-    const partsOf = new Map(asked.map((name, i) => [name, committedParts(name, stored[i])]))
+    for (const [name, untilMs] of this.#retained) if (untilMs <= nowMs) this.#retained.delete(name)
+    const candidates = names.filter((name) => !this.#retained.has(name))
+    const stored = await this.#store.options.data.getMany(candidates)
+    const partsOf = new Map(candidates.map((name, i) => [name, committedParticipants(name, stored[i])]))
     const parts = [...partsOf.values()].flat()
-    const finished = parts.length === 0 ? NOTHING : ((await this.settler?.finished(parts)) ?? NOTHING)
+    const finished = parts.length === 0 ? NOTHING : ((await this.lockResolver?.finished(parts)) ?? NOTHING)
     return rows.filter(({ key }) => {
-      if (!isDecision(key)) return true
+      if (!isTransactionRecord(key)) return true
       const isOver = partsOf.get(key)?.every((part) => finished.has(part)) ?? false
-      if (!isOver && !this.#kept.has(key)) this.#kept.set(key, nowMs + RECHECK_MS)
+      if (!isOver && !this.#retained.has(key)) this.#retained.set(key, nowMs + RECHECK_MS)
       return isOver
     })
   }
 }
 
-const NOTHING: ReadonlySet<CommittedPart> = new Set()
+const NOTHING: ReadonlySet<CommittedParticipant> = new Set()
 
-function isDecision(row: string): boolean {
-  return isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_DECISION
+function isTransactionRecord(row: string): boolean {
+  return isSideRow(row) && metadataKindOf(row) === METADATA_TXN_RECORD
 }
 
-function committedParts(row: string, stored: Uint8Array | undefined): readonly CommittedPart[] {
+function committedParticipants(row: string, stored: Uint8Array | undefined): readonly CommittedParticipant[] {
   const decision = stored && decodeTransactionRecord(stored)
   if (decision?.isCommitted !== true) return []
   const { id } = attemptOfRow(row)

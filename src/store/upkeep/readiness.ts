@@ -27,7 +27,7 @@ export interface ReadinessOptions {
   readonly map: () => ShardMap
   readonly replicas: ReadonlyMap<number, Replica>
   /** The initial members of the placement group. */
-  readonly founders: readonly string[]
+  readonly initialMembers: readonly string[]
   /** The reason for each group whose local replica is stopped by corruption or data loss. */
   readonly damaged: ReadonlyMap<number, string>
   readonly stall: () => DiskStall | undefined
@@ -64,8 +64,8 @@ const CHECK_MS_PER_REPLICA = 0.1
 /** Longer than a broker switch, and short enough for clients to leave an isolated store within five seconds. */
 const SILENCE_MS_MAX = 3_000
 /** Peers are probed after this much silence. Store heartbeats normally get a response every second. */
-const ASK_AFTER_MS = 1_250
-const ASKED_AT_ONCE = 3
+const PROBE_AFTER_MS = 1_250
+const PROBES_PER_ROUND = 3
 const ANSWER_TIMEOUT_MS = 2_000
 /** Longer than a reconnect to another broker takes. */
 const DISCONNECTED_MS_MAX = 2_000
@@ -82,13 +82,13 @@ export class Readiness {
   readonly #options: ReadinessOptions
   #timer: Timer | undefined
   /** When another store last responded to a heartbeat or a probe. */
-  #heardMs: number
+  #lastResponseMs: number
   #disconnectedSinceMs: number | undefined
-  #askedMs = Number.NEGATIVE_INFINITY
-  #nextAsked = 0
+  #probedMs = Number.NEGATIVE_INFINITY
+  #nextProbed = 0
   /** Every replica whose shard had a leader has caught up once since the start. */
   #isCaughtUp = false
-  #awaitedLately = 0
+  #recentlyAwaited = 0
   /** The shard map has listed this store at some time since the start. */
   #isRegistered = false
   readonly #caughtUp = new Set<number>()
@@ -97,8 +97,8 @@ export class Readiness {
 
   constructor(options: ReadinessOptions) {
     this.#options = options
-    this.#heardMs = options.clock.nowMs()
-    this.#waitingSinceMs = this.#heardMs
+    this.#lastResponseMs = options.clock.nowMs()
+    this.#waitingSinceMs = this.#lastResponseMs
   }
 
   start(): void {
@@ -110,8 +110,8 @@ export class Readiness {
   }
 
   /** Records any response from another store, including an error. */
-  heard(): void {
-    this.#heardMs = this.#options.clock.nowMs()
+  recordResponse(): void {
+    this.#lastResponseMs = this.#options.clock.nowMs()
   }
 
   /** Returns the reasons why this store is not ready; empty if it is ready. */
@@ -132,7 +132,7 @@ export class Readiness {
       const message = `a write to the ${stall.disk}'s disk has not completed for ${Math.round(stall.durationMs / 1000)} s`
       causes.push({ code: 'disk-stalled', message })
     }
-    const cut = this.#whyCutOff(this.#options.clock.nowMs())
+    const cut = this.#isolationReason(this.#options.clock.nowMs())
     if (cut !== undefined) causes.push({ code: 'isolated', message: cut })
     if (!isBootstrapped(map()))
       causes.push({ code: 'no-map', message: 'no shard map yet: the placement driver has not answered' })
@@ -151,14 +151,14 @@ export class Readiness {
 
   /** Returns a hint for the operator if no other store has a replica of the shard. */
   #hintWithoutPeers(group: number): string {
-    const { storeId, map, founders } = this.#options
+    const { storeId, map, initialMembers } = this.#options
     const { placement, shards } = map()
     const shard = placement?.id === group ? placement : shards.find(({ id }) => id === group)
-    const holders = shard?.replicas.map(({ store }) => store) ?? founders
+    const holders = shard?.replicas.map(({ store }) => store) ?? initialMembers
     if (holders.some((store) => store !== storeId)) return ''
     // Without a shard map, stores that joined after bootstrap are unknown.
-    const who = shard === undefined ? 'unless other stores have joined, none' : 'no other store'
-    return `; ${who} has a copy: export what can still be read, keep the data directory, and import that, or an older export, into a new one`
+    const detail = shard === undefined ? 'unless other stores have joined, none' : 'no other store'
+    return `; ${detail} has a copy: export what can still be read, keep the data directory, and import that, or an older export, into a new one`
   }
 
   #check(): void {
@@ -166,30 +166,30 @@ export class Readiness {
     const nowMs = clock.nowMs()
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
     else this.#disconnectedSinceMs ??= nowMs
-    if (this.#silentMs(nowMs) >= ASK_AFTER_MS && nowMs >= this.#askedMs + CHECK_MS) this.#askOthers(nowMs)
+    if (this.#silentMs(nowMs) >= PROBE_AFTER_MS && nowMs >= this.#probedMs + CHECK_MS) this.#probePeers(nowMs)
     if (!this.#isCaughtUp) this.#catchUp(nowMs)
-    const eagerMs = Math.min(CHECK_MS, EAGER_CHECK_MS + this.#awaitedLately * CHECK_MS_PER_REPLICA)
+    const eagerMs = Math.min(CHECK_MS, EAGER_CHECK_MS + this.#recentlyAwaited * CHECK_MS_PER_REPLICA)
     this.#timer = clock.after(this.#isCaughtUp ? alignedDelayMs(clock, CHECK_MS) : eagerMs, () => this.#check())
   }
 
   #catchUp(nowMs: number): void {
     const { map, replicas, refresh } = this.#options
-    if (!isBootstrapped(map()) || this.#whyCutOff(nowMs) !== undefined) {
+    if (!isBootstrapped(map()) || this.#isolationReason(nowMs) !== undefined) {
       this.#waitingSinceMs = nowMs
       return
     }
     const awaited = this.#awaited()
-    this.#awaitedLately = awaited.length
+    this.#recentlyAwaited = awaited.length
     for (const { id } of awaited) {
       const replica = replicas.get(id)
       if (replica === undefined) continue
       if (Number.isFinite(replica.freshness.asOfMs)) this.#caughtUp.add(id)
       else refresh(replica)
     }
-    const isPatient = nowMs - this.#waitingSinceMs < LEADERLESS_MS_MAX
+    const isInGracePeriod = nowMs - this.#waitingSinceMs < LEADERLESS_MS_MAX
     // A missing replica is created when its leader, if any, contacts this store.
     this.#isCaughtUp = awaited.every(
-      ({ id }) => this.#caughtUp.has(id) || (!isPatient && replicas.get(id)?.leaderStore === undefined),
+      ({ id }) => this.#caughtUp.has(id) || (!isInGracePeriod && replicas.get(id)?.leaderStore === undefined),
     )
   }
 
@@ -227,7 +227,7 @@ export class Readiness {
    * Returns a reason if no store responds and this store leads no group that it can serve. Isolation cannot be
    * distinguished from the failure of all other stores.
    */
-  #whyCutOff(nowMs: number): string | undefined {
+  #isolationReason(nowMs: number): string | undefined {
     const { transport } = this.#options
     if (this.#others().length === 0 || this.#leads()) return undefined
     const disconnectedMs = nowMs - (this.#disconnectedSinceMs ?? nowMs)
@@ -243,7 +243,7 @@ export class Readiness {
    * down.
    */
   #silentMs(nowMs: number): number {
-    return nowMs - Math.max(this.#heardMs, this.#options.supportedMs())
+    return nowMs - Math.max(this.#lastResponseMs, this.#options.supportedMs())
   }
 
   #leads(): boolean {
@@ -259,15 +259,15 @@ export class Readiness {
       .map(({ id }) => id)
   }
 
-  #askOthers(nowMs: number): void {
-    this.#askedMs = nowMs
+  #probePeers(nowMs: number): void {
+    this.#probedMs = nowMs
     const { transport } = this.#options
     const others = this.#others()
     const request = encodeRequest({ kind: 'describe-replica', shard: NO_SHARD })
-    for (let count = Math.min(ASKED_AT_ONCE, others.length); count > 0; count--) {
-      const other = others[this.#nextAsked++ % others.length] as string
+    for (let count = Math.min(PROBES_PER_ROUND, others.length); count > 0; count--) {
+      const other = others[this.#nextProbed++ % others.length] as string
       transport.request(other, request, ANSWER_TIMEOUT_MS, (answer) => {
-        if (typeof answer !== 'string') this.heard()
+        if (typeof answer !== 'string') this.recordResponse()
       })
     }
     transport.flush()

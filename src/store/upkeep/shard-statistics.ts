@@ -1,4 +1,4 @@
-import type { ShardFigures } from '../../protocol/index.ts'
+import type { ShardStats } from '../../protocol/index.ts'
 import { SAMPLES_MIN } from '../replica/key-sampler.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -8,7 +8,7 @@ import type { Replica } from '../replica/replica.ts'
 const SAMPLED_SHARDS_MAX = 16
 const SAMPLE_BYTES_MAX = 64 * 1024
 
-export function statisticsOf(replica: Replica): ShardFigures {
+export function statisticsOf(replica: Replica): ShardStats {
   const { bytes, keys, load, members, merging } = replica
   const { silent, behind } = members
   return {
@@ -25,11 +25,11 @@ export function statisticsOf(replica: Replica): ShardFigures {
 }
 
 /** Returns statistics with key samples for the busiest replicas, within a total size limit. */
-export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardFigures> {
+export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardStats> {
   const ops = ({ load: { rates } }: Replica): number => rates.readsPerSecond + rates.writesPerSecond
   const busiest = replicas.filter(({ load }) => (load.sampler?.size ?? 0) >= SAMPLES_MIN)
   busiest.sort((a, b) => ops(b) - ops(a) || a.group - b.group)
-  const figures = new Map<number, ShardFigures>()
+  const figures = new Map<number, ShardStats>()
   let bytes = 0
   for (const replica of busiest.slice(0, SAMPLED_SHARDS_MAX)) {
     const { load, group } = replica
@@ -43,7 +43,7 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardFi
 }
 
 /** An allocation-free check that an idle shard has nothing to report, which is the common case on a large store. */
-export function isUnchanged({ bytes, keys, isSized, load, members, merging }: Replica, known: ShardFigures): boolean {
+export function isUnchanged({ bytes, keys, isSized, load, members, merging }: Replica, known: ShardStats): boolean {
   return (
     load.isIdle &&
     known.isTentative === !isSized &&
@@ -57,7 +57,7 @@ export function isUnchanged({ bytes, keys, isSized, load, members, merging }: Re
 }
 
 /** Whether the statistics differ enough from the last report to affect scheduling. */
-export function isSignificant(figures: ShardFigures, known: ShardFigures): boolean {
+export function isSignificant(figures: ShardStats, known: ShardStats): boolean {
   const { bytes, keys, load, silent, behind, samples } = figures
   return (
     // Samples age quickly, and reported ones must be cleared when the shard is no longer busy.

@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import { askStore, type Request } from '../../protocol/index.ts'
+import { callStore, type Request } from '../../protocol/index.ts'
 import { type Message, NO_REPLICA } from '../../raft/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { closing } from '../replica/errors.ts'
@@ -12,8 +12,8 @@ import type { StoreContext } from '../turn/store-context.ts'
  * cluster stops. Draining is time-limited: a leader without a successor stops anyway. A store with a hung disk uses
  * the same announcement.
  */
-const HAND_OVER_MS = 3_000
-const HAND_OVER_POLL_MS = 50
+const DRAIN_MS = 3_000
+const DRAIN_POLL_MS = 50
 /** A live store responds in about a millisecond, and a dead one never does. */
 const ANNOUNCE_TIMEOUT_MS = 100
 /** Validity of an announcement; longer than a shutdown takes. A store that restarts sooner revokes it. */
@@ -42,7 +42,7 @@ export class Shutdown {
   /** Handles a peer's announcement or revocation. Responds with `DRAINING` if this store is stopping too. */
   onAnnouncement(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
     if (isBack) this.#leaving.delete(store)
-    else this.#note(store)
+    else this.#markLeaving(store)
     if (this.#isLeaving) answerError(call, closing('none'))
     else call.answer({ kind: 'done' })
   }
@@ -61,16 +61,16 @@ export class Shutdown {
     for (const replica of this.#store.replicas.values()) if (replica.isLeader) this.transferLeadership(replica)
   }
 
-  async handOver(): Promise<void> {
+  async drainLeaders(): Promise<void> {
     const { clock } = this.#store.options
     this.#isLeaving = true
     await this.#announce(false)
-    const deadlineMs = clock.nowMs() + HAND_OVER_MS
+    const deadlineMs = clock.nowMs() + DRAIN_MS
     const waiting = new Set([...this.#store.replicas.values()].filter((replica) => replica.isLeader))
     for (const replica of waiting) if (!this.transferLeadership(replica)) waiting.delete(replica)
     while (waiting.size > 0 && clock.nowMs() < deadlineMs) {
       await new Promise<void>((resolve) => {
-        clock.after(HAND_OVER_POLL_MS, resolve)
+        clock.after(DRAIN_POLL_MS, resolve)
       })
       for (const replica of waiting) {
         // The core aborts a transfer after an election timeout. Retry with the replica that is now most up to date.
@@ -95,9 +95,9 @@ export class Shutdown {
       let open = peers.size
       clock.after(ANNOUNCE_TIMEOUT_MS, resolve)
       for (const peer of peers) {
-        askStore(transport, peer, request, ANNOUNCE_TIMEOUT_MS, (reply) => {
+        callStore(transport, peer, request, ANNOUNCE_TIMEOUT_MS, (reply) => {
           // Releases that do not know this request reject it with a different code.
-          if (reply?.kind === 'error' && reply.error.code === 'DRAINING') this.#note(peer)
+          if (reply?.kind === 'error' && reply.error.code === 'DRAINING') this.#markLeaving(peer)
           if (--open === 0) resolve()
         })
       }
@@ -105,7 +105,7 @@ export class Shutdown {
     })
   }
 
-  #note(store: StoreId): void {
+  #markLeaving(store: StoreId): void {
     this.#leaving.set(store, this.#store.options.clock.nowMs() + LEAVING_MS)
   }
 

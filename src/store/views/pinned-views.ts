@@ -1,5 +1,5 @@
 import type { Clock, ClusterTime, DiskState, MemoryBudget, Random } from '../../base/index.ts'
-import { EMPTY_BYTES, extended, isShortOfRoom, LIMITS } from '../../base/index.ts'
+import { EMPTY_BYTES, extended, isBelowReserve, LIMITS } from '../../base/index.ts'
 import {
   type Item,
   type KeySpan,
@@ -47,7 +47,7 @@ const TURN_MS = 50
 /** Gaps are left for this long after a transaction was rejected, so that the gaps of all stores coincide. */
 const TURNS_AFTER_MS = 1_000
 /** The number of release reasons kept for late readers. */
-const REASONS_KEPT = 32
+const REASONS_MAX = 32
 
 interface View {
   readonly id: number
@@ -61,7 +61,7 @@ interface View {
   /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
   readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
-  rest: SharedBarrier | undefined
+  barrier: SharedBarrier | undefined
   isSound: boolean
   usedMs: number
 }
@@ -83,10 +83,10 @@ export class PinnedViews {
   readonly #options: ViewsOptions
   readonly #views = new Map<number, View>()
   /** The barriers of pending pins and drains. */
-  readonly #rests = new Set<SharedBarrier>()
+  readonly #barriers = new Set<SharedBarrier>()
   readonly #reasons = new Map<number, string>()
   /** When a barrier was last lifted. */
-  #restedMs = 0
+  #barrierLiftedMs = 0
   /** When a barrier last rejected a transaction. */
   #refusedMs = Number.NEGATIVE_INFINITY
   #isClosed = false
@@ -107,7 +107,7 @@ export class PinnedViews {
       .map(({ spans, takenMs, usedMs }) => ({ spans, ageMs: nowMs - takenMs, idleMs: nowMs - usedMs }))
   }
 
-  get #isCrowded(): boolean {
+  get #isOverBudget(): boolean {
     return this.#views.size >= UNCHARGED_VIEWS
   }
 
@@ -125,7 +125,7 @@ export class PinnedViews {
       if (hasNone) call.answer({ kind: 'done' })
       else this.#afterTransactions(call, replicas)
     }
-    if (data.overlayBytes < (this.#isCrowded ? CHARGED_BYTES_ENOUGH : MEMORY_BYTES_ENOUGH)) {
+    if (data.overlayBytes < (this.#isOverBudget ? CHARGED_BYTES_ENOUGH : MEMORY_BYTES_ENOUGH)) {
       waitForTransactions()
       return
     }
@@ -144,17 +144,17 @@ export class PinnedViews {
     const begin = (): void => {
       if (this.#isClosed) answerError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
       // Keep blocking new transactions briefly, normally until the pin arrives.
-      else this.#rest(call, replicas, DRAIN_MS, true, () => call.answer({ kind: 'done' }))
+      else this.#setBarrier(call, replicas, DRAIN_MS, true, () => call.answer({ kind: 'done' }))
     }
     const nowMs = clock.nowMs()
-    const turnMs = this.#restedMs + TURN_MS - nowMs
+    const turnMs = this.#barrierLiftedMs + TURN_MS - nowMs
     if (turnMs > 0 && nowMs - this.#refusedMs < TURNS_AFTER_MS) clock.after(turnMs, begin)
     else begin()
   }
 
   /** Each replica must lead a serving shard. */
   pin(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
-    const pinning = [...this.#rests].filter((rest) => !rest.isDraining).length
+    const pinning = [...this.#barriers].filter((barrier) => !barrier.isDraining).length
     if (this.#views.size + pinning >= LIMITS.pinnedViewsMax + (request.isBackup ? LIMITS.backupViewsReserved : 0)) {
       const { id } = this.#options.store
       answerError(call, overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`))
@@ -168,16 +168,16 @@ export class PinnedViews {
       return
     }
     if (request.restMs === 0) {
-      this.#pinAtOnce(call, replicas, request)
+      this.#pinWithoutBarrier(call, replicas, request)
       return
     }
     if (isBarrierTooOld(replicas, this.#options.clock.nowMs())) {
       answerError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
-    this.#rest(call, replicas, request.restMs, false, (rest) => {
+    this.#setBarrier(call, replicas, request.restMs, false, (barrier) => {
       this.#endDrains()
-      const view = this.#take(replicas, request, rest)
+      const view = this.#take(replicas, request, barrier)
       call.answer(pinnedReply(view))
     })
   }
@@ -186,13 +186,13 @@ export class PinnedViews {
    * Pins without a barrier, because this store leads the whole range. Leadership is confirmed afterwards, which proves
    * that no other leader had accepted writes.
    */
-  #pinAtOnce(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
+  #pinWithoutBarrier(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
       answerError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
       return
     }
-    if (this.#isCrowded && this.#options.data.overlayBytes >= CHARGED_BYTES_ENOUGH) {
+    if (this.#isOverBudget && this.#options.data.overlayBytes >= CHARGED_BYTES_ENOUGH) {
       // The router's next attempt starts with `drain`, which flushes.
       answerError(call, notReady(replicas[0]?.group ?? 0, 'the store must flush before it takes another snapshot'))
       return
@@ -205,50 +205,52 @@ export class PinnedViews {
   }
 
   /** Sets a barrier. Either `settled` or the timeout responds to the call. */
-  #rest(
+  #setBarrier(
     call: Call,
     replicas: readonly Replica[],
     restMs: number,
     isDraining: boolean,
-    settled: (rest: SharedBarrier) => void,
+    settled: (barrier: SharedBarrier) => void,
   ): void {
     const { clock, store } = this.#options
-    const rest: SharedBarrier = new SharedBarrier({
+    const shared: SharedBarrier = new SharedBarrier({
       replicas,
       clock,
       wake: (replica) => store.loop.wake(replica),
       restMs,
       isDraining,
       settled: () => {
-        if (!isDraining) this.#rests.delete(rest)
-        settled(rest)
+        if (!isDraining) this.#barriers.delete(shared)
+        settled(shared)
       },
-      ended: (hasRefused) => {
-        this.#restedMs = clock.nowMs()
-        if (hasRefused) this.#refusedMs = this.#restedMs
+      onLifted: (hasRefused) => {
+        this.#barrierLiftedMs = clock.nowMs()
+        if (hasRefused) this.#refusedMs = this.#barrierLiftedMs
       },
       over: (unsettled) => {
-        if (!this.#rests.delete(rest) || unsettled === undefined) return
-        const what = isDraining ? 'has unfinished transactions' : 'did not reach the write barrier: its writes are slow'
-        answerError(call, notReady(unsettled.group, `shard ${unsettled.group} ${what}`))
+        if (!this.#barriers.delete(shared) || unsettled === undefined) return
+        const description = isDraining
+          ? 'has unfinished transactions'
+          : 'did not reach the write barrier: its writes are slow'
+        answerError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
       },
     })
-    this.#rests.add(rest)
+    this.#barriers.add(shared)
   }
 
   /** Ends completed drains. A concurrent snapshot that relied on one at worst waits for a transaction. */
   #endDrains(): void {
-    for (const rest of this.#rests) {
-      if (!rest.isDraining || !rest.isSettled) continue
-      rest.end()
-      this.#rests.delete(rest)
+    for (const barrier of this.#barriers) {
+      if (!barrier.isDraining || !barrier.isSettled) continue
+      barrier.end()
+      this.#barriers.delete(barrier)
     }
   }
 
   #take(
     replicas: readonly Replica[],
     { start, end }: { readonly start: DataKey; readonly end: DataKey | undefined },
-    rest: SharedBarrier | undefined,
+    barrier: SharedBarrier | undefined,
   ): View {
     const { clock, time, random, data } = this.#options
     const nowMs = clock.nowMs()
@@ -262,7 +264,7 @@ export class PinnedViews {
       takenMs: nowMs,
       overlayBytes: data.overlayBytes,
       clusterMs: time.high() ?? Math.max(...replicas.map(({ machine }) => machine.clockMs ?? 0)),
-      rest,
+      barrier,
       isSound: false,
       usedMs: nowMs,
     }
@@ -273,13 +275,13 @@ export class PinnedViews {
   handle(call: Call, request: Exclude<ViewRequest, { readonly kind: 'drain' | 'pin' }>): void {
     const view = this.#views.get(request.view)
     if (request.kind === 'view' && request.step === 'close') {
-      if (view !== undefined) this.#giveUp(view, 'its reader has closed it')
+      if (view !== undefined) this.#forceRelease(view, 'its reader has closed it')
       call.answer({ kind: 'done' })
       return
     }
     if (view === undefined) {
-      const why = this.#reasons.get(request.view) ?? 'it was restarted, or released the snapshot long ago'
-      answerError(call, snapshotLost(this.#options.store.id, why))
+      const reason = this.#reasons.get(request.view) ?? 'it was restarted, or released the snapshot long ago'
+      answerError(call, snapshotLost(this.#options.store.id, reason))
       return
     }
     view.usedMs = this.#options.clock.nowMs()
@@ -307,8 +309,8 @@ export class PinnedViews {
   #release(call: Call, view: View): void {
     const { marks } = view
     const changed = marks.find((mark) => !isUnchanged(mark))
-    view.rest?.end()
-    view.rest = undefined
+    view.barrier?.end()
+    view.barrier = undefined
     if (changed !== undefined) {
       this.#refuse(call, view, changed)
       return
@@ -320,7 +322,7 @@ export class PinnedViews {
   }
 
   #refuse(call: Call, view: View, { replica: { group } }: Mark): void {
-    this.#giveUp(view, 'one of its shards changed during its creation')
+    this.#forceRelease(view, 'one of its shards changed during its creation')
     answerError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
@@ -358,7 +360,7 @@ export class PinnedViews {
         const { store, data } = this.#options
         // The data store determines which replicas own these records now.
         if (error.code === 'DAMAGED') for (const span of view.spans) data.examine(span)
-        this.#giveUp(view, error.message)
+        this.#forceRelease(view, error.message)
         answerError(call, snapshotLost(store.id, error.message))
       },
     )
@@ -367,31 +369,31 @@ export class PinnedViews {
   /** Called several times a second. */
   sweep(nowMs: number): void {
     if (this.#views.size === 0) return
-    const isShort = isShortOfRoom(this.#options.diskState())
+    const isShort = isBelowReserve(this.#options.diskState())
     for (const view of this.#views.values()) {
       const idleMs = nowMs - view.usedMs
-      if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#giveUp(view, 'its creation was not completed')
-      else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#giveUp(view, 'it was not read for a minute')
-      else if (nowMs - view.takenMs > LIMITS.pinnedViewAgeMsMax) this.#giveUp(view, 'it was a day old')
-      else if (isShort) this.#giveUp(view, 'its disk is nearly full, and the snapshot keeps what is overwritten')
+      if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#forceRelease(view, 'its creation was not completed')
+      else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#forceRelease(view, 'it was not read for a minute')
+      else if (nowMs - view.takenMs > LIMITS.pinnedViewAgeMsMax) this.#forceRelease(view, 'it was a day old')
+      else if (isShort) this.#forceRelease(view, 'its disk is nearly full, and the snapshot keeps what is overwritten')
     }
   }
 
-  #giveUp(view: View, why: string): void {
+  #forceRelease(view: View, reason: string): void {
     if (!this.#views.delete(view.id)) return
-    view.rest?.end()
+    view.barrier?.end()
     // The data store reports a failure on the next read or write.
     view.data.close().catch(() => {})
-    this.#reasons.set(view.id, why)
+    this.#reasons.set(view.id, reason)
     const [oldest] = this.#reasons.keys()
-    if (this.#reasons.size > REASONS_KEPT && oldest !== undefined) this.#reasons.delete(oldest)
+    if (this.#reasons.size > REASONS_MAX && oldest !== undefined) this.#reasons.delete(oldest)
   }
 
   /** Releases all barriers and views at shutdown. */
   close(): void {
     this.#isClosed = true
-    for (const rest of this.#rests) rest.end()
-    for (const view of this.#views.values()) this.#giveUp(view, 'the store was stopped')
+    for (const barrier of this.#barriers) barrier.end()
+    for (const view of this.#views.values()) this.#forceRelease(view, 'the store was stopped')
   }
 }
 

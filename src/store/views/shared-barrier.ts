@@ -7,7 +7,7 @@ import { type BarrierHolder, hasOpenTransactions, WriteBarrier } from '../replic
  * and have no open transaction. It is lifted by `end` or by a timeout.
  */
 
-export interface RestOptions {
+export interface BarrierOptions {
   readonly replicas: readonly Replica[]
   readonly clock: Clock
   readonly wake: (replica: Replica) => void
@@ -16,7 +16,7 @@ export interface RestOptions {
   readonly isDraining: boolean
   readonly settled: () => void
   /** Called when the barrier is lifted. `hasRefused` means that it rejected a transaction. */
-  readonly ended: (hasRefused: boolean) => void
+  readonly onLifted: (hasRefused: boolean) => void
   /** Called on timeout, with a replica that did not settle, if any. */
   readonly over: (unsettled: Replica | undefined) => void
 }
@@ -26,13 +26,13 @@ const JOINED_MS_MAX = LIMITS.restMsMax / 10
 
 export class SharedBarrier implements BarrierHolder {
   readonly isDraining: boolean
-  readonly #options: RestOptions
+  readonly #options: BarrierOptions
   readonly #unsettled: Map<number, Replica>
   readonly #timer: Timer
   #isSettled = false
-  #hasEnded = false
+  #isLifted = false
 
-  constructor(options: RestOptions) {
+  constructor(options: BarrierOptions) {
     const { replicas, clock, wake, restMs } = options
     this.#options = options
     this.isDraining = options.isDraining
@@ -54,35 +54,35 @@ export class SharedBarrier implements BarrierHolder {
   }
 
   afterTurn(group: number): void {
-    if (this.#isSettled || this.#hasEnded) return
-    const looked = this.#unsettled.get(group)
-    if (looked === undefined || !this.#isAtRest(looked)) return
+    if (this.#isSettled || this.#isLifted) return
+    const checked = this.#unsettled.get(group)
+    if (checked === undefined || !this.#isDrained(checked)) return
     this.#unsettled.delete(group)
     if (this.#unsettled.size > 0) return
     // Recheck all replicas, because operators and elections bypass the barrier.
     for (const replica of this.#options.replicas)
-      if (!this.#isAtRest(replica)) this.#unsettled.set(replica.group, replica)
+      if (!this.#isDrained(replica)) this.#unsettled.set(replica.group, replica)
     if (this.#unsettled.size > 0) return
     this.#isSettled = true
     this.#options.settled()
   }
 
   end(): void {
-    if (this.#hasEnded) return
-    this.#hasEnded = true
+    if (this.#isLifted) return
+    this.#isLifted = true
     this.#timer.cancel()
     let hasRefused = false
     for (const replica of this.#options.replicas) {
-      const { barrier: rest } = replica
-      hasRefused ||= rest?.hasRefused === true
-      if (rest === undefined || rest.release(this)) continue
+      const { barrier } = replica
+      hasRefused ||= barrier?.hasRefused === true
+      if (barrier === undefined || barrier.release(this)) continue
       replica.barrier = undefined
       this.#options.wake(replica)
     }
-    this.#options.ended(hasRefused)
+    this.#options.onLifted(hasRefused)
   }
 
-  #isAtRest(replica: Replica): boolean {
+  #isDrained(replica: Replica): boolean {
     return this.isDraining ? !hasOpenTransactions(replica.machine) : isApplied(replica)
   }
 }
@@ -101,14 +101,14 @@ export function showsAllWrites(replica: Replica): boolean {
 
 /** Additionally requires that no proposal is in flight. */
 function isApplied(replica: Replica): boolean {
-  const { raft, appliedIndex, barrier: rest, writes } = replica
-  const hasBegun = rest === undefined || rest.hasBegun || !writes.hasQueued
-  return hasBegun && appliedIndex === raft.lastIndex && showsAllWrites(replica)
+  const { raft, appliedIndex, barrier, writes } = replica
+  const isBlocking = barrier === undefined || barrier.hasBegun || !writes.hasQueued
+  return isBlocking && appliedIndex === raft.lastIndex && showsAllWrites(replica)
 }
 
 /** Whether any replica's barrier is too old to join. */
 export function isBarrierTooOld(replicas: readonly Replica[], nowMs: number): boolean {
-  return replicas.some(({ barrier: rest }) => nowMs - (rest?.beganMs ?? nowMs) > JOINED_MS_MAX)
+  return replicas.some(({ barrier }) => nowMs - (barrier?.beganMs ?? nowMs) > JOINED_MS_MAX)
 }
 
 /** A shard's log position at the pin. */

@@ -3,7 +3,7 @@
  * snapshot sets a new starting index.
  */
 import type { CommittedLedger } from './committed-ledger.ts'
-import { type Problem, placeOf } from './views.ts'
+import { type Problem, replicaKey } from './views.ts'
 
 export interface AppliedEntry {
   readonly group: number
@@ -25,18 +25,18 @@ export class AppliedOrder {
 
   /** Records that the state machine was loaded at `index`, from disk or from a snapshot. */
   startsFrom({ group, replica, store, index }: Omit<AppliedEntry, 'term' | 'hash'>): Problem {
-    const place = placeOf({ group, replica, store })
-    const before = this.#applied.get(place)
-    this.#applied.set(place, index)
+    const key = replicaKey({ group, replica, store })
+    const before = this.#applied.get(key)
+    this.#applied.set(key, index)
     if (before !== undefined && index < before)
       return `group ${group}: a snapshot takes ${store} back from ${before} to ${index}`
     return undefined
   }
 
   applied({ group, replica, store, index, term, hash }: AppliedEntry): Problem {
-    const place = placeOf({ group, replica, store })
-    const before = this.#applied.get(place)
-    this.#applied.set(place, index)
+    const key = replicaKey({ group, replica, store })
+    const before = this.#applied.get(key)
+    this.#applied.set(key, index)
     if (before !== undefined && index <= before)
       return `group ${group}: ${store} applies ${index} again, after ${before}`
     if (before !== undefined && index !== before + 1)
@@ -48,6 +48,6 @@ export class AppliedOrder {
   }
 
   crashed(store: string): void {
-    for (const place of this.#applied.keys()) if (place.endsWith(`/${store}`)) this.#applied.delete(place)
+    for (const key of this.#applied.keys()) if (key.endsWith(`/${store}`)) this.#applied.delete(key)
   }
 }

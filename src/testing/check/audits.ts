@@ -1,5 +1,5 @@
 /** The bank test: transfers preserve the total, so every consistent read of all accounts must find the same sum. */
-import { describeMoment } from './operation-text.ts'
+import { describeTime } from './operation-text.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
 /** All accounts, as one transaction read them. */
@@ -16,7 +16,7 @@ export function checkAudits(audits: readonly Audit[], sum: number): Verdict {
     if (found === sum) continue
     const accounts = balances.map(({ key, amount }) => `${key} ${amount}`).join(', ')
     return violation(
-      `[${describeMoment(calledMs)} - ${describeMoment(returnedMs)}] ${client}: all accounts together have ${found}, and not ${sum}: ${accounts}`,
+      `[${describeTime(calledMs)} - ${describeTime(returnedMs)}] ${client}: all accounts together have ${found}, and not ${sum}: ${accounts}`,
       { key: balances[0]?.key ?? '', fromMs: calledMs, toMs: returnedMs },
     )
   }

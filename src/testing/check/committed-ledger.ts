@@ -2,7 +2,7 @@
  * Records every entry that any replica has committed, as (group, index) -> (term, hash), to check state machine safety
  * and leader completeness (Raft, Figure 3). After a restart, a store's whole log is compared again.
  */
-import { type EntryView, type Problem, placeOf, type ReplicaView } from './views.ts'
+import { type EntryView, type Problem, type ReplicaView, replicaKey } from './views.ts'
 
 interface Committed extends EntryView {
   /** The lowest term in which the entry was observed as committed. */
@@ -15,16 +15,16 @@ export class CommittedLedger {
   /** The last index compared, per replica. */
   readonly #compared = new Map<string, number>()
   /** The last term checked for leader completeness, per replica. */
-  readonly #judged = new Map<string, number>()
+  readonly #checkedTerms = new Map<string, number>()
 
   observe(view: ReplicaView): Problem {
-    return this.#compareCommitted(view) ?? this.#judgeLeader(view)
+    return this.#compareCommitted(view) ?? this.#checkLeader(view)
   }
 
   /** Makes the next observation compare the recovered log from its start. */
   crashed(store: string): void {
-    for (const place of this.#compared.keys()) if (place.endsWith(`/${store}`)) this.#compared.delete(place)
-    for (const place of this.#judged.keys()) if (place.endsWith(`/${store}`)) this.#judged.delete(place)
+    for (const key of this.#compared.keys()) if (key.endsWith(`/${store}`)) this.#compared.delete(key)
+    for (const key of this.#checkedTerms.keys()) if (key.endsWith(`/${store}`)) this.#checkedTerms.delete(key)
   }
 
   entry(group: number, index: number): EntryView | undefined {
@@ -38,8 +38,8 @@ export class CommittedLedger {
 
   #compareCommitted(view: ReplicaView): Problem {
     const { group, store, commitIndex, term } = view
-    const place = placeOf(view)
-    const from = Math.max(this.#compared.get(place) ?? 0, view.firstIndex - 1)
+    const key = replicaKey(view)
+    const from = Math.max(this.#compared.get(key) ?? 0, view.firstIndex - 1)
     if (commitIndex <= from) return undefined
     let entries = this.#groups.get(group)
     if (entries === undefined) {
@@ -59,18 +59,18 @@ export class CommittedLedger {
         entries.set(index, { ...known, seenInTerm: term })
       }
     }
-    this.#compared.set(place, commitIndex)
+    this.#compared.set(key, commitIndex)
     this.#highest.set(group, Math.max(this.highest(group), commitIndex))
     return undefined
   }
 
   /** Raft §5.4: the leader of a term has every entry that was committed in an earlier one. */
-  #judgeLeader(view: ReplicaView): Problem {
+  #checkLeader(view: ReplicaView): Problem {
     if (view.role !== 'leader') return undefined
     const { group, store, term } = view
-    const place = placeOf(view)
-    if (this.#judged.get(place) === term) return undefined
-    this.#judged.set(place, term)
+    const key = replicaKey(view)
+    if (this.#checkedTerms.get(key) === term) return undefined
+    this.#checkedTerms.set(key, term)
     const entries = this.#groups.get(group)
     if (entries === undefined) return undefined
     for (let index = this.highest(group); index >= view.firstIndex; index--) {

@@ -23,13 +23,13 @@ interface Window {
 
 /** Returns a violation with a rendered timeline. `searchOrder` must have found `operations` impossible. */
 export function counterexample(key: string, operations: readonly Operation[], budget: SearchBudget): Verdict {
-  const ended = cutEnd(operations, budget)
-  const needed = dropReads(ended.operations, ended.last, budget)
-  const window = cutBeginning(needed, budget)
+  const truncated = cutEnd(operations, budget)
+  const needed = dropReads(truncated.operations, truncated.last, budget)
+  const window = cutStart(needed, budget)
   const known = window.operations.filter(({ outcome }) => outcome.kind !== 'unknown')
   const fromMs = Math.min(...known.map(({ calledMs }) => calledMs))
-  const toMs = ended.last?.returnedMs ?? Math.max(...known.map(({ returnedMs }) => returnedMs))
-  return violation(draw(key, operations.length, window, ended.last, budget), { key, fromMs, toMs })
+  const toMs = truncated.last?.returnedMs ?? Math.max(...known.map(({ returnedMs }) => returnedMs))
+  return violation(draw(key, operations.length, window, truncated.last, budget), { key, fromMs, toMs })
 }
 
 function isImpossible(window: Window, budget: SearchBudget): boolean {
@@ -106,18 +106,18 @@ function dropReads(
   return kept
 }
 
-function cutBeginning(operations: readonly Operation[], budget: SearchBudget): Window {
+function cutStart(operations: readonly Operation[], budget: SearchBudget): Window {
   const writes = operations
     .filter(({ outcome }) => outcome.kind === 'written' || (outcome.kind === 'deleted' && outcome.existed))
     .sort((a, b) => b.calledMs - a.calledMs)
   for (const write of writes.slice(0, CUTS_MAX)) {
     if (write.batch !== undefined) continue
     const others = operations.filter((other) => other !== write)
-    const isAlone = others.every(
+    const isIsolated = others.every(
       ({ outcome, calledMs, returnedMs }) =>
         outcome.kind === 'unknown' || returnedMs < write.calledMs || calledMs > write.returnedMs,
     )
-    if (!isAlone) continue
+    if (!isIsolated) continue
     const rest = others.filter(({ outcome, returnedMs }) => outcome.kind === 'unknown' || returnedMs > write.returnedMs)
     const window = { before: stateAfter(write), operations: rest }
     if (isImpossible(window, budget)) return window

@@ -5,7 +5,7 @@
  * or C precedes B, and either edge shortens the cycle. It therefore suffices to search the dependency graph for a path
  * from a transaction to itself, or to one that returned before it was called.
  */
-import type { Precedence, Reason, TransactionOrder } from './transaction-order.ts'
+import type { Dependency, Reason, TransactionOrder } from './transaction-order.ts'
 
 /** The duration of a transaction. It is unbounded if the outcome is unknown. */
 export interface Interval {
@@ -40,7 +40,7 @@ export function findCycle(order: TransactionOrder, intervals: readonly Interval[
 class Contradictions {
   readonly #followers: TransactionOrder['followers']
   readonly #intervals: readonly Interval[]
-  readonly #places: Int32Array
+  readonly #positions: Int32Array
   readonly #lowest: Int32Array
   readonly #isOpen: Uint8Array
   /** The earliest return time of a transaction and its successors. */
@@ -52,7 +52,7 @@ class Contradictions {
   constructor({ followers }: TransactionOrder, intervals: readonly Interval[]) {
     this.#followers = followers
     this.#intervals = intervals
-    this.#places = new Int32Array(followers.length)
+    this.#positions = new Int32Array(followers.length)
     this.#lowest = new Int32Array(followers.length)
     this.#isOpen = new Uint8Array(followers.length)
     this.#earliestMs = new Float64Array(followers.length).fill(Number.POSITIVE_INFINITY)
@@ -60,14 +60,14 @@ class Contradictions {
 
   /** Returns the transactions that precede themselves, or one that returned before they were called. */
   find(): readonly number[] {
-    for (let root = 0; root < this.#followers.length; root++) if (this.#places[root] === 0) this.#walk(root)
+    for (let root = 0; root < this.#followers.length; root++) if (this.#positions[root] === 0) this.#walk(root)
     return this.#found
   }
 
   #walk(root: number): void {
     const path: { readonly node: number; next: number }[] = []
     const enter = (node: number): void => {
-      this.#places[node] = this.#lowest[node] = ++this.#count
+      this.#positions[node] = this.#lowest[node] = ++this.#count
       this.#isOpen[node] = 1
       this.#open.push(node)
       path.push({ node, next: 0 })
@@ -78,16 +78,16 @@ class Contradictions {
       const follower = this.#followers[node]?.[top.next++]?.to
       if (follower === undefined) {
         path.pop()
-        if (this.#lowest[node] === this.#places[node]) this.#close(node)
+        if (this.#lowest[node] === this.#positions[node]) this.#close(node)
         const before = path.at(-1)
         if (before !== undefined) this.#lower(before.node, this.#lowest[node] as number)
-      } else if (this.#places[follower] === 0) enter(follower)
-      else if (this.#isOpen[follower] === 1) this.#lower(node, this.#places[follower] as number)
+      } else if (this.#positions[follower] === 0) enter(follower)
+      else if (this.#isOpen[follower] === 1) this.#lower(node, this.#positions[follower] as number)
     }
   }
 
-  #lower(node: number, place: number): void {
-    if (place < (this.#lowest[node] as number)) this.#lowest[node] = place
+  #lower(node: number, index: number): void {
+    if (index < (this.#lowest[node] as number)) this.#lowest[node] = index
   }
 
   /** Pops the strongly connected component rooted at `node`. */
@@ -131,7 +131,7 @@ class CycleSearch {
       let beforeCall: number | undefined
       for (const from of level) {
         for (const { to, reason } of this.#followersOf(from)) {
-          if (to === start) return [...this.#wayTo(from, start), { from, to, reason }]
+          if (to === start) return [...this.#pathTo(from, start), { from, to, reason }]
           if (this.#reached.has(to)) continue
           this.#reached.set(to, { from, to, reason })
           next.push(to)
@@ -139,24 +139,24 @@ class CycleSearch {
         }
       }
       if (beforeCall !== undefined && length + 1 < sizeMax)
-        return [...this.#wayTo(beforeCall, start), { from: beforeCall, to: start, reason: undefined }]
+        return [...this.#pathTo(beforeCall, start), { from: beforeCall, to: start, reason: undefined }]
       level = next
     }
     return undefined
   }
 
-  #wayTo(end: number, start: number): readonly CycleStep[] {
-    const way: CycleStep[] = []
+  #pathTo(end: number, start: number): readonly CycleStep[] {
+    const path: CycleStep[] = []
     for (let at = end; at !== start; ) {
       const step = this.#reached.get(at) as CycleStep
-      way.unshift(step)
+      path.unshift(step)
       at = step.from
     }
-    return way
+    return path
   }
 
   /** A bundle node stands for a set of edges (see `transaction-order.ts`), and is expanded on its first visit. */
-  *#followersOf(from: number): Generator<Precedence> {
+  *#followersOf(from: number): Generator<Dependency> {
     for (const edge of this.#order.followers[from] ?? []) {
       this.steps++
       if (edge.to < this.#order.bundlesFrom) {

@@ -2,7 +2,7 @@
  * Checks that shard epochs never decrease, within a process or across map versions. Equal range epochs must have equal
  * bounds, and equal membership epochs equal voters.
  */
-import { type EpochView, type MapView, type Problem, placeOf, type RangeView, type ReplicaView } from './views.ts'
+import { type EpochView, type MapView, type Problem, type RangeView, type ReplicaView, replicaKey } from './views.ts'
 
 export class EpochOrder {
   readonly #applied = new Map<string, EpochView>()
@@ -13,10 +13,10 @@ export class EpochOrder {
 
   observe(view: ReplicaView): Problem {
     const { group, store, epoch } = view
-    const place = placeOf(view)
-    const before = this.#applied.get(place)
+    const key = replicaKey(view)
+    const before = this.#applied.get(key)
     if (before?.membership === epoch.membership && before.range === epoch.range) return undefined
-    this.#applied.set(place, { membership: epoch.membership, range: epoch.range })
+    this.#applied.set(key, { membership: epoch.membership, range: epoch.range })
     if (before !== undefined && isBehind(epoch, before))
       return `shard ${group} on ${store}: epoch ${text(epoch)} after ${text(before)}`
     return this.#sameRange(group, epoch, view.range, store) ?? this.#sameVoters(view)
@@ -40,7 +40,7 @@ export class EpochOrder {
 
   /** Unflushed entries are replayed after a restart, so the next process may start at an earlier epoch. */
   crashed(store: string): void {
-    for (const place of this.#applied.keys()) if (place.endsWith(`/${store}`)) this.#applied.delete(place)
+    for (const key of this.#applied.keys()) if (key.endsWith(`/${store}`)) this.#applied.delete(key)
   }
 
   #sameRange(group: number, { range }: EpochView, { start, end }: RangeView, where: string): Problem {

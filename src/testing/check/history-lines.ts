@@ -45,9 +45,9 @@ function parseLine(line: string): Operation | string {
   const outcome = outcomeOf(fields.outcome)
   if (outcome === undefined) return 'outcome is not known or lacks a field'
   // An operation with an unknown outcome may omit its return time.
-  const ended = typeof returnedMs === 'number' ? returnedMs : undefined
-  if (ended === undefined && outcome.kind !== 'unknown') return 'returnedMs is no number'
-  const operation = { client, key, action, calledMs, returnedMs: ended ?? calledMs, outcome }
+  const endMs = typeof returnedMs === 'number' ? returnedMs : undefined
+  if (endMs === undefined && outcome.kind !== 'unknown') return 'returnedMs is no number'
+  const operation = { client, key, action, calledMs, returnedMs: endMs ?? calledMs, outcome }
   if (fields.batch === undefined) return operation
   const batch = fieldsOf(fields.batch)
   if (typeof batch?.id !== 'string' || typeof batch.position !== 'number' || typeof batch.atomic !== 'boolean')

@@ -18,10 +18,10 @@ export type {
 } from './history.ts'
 export { checkHistory, type HistoryOptions } from './history-check.ts'
 export { formatHistory, type ParsedHistory, parseHistory } from './history-lines.ts'
-export { checkLifetimes, type LifetimeStep } from './lifetimes.ts'
+export { checkTtls, type TtlStep } from './lifetimes.ts'
 export { checkLinearizable, type LinearizabilityOptions } from './linearizability.ts'
 export type { FoundList, ListStep, ListTransaction } from './list-history.ts'
-export { checkRepetitions, type RepeatedStep } from './repetitions.ts'
+export { checkIdempotency, type IdempotentStep } from './repetitions.ts'
 export type { HighestUse } from './resource-bounds.ts'
 export { checkSnapshots, type SnapshotSeen } from './snapshots.ts'
 export type { SnapshotClaim } from './state-equality.ts'
@@ -41,4 +41,4 @@ export type {
   ShardView,
   StoreName,
 } from './views.ts'
-export { AppliedChanges, checkHearing, type Hearing, type KeyChange } from './watched-changes.ts'
+export { AppliedChanges, checkWatch, type KeyChange, type WatchRecord } from './watched-changes.ts'

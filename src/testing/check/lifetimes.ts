@@ -5,7 +5,7 @@
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
 /** An operation with a known outcome. The steps of a key are in program order. */
-export interface LifetimeStep {
+export interface TtlStep {
   readonly client: string
   readonly key: string
   readonly calledMs: number
@@ -24,7 +24,7 @@ interface Held {
 }
 
 /** `fastest` is the maximum rate of the cluster's clock relative to the history's. */
-export function checkLifetimes(steps: readonly LifetimeStep[], fastest = 1): Verdict {
+export function checkTtls(steps: readonly TtlStep[], fastest = 1): Verdict {
   const held = new Map<string, Held | undefined>()
   for (const step of steps) {
     const { key, action, calledMs } = step
@@ -46,12 +46,12 @@ function endOf(calledMs: number, ttlMs: number | undefined, fastest: number): nu
   return ttlMs === undefined ? Number.POSITIVE_INFINITY : calledMs + ttlMs / fastest
 }
 
-function isFound(action: Exclude<LifetimeStep['action'], { kind: 'put' }>): boolean {
+function isFound(action: Exclude<TtlStep['action'], { kind: 'put' }>): boolean {
   return action.kind === 'get' ? action.value !== undefined : action.found
 }
 
 /** Describes the violation, if any. */
-function contradiction({ action, returnedMs }: LifetimeStep, before: Held | undefined): string | undefined {
+function contradiction({ action, returnedMs }: TtlStep, before: Held | undefined): string | undefined {
   if (action.kind === 'put') return undefined
   if (!isFound(action)) {
     if (before === undefined || returnedMs >= before.untilMs) return undefined

@@ -20,13 +20,13 @@ export interface ListVersions {
   readonly unread: { readonly author: number; readonly element: string }[]
 }
 
-export type GrownLists =
+export type InferredLists =
   | { readonly kind: 'lists'; readonly lists: ReadonlyMap<string, ListVersions> }
   | { readonly kind: 'refused'; readonly verdict: Verdict }
 
-export function inferListVersions(history: readonly ListTransaction[]): GrownLists {
+export function inferListVersions(history: readonly ListTransaction[]): InferredLists {
   const growth = new Growth(history)
-  const verdict = growth.judge()
+  const verdict = growth.check()
   return verdict === undefined ? { kind: 'lists', lists: growth.lists } : { kind: 'refused', verdict }
 }
 
@@ -40,19 +40,19 @@ class Growth {
   /** Sorted. */
   #keys: readonly string[] = []
   /** Transactions known to have committed, in order of discovery. */
-  readonly #happened = new Set<number>()
+  readonly #committed = new Set<number>()
 
   constructor(history: readonly ListTransaction[]) {
     this.#history = history
   }
 
-  judge(): Verdict | undefined {
+  check(): Verdict | undefined {
     const ambiguous = this.#findAuthors()
     if (ambiguous !== undefined) return undecided(ambiguous)
-    for (const [place, { outcome }] of this.#history.entries()) if (outcome === 'committed') this.#happened.add(place)
+    for (const [index, { outcome }] of this.#history.entries()) if (outcome === 'committed') this.#committed.add(index)
     // A read can prove that another transaction committed, which extends this iteration.
-    for (const place of this.#happened) {
-      const problem = this.#replay(place)
+    for (const index of this.#committed) {
+      const problem = this.#replay(index)
       if (problem !== undefined) return problem
     }
     this.#gatherUnread()
@@ -61,7 +61,7 @@ class Growth {
 
   #findAuthors(): string | undefined {
     const keys = new Set<string>()
-    for (const [place, { steps }] of this.#history.entries()) {
+    for (const [index, { steps }] of this.#history.entries()) {
       for (const step of steps) {
         if (step.kind === 'scan') for (const { key } of step.found) keys.add(key)
         else keys.add(step.key)
@@ -71,7 +71,7 @@ class Growth {
         this.#authors.set(key, authors)
         if (authors.has(element))
           return `list ${JSON.stringify(key)}: the history appends ${element} twice, so its writer is ambiguous`
-        authors.set(element, place)
+        authors.set(element, index)
       }
     }
     this.#keys = [...keys].sort()
@@ -79,10 +79,10 @@ class Growth {
   }
 
   /** Processes the reads of one transaction. */
-  #replay(place: number): Verdict | undefined {
+  #replay(index: number): Verdict | undefined {
     const own = new Map<string, string[]>()
     const lengths = new Map<string, number>()
-    for (const step of this.#history[place]?.steps ?? []) {
+    for (const step of this.#history[index]?.steps ?? []) {
       if (step.kind === 'append') {
         const appended = own.get(step.key)
         if (appended === undefined) own.set(step.key, [step.element])
@@ -94,13 +94,13 @@ class Growth {
         const appended = own.get(key) ?? []
         const length = elements.length - appended.length
         if (appended.some((element, position) => elements[length + position] !== element))
-          return this.#refuse(key, 'a transaction does not find what it has appended itself', place)
+          return this.#refuse(key, 'a transaction does not find what it has appended itself', index)
         const before = lengths.get(key)
         if (before !== undefined && before !== length)
-          return this.#refuse(key, 'a transaction reads the same list twice and finds two', place)
+          return this.#refuse(key, 'a transaction reads the same list twice and finds two', index)
         if (before !== undefined) continue
         lengths.set(key, length)
-        const problem = this.#read(place, found, length)
+        const problem = this.#read(index, found, length)
         if (problem !== undefined) return problem
       }
     }
@@ -112,8 +112,8 @@ class Growth {
     const { start, end, found } = step
     const present = new Set(found.map(({ key }) => key))
     const absent: FoundList[] = []
-    for (let place = firstFrom(this.#keys, start); place < this.#keys.length; place++) {
-      const key = this.#keys[place] as string
+    for (let index = firstFrom(this.#keys, start); index < this.#keys.length; index++) {
+      const key = this.#keys[index] as string
       if (end !== undefined && key >= end) break
       if (!present.has(key)) absent.push({ key, elements: [] })
     }
@@ -142,7 +142,7 @@ class Growth {
           author,
           reader,
         )
-      this.#happened.add(author)
+      this.#committed.add(author)
       list.elements.push(element)
       list.authors.push(author)
     }
@@ -163,7 +163,7 @@ class Growth {
       const list = this.#listOf(key)
       const read = new Set(list.elements)
       for (const [element, author] of authors)
-        if (this.#happened.has(author) && !read.has(element)) list.unread.push({ author, element })
+        if (this.#committed.has(author) && !read.has(element)) list.unread.push({ author, element })
     }
   }
 
@@ -184,14 +184,14 @@ class Growth {
   #refuseFork(reader: number, elements: readonly string[], list: ListVersions, position: number): Verdict {
     const { key } = list
     const other = list.readers.find(({ length }) => length > position)?.reader ?? reader
-    const what = `element ${position + 1} was lost or replaced: ${describeList(list.elements, position)} was read, and ${describeList(elements, position)}`
+    const description = `element ${position + 1} was lost or replaced: ${describeList(list.elements, position)} was read, and ${describeList(elements, position)}`
     const authors = [list.elements[position], elements[position]].map((each) => this.#authors.get(key)?.get(each ?? ''))
-    return this.#refuse(key, what, ...new Set([...authors, other, reader].filter((each) => each !== undefined)))
+    return this.#refuse(key, description, ...new Set([...authors, other, reader].filter((each) => each !== undefined)))
   }
 
-  #refuse(key: string, what: string, ...places: readonly number[]): Verdict {
-    const involved = places.flatMap((place) => this.#history[place] ?? [])
-    return violation([`list ${JSON.stringify(key)}: ${what}`, ...involved.map(describeTransaction)].join('\n'), {
+  #refuse(key: string, description: string, ...positions: readonly number[]): Verdict {
+    const involved = positions.flatMap((index) => this.#history[index] ?? [])
+    return violation([`list ${JSON.stringify(key)}: ${description}`, ...involved.map(describeTransaction)].join('\n'), {
       key,
       fromMs: Math.min(...involved.map(({ calledMs }) => calledMs)),
       toMs: Math.max(

@@ -2,9 +2,9 @@
  * Log matching (Raft, Figure 3): logs that share an (index, term) are identical up to it. Checked by induction: each
  * (index, term) has one content and one preceding term on all stores. Only the changed suffix of a log is inspected.
  */
-import { type Problem, placeOf, type ReplicaView } from './views.ts'
+import { type Problem, type ReplicaView, replicaKey } from './views.ts'
 
-interface Made {
+interface FirstSeen {
   readonly hash: number
   /** The term of the preceding entry, if known. */
   previousTerm: number | undefined
@@ -12,21 +12,21 @@ interface Made {
 
 export class LogMatching {
   /** By group, index and term. */
-  readonly #made = new Map<number, Map<number, Map<number, Made>>>()
+  readonly #firstSeen = new Map<number, Map<number, Map<number, FirstSeen>>>()
   /** The terms in each replica's log at its last observation. */
   readonly #logs = new Map<string, Map<number, number>>()
   readonly #ends = new Map<string, { readonly index: number; readonly term: number | undefined }>()
 
   observe(view: ReplicaView): Problem {
-    const place = placeOf(view)
+    const key = replicaKey(view)
     const lastTerm = view.entry(view.lastIndex)?.term
-    const end = this.#ends.get(place)
+    const end = this.#ends.get(key)
     if (end !== undefined && end.index === view.lastIndex && end.term === lastTerm) return undefined
-    this.#ends.set(place, { index: view.lastIndex, term: lastTerm })
-    let log = this.#logs.get(place)
+    this.#ends.set(key, { index: view.lastIndex, term: lastTerm })
+    let log = this.#logs.get(key)
     if (log === undefined) {
       log = new Map()
-      this.#logs.set(place, log)
+      this.#logs.set(key, log)
     }
     for (let index = end?.index ?? 0; index > view.lastIndex; index--) log.delete(index)
     for (let index = view.lastIndex; index >= view.firstIndex; index--) {
@@ -42,19 +42,19 @@ export class LogMatching {
 
   /** Makes the next observation inspect the recovered log from its start. */
   crashed(store: string): void {
-    for (const place of this.#logs.keys()) {
-      if (!place.endsWith(`/${store}`)) continue
-      this.#logs.delete(place)
-      this.#ends.delete(place)
+    for (const key of this.#logs.keys()) {
+      if (!key.endsWith(`/${store}`)) continue
+      this.#logs.delete(key)
+      this.#ends.delete(key)
     }
   }
 
   #compare(view: ReplicaView, index: number, term: number, hash: number): Problem {
     const { group, store } = view
-    let indexes = this.#made.get(group)
+    let indexes = this.#firstSeen.get(group)
     if (indexes === undefined) {
       indexes = new Map()
-      this.#made.set(group, indexes)
+      this.#firstSeen.set(group, indexes)
     }
     let terms = indexes.get(index)
     if (terms === undefined) {

@@ -3,8 +3,8 @@ import { unreachable } from '../../base/index.ts'
 import type { Condition, Operation, Outcome } from './history.ts'
 
 export function describeOperation({ client, action, calledMs, returnedMs, outcome }: Operation): string {
-  const returned = outcome.kind === 'unknown' ? '...' : describeMoment(returnedMs)
-  return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${describeCall(action, outcome)}`
+  const returned = outcome.kind === 'unknown' ? '...' : describeTime(returnedMs)
+  return `  [${describeTime(calledMs)} - ${returned}] ${client}: ${describeCall(action, outcome)}`
 }
 
 export function describeCall(action: Operation['action'], outcome: Outcome): string {
@@ -12,7 +12,7 @@ export function describeCall(action: Operation['action'], outcome: Outcome): str
 }
 
 /** Formats milliseconds with at most one decimal. */
-export function describeMoment(ms: number): string {
+export function describeTime(ms: number): string {
   return Number.isInteger(ms) ? `${ms}` : ms.toFixed(1)
 }
 

@@ -39,7 +39,7 @@ interface Step {
   readonly previous: number
   readonly next: number
   /** Equal for indistinguishable unknown writes. */
-  readonly twin: string | undefined
+  readonly equivalenceKey: string | undefined
   /** Its bit in a set of unknown writes; 0 for other operations, and if later steps of its batch depend on it. */
   readonly bit: bigint
 }
@@ -125,8 +125,8 @@ class Search {
       const { operation, isOptional, revision } = this.#step(candidate)
       const state = applyOperation(operation, frame.state, revision)
       if (state === undefined) continue
-      const isAlone = this.#step(candidate).previous === NO_STEP && this.#step(candidate).next === NO_STEP
-      const isUnseen = isOptional && isAlone && revision === undefined
+      const isOnlyCandidate = this.#step(candidate).previous === NO_STEP && this.#step(candidate).next === NO_STEP
+      const isUnseen = isOptional && isOnlyCandidate && revision === undefined
       this.#put(candidate)
       if (this.#wasTried(state, isUnseen)) {
         this.#undo()
@@ -205,22 +205,22 @@ class Search {
       earliestReturnMs = Math.min(earliestReturnMs, step.returnedMs)
       candidates.push(index)
     }
-    const twins = new Set<string>()
+    const equivalents = new Set<string>()
     for (const index of this.#optional) {
       if (this.#done[index]) continue
-      const { operation, twin } = this.#step(index)
+      const { operation, equivalenceKey } = this.#step(index)
       if (operation.calledMs > earliestReturnMs) break
-      if (twin !== undefined) {
-        if (twins.has(twin)) continue
-        twins.add(twin)
+      if (equivalenceKey !== undefined) {
+        if (equivalents.has(equivalenceKey)) continue
+        equivalents.add(equivalenceKey)
       }
       candidates.push(index)
     }
     const possible: number[] = []
     for (const index of candidates) {
       const step = this.#step(index)
-      if (!this.#mayCome(index, step)) continue
-      if (isUnseen && !looks(step.operation)) continue
+      if (!this.#mayBeNext(index, step)) continue
+      if (isUnseen && !observesState(step.operation)) continue
       const changesNothing =
         step.previous === NO_STEP &&
         step.next === NO_STEP &&
@@ -233,7 +233,7 @@ class Search {
     return possible
   }
 
-  #mayCome(index: number, step: Step): boolean {
+  #mayBeNext(index: number, step: Step): boolean {
     if (step.previous !== NO_STEP && !this.#done[step.previous]) return false
     return this.#isInTurn(index, step)
   }
@@ -271,7 +271,7 @@ class Search {
 }
 
 /** Whether an operation observes the previous state. */
-function looks({ action, outcome }: Operation): boolean {
+function observesState({ action, outcome }: Operation): boolean {
   switch (action.kind) {
     case 'get':
     case 'increment':
@@ -300,7 +300,9 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
   }
   const sorted = operations
     .map((operation, position) => ({ operation, position }))
-    .sort((a, b) => a.operation.calledMs - b.operation.calledMs || placeIn(a.operation) - placeIn(b.operation))
+    .sort(
+      (a, b) => a.operation.calledMs - b.operation.calledMs || batchPosition(a.operation) - batchPosition(b.operation),
+    )
   const { previous, next } = neighbours(sorted.map(({ operation }) => operation))
   let bits = 0
   return sorted.map(({ operation, position }, index) => {
@@ -314,7 +316,7 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision = seen.get(action.value)
     const happenedByMs = outcome.kind === 'unknown' ? outcome.happenedByMs : undefined
     const isOptional = isUnknown && revision === undefined && happenedByMs === undefined
-    const isAlone = previous[index] === NO_STEP && next[index] === NO_STEP
+    const isOnlyCandidate = previous[index] === NO_STEP && next[index] === NO_STEP
     return {
       position,
       operation,
@@ -323,20 +325,24 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision,
       previous: previous[index] ?? NO_STEP,
       next: next[index] ?? NO_STEP,
-      twin: isOptional && isAlone ? twinName(operation, seen, isCounter) : undefined,
-      bit: isOptional && isAlone ? 1n << BigInt(bits++) : 0n,
+      equivalenceKey: isOptional && isOnlyCandidate ? equivalenceKeyOf(operation, seen, isCounter) : undefined,
+      bit: isOptional && isOnlyCandidate ? 1n << BigInt(bits++) : 0n,
     }
   })
 }
 
-function twinName({ action }: Operation, seen: ReadonlyMap<string, number>, isCounter: boolean): string | undefined {
+function equivalenceKeyOf(
+  { action }: Operation,
+  seen: ReadonlyMap<string, number>,
+  isCounter: boolean,
+): string | undefined {
   if (isCounter) return JSON.stringify(action)
   if (action.kind === 'get' || (action.kind === 'put' && seen.has(action.value))) return undefined
   const { condition } = action
   return `${action.kind} ${condition.kind} ${condition.kind === 'revision' ? condition.revision : ''}`
 }
 
-function placeIn({ batch }: Operation): number {
+function batchPosition({ batch }: Operation): number {
   return batch?.position ?? 0
 }
 

@@ -5,7 +5,7 @@
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
 /** A response. The steps of a key are in program order, and a client retries a request until it gets one. */
-export interface RepeatedStep {
+export interface IdempotentStep {
   readonly client: string
   readonly key: string
   readonly calledMs: number
@@ -26,7 +26,7 @@ interface Known {
   readonly answers: Map<string, number>
 }
 
-export function checkRepetitions(steps: readonly RepeatedStep[]): Verdict {
+export function checkIdempotency(steps: readonly IdempotentStep[]): Verdict {
   const keys = new Map<string, Known>()
   for (const step of steps) {
     const { key, action, calledMs } = step
@@ -45,7 +45,7 @@ export function checkRepetitions(steps: readonly RepeatedStep[]): Verdict {
 }
 
 /** Describes the violation, if any. */
-function contradiction({ action }: RepeatedStep, { value, revision, answers }: Known): string | undefined {
+function contradiction({ action }: IdempotentStep, { value, revision, answers }: Known): string | undefined {
   if (action.kind === 'get') {
     const [found, written] = [JSON.stringify(action.value), JSON.stringify(value)]
     return action.value === value ? undefined : `found ${found}, and the last write was ${written}`

@@ -40,9 +40,9 @@ function checkKey(operations: readonly Operation[]): string | undefined {
   let returned = 0
   for (const effect of byCall) {
     for (; returned < byReturn.length; returned++) {
-      const ended = byReturn[returned] as Effect
-      if (ended.operation.returnedMs >= effect.operation.calledMs) break
-      if (highest === undefined || ended.revision > highest.revision) highest = ended
+      const completed = byReturn[returned] as Effect
+      if (completed.operation.returnedMs >= effect.operation.calledMs) break
+      if (highest === undefined || completed.revision > highest.revision) highest = completed
     }
     if (highest !== undefined && effect.revision < highest.revision)
       return `a later write has a lower revision:\n${describeOperation(highest.operation)}\n${describeOperation(effect.operation)}`

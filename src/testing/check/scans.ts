@@ -8,9 +8,9 @@ import { PASSED, type Verdict, violation } from './verdict.ts'
 /** Checks the structure of a page. */
 export function checkPage(page: ScanPage): Verdict {
   const { items, reverse, start, end, next, itemsMax } = page
-  const problem = (what: string): Verdict =>
+  const problem = (description: string): Verdict =>
     violation(
-      `scan by ${page.client} at ${page.calledMs} from ${JSON.stringify(start)} to ${JSON.stringify(end)}: ${what}`,
+      `scan by ${page.client} at ${page.calledMs} from ${JSON.stringify(start)} to ${JSON.stringify(end)}: ${description}`,
     )
   if (items.length > itemsMax) return problem(`${items.length} items although ${itemsMax} were the most`)
   for (const [position, { key }] of items.entries()) {

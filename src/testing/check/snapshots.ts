@@ -57,19 +57,19 @@ function checkSnapshot(snapshot: SnapshotSeen, all: ReadonlyMap<string, readonly
   const keys = [...all].filter(([key]) => key >= start && (end === undefined || key < end))
   const isInside = (ms: number): boolean => ms >= calledMs && ms <= takenMs
   // A state becomes possible only when a write starts, so only those times are tried.
-  const moments = new Set([calledMs])
+  const instants = new Set([calledMs])
   for (const [, changes] of keys)
-    for (const change of changes) if (isInside(change.calledMs)) moments.add(change.calledMs)
+    for (const change of changes) if (isInside(change.calledMs)) instants.add(change.calledMs)
   let last: { readonly ms: number; readonly key: string } | undefined
-  for (const ms of [...moments].sort((a, b) => a - b)) {
+  for (const ms of [...instants].sort((a, b) => a - b)) {
     const wrong = keys.find(([key, changes]) => !mayBe(items.get(key), changes, ms))
     if (wrong === undefined) return PASSED
     last = { ms, key: wrong[0] }
   }
-  const what = `no moment between ${calledMs} and ${takenMs} explains the snapshot of ${client}`
+  const description = `no moment between ${calledMs} and ${takenMs} explains the snapshot of ${client}`
   const key = last?.key ?? start
   const shown = JSON.stringify(items.get(key)?.value)
-  return violation(`${what}: at ${last?.ms}, ${JSON.stringify(key)} cannot have been ${shown}`, {
+  return violation(`${description}: at ${last?.ms}, ${JSON.stringify(key)} cannot have been ${shown}`, {
     key,
     fromMs: calledMs,
     toMs: takenMs,
@@ -77,7 +77,7 @@ function checkSnapshot(snapshot: SnapshotSeen, all: ReadonlyMap<string, readonly
 }
 
 function mayBe(item: ScannedItem | undefined, changes: readonly Change[], ms: number): boolean {
-  if (item === undefined) return !changes.some((change) => isThere(change, changes, ms))
+  if (item === undefined) return !changes.some((change) => provesExistence(change, changes, ms))
   const writer = changes.find(({ value }) => value === item.value)
   // If the writer is not in the history, only the revision constrains the time.
   if (writer !== undefined && writer.calledMs > ms) return false
@@ -87,7 +87,7 @@ function mayBe(item: ScannedItem | undefined, changes: readonly Change[], ms: nu
 }
 
 /** Whether this write guarantees that the key existed at `ms`. */
-function isThere(write: Change, changes: readonly Change[], ms: number): boolean {
+function provesExistence(write: Change, changes: readonly Change[], ms: number): boolean {
   if (write.value === undefined || write.returnedMs >= ms) return false
   return !changes.some(({ value, calledMs, revision }) => {
     const isBefore = revision !== undefined && write.revision !== undefined && revision < write.revision

@@ -13,14 +13,14 @@ export interface Reason {
   readonly element: string
 }
 
-export interface Precedence {
+export interface Dependency {
   readonly to: number
   readonly reason: Reason
 }
 
 export interface TransactionOrder {
   /** Adjacency lists: transactions first, then bundles. */
-  readonly followers: readonly (readonly Precedence[])[]
+  readonly followers: readonly (readonly Dependency[])[]
   /**
    * The index of the first bundle node. A bundle represents all edges from its predecessors to its successors, which
    * avoids a quadratic number. Its incoming edges carry the kind, and its outgoing edges the element.
@@ -29,17 +29,17 @@ export interface TransactionOrder {
 }
 
 export function orderTransactions(count: number, lists: Iterable<ListVersions>): TransactionOrder {
-  const followers: Precedence[][] = Array.from({ length: count }, () => [])
+  const followers: Dependency[][] = Array.from({ length: count }, () => [])
   const add = (from: number, to: number, reason: Reason): void => {
     if (from !== to) followers[from]?.push({ to, reason })
   }
   for (const list of lists) {
     const { key, elements, authors, readers } = list
-    for (let place = 1; place < authors.length; place++)
-      add(authors[place - 1] as number, authors[place] as number, {
+    for (let index = 1; index < authors.length; index++)
+      add(authors[index - 1] as number, authors[index] as number, {
         kind: 'appended-behind',
         key,
-        element: elements[place] as string,
+        element: elements[index] as string,
       })
     for (const { reader, length } of readers) {
       if (length > 0)
@@ -55,7 +55,7 @@ export function orderTransactions(count: number, lists: Iterable<ListVersions>):
 /** Unread appends follow all observed elements, in unknown order. */
 function orderUnread(
   { key, authors, readers, unread }: ListVersions,
-  followers: Precedence[][],
+  followers: Dependency[][],
   add: (from: number, to: number, reason: Reason) => void,
 ): void {
   if (unread.length === 0) return

@@ -1,6 +1,6 @@
 /** Formats list-append transactions for counterexamples, one per line. */
 import type { ListStep, ListTransaction } from './list-history.ts'
-import { describeMoment } from './operation-text.ts'
+import { describeTime } from './operation-text.ts'
 
 /** The number of elements shown per list. */
 const SHOWN_MAX = 6
@@ -8,9 +8,9 @@ const SHOWN_MAX = 6
 const FOUND_MAX = 8
 
 export function describeTransaction({ client, steps, calledMs, returnedMs, outcome }: ListTransaction): string {
-  const returned = outcome === 'unknown' ? '...' : describeMoment(returnedMs)
-  const deeds = steps.map(describeStep).join(', ')
-  return `  [${describeMoment(calledMs)} - ${returned}] ${client}: ${deeds === '' ? 'nothing' : deeds} -> ${outcome}`
+  const returned = outcome === 'unknown' ? '...' : describeTime(returnedMs)
+  const stepsText = steps.map(describeStep).join(', ')
+  return `  [${describeTime(calledMs)} - ${returned}] ${client}: ${stepsText === '' ? 'nothing' : stepsText} -> ${outcome}`
 }
 
 function describeStep(step: ListStep): string {
@@ -27,9 +27,9 @@ function describeStep(step: ListStep): string {
   }
 }
 
-/** @param place The index of the relevant element; by default the last. */
-export function describeList(elements: readonly string[], place = elements.length - 1): string {
-  const to = Math.min(elements.length, Math.max(place + 1, SHOWN_MAX))
+/** @param index The index of the relevant element; by default the last. */
+export function describeList(elements: readonly string[], index = elements.length - 1): string {
+  const to = Math.min(elements.length, Math.max(index + 1, SHOWN_MAX))
   const from = Math.max(0, to - SHOWN_MAX)
   const shown = elements.slice(from, to)
   if (from > 0) shown.unshift(`(${from} before)`)

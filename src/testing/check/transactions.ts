@@ -6,37 +6,37 @@
 import { type CycleStep, findCycle } from './cycle-search.ts'
 import type { ListTransaction } from './list-history.ts'
 import { inferListVersions } from './list-versions.ts'
-import { describeMoment } from './operation-text.ts'
+import { describeTime } from './operation-text.ts'
 import { orderTransactions } from './transaction-order.ts'
 import { describeTransaction } from './transaction-text.ts'
 import { PASSED, type Verdict, violation } from './verdict.ts'
 
 /** The verdict is `undecided` if the history appends the same element to a list twice. */
 export function checkTransactions(history: readonly ListTransaction[]): Verdict {
-  const grown = inferListVersions(history)
-  if (grown.kind === 'refused') return grown.verdict
+  const inferred = inferListVersions(history)
+  if (inferred.kind === 'refused') return inferred.verdict
   const intervals = history.map(({ calledMs, returnedMs, outcome }) => ({
     calledMs,
     returnedMs: outcome === 'unknown' ? Number.POSITIVE_INFINITY : returnedMs,
   }))
-  const circle = findCycle(orderTransactions(history.length, grown.lists.values()), intervals)
-  return circle === undefined ? PASSED : refuse(history, circle)
+  const cycle = findCycle(orderTransactions(history.length, inferred.lists.values()), intervals)
+  return cycle === undefined ? PASSED : refuse(history, cycle)
 }
 
-function refuse(history: readonly ListTransaction[], circle: readonly CycleStep[]): Verdict {
-  const involved = circle.map(({ from }) => history[from] as ListTransaction)
-  const nameOf = (place: number): string => `T${circle.findIndex(({ from }) => from === place) + 1}`
-  const because = circle.map(({ from, to, reason }) => {
+function refuse(history: readonly ListTransaction[], cycle: readonly CycleStep[]): Verdict {
+  const involved = cycle.map(({ from }) => history[from] as ListTransaction)
+  const nameOf = (index: number): string => `T${cycle.findIndex(({ from }) => from === index) + 1}`
+  const explanations = cycle.map(({ from, to, reason }) => {
     const [earlier, later] = [nameOf(from), nameOf(to)]
-    const why = describeReason(earlier, later, reason, history[from], history[to])
-    return `${earlier} must come before ${later}: ${why}`
+    const cause = describeReason(earlier, later, reason, history[from], history[to])
+    return `${earlier} must come before ${later}: ${cause}`
   })
   const lines = [
-    `${nameAnomaly(circle)}: ${involved.length} transactions have no order`,
-    ...involved.map((transaction, place) => `T${place + 1}${describeTransaction(transaction)}`),
-    ...because,
+    `${nameAnomaly(cycle)}: ${involved.length} transactions have no order`,
+    ...involved.map((transaction, index) => `T${index + 1}${describeTransaction(transaction)}`),
+    ...explanations,
   ]
-  const [key] = circle.flatMap(({ reason }) => reason?.key ?? [])
+  const [key] = cycle.flatMap(({ reason }) => reason?.key ?? [])
   return violation(lines.join('\n'), {
     key: key ?? '',
     fromMs: Math.min(...involved.map(({ calledMs }) => calledMs)),
@@ -54,7 +54,7 @@ function describeReason(
   after: ListTransaction | undefined,
 ): string {
   if (reason === undefined) {
-    const [returned, called] = [before?.returnedMs ?? 0, after?.calledMs ?? 0].map(describeMoment)
+    const [returned, called] = [before?.returnedMs ?? 0, after?.calledMs ?? 0].map(describeTime)
     return `${earlier} had returned at ${returned}, and ${later} was called at ${called}`
   }
   const { kind, key, element } = reason
@@ -69,16 +69,16 @@ function describeReason(
 }
 
 /** Classifies a cycle as a known anomaly, if possible. */
-function nameAnomaly(circle: readonly CycleStep[]): string {
-  const kinds = circle.map(({ reason }) => reason?.kind ?? 'time')
-  const keys = new Set(circle.flatMap(({ reason }) => reason?.key ?? []))
+function nameAnomaly(cycle: readonly CycleStep[]): string {
+  const kinds = cycle.map(({ reason }) => reason?.kind ?? 'time')
+  const keys = new Set(cycle.flatMap(({ reason }) => reason?.key ?? []))
   const count = (kind: (typeof kinds)[number]): number => kinds.filter((each) => each === kind).length
   if (count('time') > 0) return count('appended-unseen') > 0 ? 'stale read' : 'order against time'
-  if (circle.length === 2 && count('appended-unseen') > 0) {
+  if (cycle.length === 2 && count('appended-unseen') > 0) {
     if (count('read') === 1) return 'half a transaction'
     if (keys.size === 1) return 'lost update'
     if (count('appended-unseen') === 2) return 'write skew'
   }
-  if (circle.length === 4 && count('appended-unseen') === 2 && count('read') === 2) return 'long fork'
+  if (cycle.length === 4 && count('appended-unseen') === 2 && count('read') === 2) return 'long fork'
   return 'no order'
 }

@@ -97,6 +97,6 @@ export interface ResourceView {
 export type Problem = string | undefined
 
 /** Identifies a replica. A later replica on the same store has a different key and inherits no state. */
-export function placeOf({ group, replica, store }: Pick<ReplicaView, 'group' | 'replica' | 'store'>): string {
+export function replicaKey({ group, replica, store }: Pick<ReplicaView, 'group' | 'replica' | 'store'>): string {
   return `${group}/${replica}/${store}`
 }

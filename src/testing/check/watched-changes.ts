@@ -43,68 +43,68 @@ export class AppliedChanges {
 }
 
 /** The events of one watch. A reset starts a new record. */
-export interface Hearing {
+export interface WatchRecord {
   readonly name: string
   readonly start: string
   readonly end: string | undefined
   /** Whether it requested an initial scan. */
   readonly isInitial: boolean
   /** When the watch was established; undefined until then. */
-  readonly beganMs: number | undefined
+  readonly establishedMs: number | undefined
   readonly changes: readonly KeyChange[]
   /** Writes have stopped, and the watch has had time to catch up. */
   readonly isWhole: boolean
 }
 
 /** `isComplete` is false if an unobserved replica may have applied a change first. */
-export function checkHearing(hearing: Hearing, applied: AppliedChanges, isComplete: boolean): Problem {
-  const heard = new Map<string, KeyChange[]>()
-  for (const change of hearing.changes) {
+export function checkWatch(watch: WatchRecord, applied: AppliedChanges, isComplete: boolean): Problem {
+  const received = new Map<string, KeyChange[]>()
+  for (const change of watch.changes) {
     const { key } = change
-    if (key < hearing.start || (hearing.end !== undefined && key >= hearing.end))
-      return `${hearing.name} was told of key ${JSON.stringify(key)}, which it does not watch`
-    heard.set(key, [...(heard.get(key) ?? []), change])
+    if (key < watch.start || (watch.end !== undefined && key >= watch.end))
+      return `${watch.name} was told of key ${JSON.stringify(key)}, which it does not watch`
+    received.set(key, [...(received.get(key) ?? []), change])
   }
-  for (const key of new Set([...applied.keys, ...heard.keys()])) {
-    if (key < hearing.start || (hearing.end !== undefined && key >= hearing.end)) continue
-    const problem = checkKey(hearing, heard.get(key) ?? [], applied.of(key), isComplete)
-    if (problem !== undefined) return `${hearing.name}, key ${JSON.stringify(key)}: ${problem}`
+  for (const key of new Set([...applied.keys, ...received.keys()])) {
+    if (key < watch.start || (watch.end !== undefined && key >= watch.end)) continue
+    const problem = checkKey(watch, received.get(key) ?? [], applied.of(key), isComplete)
+    if (problem !== undefined) return `${watch.name}, key ${JSON.stringify(key)}: ${problem}`
   }
   return undefined
 }
 
 function checkKey(
-  hearing: Hearing,
-  heard: readonly KeyChange[],
+  watch: WatchRecord,
+  received: readonly KeyChange[],
   applied: readonly Applied[],
   isComplete: boolean,
 ): Problem {
-  const { beganMs, isInitial, isWhole } = hearing
-  const places = new Map(applied.map(({ revision }, place) => [revision, place]))
-  for (const [i, { revision, isDeletion }] of heard.entries()) {
-    const before = heard[i - 1]
-    const place = places.get(revision)
+  const { establishedMs, isInitial, isWhole } = watch
+  const positions = new Map(applied.map(({ revision }, index) => [revision, index]))
+  for (const [i, { revision, isDeletion }] of received.entries()) {
+    const before = received[i - 1]
+    const index = positions.get(revision)
     if (before !== undefined && revision <= before.revision) return `revision ${revision} came after ${before.revision}`
-    if (place === undefined) {
+    if (index === undefined) {
       if (isComplete) return `revision ${revision} was never applied`
       continue
     }
-    if (applied[place]?.isDeletion !== isDeletion) return `revision ${revision} was told as something else than it is`
-    const previous = applied[place - 1]
+    if (applied[index]?.isDeletion !== isDeletion) return `revision ${revision} was told as something else than it is`
+    const previous = applied[index - 1]
     if (before !== undefined && previous !== undefined && previous.revision > before.revision)
       return `revision ${previous.revision} was not told`
   }
-  if (beganMs === undefined) return undefined
-  const first = heard[0] === undefined ? applied.length : (places.get(heard[0].revision) ?? 0)
-  const due = applied.findIndex(({ atMs }) => atMs > beganMs)
+  if (establishedMs === undefined) return undefined
+  const first = received[0] === undefined ? applied.length : (positions.get(received[0].revision) ?? 0)
+  const due = applied.findIndex(({ atMs }) => atMs > establishedMs)
   // If the watch ended early, undelivered changes may still have been in flight.
-  if (isComplete && due >= 0 && due < first && (isWhole || heard.length > 0))
+  if (isComplete && due >= 0 && due < first && (isWhole || received.length > 0))
     return `revision ${applied[due]?.revision} was applied after the watch had begun, and not told`
   if (!isWhole) return undefined
   const last = applied[applied.length - 1]
   // A delivered revision can exceed the last observed one if an unobserved replica applied it.
-  if (last === undefined || (heard.at(-1)?.revision ?? 0) >= last.revision) return undefined
-  if (heard.length > 0) return `revision ${last.revision}, the last, was not told`
+  if (last === undefined || (received.at(-1)?.revision ?? 0) >= last.revision) return undefined
+  if (received.length > 0) return `revision ${last.revision}, the last, was not told`
   // An unobserved replica may also have deleted the key.
   return isComplete && isInitial && !last.isDeletion
     ? `it is there, at revision ${last.revision}, and was not told`

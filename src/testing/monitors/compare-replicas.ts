@@ -1,6 +1,6 @@
 /** The final check that replicas hold identical records and no write intents. */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { isSideRow, kindOfSideRow, SIDE_ROW_STAGED } from '../../base/index.ts'
+import { isSideRow, METADATA_INTENT, metadataKindOf } from '../../base/index.ts'
 import { DataStoreError, sideRowsOf } from '../../storage/index.ts'
 import { decodeStateRecord } from '../../store/index.ts'
 import type { SimulatedStore } from '../sim/simulated-store.ts'
@@ -38,7 +38,7 @@ export async function compareReplicas(world: World): Promise<{ message: string; 
     const [first, ...others] = copies
     // Clients have stopped and all locks are released, so no intent may remain.
     const staged = [...(first?.records.keys() ?? [])].find(
-      (row) => isSideRow(row) && kindOfSideRow(row) === SIDE_ROW_STAGED,
+      (row) => isSideRow(row) && metadataKindOf(row) === METADATA_INTENT,
     )
     if (staged !== undefined)
       return { message: `group ${group} has a write of a transaction that has ended: ${JSON.stringify(staged)}`, group }

@@ -36,7 +36,7 @@ export class ReplicaMonitor implements ReplicaView {
   }
 
   /** To be called after every event, before `hasChanged`. */
-  lookAtState(): void {
+  observeState(): void {
     this.#state?.poll()
   }
 

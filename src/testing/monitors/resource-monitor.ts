@@ -11,7 +11,7 @@ import type { WorldSettings } from '../sim/world-settings.ts'
 /** The overlay may pass its bound by what one turn applies. */
 const OVERLAY_SLACK_BYTES = LIMITS.applyBytesPerTurnMax
 /** The sampling interval, in events, for the costlier measurements. */
-const LOOKS_PER_MEASUREMENT = 256
+const EVENTS_PER_MEASUREMENT = 256
 /** Concurrent requests per client operation, and background requests between stores. */
 const REQUESTS_PER_CLIENT = 4
 const REQUESTS_OF_STORES = 32
@@ -25,19 +25,19 @@ const QUEUED_ENTRIES_MAX = 1_000
 export class ResourceMonitor {
   readonly #store: string
   readonly #settings: WorldSettings
-  readonly #judge: (resource: ResourceView) => void
-  #looks = 0
+  readonly #check: (resource: ResourceView) => void
+  #events = 0
 
-  constructor(store: string, settings: WorldSettings, judge: (resource: ResourceView) => void) {
+  constructor(store: string, settings: WorldSettings, check: (resource: ResourceView) => void) {
     this.#store = store
     this.#settings = settings
-    this.#judge = judge
+    this.#check = check
   }
 
   poll(node: Node): void {
     const { cluster, clients } = this.#settings
     this.#observe('overlay bytes', node.data.overlayBytes, cluster.overlayBytes + OVERLAY_SLACK_BYTES)
-    if (this.#looks++ % LOOKS_PER_MEASUREMENT !== 0) return
+    if (this.#events++ % EVENTS_PER_MEASUREMENT !== 0) return
     const requestsMax = REQUESTS_OF_STORES + REQUESTS_PER_CLIENT * clients
     // The placement driver asks for all leader transfers of a round at once.
     const transfersMax = Math.min(cluster.bootstrap.shards, PLAN_SETTINGS_DEFAULT.limits.operatorsPerRound)
@@ -53,6 +53,6 @@ export class ResourceMonitor {
   }
 
   #observe(name: string, value: number, valueMax: number): void {
-    this.#judge({ store: this.#store, name, value, valueMax })
+    this.#check({ store: this.#store, name, value, valueMax })
   }
 }

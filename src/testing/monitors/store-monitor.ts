@@ -14,7 +14,7 @@ interface SeenStore {
   readonly resources: ResourceMonitor
   map: ShardMap | undefined
   /** Some events were not observed, so later observations would appear discontinuous. */
-  isBlind: boolean
+  isUnobserved: boolean
 }
 
 /** Called before a data replica applies a command. */
@@ -24,7 +24,7 @@ export class StoreMonitor {
   readonly checks = new ClusterChecks()
   readonly changes = new AppliedChanges()
   /** False once any store has gone unobserved. */
-  seesAll = true
+  observesAll = true
   onCommand: CommandListener | undefined
   readonly #settings: WorldSettings
   readonly #fail: (message: string, group: number | undefined) => void
@@ -42,18 +42,18 @@ export class StoreMonitor {
   }
 
   /** `wiped`: its disk is empty now. */
-  processGone(store: string, wiped: boolean): void {
+  onProcessExit(store: string, wiped: boolean): void {
     this.#seen.delete(store)
     if (wiped) this.checks.wiped(store)
     else this.checks.crashed(store)
   }
 
   /** Stops checking a store until its process exits. */
-  lookAway(store: string): void {
-    this.seesAll = false
+  stopObserving(store: string): void {
+    this.observesAll = false
     const seen = this.#seen.get(store)
-    if (seen === undefined || seen.isBlind) return
-    seen.isBlind = true
+    if (seen === undefined || seen.isUnobserved) return
+    seen.isUnobserved = true
     this.checks.crashed(store)
   }
 
@@ -62,12 +62,12 @@ export class StoreMonitor {
     let seen = this.#seen.get(store)
     if (seen === undefined) {
       const resources = new ResourceMonitor(store, this.#settings, (resource) =>
-        this.#judge(this.checks.observeResource(resource), undefined),
+        this.#report(this.checks.observeResource(resource), undefined),
       )
-      seen = { replicas: new Map(), resources, map: undefined, isBlind: false }
+      seen = { replicas: new Map(), resources, map: undefined, isUnobserved: false }
       this.#seen.set(store, seen)
     }
-    if (seen.isBlind) return
+    if (seen.isUnobserved) return
     for (const replica of node.store.replicas.values()) {
       let watch = seen.replicas.get(replica.group)
       if (watch?.replicaSeen !== replica) {
@@ -75,51 +75,52 @@ export class StoreMonitor {
         watch = new ReplicaMonitor(store, replica, () => node.log.dirty || isWriting(), state)
         seen.replicas.set(replica.group, watch)
       }
-      watch.lookAtState()
-      if (!replica.installing && watch.hasChanged()) this.#judge(this.checks.observe(watch), replica.group)
+      watch.observeState()
+      if (!replica.installing && watch.hasChanged()) this.#report(this.checks.observe(watch), replica.group)
     }
     for (const [group, reason] of node.store.damaged)
       this.#fail(`group ${group} is called damaged on ${store}, whose disk is sound: ${reason}`, group)
     const { map } = node.store.map
     if (map !== seen.map) {
       seen.map = map
-      if (map.version > 0) this.#judge(this.checks.observeMap(mapView(map)), undefined)
+      if (map.version > 0) this.#report(this.checks.observeMap(mapView(map)), undefined)
     }
     seen.resources.poll(node)
   }
 
   /** Call after `poll`: an event on one store can invalidate a lease on another. */
-  lookAtLeases(stores: readonly RunningStore[]): void {
-    for (const lease of leasesOf(stores)) this.#judge(this.checks.observeLease(lease), lease.group)
+  checkLeases(stores: readonly RunningStore[]): void {
+    for (const lease of leasesOf(stores)) this.#report(this.checks.observeLease(lease), lease.group)
   }
 
   /** The final check. `nodes` must include all running stores. */
-  atRest(nodes: readonly (readonly [store: string, node: Node])[], map: ShardMap): void {
+  checkConverged(nodes: readonly (readonly [store: string, node: Node])[], map: ShardMap): void {
     const views = nodes.flatMap(([store, node]) =>
       [...node.store.replicas.values()].map((replica) => new ReplicaMonitor(store, replica, () => node.log.dirty)),
     )
-    this.#judge(this.checks.atRest(views, mapView(map)), undefined)
+    this.#report(this.checks.atRest(views, mapView(map)), undefined)
   }
 
   #watchState(store: string, node: Node, replica: Replica): StateMonitor {
     const { group, id } = replica
-    const place = { group, replica: id, store }
+    const identity = { group, replica: id, store }
     // Ignore a dead process, whose promises still run without effect.
-    const judge = (problem: () => Problem): void => {
+    const check = (problem: () => Problem): void => {
       const seen = this.#seen.get(store)
-      if (seen?.isBlind === false && seen.replicas.get(group)?.replicaSeen === replica) this.#judge(problem(), group)
+      if (seen?.isUnobserved === false && seen.replicas.get(group)?.replicaSeen === replica)
+        this.#report(problem(), group)
     }
     return new StateMonitor(replica, node.data, {
       command: (command) => this.onCommand?.(store, group, command),
-      starts: (index) => judge(() => this.checks.startsFrom({ ...place, index })),
-      applied: (index, term, hash) => judge(() => this.checks.applied({ ...place, index, term, hash })),
-      changed: (changes) => judge(() => this.changes.applied(changes, this.#nowMs())),
+      starts: (index) => check(() => this.checks.startsFrom({ ...identity, index })),
+      applied: (index, term, hash) => check(() => this.checks.applied({ ...identity, index, term, hash })),
+      changed: (changes) => check(() => this.changes.applied(changes, this.#nowMs())),
       scanned: (index, term, stateHash) =>
-        judge(() => this.checks.observeSnapshot({ group, index, term, stateHash, store })),
+        check(() => this.checks.observeSnapshot({ group, index, term, stateHash, store })),
     })
   }
 
-  #judge(problem: Problem, group: number | undefined): void {
+  #report(problem: Problem, group: number | undefined): void {
     if (problem !== undefined) this.#fail(problem, group)
   }
 }

@@ -43,11 +43,11 @@ function strike(world: World, victim: (typeof VICTIMS)[number], group: number, a
   const committing = world.clients.flatMap(({ commitsOn }) => commitsOn ?? [])
   const process = victim === 'leader' ? store?.process : world.random.pick(committing)
   if (process === undefined) return
-  const home = store ?? world.stores.find((each) => each.process === process)
-  world.note('nemesis', `${process.name}: ${name}`, group)
+  const primaryStore = store ?? world.stores.find((each) => each.process === process)
+  world.log('nemesis', `${process.name}: ${name}`, group)
   world.counts.add('after-commit-step')
-  if (home === undefined || world.random.chance(400)) pause(world, process)
-  else kill(world, home)
+  if (primaryStore === undefined || world.random.chance(400)) pause(world, process)
+  else kill(world, primaryStore)
 }
 
 function pause(world: World, process: SimulatedProcess): void {

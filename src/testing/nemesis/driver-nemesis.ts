@@ -16,7 +16,7 @@ export const DRIVER_ACTIONS: readonly NemesisAction[] = [
     weight: 5,
     run(world) {
       const request = drawRequest(world)
-      if (request === undefined || !askDriver(world, { what: 'start', request, dryRun: false })) return undefined
+      if (request === undefined || !callDriver(world, { what: 'start', request, dryRun: false })) return undefined
       world.counts.add(`operator-${request.kind}`)
       return `asks the placement driver for ${JSON.stringify(request)}`
     },
@@ -28,7 +28,7 @@ export const DRIVER_ACTIONS: readonly NemesisAction[] = [
     run(world) {
       // Operator ids start at 1, so a small id is likely to exist.
       const operator = String(world.random.between(1, 12))
-      if (!askDriver(world, { what: 'cancel-operator', operator })) return undefined
+      if (!callDriver(world, { what: 'cancel-operator', operator })) return undefined
       world.counts.add('cancel')
       return `cancels operator ${operator}`
     },
@@ -39,9 +39,9 @@ export const DRIVER_ACTIONS: readonly NemesisAction[] = [
     weight: 2,
     run(world) {
       const store = world.random.pick(world.stores)?.id
-      if (store === undefined || !askDriver(world, { what: 'drain', store, dryRun: false })) return undefined
+      if (store === undefined || !callDriver(world, { what: 'drain', store, dryRun: false })) return undefined
       const ms = world.random.between(100, DRAINED_MS_MAX)
-      world.later(ms, () => askDriver(world, { what: 'recommission', store, dryRun: false }))
+      world.later(ms, () => callDriver(world, { what: 'recommission', store, dryRun: false }))
       world.counts.add('drain')
       return `drains ${store} for ${ms} ms`
     },
@@ -91,9 +91,9 @@ function drawRequest(world: World): HandRequest | undefined {
 }
 
 /** Returns false if no gateway is running. */
-export function askDriver(world: World, request: OperateRequest): boolean {
+export function callDriver(world: World, request: OperateRequest): boolean {
   const gateway = world.random.pick(world.gateways())
   if (gateway === undefined) return false
-  world.ask(gateway, (router) => router.admin.operate(request, { timeoutMs: TIMEOUT_MS }))
+  world.sendUnrecorded(gateway, (router) => router.admin.operate(request, { timeoutMs: TIMEOUT_MS }))
   return true
 }

@@ -5,7 +5,7 @@
 
 import { SeededRandom } from '../../base/index.ts'
 import type { DiskSpeed } from '../sim/disk.ts'
-import { CALM_NETWORK, type NetworkFaults } from '../sim/network.ts'
+import { FAULTLESS_NETWORK, type NetworkFaults } from '../sim/network.ts'
 import { FAULT_FAMILIES, type FaultFamily } from './fault-families.ts'
 
 /** These use separate random streams, so that they do not change the other faults of existing seeds. */
@@ -29,18 +29,18 @@ export function planFaults(seed: number, families: readonly FaultFamily[] | unde
   if (families === undefined)
     for (const family of LATER_FAMILIES) if (new SeededRandom(seed, family).chance(300)) chosen.add(family)
   const has = (family: FaultFamily): boolean => chosen.has(family)
-  const delayUsMax = has('delay') ? random.between(1_000, 20_000) : CALM_NETWORK.delayUsMax
+  const delayUsMax = has('delay') ? random.between(1_000, 20_000) : FAULTLESS_NETWORK.delayUsMax
   return {
     families: chosen,
     network: {
       lostPerMille: has('loss') ? random.between(1, 80) : 0,
       repeatedPerMille: has('duplication') ? random.between(1, 100) : 0,
       reorderedPerMille: has('reordering') ? random.between(1, 150) : 0,
-      delayUsMin: CALM_NETWORK.delayUsMin,
+      delayUsMin: FAULTLESS_NETWORK.delayUsMin,
       delayUsMax,
       spikePerMille: has('delay') ? random.between(0, 30) : 0,
       spikeUsMax: has('delay') ? random.between(20_000, 800_000) : 0,
-      pendingBytesMax: has('disconnect') ? random.between(8_000, 60_000) : CALM_NETWORK.pendingBytesMax,
+      pendingBytesMax: has('disconnect') ? random.between(8_000, 60_000) : FAULTLESS_NETWORK.pendingBytesMax,
     },
     disk: {
       syncUsMin: 100,

@@ -17,7 +17,7 @@ export async function runHostNemesis(world: World, hosts: Hosts): Promise<void> 
     const host = random.below(hosts.count)
     FAULTS[name]?.(hosts, host)
     world.counts.add(name)
-    world.note('nemesis', `${name} at host ${host}`)
+    world.log('nemesis', `${name} at host ${host}`)
     await world.sleep(random.between(300, 8_000))
     hosts.heal()
     await world.sleep(random.below(4_000))

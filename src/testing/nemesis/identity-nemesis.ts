@@ -10,8 +10,8 @@ import type { SimulatedStore } from '../sim/simulated-store.ts'
 import type { World } from '../sim/world.ts'
 import { mayLoseData, type NemesisAction } from './nemesis-action.ts'
 
-const LOOK_EVERY_MS = 500
-const TWIN_MS_MAX = 12_000
+const POLL_MS = 500
+const DUPLICATE_MS_MAX = 12_000
 
 export const IDENTITY_ACTIONS: readonly NemesisAction[] = [
   {
@@ -23,9 +23,9 @@ export const IDENTITY_ACTIONS: readonly NemesisAction[] = [
       if (store === undefined || store.isLost) return undefined
       whenOld(world, store, (copy) => {
         world.crash(store, 'power')
-        store.disk.putBack(copy)
+        store.disk.rollBackTo(copy)
         world.counts.add('disk-put-back')
-        world.note('nemesis', `the disk of ${store.id} is put back`)
+        world.log('nemesis', `the disk of ${store.id} is put back`)
         world.startLater(store, world.random.between(1, 3_000))
       })
       return `the disk of ${store.id} is copied`
@@ -39,16 +39,16 @@ export const IDENTITY_ACTIONS: readonly NemesisAction[] = [
       const store = world.random.pick(world.stores)
       if (store === undefined || store.isLost || !isRegistered(world, store)) return undefined
       // While the sole initial member is down, no peer could tell the duplicate about it.
-      const { stores: founders } = world.settings.cluster.bootstrap
-      if (founders.length === 1 && founders[0] === store.id) return undefined
-      const livesMs = world.random.between(100, TWIN_MS_MAX)
+      const { stores: initialMembers } = world.settings.cluster.bootstrap
+      if (initialMembers.length === 1 && initialMembers[0] === store.id) return undefined
+      const durationMs = world.random.between(100, DUPLICATE_MS_MAX)
       if (world.random.chance(500)) {
-        world.startTwin(store, undefined, livesMs)
+        world.startDuplicate(store, undefined, durationMs)
         return `a second ${store.id} begins on an empty disk`
       }
       whenOld(world, store, (copy) => {
-        world.startTwin(store, copy, livesMs)
-        world.note('nemesis', `a second ${store.id} begins on the copy`)
+        world.startDuplicate(store, copy, durationMs)
+        world.log('nemesis', `a second ${store.id} begins on the copy`)
       })
       return `the disk of ${store.id} is copied`
     },
@@ -65,17 +65,18 @@ function isRegistered({ stores }: World, { id, disk }: SimulatedStore): boolean 
 function whenOld(world: World, store: SimulatedStore, use: (copy: DiskCopy) => void): void {
   const copy = store.disk.copy()
   const { hasFaults } = world
-  const stamp = readStamps(copy.stamps)?.stamp ?? 0
+  const generation = readStamps(copy.generations)?.stamp ?? 0
   const isKnown = (other: SimulatedStore): boolean =>
     other === store ||
-    readStamps(other.disk.stamps)?.stores.some(
-      (life) => life.store === store.id && life.incarnation === copy.incarnation && life.stamp > stamp + 1,
+    readStamps(other.disk.generations)?.stores.some(
+      (instance) =>
+        instance.store === store.id && instance.incarnation === copy.incarnation && instance.stamp > generation + 1,
     ) === true
-  const look = (): void => {
+  const poll = (): void => {
     // Cancel when the fault phase ends or the disk is replaced.
     if (world.hasFaults !== hasFaults || store.isLost || store.disk.incarnation !== copy.incarnation) return
-    if (!world.stores.every(isKnown)) world.later(LOOK_EVERY_MS, look)
+    if (!world.stores.every(isKnown)) world.later(POLL_MS, poll)
     else if (mayLoseData(world, store)) use(copy)
   }
-  world.later(LOOK_EVERY_MS, look)
+  world.later(POLL_MS, poll)
 }

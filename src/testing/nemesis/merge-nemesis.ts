@@ -6,12 +6,12 @@ import { isStoreOperator, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { OperatorRecord, PlacementMachine } from '../../machine/index.ts'
 import type { SimulatedStore } from '../sim/simulated-store.ts'
 import type { World } from '../sim/world.ts'
-import { askDriver } from './driver-nemesis.ts'
+import { callDriver } from './driver-nemesis.ts'
 import type { NemesisAction } from './nemesis-action.ts'
 
 /** How long to wait for the chosen step. */
 const WATCHED_MS_MAX = 10_000
-const LOOK_MS = 2
+const POLL_MS = 2
 const DOWN_MS_MAX = 2_000
 
 type Victim = 'driver' | 'left' | 'right'
@@ -48,7 +48,7 @@ function startMerge(world: World): string | undefined {
   const [one, other] = [shards[left], shards[left + 1]]
   if (one === undefined || other === undefined) return undefined
   const request = { kind: 'merge', shard: one.id, with: other.id } as const
-  if (!askDriver(world, { what: 'start', request, dryRun: false })) return undefined
+  if (!callDriver(world, { what: 'start', request, dryRun: false })) return undefined
   world.counts.add('driver-merge')
   return `asks the placement driver to merge shards ${one.id} and ${other.id}`
 }
@@ -68,29 +68,29 @@ export function hasStopped({ steps }: OperatorRecord): boolean {
 function killAfter(world: World, victim: Victim, step: string, mayCancel: boolean, untilMs: number): void {
   const seen = new Map<number, number>()
   const { hasFaults } = world
-  const look = (): void => {
+  const poll = (): void => {
     if (world.hasFaults !== hasFaults || world.isOver || world.nowMs > untilMs) return
     for (const operator of runningMerges(world)) {
-      const place = operator.steps.findIndex(({ state }) => state === 'running')
+      const index = operator.steps.findIndex(({ state }) => state === 'running')
       const before = seen.get(operator.id)
-      seen.set(operator.id, place)
-      if (before === place) continue
-      const what = operator.steps[place]?.step.what
-      if (mayCancel && what === 'commit-merge')
-        askDriver(world, { what: 'cancel-operator', operator: String(operator.id) })
-      if (what !== step && step !== 'any') continue
+      seen.set(operator.id, index)
+      if (before === index) continue
+      const stepKind = operator.steps[index]?.step.what
+      if (mayCancel && stepKind === 'commit-merge')
+        callDriver(world, { what: 'cancel-operator', operator: String(operator.id) })
+      if (stepKind !== step && step !== 'any') continue
       const store = victimOf(world, victim, operator)
       if (store === undefined) continue
       const downMs = world.random.between(1, DOWN_MS_MAX)
-      world.note('nemesis', `kills ${store.id} as ${what} of operator ${operator.id} begins, back in ${downMs} ms`)
+      world.log('nemesis', `kills ${store.id} as ${stepKind} of operator ${operator.id} begins, back in ${downMs} ms`)
       world.crash(store, world.random.chance(500) ? 'kill' : 'power')
       world.startLater(store, downMs)
       world.counts.add('kill-after-step')
       return
     }
-    world.later(LOOK_MS, look)
+    world.later(POLL_MS, poll)
   }
-  look()
+  poll()
 }
 
 function victimOf(world: World, victim: Victim, { plan }: OperatorRecord): SimulatedStore | undefined {

@@ -16,7 +16,9 @@ export interface NemesisAction {
 /** Permanent data loss must leave every group a majority of intact replicas. */
 export function mayLoseData(world: World, store: SimulatedStore): boolean {
   const bad = new Set(
-    world.stores.filter((each) => each.isLost || each.disk.isDamaged || each.disk.isSetBack || world.hasTwin(each)),
+    world.stores.filter(
+      (each) => each.isLost || each.disk.isDamaged || each.disk.isSetBack || world.hasDuplicate(each),
+    ),
   )
   bad.add(store)
   return bad.size <= world.lossesMax && everyGroupKeepsMajority(world, bad)

@@ -51,13 +51,13 @@ function partition(world: World): string {
     }
   }
   for (const [from, to] of cuts) network.cut(from, to)
-  const lastsMs = random.between(50, PARTITION_MS_MAX)
-  world.later(lastsMs, () => {
+  const durationMs = random.between(50, PARTITION_MS_MAX)
+  world.later(durationMs, () => {
     for (const [from, to] of cuts) network.mend(from, to)
   })
   world.counts.add(direction === 0 ? 'partition' : 'partition-one-way')
   const sign = ['| both ways |', '<-x-', '-x->'][direction]
-  return `partition ${[...left].join(',')} ${sign} others for ${lastsMs} ms`
+  return `partition ${[...left].join(',')} ${sign} others for ${durationMs} ms`
 }
 
 export const NEMESIS_ACTIONS: readonly NemesisAction[] = [
@@ -70,9 +70,9 @@ export const NEMESIS_ACTIONS: readonly NemesisAction[] = [
       const addresses = world.addresses()
       const [from, to] = [world.random.pick(addresses), world.random.pick(addresses)]
       if (from === undefined || to === undefined || from === to) return undefined
-      const lastsMs = world.random.between(20, 4_000)
-      world.network.clog(from, to, world.timeline.nowUs + lastsMs * 1000)
-      return `frames ${from} -> ${to} are held for ${lastsMs} ms`
+      const durationMs = world.random.between(20, 4_000)
+      world.network.clog(from, to, world.timeline.nowUs + durationMs * 1000)
+      return `frames ${from} -> ${to} are held for ${durationMs} ms`
     },
   },
   {
@@ -243,7 +243,7 @@ export const NEMESIS_ACTIONS: readonly NemesisAction[] = [
       const shard = world.random.pick(shards)
       const to = world.random.pick(world.stores)
       if (gateway === undefined || shard === undefined || to === undefined) return undefined
-      world.ask(gateway, (router) => router.admin.transferLeader(shard, to.id, { timeoutMs: 2_000 }))
+      world.sendUnrecorded(gateway, (router) => router.admin.transferLeader(shard, to.id, { timeoutMs: 2_000 }))
       world.counts.add('transfer-leader')
       return `asks for a transfer of shard ${shard} to ${to.id}`
     },
@@ -268,8 +268,8 @@ export function runNemesis(world: World, isOver: () => boolean): void {
       roll -= weight
       return roll < 0
     })
-    const what = action?.run(world)
-    if (what !== undefined) world.note('nemesis', what)
+    const description = action?.run(world)
+    if (description !== undefined) world.log('nemesis', description)
     world.later(world.random.between(1, 2 * world.plan.actionEveryMs), act)
   }
   world.later(world.random.between(1, 2 * world.plan.actionEveryMs), act)

@@ -12,9 +12,9 @@ import type { FaultCounts } from './fault-counts.ts'
 
 type ShardChange = Extract<Request, { readonly epoch: Shard['epoch'] }>
 
-const ASK_TIMEOUT_MS = 1_500
+const REQUEST_TIMEOUT_MS = 1_500
 /** After this, the sending process is considered dead or paused. */
-const ASK_PATIENCE_MS = 3_000
+const SENDER_TIMEOUT_MS = 3_000
 const PAUSE_MS_MAX = 400
 /** The retry period for one step. */
 const STEP_MS_MAX = 15_000
@@ -37,13 +37,13 @@ interface ShardChangerHost {
   shardIds(): readonly number[]
   sleep(ms: number): Promise<void>
   later(ms: number, run: () => void): void
-  note(actor: string, text: string, group?: number): void
+  log(actor: string, text: string, group?: number): void
   onError(owner: EventOwner | undefined, error: unknown): void
 }
 
 export class ShardChanger {
   readonly #world: ShardChangerHost
-  #underWay = 0
+  #inProgress = 0
   /** Shards frozen for a merge by this class, as opposed to the placement driver. */
   readonly #stopped = new Set<number>()
   #isStopped = false
@@ -80,7 +80,7 @@ export class ShardChanger {
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0
+    return this.#inProgress === 0
   }
 
   /** The shard's current leader, if any. */
@@ -129,14 +129,14 @@ export class ShardChanger {
     })
   }
 
-  /** With `givesUp`, the merge is prepared but not committed. */
-  merge(target: Shard, source: Shard, givesUp: boolean): void {
+  /** With `aborts`, the merge is prepared but not committed. */
+  merge(target: Shard, source: Shard, aborts: boolean): void {
     this.#begin(async () => {
       const { id: shard, epoch } = source
       this.#stopped.add(shard)
       const reply = await this.#retry({ kind: 'prepare-merge', shard, epoch, target })
       const [prepared] = reply?.kind === 'shards' ? reply.shards : []
-      if (prepared === undefined || givesUp) return
+      if (prepared === undefined || aborts) return
       const commit = await this.#retry({
         kind: 'commit-merge',
         shard: target.id,
@@ -150,10 +150,10 @@ export class ShardChanger {
   /** Unfreezes a prepared shard, unless the merge has committed. */
   rollBack(source: Shard, target: Shard): void {
     this.#begin(async () => {
-      const heir = this.shards().find(
+      const successor = this.shards().find(
         ({ start, end }) => start <= target.start && (end === undefined || end > target.start),
       )
-      const { id: shard, epoch } = this.leader(target.id) === undefined ? (heir ?? target) : target
+      const { id: shard, epoch } = this.leader(target.id) === undefined ? (successor ?? target) : target
       const reply = await this.#retry({ kind: 'fence-merge', shard, epoch, source: source.id })
       const [fenced] = reply?.kind === 'shards' ? reply.shards : []
       if (fenced === undefined) return
@@ -188,9 +188,9 @@ export class ShardChanger {
   }
 
   #begin(run: () => Promise<void>): void {
-    this.#underWay++
+    this.#inProgress++
     run().then(
-      () => this.#underWay--,
+      () => this.#inProgress--,
       (error: unknown) => this.#world.onError(undefined, error),
     )
   }
@@ -207,9 +207,9 @@ export class ShardChanger {
     const deadlineMs = world.nowMs + STEP_MS_MAX
     while (!this.#isStopped && world.nowMs < deadlineMs) {
       const leader = this.leader(request.shard)
-      const reply = leader === undefined ? undefined : await this.#ask(leader.store, request)
+      const reply = leader === undefined ? undefined : await this.#request(leader.store, request)
       const isFinal = reply !== undefined && (reply.kind !== 'error' || !reply.error.retryable)
-      if (reply !== undefined) world.note('changer', textOf(request, reply), request.shard)
+      if (reply !== undefined) world.log('changer', textOf(request, reply), request.shard)
       if (isFinal) return reply
       await world.sleep(world.random.between(1, PAUSE_MS_MAX))
     }
@@ -218,24 +218,24 @@ export class ShardChanger {
 
   async #allocate(count: number): Promise<number | undefined> {
     const leader = this.leader(PLACEMENT_SHARD)
-    const reply = leader === undefined ? undefined : await this.#ask(leader.store, { kind: 'allocate-ids', count })
+    const reply = leader === undefined ? undefined : await this.#request(leader.store, { kind: 'allocate-ids', count })
     return reply?.kind === 'allocate-ids' ? reply.first : undefined
   }
 
   /** Undefined if there is no response. */
-  #ask(store: SimulatedStore, request: Request): Promise<Reply | undefined> {
+  #request(store: SimulatedStore, request: Request): Promise<Reply | undefined> {
     const { process, node } = store
     if (process === undefined || node === undefined) return Promise.resolve(undefined)
     return new Promise((resolve) => {
-      this.#world.later(ASK_PATIENCE_MS, () => resolve(undefined))
-      process.arrival(0, () => node.store.request(request, ASK_TIMEOUT_MS, resolve))
+      this.#world.later(SENDER_TIMEOUT_MS, () => resolve(undefined))
+      process.arrival(0, () => node.store.request(request, REQUEST_TIMEOUT_MS, resolve))
     })
   }
 }
 
 function textOf(request: ShardChange, reply: Reply): string {
   const { epoch } = request
-  const what = request.kind === 'change-membership' ? request.step.kind : request.kind
+  const description = request.kind === 'change-membership' ? request.step.kind : request.kind
   const answer = reply.kind === 'error' ? `${reply.error.code} ${reply.error.message}` : JSON.stringify(reply)
-  return `${what} of shard ${request.shard} at ${epoch.membership}.${epoch.range}: ${answer}`
+  return `${description} of shard ${request.shard} at ${epoch.membership}.${epoch.range}: ${answer}`
 }

@@ -55,7 +55,7 @@ function move(world: World): string | undefined {
   const from = world.random.pick(replicas)?.store
   // A duplicate process might receive the replica, and its disk is discarded with it.
   const free = world.stores.filter(
-    (each) => !each.isLost && !world.hasTwin(each) && replicas.every(({ store }) => store !== each.id),
+    (each) => !each.isLost && !world.hasDuplicate(each) && replicas.every(({ store }) => store !== each.id),
   )
   const to = world.random.pick(free)?.id
   if (from === undefined || to === undefined) return undefined
@@ -78,7 +78,7 @@ function merge(world: World): string | undefined {
   const fitting = pairs.filter(({ target, source }) => mergeShards(target, source).ok)
   const pair = world.random.pick(fitting.length > 0 ? fitting : pairs)
   if (pair === undefined) return undefined
-  const givesUp = world.random.chance(300)
-  world.changer.merge(pair.target, pair.source, givesUp)
-  return `asks for a merge of shard ${pair.source.id} into ${pair.target.id}${givesUp ? ', and forgets it' : ''}`
+  const aborts = world.random.chance(300)
+  world.changer.merge(pair.target, pair.source, aborts)
+  return `asks for a merge of shard ${pair.source.id} into ${pair.target.id}${aborts ? ', and forgets it' : ''}`
 }

@@ -4,14 +4,14 @@
  */
 
 import type { World } from '../sim/world.ts'
-import { askDriver } from './driver-nemesis.ts'
+import { callDriver } from './driver-nemesis.ts'
 import { mayLoseData, type NemesisAction } from './nemesis-action.ts'
 
 const JOINED_MAX = 2
 /** Much shorter than in production, so that repair runs within a simulation. */
 const DOWN_AFTER_MS = 4_000
-const AWAY_MS_MIN = 6_000
-const AWAY_MS_MAX = 25_000
+const OUTAGE_MS_MIN = 6_000
+const OUTAGE_MS_MAX = 25_000
 const LEAVING_MS_MAX = 20_000
 
 export const TOPOLOGY_ACTIONS: readonly NemesisAction[] = [
@@ -20,8 +20,8 @@ export const TOPOLOGY_ACTIONS: readonly NemesisAction[] = [
     family: 'topology',
     weight: 3,
     run(world) {
-      const founders = world.settings.cluster.bootstrap.stores.length
-      const number = world.stores.length - founders + 1
+      const initialMembers = world.settings.cluster.bootstrap.stores.length
+      const number = world.stores.length - initialMembers + 1
       if (number > JOINED_MAX) return undefined
       const store = world.addStore(`j${number}`)
       store.disk.speed = world.plan.disk
@@ -36,11 +36,11 @@ export const TOPOLOGY_ACTIONS: readonly NemesisAction[] = [
     weight: 2,
     run(world) {
       const store = world.random.pick(world.stores)?.id
-      if (store === undefined || !askDriver(world, { what: 'decommission', store, dryRun: false })) return undefined
+      if (store === undefined || !callDriver(world, { what: 'decommission', store, dryRun: false })) return undefined
       world.counts.add('decommission')
       if (world.random.chance(500)) {
         const ms = world.random.between(100, LEAVING_MS_MAX)
-        world.later(ms, () => askDriver(world, { what: 'recommission', store, dryRun: false }))
+        world.later(ms, () => callDriver(world, { what: 'recommission', store, dryRun: false }))
         return `decommissions ${store}, and thinks better of it after ${ms} ms`
       }
       return `decommissions ${store}`
@@ -53,11 +53,11 @@ export const TOPOLOGY_ACTIONS: readonly NemesisAction[] = [
     run(world) {
       const store = world.random.pick(world.stores.filter(({ process, isLost }) => process !== undefined && !isLost))
       if (store === undefined || !repairSoon(world)) return undefined
-      const awayMs = world.random.between(AWAY_MS_MIN, AWAY_MS_MAX)
+      const outageMs = world.random.between(OUTAGE_MS_MIN, OUTAGE_MS_MAX)
       world.crash(store, world.random.chance(500) ? 'kill' : 'power')
-      world.startLater(store, awayMs)
+      world.startLater(store, outageMs)
       world.counts.add('long-absence')
-      return `${store.id} is away for ${awayMs} ms`
+      return `${store.id} is away for ${outageMs} ms`
     },
   },
   {
@@ -76,5 +76,5 @@ export const TOPOLOGY_ACTIONS: readonly NemesisAction[] = [
 ]
 
 function repairSoon(world: World): boolean {
-  return askDriver(world, { what: 'configure', settings: [['placement.downAfter', DOWN_AFTER_MS]] })
+  return callDriver(world, { what: 'configure', settings: [['placement.downAfter', DOWN_AFTER_MS]] })
 }

@@ -34,7 +34,7 @@ export interface DiskCopy {
   readonly files: MemoryFiles
   readonly data: MemoryDisk
   readonly incarnation: string
-  readonly stamps: string | undefined
+  readonly generations: string | undefined
   readonly format: number
 }
 
@@ -51,7 +51,7 @@ export class SimulatedDisk {
   /** The disk was rolled back to an older copy, whose replicas must not participate. */
   isSetBack = false
   /** The number of errors injected into the current process, which justify its exit. */
-  errorsGiven = 0
+  errorsInjected = 0
   readonly #random: SeededRandom
   readonly #counts: FaultCounts
   #files: MemoryFiles
@@ -63,9 +63,9 @@ export class SimulatedDisk {
   /** Engine writes in flight, in order. */
   #committing: (() => void)[] = []
   #dataError: DiskError | undefined
-  #stamps: string | undefined
+  #generations: string | undefined
   /** A generation record that is not durable yet. */
-  #stampsToBe: string | undefined
+  #pendingGenerations: string | undefined
   /** The directory's format marker. */
   #format = FORMAT_FIRST
 
@@ -91,8 +91,8 @@ export class SimulatedDisk {
   }
 
   /** The durable directory generation record. */
-  get stamps(): string | undefined {
-    return this.#stamps
+  get generations(): string | undefined {
+    return this.#generations
   }
 
   /** The format that log and data may hold. */
@@ -102,35 +102,35 @@ export class SimulatedDisk {
 
   copy(): DiskCopy {
     const data = this.#data.copy({})
-    const { incarnation, stamps, format } = this
-    return { files: this.#files.copy(), data, incarnation, stamps, format }
+    const { incarnation, generations, format } = this
+    return { files: this.#files.copy(), data, incarnation, generations, format }
   }
 
   /** Replaces the disk's contents with a copy. */
-  putBack({ files, data, incarnation, stamps, format }: DiskCopy): void {
+  rollBackTo({ files, data, incarnation, generations, format }: DiskCopy): void {
     assert(this.#process === undefined, 'a disk is replaced while no process uses it')
     this.#files = this.#newFiles()
     for (const path of files.paths()) this.#files.write(path, files.read(path))
     this.#data = data.copy(this.#dataOptions())
     this.#incarnation = incarnation
-    this.#stamps = stamps
+    this.#generations = generations
     this.#format = format
     this.isSetBack = true
   }
 
   /** The generation record as `process` accesses it. */
-  stampsOf(process: SimulatedProcess): SmallRecord {
+  generationsOf(process: SimulatedProcess): SmallRecord {
     return {
-      read: () => this.#stamps,
+      read: () => this.#generations,
       write: (text) =>
         new Promise((resolve, reject) => {
           const error = this.#dataFault()
           if (error !== undefined) reject(error)
           else if (process.effect()) {
-            this.#stampsToBe = text
+            this.#pendingGenerations = text
             process.arrival(this.#latencyUs(), () => {
-              this.#stamps = text
-              this.#stampsToBe = undefined
+              this.#generations = text
+              this.#pendingGenerations = undefined
               resolve()
             })
           }
@@ -169,7 +169,7 @@ export class SimulatedDisk {
     this.#writing = 0
     // A full disk, and faults injected while no process ran, carry over.
     const isSound = !this.#files.isFaulty && this.#dataError === undefined
-    this.errorsGiven = isSound ? 0 : 1
+    this.errorsInjected = isSound ? 0 : 1
     return new ProcessFiles(this.#files, process)
   }
 
@@ -197,7 +197,7 @@ export class SimulatedDisk {
     this.#files = this.#newFiles()
     this.#data = this.#newData()
     this.#incarnation = this.#newIncarnation()
-    this.#stamps = undefined
+    this.#generations = undefined
     this.#format = FORMAT_FIRST
     this.isDamaged = false
     this.isSetBack = false
@@ -205,21 +205,21 @@ export class SimulatedDisk {
 
   /** Fails this kind of log operation until the process exits. */
   breakLog(operation: FaultyOperation, error: DiskError): void {
-    this.errorsGiven++
+    this.errorsInjected++
     this.#counts.add(`disk-${operation}-${error}`)
     this.#files.break(operation, error)
   }
 
   /** Limits the log's free space. */
   fill(freeBytes: number): void {
-    this.errorsGiven++
+    this.errorsInjected++
     this.#counts.add('disk-full')
     this.#files.capacityBytes = this.#files.usedBytes + freeBytes
   }
 
   /** Fails engine writes until the process exits. */
   breakData(error: DiskError): void {
-    this.errorsGiven++
+    this.errorsInjected++
     this.#counts.add(`data-write-${error}`)
     this.#dataError = error
   }
@@ -233,16 +233,16 @@ export class SimulatedDisk {
 
   /** Flips a bit in the log. Returns false if the log is empty. */
   flipBit(): boolean {
-    const place = this.#anyPlace(1)
-    if (place === undefined) return false
-    this.#files.flipBit(place.path, place.offset, this.#random.below(8))
+    const location = this.#randomLocation(1)
+    if (location === undefined) return false
+    this.#files.flipBit(location.path, location.offset, this.#random.below(8))
     return this.#damaged('disk-bit-flip')
   }
 
   /** Writes one sector of the log over another one. */
   misdirectWrite(): boolean {
-    const from = this.#anyPlace(SECTOR_BYTES)
-    const to = this.#anyPlace(SECTOR_BYTES)
+    const from = this.#randomLocation(SECTOR_BYTES)
+    const to = this.#randomLocation(SECTOR_BYTES)
     if (from === undefined || to === undefined) return false
     const sector = this.#files.read(from.path).subarray(from.offset, from.offset + SECTOR_BYTES)
     this.#files.overwrite(to.path, to.offset, sector)
@@ -294,7 +294,7 @@ export class SimulatedDisk {
     return sum
   }
 
-  #anyPlace(bytes: number): { path: string; offset: number } | undefined {
+  #randomLocation(bytes: number): { path: string; offset: number } | undefined {
     const path = this.#random.pick(this.#files.paths())
     if (path === undefined) return undefined
     const { length } = this.#files.read(path)
@@ -309,8 +309,8 @@ export class SimulatedDisk {
     this.#committing = []
     const survive = this.#random.below(committing.length + 1)
     for (const commit of committing.slice(0, survive)) commit()
-    if (this.#stampsToBe !== undefined && this.#random.chance(500)) this.#stamps = this.#stampsToBe
-    this.#stampsToBe = undefined
+    if (this.#pendingGenerations !== undefined && this.#random.chance(500)) this.#generations = this.#pendingGenerations
+    this.#pendingGenerations = undefined
   }
 
   #latencyUs(): number {

@@ -4,13 +4,13 @@ import type { Message } from '../../raft/index.ts'
 import { type FrameEntry, readFrame } from '../../transport/index.ts'
 import type { TraceLine } from './trace.ts'
 
-export function frameLines(timeUs: number, fate: string, from: string, to: string, bytes: Uint8Array): TraceLine[] {
+export function frameLines(timeUs: number, outcome: string, from: string, to: string, bytes: Uint8Array): TraceLine[] {
   const line = (text: string, groups: readonly number[] | undefined): TraceLine => ({
     timeUs,
     actor: from,
     groups,
     keys: undefined,
-    text: `${fate === 'sent' ? '' : `${fate.toUpperCase()} `}-> ${to}: ${text}`,
+    text: `${outcome === 'sent' ? '' : `${outcome.toUpperCase()} `}-> ${to}: ${text}`,
   })
   const frame = readFrame(bytes)
   if (frame === undefined) return [line(`${bytes.length} bytes that are no frame`, undefined)]

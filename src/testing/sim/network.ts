@@ -26,7 +26,7 @@ export interface NetworkFaults {
   readonly pendingBytesMax: number
 }
 
-export const CALM_NETWORK: NetworkFaults = {
+export const FAULTLESS_NETWORK: NetworkFaults = {
   lostPerMille: 0,
   repeatedPerMille: 0,
   reorderedPerMille: 0,
@@ -52,10 +52,10 @@ interface Subscription {
 }
 
 /** Called for each published frame, for traces. */
-export type FrameObserver = (fate: 'sent' | 'lost' | 'cut', from: string, to: string, bytes: Uint8Array) => void
+export type FrameObserver = (outcome: 'sent' | 'lost' | 'cut', from: string, to: string, bytes: Uint8Array) => void
 
 export class Network {
-  faults: NetworkFaults = CALM_NETWORK
+  faults: NetworkFaults = FAULTLESS_NETWORK
   /** Undefined for a single broker that every process reaches. */
   hosts: Hosts | undefined
   observe: FrameObserver = () => {}
@@ -149,7 +149,7 @@ export class Network {
 
   /** Removes all injected faults. */
   heal(): void {
-    this.faults = CALM_NETWORK
+    this.faults = FAULTLESS_NETWORK
     this.#cuts.clear()
     this.#clogs.clear()
     this.hosts?.heal()

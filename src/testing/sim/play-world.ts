@@ -6,7 +6,7 @@ import type { World } from './world.ts'
 /** Resolves when `script` ends the run or the run fails. */
 export async function playWorld(world: World, script: () => Promise<void>): Promise<void> {
   const openRealWorld = closeRealWorld()
-  const stopListening = hearRejections((error) => world.onError(world.timeline.current, error))
+  const stopListening = captureRejections((error) => world.onError(world.timeline.current, error))
   try {
     world.later(0, () => {
       script().catch((error: unknown) => world.onError(undefined, error))
@@ -19,12 +19,12 @@ export async function playWorld(world: World, script: () => Promise<void>): Prom
 }
 
 /** Attributes unhandled rejections to the current simulated process, and suspends other listeners. */
-function hearRejections(hear: (error: unknown) => void): () => void {
+function captureRejections(onRejection: (error: unknown) => void): () => void {
   const others = process.listeners('unhandledRejection')
   process.removeAllListeners('unhandledRejection')
-  process.on('unhandledRejection', hear)
+  process.on('unhandledRejection', onRejection)
   return () => {
-    process.off('unhandledRejection', hear)
+    process.off('unhandledRejection', onRejection)
     for (const other of others) process.on('unhandledRejection', other)
   }
 }

@@ -10,7 +10,7 @@ import { assert } from '../../base/index.ts'
 type Holder = Record<string, unknown>
 
 /** The sources of nondeterminism, by object and property. */
-const DOORS: readonly (readonly [string, Holder, readonly string[]])[] = [
+const NONDETERMINISTIC_APIS: readonly (readonly [string, Holder, readonly string[]])[] = [
   ['global', globalThis as unknown as Holder, ['setTimeout', 'setInterval', 'setImmediate', 'Date']],
   ['node:timers', timers as unknown as Holder, ['setTimeout', 'setInterval', 'setImmediate']],
   ['Math', Math as unknown as Holder, ['random']],
@@ -31,7 +31,7 @@ export function closeRealWorld(): () => void {
   assert(!isClosed, 'one simulation at a time in a process: another one runs')
   isClosed = true
   const undo: (() => void)[] = []
-  for (const [where, holder, names] of DOORS) {
+  for (const [where, holder, names] of NONDETERMINISTIC_APIS) {
     for (const name of names) {
       const original = Object.getOwnPropertyDescriptor(holder, name)
       const leak = function leak(): never {
@@ -56,7 +56,7 @@ export function closeRealWorld(): () => void {
 
 function dateWithoutNow(leak: () => never): DateConstructor {
   return new Proxy(Date, {
-    construct: (target, words) => (words.length === 0 ? leak() : Reflect.construct(target, words)),
+    construct: (target, message) => (message.length === 0 ? leak() : Reflect.construct(target, message)),
     apply: leak,
     get: (target, name) => (name === 'now' ? leak : Reflect.get(target, name)),
   })

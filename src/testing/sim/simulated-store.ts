@@ -30,9 +30,9 @@ export interface StoreHooks {
   onEvent(store: SimulatedStore, event: EventRecord): void
   onUp(store: SimulatedStore): void
   /** Called once the process has claimed its id. */
-  onSpeaks?(): void
+  onIdClaimed?(): void
   /** Called if the process fails to start or exits by itself. */
-  onEnded(store: SimulatedStore, reason: unknown): void
+  onExit(store: SimulatedStore, reason: unknown): void
 }
 
 export class SimulatedStore {
@@ -46,7 +46,7 @@ export class SimulatedStore {
   #wires: SimulatedWire[] = []
   #isStopping = false
   /** Processes started so far. */
-  lives = 0
+  startCount = 0
   /** Its data is permanently lost, and it will not restart. */
   isLost = false
 
@@ -76,7 +76,7 @@ export class SimulatedStore {
     const process = this.#hooks.newProcess(this.id)
     this.#process = process
     this.#isStopping = false
-    this.lives++
+    this.startCount++
     // Start-up runs as an event of the process, so that it can crash during it.
     process.soon(() => this.#open(process))
   }
@@ -87,7 +87,7 @@ export class SimulatedStore {
     const process = this.#process
     if (node === undefined || process === undefined || this.#isStopping) return
     this.#isStopping = true
-    await node.store.handOver()
+    await node.store.drainLeaders()
     await node.close()
     if (this.#process === process) this.#destroy('kill')
   }
@@ -123,7 +123,7 @@ export class SimulatedStore {
         logger: silentLogger,
         events,
         openTransport: async (incarnation, instance) => {
-          this.#hooks.onSpeaks?.()
+          this.#hooks.onIdClaimed?.()
           const wires = this.#connect(process, id, CONNECTIONS.store)
           return new FrameTransport(
             { clusterId: CLUSTER_ID, address: id, incarnation, clock, random, ...instance },
@@ -150,7 +150,7 @@ export class SimulatedStore {
         openLog: () => openSegmentLog({ files, segmentBytes, random, logger: silentLogger }),
         engine: { kind: 'memory', disk: disk.data },
         formatMark: disk.markOf(process),
-        stamps: disk.stampsOf(process),
+        stamps: disk.generationsOf(process),
         release: async () => {},
       },
     ).then(
@@ -178,7 +178,7 @@ export class SimulatedStore {
   #end(process: SimulatedProcess, reason: unknown): void {
     if (!process.isAlive) return
     this.#destroy('kill')
-    this.#hooks.onEnded(this, reason)
+    this.#hooks.onExit(this, reason)
   }
 
   #destroy(how: 'kill' | 'power'): void {

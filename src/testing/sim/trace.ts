@@ -46,14 +46,14 @@ export class Trace {
       const item = this.#ring[(this.#next - back) % RING_SIZE]
       if (item === undefined) continue
       const expanded = typeof item === 'function' ? item() : [item]
-      for (const line of [...expanded].reverse()) if (concerns(line, filter)) lines.push(line)
+      for (const line of [...expanded].reverse()) if (isRelevant(line, filter)) lines.push(line)
     }
     return lines.slice(0, linesMax).reverse()
   }
 }
 
 /** False only if the line is certainly irrelevant. */
-export function concerns(line: TraceLine, { group, keys, fromMs, toMs }: TraceFilter): boolean {
+export function isRelevant(line: TraceLine, { group, keys, fromMs, toMs }: TraceFilter): boolean {
   if (fromMs !== undefined && line.timeUs < fromMs * 1000) return false
   if (toMs !== undefined && line.timeUs > toMs * 1000) return false
   if (group !== undefined && line.groups !== undefined && !line.groups.includes(group)) return false

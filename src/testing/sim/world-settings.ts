@@ -2,7 +2,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../base/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
-import type { WorldWishes } from '../simulation.ts'
+import type { WorldOverrides } from '../simulation.ts'
 import type { ClientSettings } from '../workloads/simulated-client.ts'
 import type { StoreSettings } from './simulated-store.ts'
 
@@ -21,10 +21,10 @@ export interface WorldSettings {
 const REPLICAS_MAX = 3
 const CHARACTERS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
 
-export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
+export function drawWorld(seed: number, overrides: WorldOverrides): WorldSettings {
   const random = new SeededRandom(seed, 'world')
   const drawnStores = random.chance(800) ? 3 : random.between(1, 5)
-  const storeCount = wishes.stores ?? drawnStores
+  const storeCount = overrides.stores ?? drawnStores
   const drawnShards = random.between(1, 4)
   const drawnClients = random.between(3, 8)
   const keyCount = random.between(4, 16)
@@ -37,7 +37,7 @@ export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
       bootstrap: {
         stores: Array.from({ length: storeCount }, (_, number) => `s${number + 1}`),
         replicas: Math.min(REPLICAS_MAX, storeCount),
-        shards: wishes.shards ?? drawnShards,
+        shards: overrides.shards ?? drawnShards,
       },
       raft: {
         ...RAFT_SETTINGS_DEFAULT,
@@ -49,8 +49,8 @@ export function drawWorld(seed: number, wishes: WorldWishes): WorldSettings {
       segmentBytes: random.between(4 * 1024, 64 * 1024),
       overlayBytes: random.between(2 * 1024, 256 * 1024),
     },
-    brokers: wishes.brokers ?? 1,
-    clients: wishes.clients ?? drawnClients,
+    brokers: overrides.brokers ?? 1,
+    clients: overrides.clients ?? drawnClients,
     clientProcesses: random.between(0, 2),
     watchers: new SeededRandom(seed, 'watchers').between(0, 3),
     load: {

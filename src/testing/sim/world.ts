@@ -4,7 +4,7 @@ import { type Key, locate, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { AssertionFailure, type EventRecord, SeededRandom } from '../../base/index.ts'
 import type { Router } from '../../router/index.ts'
 import { DataStoreError, LogStoreError } from '../../storage/index.ts'
-import { checkHearing, type HighestUse, type HistoryFocus } from '../check/index.ts'
+import { checkWatch, type HighestUse, type HistoryFocus } from '../check/index.ts'
 import type { RunningStore } from '../monitors/lease-monitor.ts'
 import { type CommandListener, StoreMonitor } from '../monitors/store-monitor.ts'
 import { FaultCounts } from '../nemesis/fault-counts.ts'
@@ -51,8 +51,8 @@ export class World {
   #isOver = false
   /** True during the fault phase. */
   hasFaults = false
-  readonly #twins = new Set<SimulatedStore>()
-  #twinsStarted = 0
+  readonly #duplicates = new Set<SimulatedStore>()
+  #duplicatesStarted = 0
 
   constructor(settings: WorldSettings, plan: FaultPlan, live: ((line: TraceLine) => void) | undefined) {
     this.settings = settings
@@ -71,9 +71,9 @@ export class World {
     )
     this.network = new Network(this.timeline, new SeededRandom(seed, 'network'), this.counts)
     if (settings.brokers > 1) this.network.hosts = new Hosts(settings.brokers, settings.cluster.bootstrap.stores)
-    this.network.observe = (fate, from, to, bytes) => {
+    this.network.observe = (outcome, from, to, bytes) => {
       const { nowUs } = this.timeline
-      this.trace.add(() => frameLines(nowUs, fate, from, to, bytes))
+      this.trace.add(() => frameLines(nowUs, outcome, from, to, bytes))
     }
     this.lossesMax = Math.floor((settings.cluster.bootstrap.replicas - 1) / 2)
     this.#stores = []
@@ -88,7 +88,7 @@ export class World {
         settings.load,
         {
           gateways: () => this.gateways(),
-          note: (kind, client, keys, text) => this.note(client, `${kind} ${text}`, undefined, keys),
+          log: (kind, client, keys, text) => this.log(client, `${kind} ${text}`, undefined, keys),
           fail: (message, keys) => this.fail(message, undefined, keys),
         },
       )
@@ -100,17 +100,17 @@ export class World {
     const random = new SeededRandom(this.settings.seed, `watcher ${name}`)
     return new SimulatedWatcher(name, this.timeline, random, this.settings.load.keys, {
       gateways: () => this.gateways(),
-      note: (watcher, text) => this.note(watcher, text),
-      count: (what) => this.counts.add(what),
+      log: (watcher, text) => this.log(watcher, text),
+      count: (description) => this.counts.add(description),
       fail: (message) => this.fail(message),
     })
   }
 
   /** Returns watch violations. `isWhole` means that writes have stopped and watchers have had time to catch up. */
-  unheard(isWhole: boolean): string[] {
-    const { changes, seesAll } = this.#watch
+  watchViolations(isWhole: boolean): string[] {
+    const { changes, observesAll } = this.#watch
     return this.watchers.flatMap((watcher) =>
-      watcher.hearings(isWhole).flatMap((hearing) => checkHearing(hearing, changes, seesAll) ?? []),
+      watcher.records(isWhole).flatMap((watch) => checkWatch(watch, changes, observesAll) ?? []),
     )
   }
 
@@ -125,8 +125,8 @@ export class World {
     const store = new SimulatedStore(id, disk, this.network, this.settings.cluster, {
       newProcess: (name) => this.#newProcess(name),
       onEvent: (from, event) => this.#onStoreEvent(from, event),
-      onUp: (up) => this.note(up.id, 'is up'),
-      onEnded: (ended, reason) => this.#onEnded(ended, reason),
+      onUp: (up) => this.log(up.id, 'is up'),
+      onExit: (ended, reason) => this.#onExit(ended, reason),
     })
     this.#stores.push(store)
     return store
@@ -136,44 +136,47 @@ export class World {
    * Temporarily runs a duplicate of `store` on its own disk. Clients do not use it. If it takes over the id from a
    * partitioned original, the original's disk becomes stale.
    */
-  startTwin(store: SimulatedStore, copy: DiskCopy | undefined, livesMs: number): void {
+  startDuplicate(store: SimulatedStore, copy: DiskCopy | undefined, durationMs: number): void {
     const { id } = store
-    const disk = new SimulatedDisk(new SeededRandom(this.settings.seed, `twin ${++this.#twinsStarted}`), this.counts)
-    if (copy !== undefined) disk.putBack(copy)
-    const twin = new SimulatedStore(id, disk, this.network, this.settings.cluster, {
+    const disk = new SimulatedDisk(
+      new SeededRandom(this.settings.seed, `twin ${++this.#duplicatesStarted}`),
+      this.counts,
+    )
+    if (copy !== undefined) disk.rollBackTo(copy)
+    const duplicate = new SimulatedStore(id, disk, this.network, this.settings.cluster, {
       newProcess: () => this.#newProcess(`${id}-twin`),
       onEvent: () => {},
       onUp: () => {
         this.counts.add('twin-up')
-        this.note(`${id}-twin`, 'is up')
+        this.log(`${id}-twin`, 'is up')
       },
-      onSpeaks: () => {
+      onIdClaimed: () => {
         if (copy !== undefined) store.disk.isSetBack = true
       },
-      onEnded: (_, reason) => {
-        this.#twins.delete(twin)
-        this.note(`${id}-twin`, `has ended: ${String(reason)}`)
+      onExit: (_, reason) => {
+        this.#duplicates.delete(duplicate)
+        this.log(`${id}-twin`, `has ended: ${String(reason)}`)
         if (reason instanceof AssertionFailure) this.fail(`a second ${id} failed: ${errorText(reason)}`)
         else this.counts.add('twin-refused')
       },
     })
-    this.#twins.add(twin)
-    twin.start()
-    this.later(livesMs, () => this.#endTwin(twin))
+    this.#duplicates.add(duplicate)
+    duplicate.start()
+    this.later(durationMs, () => this.#stopDuplicate(duplicate))
   }
 
   /** Whether a duplicate of this store is running. */
-  hasTwin({ id }: SimulatedStore): boolean {
-    return [...this.#twins].some((twin) => twin.id === id)
+  hasDuplicate({ id }: SimulatedStore): boolean {
+    return [...this.#duplicates].some((duplicate) => duplicate.id === id)
   }
 
   /** Stops all duplicates. */
-  endTwins(): void {
-    for (const twin of this.#twins) this.#endTwin(twin)
+  stopDuplicates(): void {
+    for (const duplicate of this.#duplicates) this.#stopDuplicate(duplicate)
   }
 
-  #endTwin(twin: SimulatedStore): void {
-    if (this.#twins.delete(twin)) twin.crash('kill')
+  #stopDuplicate(duplicate: SimulatedStore): void {
+    if (this.#duplicates.delete(duplicate)) duplicate.crash('kill')
   }
 
   set onCommand(listener: CommandListener | undefined) {
@@ -234,19 +237,19 @@ export class World {
     if (this.failure !== undefined) this.failure = { ...this.failure, fromMs, toMs }
   }
 
-  note(actor: string, text: string, group?: number, keys?: readonly Key[]): void {
+  log(actor: string, text: string, group?: number, keys?: readonly Key[]): void {
     const groups = group === undefined ? undefined : [group]
     this.trace.add({ timeUs: this.timeline.nowUs, actor, groups, keys, text })
   }
 
   /** The final invariant check. */
-  checkAtRest(): void {
+  checkConverged(): void {
     const nodes = this.stores.flatMap(({ id, node, isLost, disk }) =>
       node === undefined || isLost || disk.isDamaged || disk.isSetBack ? [] : [[id, node] as const],
     )
     const map = nodes[0]?.[1].store.map.map
     // Skip it if any store is unobserved, because that store may hold a leader.
-    if (map !== undefined && nodes.length === this.stores.length) this.#watch.atRest(nodes, map)
+    if (map !== undefined && nodes.length === this.stores.length) this.#watch.checkConverged(nodes, map)
   }
 
   // Nemesis targets
@@ -279,7 +282,7 @@ export class World {
     if (process === undefined) return
     this.counts.add(`crash-${how}`)
     store.crash(how)
-    this.#processGone(process)
+    this.#onProcessExit(process)
   }
 
   startLater(store: SimulatedStore, ms: number): void {
@@ -298,7 +301,7 @@ export class World {
     process.soon(() => {
       store.stop().then(
         () => {
-          this.#processGone(process)
+          this.#onProcessExit(process)
           this.startLater(store, downMs)
         },
         (error: unknown) => this.onError(process, error),
@@ -307,7 +310,7 @@ export class World {
   }
 
   /** Sends a request that is not recorded in the history. */
-  ask(gateway: Gateway, run: (router: Router) => Promise<unknown>): void {
+  sendUnrecorded(gateway: Gateway, run: (router: Router) => Promise<unknown>): void {
     gateway.process.arrival(0, () => {
       run(gateway.router).catch(() => {
         // Nemesis requests may fail.
@@ -326,18 +329,18 @@ export class World {
     // Errors in a dead process are irrelevant.
     if (!owner.isAlive) return
     const store = this.#storeOf.get(owner)
-    if (store === undefined || !this.#isExcused(store, error)) {
+    if (store === undefined || !this.#isExpectedExit(store, error)) {
       this.fail(`${owner.name} failed: ${errorText(error)}`)
       return
     }
     store.crash('kill')
-    this.#onEnded(store, error)
+    this.#onExit(store, error)
   }
 
-  #onEnded(store: SimulatedStore, reason: unknown): void {
-    for (const [process, of] of this.#storeOf) if (of === store && !process.isAlive) this.#processGone(process)
-    this.note(store.id, `has ended: ${reason instanceof Error ? reason.message : String(reason)}`)
-    if (!this.#isExcused(store, reason)) {
+  #onExit(store: SimulatedStore, reason: unknown): void {
+    for (const [process, of] of this.#storeOf) if (of === store && !process.isAlive) this.#onProcessExit(process)
+    this.log(store.id, `has ended: ${reason instanceof Error ? reason.message : String(reason)}`)
+    if (!this.#isExpectedExit(store, reason)) {
       this.fail(`${store.id} ended without a fault that explains it: ${errorText(reason)}`)
       return
     }
@@ -346,13 +349,14 @@ export class World {
   }
 
   /** Whether an injected fault explains this exit. A failed assertion is always a bug. */
-  #isExcused(store: SimulatedStore, error: unknown): boolean {
+  #isExpectedExit(store: SimulatedStore, error: unknown): boolean {
     if (error instanceof AssertionFailure) return false
     if (store.isLost) return true
     // A rollback or a duplicate explains an identity conflict.
-    if (error instanceof Error && error.name === 'IdentityError') return store.disk.isSetBack || this.#twinsStarted > 0
+    if (error instanceof Error && error.name === 'IdentityError')
+      return store.disk.isSetBack || this.#duplicatesStarted > 0
     const isStorage = error instanceof LogStoreError || error instanceof DataStoreError
-    return isStorage && (store.disk.errorsGiven > 0 || store.disk.isDamaged)
+    return isStorage && (store.disk.errorsInjected > 0 || store.disk.isDamaged)
   }
 
   #onProcessDeath(process: SimulatedProcess): void {
@@ -360,20 +364,20 @@ export class World {
     this.later(0, () => {
       const store = this.#storeOf.get(process)
       if (store?.process !== process) return
-      this.note(process.name, 'died in the middle of its work')
+      this.log(process.name, 'died in the middle of its work')
       this.counts.add('died-inside')
       store.crash(this.random.chance(500) ? 'kill' : 'power')
-      this.#processGone(process)
+      this.#onProcessExit(process)
       this.startLater(store, this.random.between(1, RESTART_MS_MAX))
     })
   }
 
-  #processGone(process: SimulatedProcess): void {
+  #onProcessExit(process: SimulatedProcess): void {
     const store = this.#storeOf.get(process)
-    if (store !== undefined) this.#watch.processGone(store.id, store.isLost)
+    if (store !== undefined) this.#watch.onProcessExit(store.id, store.isLost)
     this.#storeOf.delete(process)
-    for (const client of this.clients) client.processGone(process)
-    for (const watcher of this.watchers) watcher.processGone(process)
+    for (const client of this.clients) client.onProcessExit(process)
+    for (const watcher of this.watchers) watcher.onProcessExit(process)
   }
 
   #newProcess(name: string): SimulatedProcess {
@@ -404,8 +408,8 @@ export class World {
     const { disk, id, node } = store
     // An unreadable log would appear to have holes, and reading it would reveal latent corruption to the store.
     if (isSound(disk)) this.#watch.poll(id, node, () => disk.isWriting)
-    else this.#watch.lookAway(id)
-    this.#watch.lookAtLeases(this.#running())
+    else this.#watch.stopObserving(id)
+    this.#watch.checkLeases(this.#running())
   }
 
   #running(): RunningStore[] {
@@ -421,7 +425,7 @@ export class World {
     const { type, group, term, index, peer, data } = event
     const timeUs = this.timeline.nowUs
     this.trace.add(() => {
-      const words = [
+      const parts = [
         type,
         group === undefined ? '' : `group ${group}`,
         term === undefined ? '' : `term ${term}`,
@@ -430,7 +434,7 @@ export class World {
         data === undefined ? '' : JSON.stringify(data),
       ].filter((word) => word !== '')
       const groups = group === undefined ? undefined : [group]
-      return [{ timeUs, actor: store.id, groups, keys: undefined, text: words.join(' ') }]
+      return [{ timeUs, actor: store.id, groups, keys: undefined, text: parts.join(' ') }]
     })
     if (type === 'operator_finished' && data?.kind === 'merge') this.counts.add(`(driver merges ${data.state})`)
     if (group !== PLACEMENT_SHARD && type === 'leader_changed') this.counts.add('(leader changes)')
@@ -449,8 +453,8 @@ export class World {
   }
 }
 
-function isSound({ errorsGiven, isDamaged, isSetBack }: SimulatedDisk): boolean {
-  return errorsGiven === 0 && !isDamaged && !isSetBack
+function isSound({ errorsInjected, isDamaged, isSetBack }: SimulatedDisk): boolean {
+  return errorsInjected === 0 && !isDamaged && !isSetBack
 }
 
 function errorText(error: unknown): string {

@@ -33,7 +33,7 @@ export const INGEST: OperationKind = {
       text: `ingest ${writes.map(({ key, value }) => `${key} ${value}`).join(', ')}`,
       keys: chosen,
       perform: (router, timeoutMs) => router.ingest(puts, { timeoutMs }),
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         // The response has no revisions, so it proves only that every put has taken effect.
         const outcome: Outcome =
           end.kind === 'answer'

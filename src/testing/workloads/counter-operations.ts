@@ -36,7 +36,7 @@ export const COUNTER: OperationKind = {
       text: steps.map(({ key, action }) => `${action.kind} ${key}`).join(', '),
       keys: steps.map(({ key }) => key),
       perform: (router, timeoutMs) => router.batch(operations, { timeoutMs, atomic, idempotencyKey }),
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         for (const [i, step] of steps.entries())
           recorder.counters.push({ client, ...step, ...span, outcome: outcomeAt(end, i) })
       },

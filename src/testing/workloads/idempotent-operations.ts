@@ -6,12 +6,12 @@ import type { Key } from '../../../shard-map/index.ts'
 import { latin1ToBytes } from '../../base/index.ts'
 import type { KvCondition } from '../../machine/index.ts'
 import type { Router } from '../../router/index.ts'
-import type { RepeatedStep } from '../check/index.ts'
+import type { IdempotentStep } from '../check/index.ts'
 import type { DrawContext, OperationKind, OwnRequests, PlannedOperation, RepeatedRequest } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
 
 /** The number of completed requests kept for retries. */
-const REMEMBERED_MAX = 4
+const RETAINED_MAX = 4
 
 export class RepeatedRequests implements OwnRequests {
   readonly #client: string
@@ -44,7 +44,7 @@ export class RepeatedRequests implements OwnRequests {
     if (request !== this.#open) return
     this.#open = undefined
     this.#answered.push(request)
-    if (this.#answered.length > REMEMBERED_MAX) this.#answered.shift()
+    if (this.#answered.length > RETAINED_MAX) this.#answered.shift()
     if (request.value === undefined || revision === undefined) this.#revisions.delete(request.key)
     else this.#revisions.set(request.key, revision)
   }
@@ -62,9 +62,9 @@ export const REPEATED: OperationKind = {
       text: isRead ? `get ${key}` : `${drawn.value === undefined ? 'delete' : 'put'} ${key} as ${drawn.name}`,
       keys: [key],
       perform: (router, timeoutMs) => (isRead ? read(router, key, timeoutMs) : write(router, drawn, timeoutMs)),
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         if (end.kind !== 'answer') return
-        const action = end.answer as RepeatedStep['action']
+        const action = end.answer as IdempotentStep['action']
         if (!isRead && action.kind === 'write') requests.answered(drawn, action.revision)
         recorder.repeated({ client, key, ...span, action })
       },
@@ -72,12 +72,12 @@ export const REPEATED: OperationKind = {
   },
 }
 
-async function read(router: Router, key: Key, timeoutMs: number): Promise<RepeatedStep['action']> {
+async function read(router: Router, key: Key, timeoutMs: number): Promise<IdempotentStep['action']> {
   const { found } = await router.get(key, { timeoutMs, consistency: 'linearizable' })
   return { kind: 'get', value: found && Buffer.from(found.value).toString('latin1') }
 }
 
-async function write(router: Router, request: RepeatedRequest, timeoutMs: number): Promise<RepeatedStep['action']> {
+async function write(router: Router, request: RepeatedRequest, timeoutMs: number): Promise<IdempotentStep['action']> {
   const { name, key, value, condition } = request
   const options = { timeoutMs, idempotencyKey: name }
   const { result } =

@@ -47,6 +47,6 @@ export async function lastTransactions(world: World): Promise<void> {
       await router.commit(request, { timeoutMs: TIMEOUT_MS })
       return true
     })
-    if (isDone === true) audit.ended(recorder, { calledMs, returnedMs: world.nowMs }, 'committed')
+    if (isDone === true) audit.recordOutcome(recorder, { calledMs, returnedMs: world.nowMs }, 'committed')
   }
 }

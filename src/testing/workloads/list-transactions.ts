@@ -10,11 +10,11 @@ import { decodeValue, encodeValue } from './padded-values.ts'
 import type { DrawContext, OperationKind, PlannedCommit, PlannedOperation } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
 
-const PLACES = 6
+const SLOTS = 6
 const LENGTH_MAX = 8
 /** The key prefix of each place. */
-export const LIST_PLACES: readonly Key[] = Array.from({ length: PLACES }, (_, place) =>
-  reservedKey(place, `list.${place}`),
+export const LIST_PREFIXES: readonly Key[] = Array.from({ length: SLOTS }, (_, slot) =>
+  reservedKey(slot, `list.${slot}`),
 )
 
 /** The scan limit, above the number of lists that a place ever has. */
@@ -23,12 +23,12 @@ const SCANNED_MAX = 1_000
 /** A list with its read-set entry. */
 interface Found extends FoundList, KvCheck {}
 
-function keyOf(place: number, number: number): Key {
-  return reservedKey(place, `list.${place}.${number}`)
+function keyOf(slot: number, number: number): Key {
+  return reservedKey(slot, `list.${slot}.${number}`)
 }
 
-function currentKey({ fullLists }: DrawContext, place: number): Key {
-  return keyOf(place, fullLists.get(place) ?? 0)
+function currentKey({ fullLists }: DrawContext, slot: number): Key {
+  return keyOf(slot, fullLists.get(slot) ?? 0)
 }
 
 export async function readList(router: Router, key: Key, timeoutMs: number): Promise<Found> {
@@ -42,28 +42,28 @@ function elementsOf(value: Uint8Array | undefined): readonly string[] {
 
 /** The lists among these records. */
 export function listsIn(items: readonly { readonly key: Key; readonly value: Uint8Array }[]): readonly FoundList[] {
-  const lists = items.filter(({ key }) => LIST_PLACES.some((place) => key.startsWith(`${place}.`)))
+  const lists = items.filter(({ key }) => LIST_PREFIXES.some((slot) => key.startsWith(`${slot}.`)))
   return lists.map(({ key, value }) => ({ key, elements: elementsOf(value) }))
 }
 
 /** Moves on to the next list if this one is full. */
-function noteLength({ fullLists }: DrawContext, place: number, { key, elements }: FoundList): void {
-  const number = fullLists.get(place) ?? 0
-  if (elements.length >= LENGTH_MAX && key === keyOf(place, number)) fullLists.set(place, number + 1)
+function recordLength({ fullLists }: DrawContext, slot: number, { key, elements }: FoundList): void {
+  const number = fullLists.get(slot) ?? 0
+  if (elements.length >= LENGTH_MAX && key === keyOf(slot, number)) fullLists.set(slot, number + 1)
 }
 
-function drawPlaces({ random }: DrawContext): readonly number[] {
+function drawSlots({ random }: DrawContext): readonly number[] {
   const count = random.between(1, 3)
-  const places = new Set<number>()
-  while (places.size < count) places.add(random.below(PLACES))
-  return [...places]
+  const slots = new Set<number>()
+  while (slots.size < count) slots.add(random.below(SLOTS))
+  return [...slots]
 }
 
 export function planListTransaction(context: DrawContext): PlannedCommit {
   const { client, random } = context
-  const places = drawPlaces(context)
-  const scanned = random.chance(250) ? random.below(PLACES) : undefined
-  const keys = places.map((place) => currentKey(context, place))
+  const slots = drawSlots(context)
+  const scanned = random.chance(250) ? random.below(SLOTS) : undefined
+  const keys = slots.map((slot) => currentKey(context, slot))
   const steps: ListStep[] = []
   const reads: ListStep[] = []
   return {
@@ -72,13 +72,13 @@ export function planListTransaction(context: DrawContext): PlannedCommit {
     async read(router, timeoutMs) {
       const [found, scan] = await Promise.all([
         Promise.all(keys.map((key) => readList(router, key, timeoutMs))),
-        scanned === undefined ? undefined : scanPlace(router, scanned, timeoutMs),
+        scanned === undefined ? undefined : scanSlot(router, scanned, timeoutMs),
       ])
       const checks: KvCheck[] = []
       const operations: KvWrite[] = []
       for (const [position, list] of found.entries()) {
         const { key, elements, revision } = list
-        noteLength(context, places[position] as number, list)
+        recordLength(context, slots[position] as number, list)
         reads.push({ kind: 'read', key, elements })
         const appended = drawElements(context)
         const isWritten = appended.length > 0
@@ -93,7 +93,7 @@ export function planListTransaction(context: DrawContext): PlannedCommit {
       const ranges = scan === undefined ? [] : [{ start: scan.start, end: scan.end, found: scan.found.map(checkOf) }]
       return { checks, ranges, operations }
     },
-    ended(recorder, span, outcome) {
+    recordOutcome(recorder, span, outcome) {
       recorder.transaction({ client, steps, ...span, outcome }, steps)
       if (outcome === 'committed') return
       // The reads may be from different times, so each is recorded as its own transaction.
@@ -125,13 +125,13 @@ function append(
   return { kind: 'put', key, value: encodeValue([...elements, ...appended].join(' '), random), condition }
 }
 
-async function scanPlace(
+async function scanSlot(
   router: Router,
-  place: number,
+  slot: number,
   timeoutMs: number,
 ): Promise<{ readonly start: Key; readonly end: Key; readonly found: readonly Found[] }> {
-  const start = reservedKey(place, `list.${place}.`)
-  const end = reservedKey(place, `list.${place}/`)
+  const start = reservedKey(slot, `list.${slot}.`)
+  const end = reservedKey(slot, `list.${slot}/`)
   const { items, next } = await router.scan(
     { start, end, reverse: false, keysOnly: false, itemsMax: SCANNED_MAX, consistency: 'linearizable' },
     { timeoutMs },
@@ -149,8 +149,8 @@ export const LIST_GET: OperationKind = {
   weight: 8,
   draw(context): PlannedOperation {
     const { client, nowMs } = context
-    const places = drawPlaces(context)
-    const keys = places.map((place) => currentKey(context, place))
+    const slots = drawSlots(context)
+    const keys = slots.map((slot) => currentKey(context, slot))
     const reads: ListTransaction[] = []
     return {
       kind: 'list-get',
@@ -160,12 +160,12 @@ export const LIST_GET: OperationKind = {
         for (const [position, key] of keys.entries()) {
           const calledMs = nowMs()
           const list = await readList(router, key, Math.floor(timeoutMs / keys.length))
-          noteLength(context, places[position] as number, list)
+          recordLength(context, slots[position] as number, list)
           const steps = [{ kind: 'read', key, elements: list.elements } as const]
           reads.push({ client, steps, calledMs, returnedMs: nowMs(), outcome: 'committed' })
         }
       },
-      ended(recorder, _, end) {
+      recordOutcome(recorder, _, end) {
         if (end.kind === 'answer') for (const read of reads) recorder.transaction(read)
       },
     }
@@ -177,8 +177,8 @@ export const LIST_PUT: OperationKind = {
   weight: 6,
   draw(context): PlannedOperation {
     const { client, random, newValue } = context
-    const place = random.below(PLACES)
-    const key = currentKey(context, place)
+    const slot = random.below(SLOTS)
+    const key = currentKey(context, slot)
     const element = newValue()
     let list: Found | undefined
     return {
@@ -188,11 +188,11 @@ export const LIST_PUT: OperationKind = {
       async perform(router, timeoutMs) {
         const halfMs = Math.floor(timeoutMs / 2)
         list = await readList(router, key, halfMs)
-        noteLength(context, place, list)
+        recordLength(context, slot, list)
         const { value, condition } = append(context, list, [element], unchanged(list))
         return router.put(key, value, condition, { timeoutMs: halfMs })
       },
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         if (list === undefined) {
           // A draining gateway may complete the operation after its client has disconnected.
           if (end.kind === 'lost')

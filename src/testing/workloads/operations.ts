@@ -19,7 +19,7 @@ import { isReserved, RESERVED_IN_THE_MIDDLE } from './reserved-keys.ts'
 import { SNAPSHOT } from './snapshot-operations.ts'
 import { TICKET } from './ticket-operations.ts'
 import { TRANSACTION } from './transaction-operations.ts'
-import { LIFETIME } from './ttl-operations.ts'
+import { TTL_OPERATION } from './ttl-operations.ts'
 
 function pickKey({ keys, random }: DrawContext): Key {
   const key = random.pick(keys)
@@ -67,7 +67,7 @@ function outcomeOf(result: KvOperationResult, returnedMs = 0): Outcome {
   }
 }
 
-function noteSeen(context: DrawContext, key: Key, outcome: Outcome): void {
+function recordSeen(context: DrawContext, key: Key, outcome: Outcome): void {
   if (outcome.kind === 'written') context.seen.set(key, outcome.revision)
   else if (outcome.kind === 'read' && outcome.found !== undefined) context.seen.set(key, outcome.found.revision)
   else if (outcome.kind === 'refused' && outcome.revision !== undefined) context.seen.set(key, outcome.revision)
@@ -86,9 +86,9 @@ function single(
     text: `${action.kind} ${key}${action.kind === 'put' ? ` ${action.value}` : ''}${condition}`,
     keys: [key],
     perform,
-    ended(recorder, span, end) {
+    recordOutcome(recorder, span, end) {
       const outcome = end.kind === 'answer' ? (end.answer as Outcome) : failedOutcome(end)
-      noteSeen(context, key, outcome)
+      recordSeen(context, key, outcome)
       recorder.operation({ client: context.client, key, action, ...span, outcome })
     },
   }
@@ -143,7 +143,7 @@ const STALE_GET: OperationKind = {
       kind: 'stale-get',
       keys: [key],
       perform: (router, timeoutMs) => router.get(key, { timeoutMs, consistency: 'stale' }),
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         if (end.kind !== 'answer') return
         const { found, stalenessMs } = end.answer as Awaited<ReturnType<Router['get']>>
         recorder.staleRead({
@@ -179,9 +179,9 @@ const SCAN: OperationKind = {
       kind: isStale ? 'stale-scan' : 'scan',
       keys: [],
       perform: (router, timeoutMs) => router.scan(request, { timeoutMs }),
-      ended(recorder, span, ending) {
-        if (ending.kind !== 'answer') return
-        const { items, next, stalenessMs } = ending.answer as Awaited<ReturnType<Router['scan']>>
+      recordOutcome(recorder, span, result) {
+        if (result.kind !== 'answer') return
+        const { items, next, stalenessMs } = result.answer as Awaited<ReturnType<Router['scan']>>
         recorder.page({
           client: context.client,
           start,
@@ -256,11 +256,11 @@ function drawBatch(context: DrawContext, atomic: boolean): PlannedOperation {
         actions.map(({ operation }) => operation),
         { timeoutMs, atomic },
       ),
-    ended(recorder, span, end) {
+    recordOutcome(recorder, span, end) {
       actions.forEach(({ key, action }, position) => {
         const isFirstOnKey = actions.findIndex((each) => each.key === key) === position
         const outcome = batchOutcome(end, position, isFirstOnKey, span.returnedMs)
-        noteSeen(context, key, outcome)
+        recordSeen(context, key, outcome)
         const operation: Operation = { client: context.client, key, action, ...span, outcome }
         recorder.operation({ ...operation, batch: { id, position, atomic } })
       })
@@ -297,8 +297,8 @@ const DELETE_RANGE: OperationKind = {
       kind: 'delete-range',
       keys: covered,
       perform: (router, timeoutMs) => router.deleteRange(start, end, { timeoutMs }),
-      ended(recorder, span, ending) {
-        if (ending.kind === 'error' && ending.error.outcome === 'none') return
+      recordOutcome(recorder, span, result) {
+        if (result.kind === 'error' && result.error.outcome === 'none') return
         for (const key of covered) {
           const operation = { client: context.client, key, ...span }
           // The response does not list the keys, but each was absent at some time during a successful range delete.
@@ -307,7 +307,7 @@ const DELETE_RANGE: OperationKind = {
             action: { kind: 'delete', condition: { kind: 'none' } },
             outcome: { kind: 'unknown' },
           })
-          if (ending.kind === 'answer')
+          if (result.kind === 'answer')
             recorder.operation({ ...operation, action: { kind: 'get' }, outcome: { kind: 'read', found: undefined } })
         }
       },
@@ -324,7 +324,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   BATCH,
   ATOMIC_BATCH,
   DELETE_RANGE,
-  LIFETIME,
+  TTL_OPERATION,
   REPEATED,
   LIST_GET,
   LIST_PUT,

@@ -40,7 +40,7 @@ export interface PlannedCommit {
   /** Performs the reads, and returns the read set and the writes. */
   read(router: Router, timeoutMs: number): Promise<CommitRequest>
   /** Records the outcome. `span` starts at the first attempt. A later call replaces the record. */
-  ended(recorder: Recorder, span: Span, end: CommitEnd): void
+  recordOutcome(recorder: Recorder, span: Span, end: CommitEnd): void
 }
 
 /** A transaction sent with an idempotency key. */
@@ -54,7 +54,7 @@ export interface SentCommit {
 /** The idempotent transactions of one client. */
 export interface OwnCommits {
   /** Picks an unresolved or committed transaction to retry. */
-  again(random: SeededRandom): { readonly sent: SentCommit; readonly isAnswered: boolean } | undefined
+  pickRetry(random: SeededRandom): { readonly sent: SentCommit; readonly isAnswered: boolean } | undefined
   open(sent: SentCommit): void
   /** Marks it resolved. `isAnswered` means that it committed. */
   closed(sent: SentCommit, isAnswered: boolean): void
@@ -94,11 +94,12 @@ export interface PlannedOperation {
   readonly kind: string
   readonly keys: readonly Key[]
   /**
-   * Resolves with the result for `ended`, or rejects with a FlotillaError. `clock` belongs to the gateway's process.
+   * Resolves with the result for `recordOutcome`, or rejects with a FlotillaError. `clock` belongs to the gateway's
+   * process.
    */
   perform(router: Router, timeoutMs: number, clock: Clock): Promise<unknown>
   /** Records the response, the error, or the loss of both. */
-  ended(recorder: Recorder, span: Span, end: OperationEnd): void
+  recordOutcome(recorder: Recorder, span: Span, end: OperationEnd): void
 }
 
 export type OperationEnd =

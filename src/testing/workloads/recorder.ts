@@ -6,13 +6,13 @@
 import type {
   Audit,
   History,
-  LifetimeStep,
+  IdempotentStep,
   ListTransaction,
   Operation,
-  RepeatedStep,
   ScanPage,
   SnapshotSeen,
   StaleRead,
+  TtlStep,
 } from '../check/index.ts'
 import type { TicketCall } from './ticket-history.ts'
 
@@ -20,15 +20,15 @@ export class Recorder {
   readonly #operations: Operation[] = []
   readonly #staleReads: StaleRead[] = []
   readonly #pages: ScanPage[] = []
-  readonly #lifetimes: LifetimeStep[] = []
-  readonly #repeated: RepeatedStep[] = []
+  readonly #ttlSteps: TtlStep[] = []
+  readonly #repeated: IdempotentStep[] = []
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
   readonly tickets: TicketCall[] = []
   /** The history of the counter workload. */
   readonly counters: Operation[] = []
   /** Violations that a client has detected directly. */
-  readonly complaints: string[] = []
+  readonly violations: string[] = []
   readonly #snapshots: SnapshotSeen[] = []
   readonly counts = { done: 0, refused: 0, none: 0, unknown: 0 }
   /** Successful operations by kind. */
@@ -53,20 +53,20 @@ export class Recorder {
   }
 
   /** The history of the TTL workload. */
-  get lifetimes(): readonly LifetimeStep[] {
-    return this.#lifetimes
+  get ttlSteps(): readonly TtlStep[] {
+    return this.#ttlSteps
   }
 
-  lifetime(step: LifetimeStep): void {
-    this.#lifetimes.push(step)
+  recordTtlStep(step: TtlStep): void {
+    this.#ttlSteps.push(step)
   }
 
   /** The history of the idempotency workload. */
-  get repetitions(): readonly RepeatedStep[] {
+  get idempotentSteps(): readonly IdempotentStep[] {
     return this.#repeated
   }
 
-  repeated(step: RepeatedStep): void {
+  repeated(step: IdempotentStep): void {
     this.#repeated.push(step)
   }
 

@@ -6,13 +6,13 @@ import type { Key } from '../../../shard-map/index.ts'
 
 /** No other simulated key has this prefix. */
 export const RESERVED_IN_THE_MIDDLE = 'V~'
-const PLACES = ['!', '~', RESERVED_IN_THE_MIDDLE] as const
+const PREFIXES = ['!', '~', RESERVED_IN_THE_MIDDLE] as const
 
 /** Keys with the same number are adjacent. */
 export function reservedKey(number: number, name: string): Key {
-  return `${PLACES[number % PLACES.length]}${name}`
+  return `${PREFIXES[number % PREFIXES.length]}${name}`
 }
 
 export function isReserved(key: Key): boolean {
-  return PLACES.some((place) => key.startsWith(place))
+  return PREFIXES.some((prefix) => key.startsWith(prefix))
 }

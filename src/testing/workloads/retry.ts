@@ -5,23 +5,23 @@ import type { World } from '../sim/world.ts'
 import type { Gateway } from './simulated-client.ts'
 
 /** The limit in virtual time. */
-const INSIST_MS_MAX = 60_000
+const RETRY_MS_MAX = 60_000
 const POLL_MS = 50
 
 /** Retries until success, and fails the run on timeout. Undefined if the run or the gateway has ended. */
 export async function retryUntilSuccess<T>(
   world: World,
   gateway: Gateway,
-  what: string,
+  description: string,
   run: (router: Router) => Promise<T>,
 ): Promise<T | undefined> {
-  const deadlineMs = world.nowMs + INSIST_MS_MAX
+  const deadlineMs = world.nowMs + RETRY_MS_MAX
   for (;;) {
     if (world.isOver || isLost(world, gateway)) return undefined
     const result = await attempt(world, gateway, run)
     if (result.ok) return result.answer
     if (world.nowMs > deadlineMs) {
-      world.fail(`${gateway.process.name} cannot ${what} although everything is well: ${result.reason}`)
+      world.fail(`${gateway.process.name} cannot ${description} although everything is well: ${result.reason}`)
       return undefined
     }
     await world.sleep(POLL_MS)

@@ -23,7 +23,7 @@ export interface ClientHooks {
   /** The running gateways. */
   gateways(): readonly Gateway[]
   /** For the trace. */
-  note(kind: 'invoke' | 'return' | 'lost', client: string, keys: readonly Key[], text: string): void
+  log(kind: 'invoke' | 'return' | 'lost', client: string, keys: readonly Key[], text: string): void
   fail(message: string, keys: readonly Key[]): void
 }
 
@@ -99,7 +99,7 @@ export class SimulatedClient {
   }
 
   /** Records a pending operation on a dead process as lost. */
-  processGone(process: SimulatedProcess): void {
+  onProcessExit(process: SimulatedProcess): void {
     if (this.#gateway?.process === process) this.#gateway = undefined
     const open = this.#open
     if (open?.gateway.process === process) this.#end(open, { kind: 'lost' })
@@ -128,7 +128,7 @@ export class SimulatedClient {
       timeoutMs: random.between(timeoutMsMin, timeoutMsMax),
     }
     this.#open = open
-    this.#hooks.note('invoke', this.name, planned.keys, planned.text)
+    this.#hooks.log('invoke', this.name, planned.keys, planned.text)
     gateway.process.arrival(random.below(HANDOVER_US_MAX), () => this.#perform(open))
     this.#watch(open, open.timeoutMs)
   }
@@ -177,24 +177,28 @@ export class SimulatedClient {
     this.#open = undefined
     const { planned, gateway } = open
     // A dead process delivers no response.
-    const ending: OperationEnd = gateway.process.isAlive ? end : { kind: 'lost' }
+    const result: OperationEnd = gateway.process.isAlive ? end : { kind: 'lost' }
     const { counts, kinds } = this.#recorder
-    if (ending.kind === 'answer') {
+    if (result.kind === 'answer') {
       counts.done++
       kinds.set(planned.kind, (kinds.get(planned.kind) ?? 0) + 1)
-    } else if (ending.kind === 'lost' || ending.error.outcome === 'unknown') counts.unknown++
-    else if (ending.error.code === 'PRECONDITION_FAILED') counts.refused++
+    } else if (result.kind === 'lost' || result.error.outcome === 'unknown') counts.unknown++
+    else if (result.error.code === 'PRECONDITION_FAILED') counts.refused++
     else counts.none++
-    planned.ended(this.#recorder, { calledMs: open.calledUs / 1000, returnedMs: this.#timeline.nowUs / 1000 }, ending)
+    planned.recordOutcome(
+      this.#recorder,
+      { calledMs: open.calledUs / 1000, returnedMs: this.#timeline.nowUs / 1000 },
+      result,
+    )
     const shown =
-      ending.kind === 'error'
-        ? `${ending.error.code} (${ending.error.outcome})`
-        : ending.kind === 'answer'
+      result.kind === 'error'
+        ? `${result.error.code} (${result.error.outcome})`
+        : result.kind === 'answer'
           ? 'done'
           : 'lost'
-    this.#hooks.note(ending.kind === 'lost' ? 'lost' : 'return', this.name, planned.keys, `${planned.text}: ${shown}`)
+    this.#hooks.log(result.kind === 'lost' ? 'lost' : 'return', this.name, planned.keys, `${planned.text}: ${shown}`)
     // Usually switch gateways after a failure.
-    if (ending.kind !== 'answer' && this.#random.chance(600)) this.#gateway = undefined
+    if (result.kind !== 'answer' && this.#random.chance(600)) this.#gateway = undefined
     this.#think()
   }
 

@@ -6,7 +6,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../router/index.ts'
-import type { Hearing, KeyChange } from '../check/index.ts'
+import type { KeyChange, WatchRecord } from '../check/index.ts'
 import type { SimulatedProcess } from '../sim/simulated-process.ts'
 import type { Timeline } from '../sim/timeline.ts'
 import { expectedError } from './operations.ts'
@@ -14,8 +14,8 @@ import type { Gateway } from './simulated-client.ts'
 
 export interface WatcherHooks {
   gateways(): readonly Gateway[]
-  note(watcher: string, text: string): void
-  count(what: string): void
+  log(watcher: string, text: string): void
+  count(description: string): void
   fail(message: string): void
 }
 
@@ -36,9 +36,9 @@ export class SimulatedWatcher {
   #connection: Connection | undefined
   #token: string | undefined
   #changes: KeyChange[] = []
-  #beganMs: number | undefined
+  #establishedMs: number | undefined
   /** Earlier watches that ended because their history was compacted. */
-  readonly #ended: Hearing[] = []
+  readonly #compacted: WatchRecord[] = []
 
   constructor(name: string, timeline: Timeline, random: SeededRandom, keys: readonly Key[], hooks: WatcherHooks) {
     this.name = name
@@ -59,19 +59,19 @@ export class SimulatedWatcher {
     this.#later(0)
   }
 
-  processGone(process: SimulatedProcess): void {
+  onProcessExit(process: SimulatedProcess): void {
     if (this.#connection?.gateway.process === process) this.#later(this.#random.below(PAUSE_MS_MAX))
   }
 
   /** The recorded watches, with the current one last. `isWhole` means that writes have stopped. */
-  hearings(isWhole: boolean): readonly Hearing[] {
-    return [...this.#ended, this.#hearing(isWhole)]
+  records(isWhole: boolean): readonly WatchRecord[] {
+    return [...this.#compacted, this.#currentRecord(isWhole)]
   }
 
-  #hearing(isWhole: boolean): Hearing {
+  #currentRecord(isWhole: boolean): WatchRecord {
     const { start, end, initial } = this.#request
-    const [changes, beganMs] = [this.#changes, this.#beganMs]
-    return { name: this.name, start, end, isInitial: initial, beganMs, changes, isWhole }
+    const [changes, establishedMs] = [this.#changes, this.#establishedMs]
+    return { name: this.name, start, end, isInitial: initial, establishedMs, changes, isWhole }
   }
 
   #later(ms: number): void {
@@ -104,37 +104,37 @@ export class SimulatedWatcher {
       if (this.#connection !== connection || !process.isAlive || events === undefined) return
       // Sometimes disconnect after a random prefix of the batch.
       const isLeaving = this.#random.chance(60)
-      const heard = isLeaving ? events.slice(0, 1 + this.#random.below(events.length)) : events
-      for (const event of heard) this.#hear(event)
+      const received = isLeaving ? events.slice(0, 1 + this.#random.below(events.length)) : events
+      for (const event of received) this.#receive(event)
       if (isLeaving) return
-      if (this.#random.chance(30)) await this.#dawdle(process)
+      if (this.#random.chance(30)) await this.#stall(process)
     }
   }
 
-  #dawdle(process: SimulatedProcess): Promise<void> {
+  #stall(process: SimulatedProcess): Promise<void> {
     return new Promise((resolve) => {
       process.clock.after(this.#random.below(SLOW_MS_MAX), resolve)
     })
   }
 
-  #hear({ type, key, revision, token }: WatchEvent): void {
+  #receive({ type, key, revision, token }: WatchEvent): void {
     this.#token = token
-    if (type === 'restart') this.#beginAgain()
+    if (type === 'restart') this.#restart()
     else if (key === undefined || revision === undefined) {
-      const isBeginning = this.#request.initial ? type === 'synced' : true
-      if (isBeginning) this.#beganMs ??= this.#timeline.nowUs / 1000
+      const isEstablishing = this.#request.initial ? type === 'synced' : true
+      if (isEstablishing) this.#establishedMs ??= this.#timeline.nowUs / 1000
     } else {
       this.#hooks.count('(changes heard by watches)')
       this.#changes.push({ key, revision, isDeletion: type === 'delete' })
     }
   }
 
-  #beginAgain(): void {
+  #restart(): void {
     this.#hooks.count('(watches that lost their past)')
-    this.#hooks.note(this.name, 'has lost its past')
-    this.#ended.push(this.#hearing(false))
+    this.#hooks.log(this.name, 'has lost its past')
+    this.#compacted.push(this.#currentRecord(false))
     this.#changes = []
-    this.#beganMs = undefined
+    this.#establishedMs = undefined
   }
 
   #leave(connection: Connection): void {
@@ -146,7 +146,7 @@ export class SimulatedWatcher {
     if (this.#connection !== connection || !connection.gateway.process.isAlive) return
     if (error instanceof FlotillaError && error.code === 'WATCH_COMPACTED') {
       this.#token = undefined
-      this.#beginAgain()
+      this.#restart()
     } else if (expectedError(error) === undefined) {
       this.#hooks.fail(
         `${this.name} ended in an unexpected way: ${error instanceof Error ? error.stack : String(error)}`,

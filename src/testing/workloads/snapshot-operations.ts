@@ -47,7 +47,7 @@ export const SNAPSHOT: OperationKind = {
         await snapshot.close()
         return { takenMs, items }
       },
-      ended(recorder, { calledMs }, end) {
+      recordOutcome(recorder, { calledMs }, end) {
         if (end.kind !== 'answer') return
         const { takenMs, items } = end.answer as Seen
         const seen = items
@@ -82,11 +82,11 @@ async function readKeys(
   keys: readonly Key[],
   left: () => { readonly timeoutMs: number },
 ): Promise<readonly Item[]> {
-  const asked = [...new Set(keys)].filter(
+  const requested = [...new Set(keys)].filter(
     (key) => key >= snapshot.start && (snapshot.end === undefined || key < snapshot.end),
   )
-  const found = await snapshot.getMany(asked.slice(0, LIMITS.batchOpsMax), left())
-  return found.flatMap((record, i) => (record === undefined ? [] : [{ key: asked[i] as Key, ...record }]))
+  const found = await snapshot.getMany(requested.slice(0, LIMITS.batchOpsMax), left())
+  return found.flatMap((record, i) => (record === undefined ? [] : [{ key: requested[i] as Key, ...record }]))
 }
 
 async function readPages(

@@ -16,9 +16,10 @@ export function checkTickets(calls: readonly TicketCall[]): string[] {
   for (const { id, calledMs } of calls) firstCalledMs.set(id, Math.min(calledMs, firstCalledMs.get(id) ?? calledMs))
   const violations: string[] = []
   const facts = new Map<string, unknown>()
-  const expectSame = (what: string, value: unknown): void => {
-    if (facts.has(what) && facts.get(what) !== value) violations.push(`${what} is both ${facts.get(what)} and ${value}`)
-    facts.set(what, value)
+  const expectSame = (description: string, value: unknown): void => {
+    if (facts.has(description) && facts.get(description) !== value)
+      violations.push(`${description} is both ${facts.get(description)} and ${value}`)
+    facts.set(description, value)
   }
   const expectHolder = (number: number, holder: string): void => {
     expectSame(`the holder of ticket ${number}`, holder)

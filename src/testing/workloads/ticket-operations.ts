@@ -33,7 +33,7 @@ export const TICKET: OperationKind = {
             if (code === 'MACHINE_NOT_FOUND') return isShared ? 'unknown' : 'none'
             throw error
           }),
-      ended(recorder, span, end) {
+      recordOutcome(recorder, span, end) {
         recorder.tickets.push({ id, kind, ...span, outcome: outcomeOf(end, isShared) })
       },
     }

@@ -4,7 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../base/index.ts'
-import { LIST_PLACES, planListTransaction } from './list-transactions.ts'
+import { LIST_PREFIXES, planListTransaction } from './list-transactions.ts'
 import type {
   DrawContext,
   OperationKind,
@@ -16,10 +16,10 @@ import type {
 import { ACCOUNTS, planTransfer } from './transfers.ts'
 
 /** Split keys that make transactions span shards. */
-export const TRANSACTION_CUTS: readonly Key[] = [...ACCOUNTS, ...LIST_PLACES]
+export const TRANSACTION_CUTS: readonly Key[] = [...ACCOUNTS, ...LIST_PREFIXES]
 
 /** The number of committed transactions kept for retries. */
-const REMEMBERED_MAX = 3
+const RETAINED_MAX = 3
 /** Errors that prove that an attempt failed validation. */
 const CONFLICTS: ReadonlySet<string> = new Set(['TRANSACTION_CONFLICT', 'PRECONDITION_FAILED'])
 
@@ -27,7 +27,7 @@ export class SentCommits implements OwnCommits {
   readonly #answered: SentCommit[] = []
   #open: SentCommit | undefined
 
-  again(random: SeededRandom): ReturnType<OwnCommits['again']> {
+  pickRetry(random: SeededRandom): ReturnType<OwnCommits['pickRetry']> {
     if (this.#open !== undefined) return random.chance(700) ? { sent: this.#open, isAnswered: false } : undefined
     const sent = random.chance(60) ? random.pick(this.#answered) : undefined
     return sent === undefined ? undefined : { sent, isAnswered: true }
@@ -42,14 +42,14 @@ export class SentCommits implements OwnCommits {
     if (this.#open === sent) this.#open = undefined
     if (!isAnswered || this.#answered.includes(sent)) return
     this.#answered.push(sent)
-    if (this.#answered.length > REMEMBERED_MAX) this.#answered.shift()
+    if (this.#answered.length > RETAINED_MAX) this.#answered.shift()
   }
 }
 
 export const TRANSACTION: OperationKind = {
   weight: 22,
   draw(context): PlannedOperation {
-    const again = context.commits.again(context.random)
+    const again = context.commits.pickRetry(context.random)
     if (again !== undefined) return repeat(context, again.sent, again.isAnswered)
     const planned = context.random.chance(700) ? planListTransaction(context) : planTransfer(context)
     return commit(context, planned)
@@ -73,11 +73,11 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
         revisions: planned.text.length % 2 === 0,
       })
     },
-    ended(recorder, span, end) {
+    recordOutcome(recorder, span, end) {
       if (request === undefined) return
       const isNothing = end.kind === 'error' && end.error.outcome === 'none'
       const outcome = end.kind === 'answer' ? 'committed' : isNothing ? 'aborted' : 'unknown'
-      planned.ended(recorder, span, outcome)
+      planned.recordOutcome(recorder, span, outcome)
       // Read-only transactions have no deduplication record.
       if (name === undefined || isNothing || request.operations.length === 0) return
       const sent = { planned, request, name, calledMs: span.calledMs }
@@ -94,17 +94,17 @@ function repeat({ client, commits }: DrawContext, sent: SentCommit, isAnswered: 
     text: `again ${planned.text} as ${name}`,
     keys: planned.keys,
     perform: (router, timeoutMs) => router.commit(request, { timeoutMs, idempotencyKey: name }),
-    ended(recorder, { returnedMs }, end) {
+    recordOutcome(recorder, { returnedMs }, end) {
       const isConflict = end.kind === 'error' && end.error.outcome === 'none' && CONFLICTS.has(end.error.code)
       if (isAnswered) {
         if (isConflict)
-          recorder.complaints.push(
+          recorder.violations.push(
             `${client} at ${returnedMs} ms: transaction ${name} was committed, and its repetition refused with ${end.error.code} (${end.error.message}): ${planned.text}`,
           )
         return
       }
       if (end.kind === 'answer') {
-        planned.ended(recorder, { calledMs, returnedMs }, 'committed')
+        planned.recordOutcome(recorder, { calledMs, returnedMs }, 'committed')
         commits.closed(sent, true)
       } else if (isConflict) commits.closed(sent, false)
     },

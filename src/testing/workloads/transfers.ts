@@ -31,7 +31,7 @@ export function planAudit(client: string): PlannedCommit {
       balances = await Promise.all(ACCOUNTS.map((key) => readAccount(router, key, timeoutMs)))
       return { checks: balances.map(checkOf), ranges: [], operations: [] }
     },
-    ended(recorder, span, outcome) {
+    recordOutcome(recorder, span, outcome) {
       if (outcome === 'committed') recorder.audit({ client, ...span, balances })
     },
   }
@@ -47,16 +47,16 @@ function planPayment({ random }: DrawContext): PlannedCommit {
     keys,
     async read(router, timeoutMs) {
       const accounts = await Promise.all(keys.map((key) => readAccount(router, key, timeoutMs)))
-      const operations = accounts.map((account, place): KvWrite => {
+      const operations = accounts.map((account, index): KvWrite => {
         const { key } = account
-        const left = account.amount + (place === 0 ? -amount : amount)
+        const left = account.amount + (index === 0 ? -amount : amount)
         const condition = { kind: 'none' } as const
         if (left === 0 && random.chance(800)) return { kind: 'delete', key, condition }
         return { kind: 'put', key, value: encodeValue(`${left}`, random), condition }
       })
       return { checks: accounts.map(checkOf), ranges: [], operations }
     },
-    ended() {
+    recordOutcome() {
       // Audits verify the result.
     },
   }

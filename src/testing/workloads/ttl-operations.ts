@@ -6,7 +6,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { latin1ToBytes, type SeededRandom } from '../../base/index.ts'
 import type { KvOperationResult } from '../../machine/index.ts'
 import type { Router } from '../../router/index.ts'
-import type { LifetimeStep } from '../check/index.ts'
+import type { TtlStep } from '../check/index.ts'
 import type { OperationEnd, OperationKind, OwnKeys, PlannedOperation } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
 
@@ -30,14 +30,14 @@ export class ClientKeys implements OwnKeys {
   }
 }
 
-type Action = LifetimeStep['action']
+type Action = TtlStep['action']
 
 interface Planned {
   readonly text: string
   readonly run: (router: Router, key: Key, timeoutMs: number) => Promise<Action>
 }
 
-export const LIFETIME: OperationKind = {
+export const TTL_OPERATION: OperationKind = {
   weight: 10,
   draw({ client, random, newValue, ownKeys }): PlannedOperation {
     const key = ownKeys.current
@@ -47,15 +47,15 @@ export const LIFETIME: OperationKind = {
       text: `${planned.text} ${key}`,
       keys: [key],
       perform: (router, timeoutMs) => planned.run(router, key, timeoutMs),
-      ended(recorder, span, end) {
-        if (end.kind === 'answer') recorder.lifetime({ client, key, ...span, action: end.answer as Action })
-        else if (!isCertainlyNothing(end)) ownKeys.abandon()
+      recordOutcome(recorder, span, end) {
+        if (end.kind === 'answer') recorder.recordTtlStep({ client, key, ...span, action: end.answer as Action })
+        else if (!hadNoEffect(end)) ownKeys.abandon()
       },
     }
   },
 }
 
-function isCertainlyNothing(end: OperationEnd): boolean {
+function hadNoEffect(end: OperationEnd): boolean {
   return end.kind === 'error' && end.error.outcome === 'none'
 }
 

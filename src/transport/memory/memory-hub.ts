@@ -144,11 +144,11 @@ export class MemoryHub {
 
   publish(link: Link, bytes: Uint8Array): void {
     if (this.#cuts.size > 0 && this.#cuts.has(cutKey(link.from, link.to))) return
-    const delays = this.policy?.({ from: link.from, to: link.to, channel: link.channel, bytes }) ?? this.#chance()
+    const delays = this.policy?.({ from: link.from, to: link.to, channel: link.channel, bytes }) ?? this.#drawDelays()
     for (const delayMs of delays) this.#carry(link, bytes, delayMs)
   }
 
-  #chance(): readonly number[] {
+  #drawDelays(): readonly number[] {
     const { lostPerMille = 0, repeatedPerMille = 0, delayMsMin = 0, delayMsMax = delayMsMin } = this.faults
     if (lostPerMille > 0 && this.#below(1000) < lostPerMille) return []
     const delays = [delayMsMin + (delayMsMax > delayMsMin ? this.#below(delayMsMax - delayMsMin + 1) : 0)]

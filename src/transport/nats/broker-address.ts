@@ -29,10 +29,10 @@ export function parseBrokerAddress(text: string): BrokerAddress | string {
     return `begins with ${scheme.slice(0, 20)}://, which is not understood: write nats://, or tls:// to insist on encryption`
   }
   const at = rest.lastIndexOf('@')
-  const place = parseHostPort(rest.slice(at + 1).replace(/\/$/, ''))
-  if (place === undefined) return 'is no address such as nats://127.0.0.1:4222'
+  const endpoint = parseHostPort(rest.slice(at + 1).replace(/\/$/, ''))
+  if (endpoint === undefined) return 'is no address such as nats://127.0.0.1:4222'
   const isEncrypted = scheme?.toLowerCase() === 'tls'
-  return { ...place, isEncrypted, ...(at < 0 ? {} : parseCredentials(rest.slice(0, at))) }
+  return { ...endpoint, isEncrypted, ...(at < 0 ? {} : parseCredentials(rest.slice(0, at))) }
 }
 
 /** Formats `host:port`, with brackets for IPv6. */

@@ -3,15 +3,15 @@ import type { Clock, Logger } from '../../base/index.ts'
 import type { TransportError } from '../transport-error.ts'
 
 /** Minimum interval between identical messages. */
-export const COMPLAINT_INTERVAL_MS = 30_000
+export const REPEAT_INTERVAL_MS = 30_000
 /** Bounds the deduplication table. */
-const REMEMBERED_MAX = 100
+const ENTRIES_MAX = 100
 
 export class ConnectionLog {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #servers: string
-  readonly #toldMs = new Map<string, number>()
+  readonly #loggedMs = new Map<string, number>()
 
   /** `servers` is included in each log record. */
   constructor(clock: Clock, logger: Logger, servers: string) {
@@ -20,13 +20,13 @@ export class ConnectionLog {
     this.#servers = servers
   }
 
-  report(level: 'warn' | 'error', what: string, why: TransportError | string): void {
-    const reason = typeof why === 'string' ? why : why.message
+  report(level: 'warn' | 'error', description: string, cause: TransportError | string): void {
+    const reason = typeof cause === 'string' ? cause : cause.message
     const nowMs = this.#clock.nowMs()
-    const key = `${what}: ${reason}`
-    if (nowMs < (this.#toldMs.get(key) ?? Number.NEGATIVE_INFINITY) + COMPLAINT_INTERVAL_MS) return
-    if (this.#toldMs.size >= REMEMBERED_MAX) this.#toldMs.clear()
-    this.#toldMs.set(key, nowMs)
-    this.#logger.log(level, what, { reason, servers: this.#servers })
+    const key = `${description}: ${reason}`
+    if (nowMs < (this.#loggedMs.get(key) ?? Number.NEGATIVE_INFINITY) + REPEAT_INTERVAL_MS) return
+    if (this.#loggedMs.size >= ENTRIES_MAX) this.#loggedMs.clear()
+    this.#loggedMs.set(key, nowMs)
+    this.#logger.log(level, description, { reason, servers: this.#servers })
   }
 }

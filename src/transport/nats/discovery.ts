@@ -27,7 +27,7 @@ const BROKER_WAIT_MS = 500
 /** How long to wait for busy stores after the first response. */
 const GATHER_MS = 150
 /** The request is repeated, because a store may be starting. */
-const ASK_AGAIN_MS = 250
+const RETRY_MS = 250
 
 export interface DiscoveryOptions extends NatsServerOptions {
   readonly clock: Clock
@@ -53,41 +53,41 @@ export async function discoverCluster(options: DiscoveryOptions): Promise<Discov
   if (clusterId !== '') checkId('cluster id', clusterId)
   const servers = shownServers(options.servers)
   const connection = await toConnectionOptions(options, 'flotilla discovery')
-  const beganMs = clock.nowMs()
-  let giveUp: (error: TransportError) => void = () => {}
+  const startedMs = clock.nowMs()
+  let abort: (error: TransportError) => void = () => {}
   const absent = new Promise<never>((_, reject) => {
-    giveUp = reject
+    abort = reject
   })
-  const onVain = (why: string): void => {
-    if (clock.nowMs() - beganMs >= BROKER_WAIT_MS) giveUp(noBroker(servers, why))
+  const onAllFailed = (reason: string): void => {
+    if (clock.nowMs() - startedMs >= BROKER_WAIT_MS) abort(noBroker(servers, reason))
   }
-  const wire = new NatsWire({ connection, servers, clock, logger, onAllFailed: onVain })
+  const wire = new NatsWire({ connection, servers, clock, logger, onAllFailed })
   try {
-    return await Promise.race([ask(wire, clock, servers, clusterId, options.waitMsMax ?? WAIT_MS_DEFAULT), absent])
+    return await Promise.race([query(wire, clock, servers, clusterId, options.waitMsMax ?? WAIT_MS_DEFAULT), absent])
   } finally {
     await wire.close()
   }
 }
 
-function noBroker(servers: string, why: string): TransportError {
-  return new TransportError('NO_BROKER', `no NATS server answers at ${servers}: ${why}`)
+function noBroker(servers: string, reason: string): TransportError {
+  return new TransportError('NO_BROKER', `no NATS server answers at ${servers}: ${reason}`)
 }
 
 /**
  * Returns why no NATS server accepts a connection, or undefined if one does. Rejects with TransportError `BAD_OPTIONS`.
  */
-export async function findBrokerTrouble(
+export async function findBrokerFailure(
   options: NatsServerOptions & { readonly clock: Clock },
 ): Promise<string | undefined> {
   const { clock } = options
   const servers = shownServers(options.servers)
   const connection = await toConnectionOptions(options, 'flotilla check')
   return await new Promise((resolve) => {
-    const onVain = (why: string): void => end(noBroker(servers, why))
-    const wire = new NatsWire({ connection, servers, clock, logger: silentLogger, onAllFailed: onVain })
-    const end = (trouble: TransportError | undefined): void => {
+    const onAllFailed = (reason: string): void => end(noBroker(servers, reason))
+    const wire = new NatsWire({ connection, servers, clock, logger: silentLogger, onAllFailed })
+    const end = (failure: TransportError | undefined): void => {
       void wire.close()
-      resolve(trouble?.message)
+      resolve(failure?.message)
     }
     void wire.connect().then(end)
   })
@@ -97,15 +97,15 @@ export async function findBrokerTrouble(
 export function answerDiscovery(wire: Wire, clusterId: string, address: PeerAddress): void {
   const answer = encode([VERSION, clusterId, address])
   wire.subscribe(HELLO, (bytes) => {
-    const question = readMessage(bytes)
-    if (question === undefined) return
-    const [token, asked] = question
-    if (!isAddress(token) || (asked !== '' && asked !== clusterId)) return
+    const request = readMessage(bytes)
+    if (request === undefined) return
+    const [token, requested] = request
+    if (!isAddress(token) || (requested !== '' && requested !== clusterId)) return
     wire.publish(`${HELLO}.${token}`, answer.slice())
   })
 }
 
-async function ask(
+async function query(
   wire: NatsWire,
   clock: Clock,
   servers: string,
@@ -136,7 +136,7 @@ async function ask(
     const answered = new Promise<void>((resolve) => {
       onAnswer = resolve
     })
-    await Promise.race([answered, pause(ASK_AGAIN_MS)])
+    await Promise.race([answered, pause(RETRY_MS)])
   }
   if (found.size > 0) await pause(GATHER_MS)
   return choose(found, clusterId, servers)

@@ -55,16 +55,16 @@ function explainCode(error: NatsError): TransportError | string {
  * A server rejects a client certificate only after the handshake, by closing the connection, sometimes without a
  * reason.
  */
-export function certificateTurnedDown(hasCertificate: boolean, reason: string): TransportError {
-  const what = hasCertificate
+export function certificateRejected(hasCertificate: boolean, reason: string): TransportError {
+  const description = hasCertificate
     ? 'the broker rejected the client certificate'
     : 'the broker requires a client certificate'
-  const cure = 'set transport.tls.certFile and keyFile to a certificate signed by a CA that the broker trusts'
-  return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${what} (${reason}); ${cure}`)
+  const hint = 'set transport.tls.certFile and keyFile to a certificate signed by a CA that the broker trusts'
+  return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${description} (${reason}); ${hint}`)
 }
 
-function tlsFailed(why: string): TransportError {
-  return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${why}; see transport.tls`)
+function tlsFailed(reason: string): TransportError {
+  return new TransportError('TLS_FAILED', `no encrypted connection to the broker: ${reason}; see transport.tls`)
 }
 
 function isTlsError(code: string): boolean {

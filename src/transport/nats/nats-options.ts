@@ -115,12 +115,12 @@ function bytesOf(text: string): Uint8Array {
 }
 
 /** Validates a secret by signing a nonce before any broker asks for it. */
-function tried(complaint: string, authenticator: Authenticator): Authenticator {
+function tried(problem: string, authenticator: Authenticator): Authenticator {
   try {
     authenticator('nonce')
   } catch {
     // The client's error may contain the secret.
-    throw new TransportError('BAD_OPTIONS', complaint)
+    throw new TransportError('BAD_OPTIONS', problem)
   }
   return authenticator
 }

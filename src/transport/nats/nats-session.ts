@@ -4,7 +4,7 @@
 import { NatsError } from 'nats'
 import type { Clock } from '../../base/index.ts'
 import { type Client, connectClient } from './client-connection.ts'
-import { certificateTurnedDown } from './nats-failure.ts'
+import { certificateRejected } from './nats-failure.ts'
 import type { BrokerConnectionOptions } from './nats-options.ts'
 import { type OpenSocket, openSocket } from './open-socket.ts'
 import type { BrokerServer } from './server-list.ts'
@@ -36,10 +36,10 @@ export async function openSession(
     // Read credentials first: nothing may be awaited between receiving INFO and attaching the client.
     const authenticator = await options.readAuthenticator()
     const opened = await openSocket(server, options.tls, options.random, until)
-    const giveUp = (): void => {
+    const abort = (): void => {
       opened.socket.destroy()
     }
-    until.addEventListener('abort', giveUp)
+    until.addEventListener('abort', abort)
     try {
       const client = await connectClient(opened, {
         name: options.name,
@@ -48,11 +48,11 @@ export async function openSession(
         pingsOutMax: PINGS_OUT_MAX,
         timeoutMs: CONNECT_TIMEOUT_MS,
       })
-      return { client, server, mayIntroduce: !opened.isGreetingDoubtful }
+      return { client, server, mayIntroduce: !opened.isGreetingUntrusted }
     } catch (error) {
       throw until.aborted ? until.reason : explainEnd(error, opened, options)
     } finally {
-      until.removeEventListener('abort', giveUp)
+      until.removeEventListener('abort', abort)
     }
   } finally {
     timer.cancel()
@@ -65,5 +65,5 @@ function explainEnd(error: unknown, { isEncrypted, info }: OpenSocket, { tls }: 
   if (!isEncrypted || info.tls_verify !== true || isAnswer) return error
   const hasCertificate = tls?.cert !== undefined || tls?.certFile !== undefined
   const { reason } = (error ?? {}) as { readonly reason?: unknown }
-  return certificateTurnedDown(hasCertificate, typeof reason === 'string' ? reason : 'the server closed the connection')
+  return certificateRejected(hasCertificate, typeof reason === 'string' ? reason : 'the server closed the connection')
 }

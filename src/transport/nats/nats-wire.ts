@@ -44,9 +44,9 @@ export interface NatsWireOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Shared by wires to the same servers, to avoid duplicate log records. */
-  readonly complaints?: ConnectionLog
+  readonly connectionLog?: ConnectionLog
   /** Called with the reason each time all servers have failed. */
-  readonly onAllFailed?: (why: string) => void
+  readonly onAllFailed?: (reason: string) => void
   /** Receives the subject of each denied publish, which is then not logged. */
   readonly onDenied?: (subject: string) => void
   /** Called after each connect, before the wire opens. */
@@ -59,7 +59,7 @@ export class NatsWire implements Wire {
   readonly #options: NatsWireOptions
   readonly #clock: Clock
   readonly #subscriptions = new Map<string, (bytes: Uint8Array) => void>()
-  readonly #complaints: ConnectionLog
+  readonly #connectionLog: ConnectionLog
   readonly #servers: ServerList
   /** Aborts all connection attempts. */
   readonly #closing = new AbortController()
@@ -78,11 +78,11 @@ export class NatsWire implements Wire {
   #keepAlivePort: InstanceType<typeof MessagePort> | undefined
 
   constructor(options: NatsWireOptions) {
-    const { clock, connection, complaints } = options
+    const { clock, connection, connectionLog } = options
     this.#options = options
     this.#clock = clock
     this.#servers = new ServerList(connection.servers, connection.random)
-    this.#complaints = complaints ?? new ConnectionLog(clock, options.logger, options.servers)
+    this.#connectionLog = connectionLog ?? new ConnectionLog(clock, options.logger, options.servers)
   }
 
   /**
@@ -173,12 +173,12 @@ export class NatsWire implements Wire {
     })
   }
 
-  async reaches(subject: string, bytes: Uint8Array, note: string): Promise<boolean | undefined> {
+  async reaches(subject: string, bytes: Uint8Array, statusSubject: string): Promise<boolean | undefined> {
     // A broker with header support reports no responders immediately, so a timeout means that there is a subscriber.
     const connection = this.#client?.connection
     if (!this.#isOpen || connection?.info?.headers !== true) return undefined
     try {
-      await connection.request(subject, bytes, { timeout: NO_RESPONDERS_MS, noMux: true, reply: note })
+      await connection.request(subject, bytes, { timeout: NO_RESPONDERS_MS, noMux: true, reply: statusSubject })
       return true
     } catch (error) {
       if (!(error instanceof NatsError)) throw error
@@ -199,7 +199,7 @@ export class NatsWire implements Wire {
   async close(): Promise<void> {
     this.#closing.abort()
     this.#searching.abort()
-    this.#letProcessEnd()
+    this.#releaseKeepAlive()
     const connection = this.#client?.connection
     this.#client = undefined
     this.#settleFirst(undefined)
@@ -254,10 +254,10 @@ export class NatsWire implements Wire {
     return undefined
   }
 
-  #onAllFailed(why: TransportError | string): void {
-    this.#report('warn', 'no connection to the broker', why)
-    if (why instanceof TransportError) this.#settleFirst(why)
-    else this.#options.onAllFailed?.(why)
+  #onAllFailed(reason: TransportError | string): void {
+    this.#report('warn', 'no connection to the broker', reason)
+    if (reason instanceof TransportError) this.#settleFirst(reason)
+    else this.#options.onAllFailed?.(reason)
   }
 
   /** Resolves when the connection closes. */
@@ -266,7 +266,7 @@ export class NatsWire implements Wire {
     this.#client = client
     this.#broker = hostPort(server)
     this.#options.onConnected?.(server)
-    this.#letProcessEnd()
+    this.#releaseKeepAlive()
     this.#servers.rotatePast(server)
     for (const subject of this.#subscriptions.keys()) this.#subscribeOn(client, subject)
     void this.#followStatus(connection, mayIntroduce)
@@ -284,8 +284,8 @@ export class NatsWire implements Wire {
     this.#client = undefined
     this.#setOpen(false)
     if (this.#wanted !== undefined) return
-    const why = error === undefined ? undefined : explainNatsError(error)
-    this.#report('warn', 'lost the connection to the broker', why instanceof TransportError ? why : AFTER_LOSS)
+    const reason = error === undefined ? undefined : explainNatsError(error)
+    this.#report('warn', 'lost the connection to the broker', reason instanceof TransportError ? reason : AFTER_LOSS)
   }
 
   /** Never rejects: the status iterator ends with the connection. */
@@ -327,7 +327,7 @@ export class NatsWire implements Wire {
     this.#keepAlivePort.ref()
   }
 
-  #letProcessEnd(): void {
+  #releaseKeepAlive(): void {
     this.#keepAlivePort?.close()
     this.#keepAlivePort = undefined
   }
@@ -396,8 +396,8 @@ export class NatsWire implements Wire {
     })
   }
 
-  #report(level: 'warn' | 'error', what: string, why: TransportError | string): void {
-    this.#complaints.report(level, what, why)
+  #report(level: 'warn' | 'error', description: string, reason: TransportError | string): void {
+    this.#connectionLog.report(level, description, reason)
   }
 }
 
@@ -407,9 +407,9 @@ function explainAll(servers: readonly BrokerServer[], failures: readonly unknown
   const [first = ''] = reasons
   if (reasons.every((reason) => String(reason) === String(first))) return first
   // Sort, so that the messages of several connections are identical and logged once.
-  const each = servers.map((server, place) => `${hostPort(server)}: ${messageOf(reasons[place])}`).sort()
-  const lasting = reasons.find((reason) => reason instanceof TransportError)
-  return lasting === undefined ? each.join('; ') : new TransportError(lasting.code, each.join('; '))
+  const each = servers.map((server, index) => `${hostPort(server)}: ${messageOf(reasons[index])}`).sort()
+  const permanent = reasons.find((reason) => reason instanceof TransportError)
+  return permanent === undefined ? each.join('; ') : new TransportError(permanent.code, each.join('; '))
 }
 
 function messageOf(reason: TransportError | string | undefined): string {

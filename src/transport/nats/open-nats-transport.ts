@@ -34,15 +34,18 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
   const wires: NatsWire[] = []
   const wireOf: NatsWire[] = []
   const shown = shownServers(servers)
-  const complaints = new ConnectionLog(clock, logger, shown)
+  const connectionLog = new ConnectionLog(clock, logger, shown)
   for (const channels of connections) {
-    const what = channels.length === CHANNELS.length ? 'all' : channels.map(channelName).join('+')
-    const connection = await toConnectionOptions(options, `flotilla ${options.clusterId} ${role} ${address} ${what}`)
+    const description = channels.length === CHANNELS.length ? 'all' : channels.map(channelName).join('+')
+    const connection = await toConnectionOptions(
+      options,
+      `flotilla ${options.clusterId} ${role} ${address} ${description}`,
+    )
     // The other connections follow the main one, because only its broker is known to reach the peers.
     const onConnected = (server: BrokerServer): void => {
       if (wire === wires[0] && wire.servers.length > 1) for (const other of wires.slice(1)) other.moveTo(server)
     }
-    const wire: NatsWire = new NatsWire({ connection, servers: shown, clock, logger, complaints, onConnected })
+    const wire: NatsWire = new NatsWire({ connection, servers: shown, clock, logger, connectionLog, onConnected })
     wires.push(wire)
     for (const channel of channels) wireOf[channel] = wire
   }

@@ -21,7 +21,7 @@ export interface OpenSocket {
   readonly greeting: Uint8Array
   readonly info: Partial<ServerInfo>
   /** Whether INFO could have been altered in transit to advertise a server with a publicly trusted certificate. */
-  readonly isGreetingDoubtful: boolean
+  readonly isGreetingUntrusted: boolean
 }
 
 /** An INFO line has a few hundred bytes, or more if it lists cluster members. */
@@ -41,10 +41,10 @@ export async function openSocket(
   const options = await readTlsOptions(tls ?? {})
   signal.throwIfAborted()
   const sockets = [connect({ host: server.host, port: server.port, noDelay: true, lookup: lookupIn(random) })]
-  const giveUp = (): void => {
+  const abort = (): void => {
     for (const socket of sockets) socket.destroy()
   }
-  signal.addEventListener('abort', giveUp)
+  signal.addEventListener('abort', abort)
   const encrypt = async (socket: Socket): Promise<Socket> => {
     const encrypted = connectTls({ ...nameOf(server), ...options, socket })
     sockets.unshift(encrypted)
@@ -56,18 +56,18 @@ export async function openSocket(
     const isTlsFirst = tls?.handshakeFirst === true
     const first = isTlsFirst ? await encrypt(plain) : plain
     const { bytes, line, info } = await readGreeting(first)
-    if (isTlsFirst) return { socket: first, isEncrypted: true, greeting: bytes, info, isGreetingDoubtful: false }
+    if (isTlsFirst) return { socket: first, isEncrypted: true, greeting: bytes, info, isGreetingUntrusted: false }
     if (!wantsEncryption(server, tls, info)) {
-      return { socket: plain, isEncrypted: false, greeting: bytes, info, isGreetingDoubtful: false }
+      return { socket: plain, isEncrypted: false, greeting: bytes, info, isGreetingUntrusted: false }
     }
     // Discard unauthenticated bytes that followed the INFO line.
-    const isGreetingDoubtful = options.ca === undefined
-    return { socket: await encrypt(plain), isEncrypted: true, greeting: line, info, isGreetingDoubtful }
+    const isGreetingUntrusted = options.ca === undefined
+    return { socket: await encrypt(plain), isEncrypted: true, greeting: line, info, isGreetingUntrusted }
   } catch (error) {
-    giveUp()
+    abort()
     throw signal.aborted ? signal.reason : error
   } finally {
-    signal.removeEventListener('abort', giveUp)
+    signal.removeEventListener('abort', abort)
   }
 }
 
@@ -79,8 +79,8 @@ function nameOf({ host }: BrokerServer): ConnectionOptions {
 function wantsEncryption(server: BrokerServer, tls: NatsTls | null | undefined, info: Partial<ServerInfo>): boolean {
   const isOffered = info.tls_required === true || info.tls_available === true
   if (!isOffered && (server.isEncrypted || (tls !== undefined && tls !== null))) {
-    const who = server.isEncrypted ? 'tls://' : 'transport.tls'
-    throw new TransportError('TLS_FAILED', `the broker does not offer TLS, but ${who} requires it`)
+    const source = server.isEncrypted ? 'tls://' : 'transport.tls'
+    throw new TransportError('TLS_FAILED', `the broker does not offer TLS, but ${source} requires it`)
   }
   if (info.tls_required === true && tls === null) {
     throw new TransportError('TLS_FAILED', 'the broker requires TLS, but transport.tls: null disables it')

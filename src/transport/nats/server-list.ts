@@ -28,8 +28,8 @@ export class ServerList {
 
   /** Rotates the list, so that the next search starts after `server`. */
   rotatePast(server: BrokerServer): void {
-    const place = this.#configured.findIndex((each) => hostPort(each) === hostPort(server))
-    this.#configured = [...this.#configured.slice(place + 1), ...this.#configured.slice(0, place + 1)]
+    const index = this.#configured.findIndex((each) => hostPort(each) === hostPort(server))
+    this.#configured = [...this.#configured.slice(index + 1), ...this.#configured.slice(0, index + 1)]
   }
 
   /** Replaces the advertised servers, given as `host:port`. */

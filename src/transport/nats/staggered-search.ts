@@ -19,12 +19,12 @@ export interface SearchOptions<Result> {
 }
 
 /** A candidate, which has at most one attempt in progress. */
-interface Asked<Candidate> {
+interface CandidateState<Candidate> {
   readonly candidate: Candidate
   running: AbortController | undefined
   dueMs: number
   /** The last failure, until it is reported. */
-  failure: { readonly why: unknown } | undefined
+  failure: { readonly lastError: unknown } | undefined
 }
 
 /**
@@ -34,11 +34,11 @@ interface Asked<Candidate> {
 export function staggeredSearch<Candidate, Result>(
   candidates: readonly Candidate[],
   attempt: (candidate: Candidate, signal: AbortSignal) => Promise<Result>,
-  { clock, staggerMs: patienceMs, retryMs, onAllFailed: onVain, signal, discard }: SearchOptions<Result>,
+  { clock, staggerMs: timeoutMs, retryMs, onAllFailed, signal, discard }: SearchOptions<Result>,
 ): Promise<Result | undefined> {
   return new Promise((resolve) => {
     /** Ordered by next attempt. */
-    const queue = candidates.map((candidate): Asked<Candidate> => {
+    const queue = candidates.map((candidate): CandidateState<Candidate> => {
       return { candidate, running: undefined, dueMs: Number.NEGATIVE_INFINITY, failure: undefined }
     })
     const all = [...queue]
@@ -47,46 +47,46 @@ export function staggeredSearch<Candidate, Result>(
     const end = (result: Result | undefined): void => {
       isOver = true
       timer?.cancel()
-      signal.removeEventListener('abort', giveUp)
+      signal.removeEventListener('abort', abort)
       for (const each of all) each.running?.abort()
       resolve(result)
     }
-    const giveUp = (): void => end(undefined)
-    const askNext = (): void => {
+    const abort = (): void => end(undefined)
+    const tryNext = (): void => {
       timer?.cancel()
       const nowMs = clock.nowMs()
-      const place = queue.findIndex(({ running, dueMs }) => running === undefined && dueMs <= nowMs)
-      if (place >= 0) ask(...(queue.splice(place, 1) as [Asked<Candidate>]))
+      const index = queue.findIndex(({ running, dueMs }) => running === undefined && dueMs <= nowMs)
+      if (index >= 0) tryCandidate(...(queue.splice(index, 1) as [CandidateState<Candidate>]))
       const waits = queue.flatMap(({ running, dueMs }) => (running === undefined ? [dueMs - nowMs] : []))
-      timer = clock.after(place >= 0 ? patienceMs : Math.max(1, Math.min(patienceMs, ...waits)), askNext)
+      timer = clock.after(index >= 0 ? timeoutMs : Math.max(1, Math.min(timeoutMs, ...waits)), tryNext)
     }
-    const ask = (asked: Asked<Candidate>): void => {
-      queue.push(asked)
+    const tryCandidate = (state: CandidateState<Candidate>): void => {
+      queue.push(state)
       const control = new AbortController()
-      asked.running = control
-      attempt(asked.candidate, control.signal).then(
+      state.running = control
+      attempt(state.candidate, control.signal).then(
         (result) => {
-          asked.running = undefined
+          state.running = undefined
           if (isOver) discard(result)
           else end(result)
         },
-        (why: unknown) => {
-          asked.running = undefined
-          asked.failure = { why }
-          asked.dueMs = clock.nowMs() + retryMs()
+        (lastError: unknown) => {
+          state.running = undefined
+          state.failure = { lastError }
+          state.dueMs = clock.nowMs() + retryMs()
           if (isOver) return
-          if (all.every(({ failure }) => failure !== undefined)) tellVain()
-          if (!isOver) askNext()
+          if (all.every(({ failure }) => failure !== undefined)) reportAllFailed()
+          if (!isOver) tryNext()
         },
       )
     }
-    const tellVain = (): void => {
-      const failures = all.map(({ failure }) => failure?.why)
+    const reportAllFailed = (): void => {
+      const failures = all.map(({ failure }) => failure?.lastError)
       for (const each of all) each.failure = undefined
-      onVain(failures)
+      onAllFailed(failures)
     }
-    signal.addEventListener('abort', giveUp)
-    if (signal.aborted) giveUp()
-    else askNext()
+    signal.addEventListener('abort', abort)
+    if (signal.aborted) abort()
+    else tryNext()
   })
 }

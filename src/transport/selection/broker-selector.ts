@@ -141,8 +141,8 @@ export class BrokerSelector implements NetworkMonitor {
     for (const path of [this.#main, ...this.#probes.values()]) path.send(withPing)
     for (const path of this.#redials) path.send(false)
     // Aligned with the store's other timers, but never too soon for a response.
-    const beatMs = alignedDelayMs(clock, IDLE_ROUND_MS)
-    const idleMs = beatMs < IDLE_ROUND_MS / 2 ? beatMs + IDLE_ROUND_MS / 2 : beatMs
+    const alignedMs = alignedDelayMs(clock, IDLE_ROUND_MS)
+    const idleMs = alignedMs < IDLE_ROUND_MS / 2 ? alignedMs + IDLE_ROUND_MS / 2 : alignedMs
     this.#timer = clock.after(isSurveying ? ROUND_MS : idleMs, () => this.#tick())
   }
 

@@ -53,7 +53,7 @@ export class Path {
     this.wire = wire
     this.#owner = owner
     this.#id = id
-    this.#subscribe(`${id}.${owner.address}`, (words) => this.#receive(words))
+    this.#subscribe(`${id}.${owner.address}`, (tokens) => this.#receive(tokens))
   }
 
   answerPings(isMoving: () => boolean): void {
@@ -86,7 +86,7 @@ export class Path {
     responses.isMoving = intent === 'moving'
   }
 
-  #subscribe(suffix: string, receive: (words: readonly string[]) => void): void {
+  #subscribe(suffix: string, receive: (tokens: readonly string[]) => void): void {
     this.wire.subscribe(`flotilla.${this.#owner.clusterId}.p.${suffix}`, (bytes) => {
       if (bytes.length <= MESSAGE_BYTES_MAX) receive(bytesToLatin1(bytes).split(' '))
     })

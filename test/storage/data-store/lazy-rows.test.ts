@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { SIDE_ROW_STAGED, sideRowOf } from '../../../src/base/index.ts'
+import { METADATA_INTENT, sideRowOf } from '../../../src/base/index.ts'
 import { ALL_DUE_ROWS, sideRowsOf } from '../../../src/storage/data-keys.ts'
 import { type DataStore, type KeyRange, type LazyPut, MemoryDisk, openDataStore } from '../../../src/storage/index.ts'
 import { testClock } from './clock.ts'
@@ -65,7 +65,7 @@ class Subject {
 }
 
 function rowOf(group: number, id: number): string {
-  return sideRowOf(String(group), SIDE_ROW_STAGED, `id${id}`)
+  return sideRowOf(String(group), METADATA_INTENT, `id${id}`)
 }
 
 function valueOfRow(name: string): Uint8Array {

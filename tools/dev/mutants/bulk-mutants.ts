@@ -6,8 +6,8 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     id: 'export chunks beyond the shards that a store has pinned',
     area: 'bulk',
     file: 'src/router/snapshot/pinned-snapshot.ts',
-    before: 'const pieceEnd = earlier(piece.end, end)',
-    after: 'const pieceEnd = end',
+    before: 'const rangeEnd = earlier(range.end, end)',
+    after: 'const rangeEnd = end',
     breaks: 'a backup reads every shard from the view of its leader',
   },
   {

@@ -62,7 +62,7 @@ export const LIFETIME_MUTANTS: readonly Mutant[] = [
     id: 'open ranges end behind what lies beside records',
     area: 'data store',
     file: 'src/storage/data-keys.ts',
-    before: 'export const USER_KEYS_END: DataKey = SIDE_ROWS',
+    before: 'export const USER_KEYS_END: DataKey = METADATA_ROWS',
     after: 'export const USER_KEYS_END: DataKey = BEYOND',
     breaks: 'scans and range deletes see only user records',
   },

@@ -54,8 +54,8 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     id: 'rely on support for longer than it is given',
     area: 'leases',
     file: 'src/store/liveness/support-table.ts',
-    before: '- received.askedMs < USABLE_MS',
-    after: '- received.askedMs < SUPPORT_MS * 3',
+    before: '- received.requestedMs < USABLE_MS',
+    after: '- received.requestedMs < SUPPORT_MS * 3',
     breaks: 'support expires at the requester first',
   },
   {

@@ -281,7 +281,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'hide a lazy row from who reads it by name',
     area: 'data store',
     file: 'src/storage/overlay/overlay.ts',
-    before: '    this.#asked++\n    if (isStagedRow(key)) this.#writeLazyRows()',
+    before: '    this.#asked++\n    if (isIntentRow(key)) this.#writeLazyRows()',
     after: '    this.#asked++',
     breaks: 'a prepared part can be finished after a split or a merge',
   },

@@ -33,7 +33,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'decide although a shard has refused its part',
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
-    before: "if (result.kind !== 'prepared') throw this.#failureOf(answer, piece)",
+    before: "if (result.kind !== 'prepared') throw this.#failureOf(answer, partition)",
     after: "if (result.kind !== 'prepared') return",
     breaks: 'all of a transaction happens, or nothing',
   },
@@ -99,7 +99,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
     before: "if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()",
-    after: "if (error instanceof FlotillaError && error.outcome === 'unknown') throw new AttemptAborted(again(ENDED))",
+    after:
+      "if (error instanceof FlotillaError && error.outcome === 'unknown') throw new AttemptAborted(retryResult(TIMED_OUT))",
     breaks: 'only the shard of the home key says what became of a transaction',
   },
   {
@@ -123,7 +124,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'forget a decision without asking who still needs it',
     area: 'transactions',
     file: 'src/store/upkeep/orphan-sweeper.ts',
-    before: '((await this.settler?.finished(parts)) ?? NOTHING)',
+    before: '((await this.lockResolver?.finished(parts)) ?? NOTHING)',
     after: 'new Set(parts)',
     breaks: 'a decision to commit is kept while a part is unfinished',
   },
@@ -179,8 +180,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'let all parts of an attempt have one row for what they write',
     area: 'transactions',
     file: 'src/machine/kv/txn/write-intent.ts',
-    before: 'SIDE_ROW_STAGED, id + name',
-    after: 'SIDE_ROW_STAGED, id + name.slice(0, 0)',
+    before: 'METADATA_INTENT, id + name',
+    after: 'METADATA_INTENT, id + name.slice(0, 0)',
     breaks: 'a part that was given up does not take along what those write that it was cut into',
   },
 ]

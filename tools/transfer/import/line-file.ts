@@ -43,7 +43,7 @@ const LINE_BYTES_MAX = 16 * 1024 * 1024
 /** Detects the encoding from the first bytes. Throws InvalidLineError if they are not text. */
 export function formOf(head: Uint8Array): TextForm {
   const form = textFormOf(head)
-  if ('ok' in form) throw new InvalidLineError(form.line, form.why)
+  if ('ok' in form) throw new InvalidLineError(form.line, form.reason)
   return form
 }
 
@@ -109,7 +109,7 @@ async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, numbe
 }
 
 function utf8Text(bytes: Buffer, number: number): string {
-  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).why, true)
+  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).reason, true)
   return bytes.toString('utf8')
 }
 

@@ -36,7 +36,7 @@ export interface ClusterView {
 export async function viewCluster(exchange: Inquiry): Promise<ClusterView> {
   const { admin } = exchange.services.router
   const placement = await unlessUnreachable(admin.placementStatus(partOptions(exchange)))
-  return { map: placement?.map ?? (await admin.map({ ...wholeOptions(exchange), isHeardEnough: true })), placement }
+  return { map: placement?.map ?? (await admin.map({ ...wholeOptions(exchange), allowsCached: true })), placement }
 }
 
 export async function viewStore(exchange: Inquiry, view: ClusterView, info: StoreInfo): Promise<StoreDocument> {

@@ -1,7 +1,7 @@
 /** Plans and applies the recovery of shards that have lost their majority. */
 
 import { PLACEMENT_SHARD } from '../../../../shard-map/index.ts'
-import type { RecoveryView, ShardOutlook } from '../../../router/index.ts'
+import type { RecoveryView, ShardPlan } from '../../../router/index.ts'
 import type { RecoveryDocument } from '../../documents/index.ts'
 import { percentEncode } from '../../encoding/percent.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -62,17 +62,17 @@ export async function recover(exchange: Exchange): Promise<void> {
 
 async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
   const { router, clock } = exchange.services
-  return documentOf(await router.admin.surveyLosses(lost), lost, clock.wallMs())
+  return documentOf(await router.admin.inspectLosses(lost), lost, clock.wallMs())
 }
 
 function documentOf(
-  { survey, shards, awaited }: RecoveryView,
+  { inventory, shards, awaited }: RecoveryView,
   lost: readonly string[],
   wallMs: number,
 ): RecoveryDocument {
   const unserved = shards.filter(({ state }) => state !== 'served')
-  const living = [...survey.surveys.keys()].sort()
-  const reports = new Set([...survey.surveys.values()].flatMap((store) => store.reports))
+  const living = [...inventory.inventories.keys()].sort()
+  const reports = new Set([...inventory.inventories.values()].flatMap((store) => store.reports))
   return {
     ok: unserved.length === 0,
     summary: summaryOf(shards, unserved),
@@ -87,7 +87,7 @@ function documentOf(
 }
 
 function shardOf(
-  { shard, state, missing, holders, best }: ShardOutlook,
+  { shard, state, missing, holders, best }: ShardPlan,
   wallMs: number,
 ): RecoveryDocument['lost'][number] {
   const last = best?.lastIndex ?? 0
@@ -106,18 +106,14 @@ function shardOf(
   }
 }
 
-function summaryOf(shards: readonly ShardOutlook[], unserved: readonly ShardOutlook[]): string {
+function summaryOf(shards: readonly ShardPlan[], unserved: readonly ShardPlan[]): string {
   if (unserved.length === 0) return `all ${shards.length} shards have a majority of their replicas`
   const gone = unserved.filter(({ state }) => state === 'gone').length
   const rest = gone === 0 ? '' : `; no replica survives for ${gone} of them`
   return `${unserved.length} of ${shards.length} shards have lost the majority of their replicas${rest}`
 }
 
-function adviceFor(
-  unserved: readonly ShardOutlook[],
-  awaited: readonly string[],
-  lost: readonly string[],
-): string | null {
+function adviceFor(unserved: readonly ShardPlan[], awaited: readonly string[], lost: readonly string[]): string | null {
   if (unserved.length === 0) return null
   const named = [...lost, ...awaited].join(',')
   const isOver = unserved.every(({ state, shard }) => state === 'gone' && shard.id !== PLACEMENT_SHARD)

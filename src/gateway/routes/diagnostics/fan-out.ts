@@ -1,5 +1,5 @@
 /** Sends a history query to all stores. Those that do not respond within a short timeout are reported as missing. */
-import type { Recalled } from '../../../protocol/index.ts'
+import type { DiagnosticsTopic } from '../../../protocol/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { Recall } from '../../ports/history-port.ts'
 
@@ -22,7 +22,7 @@ const PATIENCE_MS = 1_000
 export async function askEverywhere(
   exchange: Pick<Exchange, 'services' | 'remainingMs'>,
   mine: Recall | undefined,
-  what: Recalled,
+  what: DiagnosticsTopic,
   query: unknown,
   only?: string,
 ): Promise<Recollections> {
@@ -33,7 +33,9 @@ export async function askEverywhere(
   const ask = async (store: string): Promise<void> => {
     const isMine = store === storeId && mine !== undefined
     try {
-      const document = await (isMine ? mine(what, query) : router.admin.recall(store, what, query, { timeoutMs }))
+      const document = await (isMine
+        ? mine(what, query)
+        : router.admin.queryDiagnostics(store, what, query, { timeoutMs }))
       if (typeof document === 'object' && document !== null) answers.push({ store, document })
       // A standalone gateway is expected to lack some histories.
       else if (!isMine) missing.push({ store, reason: 'the store has no such history' })
@@ -55,7 +57,7 @@ export async function storesToAsk(
   const { storeId, router } = exchange.services
   const timeoutMs = Math.min(PATIENCE_MS, exchange.remainingMs)
   // Without a map only this process is known.
-  const map = await router.admin.map({ timeoutMs, isHeardEnough: true }).catch(() => undefined)
+  const map = await router.admin.map({ timeoutMs, allowsCached: true }).catch(() => undefined)
   const members = (map?.stores ?? []).filter(({ state }) => state !== 'gone' && state !== 'registered')
   return [...new Set([...(mine === undefined ? [] : [storeId]), ...members.map(({ id }) => id)])]
 }

@@ -95,7 +95,7 @@ export class FollowedEvents {
       const query = { feed, waitMs: WAIT_MS, filter: this.#filter, ...(sinceMs === undefined ? {} : { sinceMs }) }
       try {
         const timeoutMs = isNew ? ANSWER_MS : WAIT_MS + ANSWER_MS
-        const answer = await router.admin.recall(store, 'events', query, { timeoutMs })
+        const answer = await router.admin.queryDiagnostics(store, 'events', query, { timeoutMs })
         this.#take((answer as { readonly events?: readonly EventView[] }).events ?? [])
         heardMs = clock.wallMs()
         sinceMs = undefined

@@ -12,7 +12,7 @@
  * `COMMITTED_KEPT_MS`, and the shard leader deletes it only after all participants have released their locks.
  */
 
-import { assert, ownerOfRow, present, SIDE_ROW_DECISION, sideRowOf } from '../../../base/index.ts'
+import { assert, METADATA_TXN_RECORD, ownerOfRow, present, sideRowOf } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
 import { decodeRecord, encodeExpiringRecord } from '../record.ts'
@@ -29,7 +29,7 @@ export const COMMIT_RETENTION_MS = 10 * 60_000
 const HEADER_BYTES = 3
 
 export function transactionRecordRow({ id, home }: Pick<KvAttempt, 'id' | 'home'>): string {
-  return sideRowOf(home, SIDE_ROW_DECISION, id)
+  return sideRowOf(home, METADATA_TXN_RECORD, id)
 }
 
 /** Extracts the attempt id and primary key from a row name. */
