@@ -1,4 +1,6 @@
 /** The public API of the `flotilla` package. */
+import './bundling/index.ts'
+
 export type { CustomEvent, EventRecord, Logger, LogLevel } from './base/index.ts'
 export type {
   Admin,

@@ -2,6 +2,8 @@
  * The entry point `flotilla/testing`: a deterministic cluster simulator with fault injection, and checkers for
  * simulated or real histories.
  */
+import '../bundling/index.ts'
+
 export {
   type Action,
   type AppliedEntry,

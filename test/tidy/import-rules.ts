@@ -33,6 +33,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   client: { uses: ['base', 'protocol'], types: ['shard-map', 'machine', 'router'] },
   executor: { uses: ['base', 'protocol', 'client'], types: ['shard-map', 'machine', 'router'] },
   gateway: { uses: ['base', 'chunks', 'shard-map', 'protocol'], types: ['router'] },
+  bundling: { uses: [] },
   subprocess: { uses: [] },
   observe: { uses: ['base'] },
   /** Runs in browsers and imports only the gateway's response types. */
@@ -57,16 +58,28 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
     ],
   },
   /** The `abstract-level` adapter. No other component imports it. */
-  level: { uses: ['base', 'protocol', 'server'], types: ['client'] },
+  level: { uses: ['bundling', 'base', 'protocol', 'server'], types: ['client'] },
   /** Application helpers built on `Client`. No other component imports them. */
   recipes: { uses: ['base', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */
   testing: {
-    uses: ['base', 'chunks', 'shard-map', 'machine', 'storage', 'protocol', 'transport', 'store', 'router', 'server'],
+    uses: [
+      'bundling',
+      'base',
+      'chunks',
+      'shard-map',
+      'machine',
+      'storage',
+      'protocol',
+      'transport',
+      'store',
+      'router',
+      'server',
+    ],
     types: ['raft', 'client', 'executor'],
   },
   /** The public entry point, `src/index.ts`. */
-  src: { uses: ['server', 'client', 'protocol', 'observe'], types: ['base'] },
+  src: { uses: ['bundling', 'server', 'client', 'protocol', 'observe'], types: ['base'] },
   tools: {
     uses: [
       'base',

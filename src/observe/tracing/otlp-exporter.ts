@@ -80,11 +80,10 @@ export async function openOtlpExporter(options: OtlpOptions): Promise<SpanExport
 
 async function loadLibraries() {
   try {
-    const [{ OTLPTraceExporter }, { BatchSpanProcessor }, { resourceFromAttributes }] = await Promise.all([
-      import('@opentelemetry/exporter-trace-otlp-http'),
-      import('@opentelemetry/sdk-trace'),
-      import('@opentelemetry/resources'),
-    ])
+    // esbuild accepts a missing package only if its import is awaited directly inside `try`.
+    const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-http')
+    const { BatchSpanProcessor } = await import('@opentelemetry/sdk-trace')
+    const { resourceFromAttributes } = await import('@opentelemetry/resources')
     return { OTLPTraceExporter, BatchSpanProcessor, resourceFromAttributes }
   } catch (error) {
     // The packages are optional peer dependencies.

@@ -9,8 +9,9 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { ClassicLevel } from 'classic-level'
+import type { ClassicLevel } from 'classic-level'
 import { engineError } from '../engine-error.ts'
+import { loadClassicLevel } from './load-binding.ts'
 
 /** Nothing is ever written. */
 const SMALL = { cacheSize: 4096, writeBufferSize: 65_536, maxOpenFiles: 16, compression: false } as const
@@ -30,15 +31,16 @@ export class KernelLock {
    * with DISK_FULL, IO_ERROR or a file system error.
    */
   static async take(directory: string): Promise<KernelLock | undefined> {
+    const Level = await loadClassicLevel()
     try {
-      return new KernelLock(await openShared(directory))
+      return new KernelLock(await openShared(Level, directory))
     } catch (error) {
       if (isLocked(error)) return undefined
       // LevelDB locks before it reads, so no other process has this database open. It holds no data, so recreate it.
       for (const name of fs.readdirSync(directory)) if (name !== LOCK_FILE) fs.rmSync(path.join(directory, name))
     }
     try {
-      return new KernelLock(await openShared(directory))
+      return new KernelLock(await openShared(Level, directory))
     } catch (error) {
       if (isLocked(error)) return undefined
       throw engineError(error, `lock ${directory}`)
@@ -51,7 +53,8 @@ export class KernelLock {
    */
   static async isTaken(directory: string): Promise<boolean> {
     if (!fs.existsSync(path.join(directory, LOCK_FILE))) return false
-    const level = new ClassicLevel(directory, { ...SMALL, createIfMissing: false, errorIfExists: true })
+    const Level = await loadClassicLevel()
+    const level = new Level(directory, { ...SMALL, createIfMissing: false, errorIfExists: true })
     try {
       await level.open()
     } catch (error) {
@@ -67,8 +70,8 @@ export class KernelLock {
   }
 }
 
-async function openShared(directory: string): Promise<ClassicLevel> {
-  const level = new ClassicLevel(directory, { ...SMALL, multithreading: true })
+async function openShared(Level: typeof ClassicLevel, directory: string): Promise<ClassicLevel> {
+  const level = new Level(directory, { ...SMALL, multithreading: true })
   try {
     await level.open()
     return level

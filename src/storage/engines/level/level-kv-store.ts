@@ -7,7 +7,7 @@
  */
 
 import type { AbstractSnapshot } from 'abstract-level'
-import { ClassicLevel, type Iterator } from 'classic-level'
+import type { ClassicLevel, Iterator } from 'classic-level'
 import { extended } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type {
@@ -22,6 +22,7 @@ import type {
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { ScanPosition } from '../scan-position.ts'
+import { loadClassicLevel } from './load-binding.ts'
 import type { ReadCheck, ReadVerifier } from './read-verifier.ts'
 
 /** The default of 2 MiB would create thousands of files per store. */
@@ -65,7 +66,8 @@ export class LevelKvStore implements KvStore {
 
   /** Creates the directory where needed. Rejects with STORE_LOCKED when another process has it open. */
   static async open(options: LevelOptions, verifier?: ReadVerifier): Promise<LevelKvStore> {
-    const level: Level = new ClassicLevel(options.directory, {
+    const Database = await loadClassicLevel()
+    const level: Level = new Database(options.directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'buffer',
       multithreading: true,
