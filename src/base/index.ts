@@ -52,12 +52,6 @@ export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
 export { MemoryBudget, type MemoryShare } from './memory-budget.ts'
 export { MemoryPool, Reservation } from './memory-pool.ts'
-export { isCount } from './numbers.ts'
-export { revisionFloor } from './revision-floor.ts'
-export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
-export { SeededRandom } from './seeded-random.ts'
-export { extended, joinWords, unboxed } from './shapes.ts'
-export { needsShellExpansion } from './shell-path.ts'
 export {
   escapeKey,
   isIntentRow,
@@ -69,7 +63,13 @@ export {
   ownerOfRow,
   SIDE_ROW_OUTCOME,
   sideRowOf,
-} from './side-rows.ts'
+} from './metadata-rows.ts'
+export { isCount } from './numbers.ts'
+export { revisionFloor } from './revision-floor.ts'
+export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
+export { SeededRandom } from './seeded-random.ts'
+export { extended, joinWords, unboxed } from './shapes.ts'
+export { needsShellExpansion } from './shell-path.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
 export {
   type DecodedText,

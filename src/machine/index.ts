@@ -59,7 +59,7 @@ export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, Transacti
 export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
-export { shardsOf, stepsBegun } from './placement/operator-book.ts'
+export { shardsOf, stepsBegun } from './placement/operator-table.ts'
 export type {
   OperatorEnd,
   OperatorRecord,

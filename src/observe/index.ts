@@ -11,7 +11,7 @@ export {
   HISTORY_STEP_MS,
   MetricHistory,
   type MetricQuery,
-} from './figures/figure-history.ts'
+} from './history/metric-history.ts'
 export { createLogger, type LogFormat, type LogOptions } from './logger.ts'
 export { METRICS, type MetricDefinition, type MetricName, type MetricOwner } from './metrics/catalogue.ts'
 export type { HistogramSample, Sample } from './metrics/exposition.ts'

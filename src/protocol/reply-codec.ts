@@ -28,25 +28,24 @@
 import { mapFromPlain, mapToPlain, shardToPlain } from '../../shard-map/index.ts'
 import { appended, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
-import { type Decoded, decoded, undecodable } from './decoded.ts'
 import {
   descriptionToPlain,
   placementStatusToPlain,
   readDescription,
   readPlacementStatus,
-} from './description-codec.ts'
-import { errorToPlain, readError, readShards } from './error-codec.ts'
-import { outcomeToPlain, readOutcome } from './execute-codec.ts'
-import { FieldReader } from './field-reader.ts'
-import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './heartbeat-codec.ts'
-import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
-import { kvResultBytes, readKvResult, writeKvResult } from './kv-result-codec.ts'
-import { decisionToPlain, lockToPlain, readDecision, readLock } from './lock-codec.ts'
-import { operateAnswerToPlain, readOperateAnswer } from './operate-codec.ts'
-import { inventoryToPlain, readInventory } from './recovery-codec.ts'
-import type { Found, Reply } from './requests.ts'
-import { readKey } from './shard-request-codec.ts'
-import { instanceToPlain, readInstance } from './store-instance.ts'
+} from './cluster/description-codec.ts'
+import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './cluster/heartbeat-codec.ts'
+import { operateAnswerToPlain, readOperateAnswer } from './cluster/operate-codec.ts'
+import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
+import { readKey } from './cluster/shard-request-codec.ts'
+import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
+import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
+import { FieldReader } from './encoding/field-reader.ts'
+import { errorToPlain, readError, readShards } from './errors/error-codec.ts'
+import { outcomeToPlain, readOutcome } from './kv/execute-codec.ts'
+import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './kv/item-codec.ts'
+import { kvResultBytes, readKvResult, writeKvResult } from './kv/kv-result-codec.ts'
+import { decisionToPlain, lockToPlain, readDecision, readLock } from './kv/lock-codec.ts'
 import {
   pinnedToPlain,
   readPinned,
@@ -56,7 +55,8 @@ import {
   viewItemsBytes,
   writeViewChunk,
   writeViewItems,
-} from './view-codec.ts'
+} from './kv/view-codec.ts'
+import type { Found, Reply } from './requests.ts'
 import {
   changesReplyBytes,
   listReplyBytes,
@@ -64,7 +64,7 @@ import {
   readListReply,
   writeChangesReply,
   writeListReply,
-} from './watch-codec.ts'
+} from './watch/watch-codec.ts'
 
 const FORMAT = 1
 

@@ -1,4 +1,4 @@
-import type { Item } from './item.ts'
+import type { Item } from './kv/item.ts'
 import type { Reply } from './requests.ts'
 
 /** The bytes of stored data that a reply carries. Unlike the rest of a reply, they are not bounded by its request. */

@@ -17,8 +17,8 @@
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
+import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './encoding/trace-context-codec.ts'
 import type { QueueTicket, Voucher, WithTtls } from './requests.ts'
-import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './trace-context-codec.ts'
 
 const LENGTH_BYTES = 2
 const ITEM_HEADER_BYTES = 2

@@ -5,13 +5,9 @@
 import type { Epoch, Key, ReplicaId, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
 import type { DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
-import type { DiagnosticsTopic } from './diagnostics-topics.ts'
-import type { ErrorValue } from './errors.ts'
-import type { CommandOutcome, ExecuteRequest } from './execute-codec.ts'
-import type { Item } from './item.ts'
-import type { OperateAnswer, OperateRequest } from './operate.ts'
-import type { KeySpan, Positions } from './positions.ts'
-import type { RecoveryStep, StoreInventory } from './recovery.ts'
+import type { DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
+import type { OperateAnswer, OperateRequest } from './cluster/operate.ts'
+import type { RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 import type {
   FollowedShard,
   PlacementStatus,
@@ -19,9 +15,19 @@ import type {
   StoreDescription,
   StoreHeartbeat,
   StoreHeartbeatAnswer,
-} from './reports.ts'
-import type { StoreInstance } from './store-instance.ts'
-import type { AdmitIngestRequest, PinnedReply, ViewChunkReply, ViewItemsReply, ViewRequest } from './view-requests.ts'
+} from './cluster/reports.ts'
+import type { StoreInstance } from './cluster/store-instance.ts'
+import type { ErrorValue } from './errors/errors.ts'
+import type { CommandOutcome, ExecuteRequest } from './kv/execute-codec.ts'
+import type { Item } from './kv/item.ts'
+import type {
+  AdmitIngestRequest,
+  PinnedReply,
+  ViewChunkReply,
+  ViewItemsReply,
+  ViewRequest,
+} from './kv/view-requests.ts'
+import type { KeySpan, Positions } from './watch/positions.ts'
 
 export type Consistency = 'linearizable' | 'stale'
 

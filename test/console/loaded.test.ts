@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { type Client, Failure } from '../../src/console/api/client.ts'
 import { readData } from '../../src/console/api/reads.ts'
 import { Loaded, type LoadedContext } from '../../src/console/app/loaded.ts'
-import { ResponseCache } from '../../src/console/app/answers.ts'
+import { ResponseCache } from '../../src/console/app/response-cache.ts'
 
 /** A manual clock. */
 class Clock {

@@ -353,7 +353,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
     name: 'placement machine',
     covers: [
       'src/machine/placement/operator-codec.ts#savedOperatorsFromPlain',
-      'src/machine/placement/config-book.ts#configHistoryFromPlain',
+      'src/machine/placement/config-state.ts#configHistoryFromPlain',
     ],
     decode: (bytes) => PlacementMachine.restore(bytes) instanceof PlacementMachine,
     seeds: [machineWithOperators(OPERATORS)],

@@ -20,7 +20,7 @@ export const DECODERS: readonly Decoder[] = [
 /** Exports that are named like decoders but parse no external input, or are tested elsewhere. */
 const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/machine/byte-reader.ts#ByteReader': 'the tool of decoders; each of its readers is in the table',
-  'src/protocol/decoded.ts#decoded': 'makes the result of a decoder',
+  'src/protocol/encoding/decoded.ts#decoded': 'makes the result of a decoder',
   'src/server/diagnostics/read-metrics.ts#readMetrics': 'reads counters of this process',
   'src/server/diagnostics/read-metrics.ts#readStore': 'reads counters of this process',
   'src/server/diagnostics/read-metrics.ts#readGatewayMetrics': 'reads counters of this process',
@@ -28,7 +28,7 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/testing/workloads/bulk-operations.ts#readChunks': 'reads the chunks that a simulated store has encoded',
   'src/testing/workloads/padded-values.ts#decodeValue': 'reads what the simulation has written',
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
-  'src/console/parts/key-pages.ts#readKeyPage': 'requests a page from a gateway',
+  'src/console/parts/kv/key-pages.ts#readKeyPage': 'requests a page from a gateway',
   'src/executor/timed-reader.ts#TimedReader': 'measures the time that reads take',
   'src/server/config/object-layer.ts#readObjectLayer': 'takes an object from the embedding application',
   'src/gateway/openapi/validated-body.ts#readDocument': 'passes the body to the document decoders',

@@ -5,7 +5,6 @@
 import fc from 'fast-check'
 import { parseConnectOptions } from '../../src/broker/connect-options.ts'
 import { ProtocolParser } from '../../src/broker/parser.ts'
-import { decodeOutcome, encodeOutcome } from '../../src/protocol/execute-codec.ts'
 import {
   decodeAnnouncement,
   decodeChanges,
@@ -27,6 +26,7 @@ import {
   encodeTraceNote,
   withTrace,
 } from '../../src/protocol/index.ts'
+import { decodeOutcome, encodeOutcome } from '../../src/protocol/kv/execute-codec.ts'
 import { decodeMembershipChange, encodeMembershipChange } from '../../src/raft/membership-codec.ts'
 import { Assembly, AssemblyBudget } from '../../src/transport/assembly.ts'
 import { FRAME_VERSION, FrameReader, FrameWriter, readFrame } from '../../src/transport/frame.ts'
@@ -150,39 +150,39 @@ function brokerOperations(bytes: Uint8Array, step: number): string[] {
 
 const IN_REQUESTS = [
   'src/protocol/request-extensions.ts#readExtensions',
-  'src/protocol/shard-request-codec.ts#readShardRequest',
-  'src/protocol/shard-request-codec.ts#readKey',
-  'src/protocol/heartbeat-codec.ts#readHeartbeat',
-  'src/protocol/heartbeat-codec.ts#readConfig',
-  'src/protocol/field-reader.ts#FieldReader',
-  'src/protocol/operate-codec.ts#readOperate',
-  'src/protocol/watch-codec.ts#readChangesRequest',
-  'src/protocol/watch-codec.ts#readListRequest',
-  'src/protocol/lock-codec.ts#readDecisionRequest',
-  'src/protocol/lock-codec.ts#readLocksRequest',
-  'src/protocol/recovery-codec.ts#readRecoveryStep',
-  'src/protocol/shard-request-codec.ts#readBound',
-  'src/protocol/view-codec.ts#readViewRequest',
+  'src/protocol/cluster/shard-request-codec.ts#readShardRequest',
+  'src/protocol/cluster/shard-request-codec.ts#readKey',
+  'src/protocol/cluster/heartbeat-codec.ts#readHeartbeat',
+  'src/protocol/cluster/heartbeat-codec.ts#readConfig',
+  'src/protocol/encoding/field-reader.ts#FieldReader',
+  'src/protocol/cluster/operate-codec.ts#readOperate',
+  'src/protocol/watch/watch-codec.ts#readChangesRequest',
+  'src/protocol/watch/watch-codec.ts#readListRequest',
+  'src/protocol/kv/lock-codec.ts#readDecisionRequest',
+  'src/protocol/kv/lock-codec.ts#readLocksRequest',
+  'src/protocol/cluster/recovery-codec.ts#readRecoveryStep',
+  'src/protocol/cluster/shard-request-codec.ts#readBound',
+  'src/protocol/kv/view-codec.ts#readViewRequest',
 ]
 const IN_REPLIES = [
-  'src/protocol/error-codec.ts#readError',
-  'src/protocol/error-codec.ts#readShards',
-  'src/protocol/kv-result-codec.ts#readKvResult',
-  'src/protocol/operate-codec.ts#readOperateAnswer',
-  'src/protocol/heartbeat-codec.ts#readHeartbeatAnswer',
-  'src/protocol/heartbeat-codec.ts#readLeaders',
-  'src/protocol/description-codec.ts#readDescription',
-  'src/protocol/recovery-codec.ts#readInventory',
-  'src/protocol/description-codec.ts#readPlacementStatus',
-  'src/protocol/watch-codec.ts#readChangesReply',
-  'src/protocol/watch-codec.ts#readListReply',
-  'src/protocol/lock-codec.ts#readDecision',
-  'src/protocol/lock-codec.ts#readLock',
-  'src/protocol/item-codec.ts#readItems',
-  'src/protocol/item-codec.ts#readTtls',
-  'src/protocol/view-codec.ts#readPinned',
-  'src/protocol/view-codec.ts#readViewItems',
-  'src/protocol/view-codec.ts#readViewChunk',
+  'src/protocol/errors/error-codec.ts#readError',
+  'src/protocol/errors/error-codec.ts#readShards',
+  'src/protocol/kv/kv-result-codec.ts#readKvResult',
+  'src/protocol/cluster/operate-codec.ts#readOperateAnswer',
+  'src/protocol/cluster/heartbeat-codec.ts#readHeartbeatAnswer',
+  'src/protocol/cluster/heartbeat-codec.ts#readLeaders',
+  'src/protocol/cluster/description-codec.ts#readDescription',
+  'src/protocol/cluster/recovery-codec.ts#readInventory',
+  'src/protocol/cluster/description-codec.ts#readPlacementStatus',
+  'src/protocol/watch/watch-codec.ts#readChangesReply',
+  'src/protocol/watch/watch-codec.ts#readListReply',
+  'src/protocol/kv/lock-codec.ts#readDecision',
+  'src/protocol/kv/lock-codec.ts#readLock',
+  'src/protocol/kv/item-codec.ts#readItems',
+  'src/protocol/kv/item-codec.ts#readTtls',
+  'src/protocol/kv/view-codec.ts#readPinned',
+  'src/protocol/kv/view-codec.ts#readViewItems',
+  'src/protocol/kv/view-codec.ts#readViewChunk',
 ]
 
 export const WIRE_DECODERS: readonly Decoder[] = [
@@ -217,7 +217,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'machine command',
-    covers: ['src/protocol/execute-codec.ts#readExecute'],
+    covers: ['src/protocol/kv/execute-codec.ts#readExecute'],
     decode: (bytes) => decodeRequest(bytes).ok,
     seeds: [undefined, { key: 'order', fingerprint: 7, askedMs: 9 }].map((once) =>
       encodeRequest({
@@ -236,7 +236,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'machine outcome',
-    covers: ['src/protocol/execute-codec.ts#readOutcome', 'src/protocol/execute-codec.ts#decodeOutcome'],
+    covers: ['src/protocol/kv/execute-codec.ts#readOutcome', 'src/protocol/kv/execute-codec.ts#decodeOutcome'],
     decode: (bytes) => decodeOutcome(bytes) !== undefined,
     seeds: [
       encodeOutcome({ kind: 'result', json: '{"left":1}' }),
@@ -249,7 +249,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'changes',
-    covers: ['src/protocol/change-codec.ts#decodeChanges'],
+    covers: ['src/protocol/watch/change-codec.ts#decodeChanges'],
     decode: (bytes) => decodeChanges(bytes) !== undefined,
     seeds: fc
       .sample(fc.array(change, { maxLength: 4 }), SAMPLES)
@@ -257,13 +257,16 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'raft message',
-    covers: ['src/protocol/raft-codec.ts#decodeRaftMessage', 'src/protocol/membership-codec.ts#readMembership'],
+    covers: [
+      'src/protocol/replication/raft-codec.ts#decodeRaftMessage',
+      'src/protocol/replication/membership-codec.ts#readMembership',
+    ],
     decode: (bytes) => decodeRaftMessage(bytes).ok,
     seeds: samples(message, (value) => encodeRaftMessage(7, value)),
   },
   {
     name: 'membership',
-    covers: ['src/protocol/membership-codec.ts#decodeMembership'],
+    covers: ['src/protocol/replication/membership-codec.ts#decodeMembership'],
     decode: (bytes) => decodeMembership(bytes).ok,
     seeds: samples(membership, encodeMembership),
   },
@@ -296,15 +299,18 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   {
     name: 'trace note',
     covers: [
-      'src/protocol/trace-note-codec.ts#decodeTraceNote',
-      'src/protocol/trace-context-codec.ts#readTraceContext',
+      'src/protocol/replication/trace-note-codec.ts#decodeTraceNote',
+      'src/protocol/encoding/trace-context-codec.ts#readTraceContext',
     ],
     decode: (bytes) => decodeTraceNote(bytes) !== undefined,
     seeds: [encodeTraceNote({ group: 2, index: 3, term: 4, context: TRACE })],
   },
   {
     name: 'word of a store',
-    covers: ['src/protocol/store-instance.ts#decodeAnnouncement', 'src/protocol/store-instance.ts#readInstance'],
+    covers: [
+      'src/protocol/cluster/store-instance.ts#decodeAnnouncement',
+      'src/protocol/cluster/store-instance.ts#readInstance',
+    ],
     decode: (bytes) => decodeAnnouncement(bytes) !== undefined,
     seeds: samples(life, encodeAnnouncement),
   },
@@ -321,7 +327,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'snapshot item',
-    covers: ['src/protocol/snapshot-codec.ts#decodeSnapshotItem'],
+    covers: ['src/protocol/replication/snapshot-codec.ts#decodeSnapshotItem'],
     decode: (bytes) => decodeSnapshotItem(bytes) !== undefined,
     seeds: [
       encodeSnapshotItem({ kind: 'chunk', transfer: 9, sequence: 3, bytes: BODY }),
@@ -332,7 +338,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'support item',
-    covers: ['src/protocol/support-codec.ts#decodeSupportItem'],
+    covers: ['src/protocol/replication/support-codec.ts#decodeSupportItem'],
     decode: (bytes) => decodeSupportItem(bytes) !== undefined,
     seeds: samples(supportItem, encodeSupportItem),
   },

@@ -13,7 +13,7 @@ import {
   type KvResult,
   type KvWrite,
 } from '../../src/machine/index.ts'
-import { kvResultBytes, readKvResult, writeKvResult } from '../../src/protocol/kv-result-codec.ts'
+import { kvResultBytes, readKvResult, writeKvResult } from '../../src/protocol/kv/kv-result-codec.ts'
 import { Host } from './host.ts'
 
 const MAX = Number.MAX_SAFE_INTEGER

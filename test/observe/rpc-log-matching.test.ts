@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { RPC_KIND, type RpcRecorder } from '../../src/base/index.ts'
 import type { CompletedCall } from '../../src/observe/rpc-log/call.ts'
 import { Matcher } from '../../src/observe/rpc-log/matcher.ts'
-import type { RecordedMessage } from '../../src/observe/rpc-log/note.ts'
+import type { RecordedMessage } from '../../src/observe/rpc-log/recorded-message.ts'
 import { Recorder } from '../../src/observe/rpc-log/recorder.ts'
 import { virtualClock } from './virtual-clock.ts'
 

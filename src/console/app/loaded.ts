@@ -4,7 +4,7 @@
  */
 import { asFailure, type Failure } from '../api/client.ts'
 import type { World } from '../world.ts'
-import type { Known, ResponseCache } from './answers.ts'
+import type { Known, ResponseCache } from './response-cache.ts'
 
 export interface LoadedContext {
   readonly world: World

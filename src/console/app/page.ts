@@ -2,9 +2,9 @@
 import type { Client } from '../api/client.ts'
 import type { Child } from '../dom/node.ts'
 import type { World } from '../world.ts'
-import type { ResponseCache } from './answers.ts'
 import type { Dialogs } from './dialogs.ts'
 import type { Readings } from './readings.ts'
+import type { ResponseCache } from './response-cache.ts'
 import type { Route } from './route.ts'
 
 export interface Context {

@@ -2,8 +2,8 @@
 import { asFailure } from '../api/client.ts'
 import type { Context } from '../app/page.ts'
 import type { VirtualNode } from '../dom/node.ts'
-import { saveFile } from './files.ts'
-import { button } from './pieces.ts'
+import { button } from './components.ts'
+import { saveFile } from './kv/files.ts'
 
 export function downloadButton(text: string, path: string, name: string, context: Context): VirtualNode {
   return button(text, () => void download(path, name, context))

@@ -1,6 +1,6 @@
 /** A filter form whose values are stored in the link and passed to the gateway as query parameters. */
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
-import { textOf } from './pieces.ts'
+import { textOf } from './components.ts'
 
 export interface Filter {
   readonly name: string

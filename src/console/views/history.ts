@@ -4,11 +4,11 @@ import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h } from '../dom/node.ts'
-import { chart } from '../parts/chart.ts'
+import { chart } from '../parts/charts/chart.ts'
+import { Palette } from '../parts/charts/palette.ts'
+import { card, choices, heading, missingNotice, shown, timeOfDay } from '../parts/components.ts'
 import { bytes, clockTime, count, rate, seconds, zone } from '../parts/format.ts'
-import { visible } from '../parts/keys.ts'
-import { Palette } from '../parts/palette.ts'
-import { card, choices, heading, missingNotice, shown, timeOfDay } from '../parts/pieces.ts'
+import { visible } from '../parts/kv/keys.ts'
 
 /** Ordered from symptoms to causes. */
 const CHARTS: readonly (readonly [figure: string, title: string, meaning: string])[] = [

@@ -5,12 +5,10 @@ import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
-import { act } from '../parts/action.ts'
-import { visible } from '../parts/keys.ts'
-import { cancelAction, pauseAction, rebalanceAction, resumeAction } from '../parts/operator-actions.ts'
-import { operatorBars, stepBars } from '../parts/operator-bars.ts'
-import { operatorError, operatorSubject } from '../parts/operators.ts'
-import { Pager } from '../parts/pager.ts'
+import { act } from '../parts/actions/action.ts'
+import { cancelAction, pauseAction, rebalanceAction, resumeAction } from '../parts/actions/operator-actions.ts'
+import { operatorBars, stepBars } from '../parts/cluster/operator-bars.ts'
+import { operatorError, operatorSubject } from '../parts/cluster/operators.ts'
 import {
   badge,
   button,
@@ -22,7 +20,9 @@ import {
   shown,
   timeOfDay,
   timestampNode,
-} from '../parts/pieces.ts'
+} from '../parts/components.ts'
+import { visible } from '../parts/kv/keys.ts'
+import { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
 type Form = 'bars' | 'table'

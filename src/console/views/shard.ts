@@ -5,17 +5,7 @@ import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
-import { act } from '../parts/action.ts'
-import { decisionList } from '../parts/decisions.ts'
-import { eventList } from '../parts/events.ts'
-import { bytes, count, rate } from '../parts/format.ts'
-import { boundText, visible } from '../parts/keys.ts'
-import { known, shardSize } from '../parts/known.ts'
-import { entriesBehind, lagCell } from '../parts/lag.ts'
-import { operatorList } from '../parts/operators.ts'
-import { type Palette, paletteOf } from '../parts/palette.ts'
-import { badge, button, card, facts, heading, isUnknown, shown, storeLink } from '../parts/pieces.ts'
-import { loadReplicas, logTail, type ReplicaDetails, replicaLogs } from '../parts/replica-logs.ts'
+import { act } from '../parts/actions/action.ts'
 import {
   addReplicaAction,
   mergeAction,
@@ -23,8 +13,18 @@ import {
   removeReplicaAction,
   splitAction,
   transferAction,
-} from '../parts/shard-actions.ts'
-import { inKeyOrder, strip } from '../parts/strip.ts'
+} from '../parts/actions/shard-actions.ts'
+import { type Palette, paletteOf } from '../parts/charts/palette.ts'
+import { inKeyOrder, strip } from '../parts/charts/strip.ts'
+import { decisionList } from '../parts/cluster/decisions.ts'
+import { eventList } from '../parts/cluster/events.ts'
+import { known, shardSize } from '../parts/cluster/known.ts'
+import { entriesBehind, lagCell } from '../parts/cluster/lag.ts'
+import { operatorList } from '../parts/cluster/operators.ts'
+import { loadReplicas, logTail, type ReplicaDetails, replicaLogs } from '../parts/cluster/replica-logs.ts'
+import { badge, button, card, facts, heading, isUnknown, shown, storeLink } from '../parts/components.ts'
+import { bytes, count, rate } from '../parts/format.ts'
+import { boundText, visible } from '../parts/kv/keys.ts'
 import { table } from '../parts/table.ts'
 
 /** Events for range, membership and leadership changes. */

@@ -8,15 +8,13 @@ import { Loaded } from '../app/loaded.ts'
 import type { Context, Page } from '../app/page.ts'
 import { link, type Route } from '../app/route.ts'
 import { type Child, h, type VirtualNode } from '../dom/node.ts'
-import { act } from '../parts/action.ts'
-import { decisionList } from '../parts/decisions.ts'
-import { bytes, plural, rate, seconds, span } from '../parts/format.ts'
-import { visible } from '../parts/keys.ts'
-import { diskText, known, shardSize, storeBytes } from '../parts/known.ts'
-import { entriesBehind, lagBar, lagCell, lagScale, SCALE_CAPTION } from '../parts/lag.ts'
-import { metricValue } from '../parts/metrics.ts'
-import { Pager } from '../parts/pager.ts'
-import { paletteOf } from '../parts/palette.ts'
+import { act } from '../parts/actions/action.ts'
+import { forgetAction, labelsAction, storeChangeAction, storeChanges } from '../parts/actions/store-actions.ts'
+import { paletteOf } from '../parts/charts/palette.ts'
+import { strip } from '../parts/charts/strip.ts'
+import { decisionList } from '../parts/cluster/decisions.ts'
+import { diskText, known, shardSize, storeBytes } from '../parts/cluster/known.ts'
+import { entriesBehind, lagBar, lagCell, lagScale, SCALE_CAPTION } from '../parts/cluster/lag.ts'
 import {
   button,
   card,
@@ -28,9 +26,11 @@ import {
   shown,
   storeLink,
   storeState,
-} from '../parts/pieces.ts'
-import { forgetAction, labelsAction, storeChangeAction, storeChanges } from '../parts/store-actions.ts'
-import { strip } from '../parts/strip.ts'
+} from '../parts/components.ts'
+import { bytes, plural, rate, seconds, span } from '../parts/format.ts'
+import { visible } from '../parts/kv/keys.ts'
+import { metricValue } from '../parts/metrics.ts'
+import { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
 export function openStore(context: Context, route: Route): Page {

@@ -30,7 +30,7 @@ import {
   stepToPlain,
 } from '../../../shard-map/index.ts'
 import { isCount, unreachable } from '../../base/index.ts'
-import type { SavedOperators } from './operator-book.ts'
+import type { SavedOperators } from './operator-table.ts'
 import type {
   OperatorCommand,
   OperatorRecord,

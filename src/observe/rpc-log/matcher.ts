@@ -4,8 +4,8 @@
  */
 import { RPC_KIND } from '../../base/index.ts'
 import { CALL_ERRORS, CALL_TYPES, type CompletedCall, newCompletedCall } from './call.ts'
-import { newRecordedMessage, type RecordedMessage } from './note.ts'
 import { type Lane, NO_SLOT, OpenCalls } from './open-calls.ts'
+import { newRecordedMessage, type RecordedMessage } from './recorded-message.ts'
 
 const NO_ANSWER_AFTER_MS = 10_000
 const SNAPSHOT_NO_ANSWER_AFTER_MS = 600_000

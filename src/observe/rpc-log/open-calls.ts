@@ -1,5 +1,5 @@
 /** Outstanding calls, stored in typed arrays to avoid an object per call. Each lane is a linked list in send order. */
-import type { RecordedMessage } from './note.ts'
+import type { RecordedMessage } from './recorded-message.ts'
 
 export interface Lane {
   /** Encodes the peer and the message kind. */

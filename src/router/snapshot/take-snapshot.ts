@@ -15,7 +15,7 @@ import type { RoutingContext } from '../routing-context.ts'
 import type { SnapshotCallOptions } from '../types.ts'
 
 /**
- * The coordinator of a cross-shard snapshot (see `src/protocol/view-requests.ts`). It retries if any store rejects a
+ * The coordinator of a cross-shard snapshot (see `src/protocol/kv/view-requests.ts`). It retries if any store rejects a
  * step. If one store leads the whole range, a single request suffices and no write waits. Otherwise each phase goes to
  * all leaders in parallel:
  *

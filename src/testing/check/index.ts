@@ -18,14 +18,14 @@ export type {
 } from './history.ts'
 export { checkHistory, type HistoryOptions } from './history-check.ts'
 export { formatHistory, type ParsedHistory, parseHistory } from './history-lines.ts'
-export { checkTtls, type TtlStep } from './lifetimes.ts'
+export { checkIdempotency, type IdempotentStep } from './idempotency.ts'
 export { checkLinearizable, type LinearizabilityOptions } from './linearizability.ts'
 export type { FoundList, ListStep, ListTransaction } from './list-history.ts'
-export { checkIdempotency, type IdempotentStep } from './repetitions.ts'
 export type { HighestUse } from './resource-bounds.ts'
 export { checkSnapshots, type SnapshotSeen } from './snapshots.ts'
 export type { SnapshotClaim } from './state-equality.ts'
 export { checkTransactions } from './transactions.ts'
+export { checkTtls, type TtlStep } from './ttls.ts'
 export type { HistoryFocus, Verdict } from './verdict.ts'
 export type {
   Electorate,

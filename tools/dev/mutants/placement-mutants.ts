@@ -118,7 +118,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
   {
     id: 'save nothing of when shards were split',
     area: 'placement',
-    file: 'src/machine/placement/operator-book.ts',
+    file: 'src/machine/placement/operator-table.ts',
     before: 'rangeChanges: [...this.#rangeChanges.all.values()],',
     after: 'rangeChanges: [],',
     breaks: 'the merge cooldown after a split survives a placement driver failover',

@@ -314,7 +314,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'go back to an older map',
     area: 'router',
-    file: 'src/protocol/map-cache.ts',
+    file: 'src/protocol/cluster/map-cache.ts',
     before: 'if (map.version <= this.#map.version) return false',
     after: 'if (map.version === this.#map.version) return false',
     breaks: 'stores and routers only learn newer maps',

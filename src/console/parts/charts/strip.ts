@@ -1,0 +1,116 @@
+/**
+ * Draws the key space as a strip of shards, with width for size and colour for the leader. Elements keep their identity
+ * across renders, so that splits, merges and moves are visible as they happen.
+ */
+import type { Operator, Shard } from '../../api/shapes.ts'
+import { link } from '../../app/route.ts'
+import { h, type VirtualNode } from '../../dom/node.ts'
+import { known, lastSize, total } from '../cluster/known.ts'
+import { bytes, rate } from '../format.ts'
+import { boundText } from '../kv/keys.ts'
+import type { Palette } from './palette.ts'
+
+/** More segments than this would be too narrow to distinguish. */
+const SEGMENTS_MAX = 240
+/** This fraction of the width is divided equally, so that empty shards stay visible. */
+const EQUAL_SHARE = 0.3
+
+export interface Segment {
+  /** At least one shard, in key order. */
+  readonly shards: readonly Shard[]
+  /** A fraction of the total width. */
+  readonly width: number
+}
+
+/** Returns the data shards in key order. */
+export function inKeyOrder(shards: readonly Shard[]): Shard[] {
+  const data = shards.filter(({ kind }) => kind === 'data')
+  return data.sort((a, b) => (startOf(a) < startOf(b) ? -1 : 1))
+}
+
+/** Decodes the start key, because percent-encoded text does not sort like its bytes. */
+function startOf(shard: Shard): string {
+  return (shard.start ?? '').replace(/%([0-9A-F]{2})/g, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  )
+}
+
+/** Groups adjacent shards if there are more than `segmentsMax`. */
+export function segmentsOf(shards: readonly Shard[], segmentsMax = SEGMENTS_MAX): Segment[] {
+  const ordered = inKeyOrder(shards)
+  const { sum: all } = total(ordered.map((shard) => lastSize(shard, 'bytes')))
+  const equal = ordered.length === 0 ? 0 : EQUAL_SHARE / ordered.length
+  const widthOf = (shard: Shard): number =>
+    all === 0 ? 1 / ordered.length : equal + (1 - EQUAL_SHARE) * ((lastSize(shard, 'bytes') ?? 0) / all)
+  const together = Math.ceil(ordered.length / segmentsMax)
+  const segments: Segment[] = []
+  for (let i = 0; i < ordered.length; i += together) {
+    const group = ordered.slice(i, i + together)
+    segments.push({ shards: group, width: group.reduce((sum, shard) => sum + widthOf(shard), 0) })
+  }
+  return segments
+}
+
+export interface StripOptions {
+  readonly palette: Palette
+  readonly operators: readonly Operator[]
+  /** The id of a shard to highlight. */
+  readonly marked?: number
+  readonly isSmall?: boolean
+}
+
+export function strip(shards: readonly Shard[], options: StripOptions): VirtualNode {
+  const segments = segmentsOf(shards)
+  const busy = new Set(options.operators.filter(({ state }) => state === 'running').map(({ shard }) => shard))
+  return h(
+    'div.strip',
+    { class: options.isSmall ? 'small' : undefined },
+    h(
+      'div.pieces',
+      { role: 'group', 'aria-label': 'Shards in key order' },
+      segments.map((segment) => segmentNode(segment, segments.length, busy, options)),
+    ),
+    h('div.ends', { 'aria-hidden': 'true' }, h('span', 'lowest key'), h('span', 'highest key')),
+  )
+}
+
+function segmentNode(
+  { shards, width }: Segment,
+  segments: number,
+  busy: ReadonlySet<number | undefined>,
+  { palette, marked }: StripOptions,
+): VirtualNode {
+  const [first] = shards
+  const isBusy = shards.some(({ id }) => busy.has(id))
+  const isMarked = shards.some(({ id }) => id === marked)
+  const text = describe(shards)
+  const className = [palette.of(first?.leader ?? null), isBusy && 'busy', isMarked && 'marked']
+    .filter(Boolean)
+    .join(' ')
+  return h(
+    'a',
+    {
+      key: first?.id ?? 0,
+      class: className,
+      href: link('shards', String(first?.id ?? '')),
+      style: { 'flex-grow': String(Math.round(width * 1e6) / 1e3) },
+      title: text,
+      'aria-label': text,
+    },
+    segments <= 40 && h('span.id', { 'aria-hidden': 'true' }, String(first?.id ?? '')),
+    segments <= 16 &&
+      first?.start !== '' &&
+      h('span.from', { 'aria-hidden': 'true' }, boundText(first?.start, 'lowest')),
+  )
+}
+
+function describe(shards: readonly Shard[]): string {
+  const [first] = shards
+  const last = shards.at(-1)
+  const range = `${boundText(first?.start, 'lowest')} to ${boundText(last?.end, 'highest')}`
+  const sizes = total(shards.map((shard) => lastSize(shard, 'bytes')))
+  const size = known(sizes.unknown === shards.length ? null : sizes.sum, bytes)
+  const load = total(shards.flatMap((shard) => [shard.load.readsPerSecond, shard.load.writesPerSecond])).sum
+  const name = shards.length === 1 ? `Shard ${first?.id}` : `${shards.length} shards from ${first?.id}`
+  return `${name}: ${range}, ${size}, ${rate(load)}, ${first?.leader ? `led by ${first.leader}` : 'no leader'}`
+}

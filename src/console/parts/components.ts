@@ -1,0 +1,173 @@
+/** Shared components: cards, notices, badges, timestamps and links. */
+import type { Failure } from '../api/client.ts'
+import type { Staleness } from '../api/reads.ts'
+import type { MissingStore, Operator, Store } from '../api/shapes.ts'
+import type { Loaded } from '../app/loaded.ts'
+import { link } from '../app/route.ts'
+import { type Child, h, type Properties, type VirtualNode } from '../dom/node.ts'
+import { ago, clockTime, span } from './format.ts'
+import { visible } from './kv/keys.ts'
+
+export function heading(title: string, ...controls: readonly Child[]): VirtualNode {
+  return h('header.head', h('h1', title), h('div.beside', controls))
+}
+
+export function card(title: Child, ...content: readonly Child[]): VirtualNode {
+  return h('section.card', title !== undefined && h('h2', title), content)
+}
+
+/** Renders a query's value, loading state or error. A stale value stays visible below the error. */
+export function shown<Value>(loaded: Loaded<Value>, render: (value: Value) => Child): Child {
+  const { value, failure, ageSeconds } = loaded
+  const age = ageSeconds === undefined ? undefined : span(ageSeconds)
+  return [
+    failure !== undefined && failureNotice(failure, age),
+    failure === undefined && age !== undefined && h('p.age', `Showing data from ${age} ago while refreshing.`),
+    value === undefined ? failure === undefined && waiting(loaded.waitedSeconds) : render(value),
+  ]
+}
+
+function waiting(seconds: number | undefined): VirtualNode {
+  if (seconds === undefined) return h('p.loading', { role: 'status' }, 'Loading …')
+  return h(
+    'p.loading',
+    { role: 'status' },
+    'Still loading. Unreachable stores can delay the response by a few seconds …',
+  )
+}
+
+/** Lists the stores missing from a cluster-wide result. Older gateways do not report them. */
+export function missingNotice(missing: readonly MissingStore[] = []): Child {
+  if (missing.length === 0) return null
+  return h(
+    'div.notice.warn',
+    { role: 'status' },
+    missing.map(({ store, reason }) =>
+      h('p', { key: store }, h('b', `No data from ${visible(store)}: `), visible(reason)),
+    ),
+  )
+}
+
+/** Renders text between backticks as code. */
+export function withCommands(text: string): Child {
+  return text.split('`').map((part, index) => (index % 2 === 0 ? visible(part) : h('code', visible(part))))
+}
+
+/** `age` is the age of the stale data shown below the notice. */
+export function failureNotice(failure: Failure, age?: string): VirtualNode {
+  return h(
+    'div.notice.bad',
+    { role: 'alert' },
+    h('p', h('b', visible(failure.message)), failure.status > 0 && h('span.code', ` ${failure.code}`)),
+    failure.hint !== undefined && h('p', withCommands(failure.hint)),
+    age !== undefined && h('p', `Showing data from ${age} ago.`),
+    failure.requestId !== undefined && h('p.muted', `request ${failure.requestId}`),
+  )
+}
+
+/** Marks data that came from a stale read. */
+export function staleNotice({ failure, seconds }: Staleness): VirtualNode {
+  const age =
+    seconds === undefined ? 'The age of this data is unknown' : `This data may be ${span(Math.ceil(seconds))} old`
+  return h(
+    'div.notice.warn',
+    { role: 'status' },
+    h('p', h('b', `${age}: it was read from a replica.`)),
+    h('p', visible(failure.message), '.'),
+  )
+}
+
+/** True if the resource was not found, in which case the page should show only the error. */
+export function isUnknown({ value, failure }: Loaded<unknown>): boolean {
+  return value === undefined && failure?.status === 404
+}
+
+const STORE_TONES: Readonly<Record<Store['state'], string>> = {
+  up: 'good',
+  suspect: 'warn',
+  down: 'bad',
+  draining: 'busy',
+  decommissioning: 'busy',
+  gone: 'idle',
+  registered: 'idle',
+}
+
+export function storeState(state: Store['state']): VirtualNode {
+  return badge(state, STORE_TONES[state])
+}
+
+const OPERATOR_TONES: Readonly<Record<Operator['state'], string>> = {
+  running: 'busy',
+  finished: 'good',
+  failed: 'bad',
+  cancelled: 'idle',
+}
+
+export function operatorState(state: Operator['state']): VirtualNode {
+  return badge(state, OPERATOR_TONES[state])
+}
+
+export function badge(label: string, tone: string): VirtualNode {
+  return h('span.badge', { class: tone }, label)
+}
+
+export function shardLink(id: number): VirtualNode {
+  return h('a', { href: link('shards', String(id)) }, `shard ${id}`)
+}
+
+export function storeLink(id: string | null | undefined): Child {
+  return id === null || id === undefined ? h('span.muted', 'none') : h('a', { href: link('stores', id) }, visible(id))
+}
+
+export function timestampNode(timestamp: string, nowMs: number): VirtualNode {
+  return h('time', { datetime: timestamp, title: timestamp }, ago(timestamp, nowMs))
+}
+
+export function timeOfDay(timestamp: string, nowMs: number): VirtualNode {
+  return h('time.mono', { datetime: timestamp, title: timestamp }, clockTime(timestamp, nowMs))
+}
+
+export function facts(...rows: readonly (readonly [string, Child])[]): VirtualNode {
+  return h(
+    'dl.facts',
+    rows.map(([name, value]) => h('div', h('dt', name), h('dd', value))),
+  )
+}
+
+export function button(label: Child, onclick: () => void, properties: Properties = {}): VirtualNode {
+  return h('button', { type: 'button', onclick, ...properties }, label)
+}
+
+export interface Choice<Value extends string> {
+  readonly value: Value
+  readonly label: string
+}
+
+/** A segmented control. */
+export function choices<Value extends string>(
+  name: string,
+  all: readonly Choice<Value>[],
+  chosen: Value,
+  choose: (value: Value) => void,
+): VirtualNode {
+  return h(
+    'div.choices',
+    { role: 'group', 'aria-label': name },
+    all.map(({ value, label }) =>
+      h('button', { type: 'button', 'aria-pressed': String(value === chosen), onclick: () => choose(value) }, label),
+    ),
+  )
+}
+
+export function textOf(event: Event): string {
+  return (event.target as HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement).value
+}
+
+export function labelList(labels: Store['labels']): Child {
+  const entries = Object.entries(labels)
+  if (entries.length === 0) return h('span.muted', 'none')
+  return h(
+    'span.labels',
+    entries.map(([name, value]) => h('code', { key: name }, visible(`${name}=${value}`))),
+  )
+}

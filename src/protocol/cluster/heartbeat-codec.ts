@@ -1,0 +1,196 @@
+/**
+ * Encodes store heartbeats and the placement driver's responses as MessagePack arrays. Keys are Latin-1 strings.
+ *
+ *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...],
+ *               [id of a shard no longer led, ...], snapshots, capacityBytes, availableBytes,
+ *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null]
+ *   formats    [newest supported, marked in the directory, requested or null]
+ *   time       [isUsed] or [isUsed, low, high]
+ *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
+ *               [key, readsPerSecond, writesPerSecond, ...], [unresponsive store, silentMs, ...],
+ *               [lagging store, ...], merge target or null, isTentative]
+ *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
+ *               [format to mark, blocking reason or null], cluster time or null]
+ *   config     [version, [[name, value], ...]]
+ *
+ * Older stores may send only the first nine fields of a heartbeat, six of a led shard, and three of a response.
+ */
+
+import type { StoreId } from '../../../shard-map/index.ts'
+import {
+  mapFromPlain,
+  mapToPlain,
+  shardFromPlain,
+  shardToPlain,
+  storeFromPlain,
+  storeToPlain,
+} from '../../../shard-map/index.ts'
+import { DISK_STATES } from '../../base/index.ts'
+import { type ClusterConfig, readSettings } from '../../machine/index.ts'
+import type { FieldReader } from '../encoding/field-reader.ts'
+import type { FormatsAnswer, StoreFormats, StoreHeartbeat, StoreHeartbeatAnswer, StoreTime } from './reports.ts'
+import { readKey } from './shard-request-codec.ts'
+
+export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {
+  return [
+    storeToPlain(heartbeat.info),
+    heartbeat.sequence,
+    heartbeat.full,
+    heartbeat.mapVersion,
+    heartbeat.replicas,
+    heartbeat.bytes,
+    heartbeat.uptimeSeconds,
+    heartbeat.led.map(
+      ({ shard, term, bytes, keys, load, samples, hotKeys, silent, behind, mergingInto, isTentative }) => [
+        shardToPlain(shard),
+        term,
+        bytes,
+        keys,
+        load.readsPerSecond,
+        load.writesPerSecond,
+        samples.flatMap(({ key, hits }) => [key, hits]),
+        hotKeys.flatMap(({ key, readsPerSecond, writesPerSecond }) => [key, readsPerSecond, writesPerSecond]),
+        silent.flatMap(({ store, silentMs }) => [store, silentMs]),
+        behind,
+        mergingInto ?? null,
+        isTentative ?? null,
+      ],
+    ),
+    heartbeat.noLongerLed,
+    heartbeat.snapshots,
+    heartbeat.capacityBytes,
+    heartbeat.availableBytes,
+    heartbeat.damaged,
+    heartbeat.configVersion,
+    heartbeat.reserveBytes ?? 0,
+    DISK_STATES.indexOf(heartbeat.diskState ?? 'ample'),
+    formatsToPlain(heartbeat.formats),
+    timeToPlain(heartbeat.time),
+    heartbeat.syncMs ?? null,
+  ]
+}
+
+function formatsToPlain(formats: StoreFormats | undefined): readonly unknown[] | null {
+  return formats === undefined ? null : [formats.reads, formats.marked, formats.wanted ?? null]
+}
+
+function timeToPlain(time: StoreTime | undefined): readonly unknown[] | null {
+  if (time === undefined) return null
+  const { isUsed, bounds } = time
+  return bounds === undefined ? [isUsed] : [isUsed, bounds.low, bounds.high]
+}
+
+function readTime(fields: FieldReader): StoreTime {
+  return {
+    isUsed: fields.flag(),
+    bounds: fields.optional(() => ({ low: fields.count(), high: fields.count() })),
+  }
+}
+
+function readFormats(fields: FieldReader): StoreFormats {
+  return { reads: fields.count(), marked: fields.count(), wanted: fields.optional(() => fields.count()) }
+}
+
+/** On invalid input, returns undefined or fails the reader. */
+export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
+  const info = fields.model(storeFromPlain)
+  if (info === undefined) return undefined
+  return {
+    info,
+    sequence: fields.count(),
+    full: fields.flag(),
+    mapVersion: fields.count(),
+    replicas: fields.count(),
+    bytes: fields.measure(),
+    uptimeSeconds: fields.measure(),
+    led: defined(
+      fields.list((led) => {
+        const shard = led.model(shardFromPlain)
+        if (shard === undefined) return undefined
+        return {
+          shard,
+          term: led.count(),
+          bytes: led.measure(),
+          keys: led.measure(),
+          load: { readsPerSecond: led.measure(), writesPerSecond: led.measure() },
+          samples: optionalList(led, 2, (sample) => ({ key: readKey(sample), hits: sample.count() })),
+          hotKeys: optionalList(led, 3, (hot) => ({
+            key: readKey(hot),
+            readsPerSecond: hot.measure(),
+            writesPerSecond: hot.measure(),
+          })),
+          silent: optionalList(led, 2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
+          behind: optionalList(led, 1, (behind) => behind.text()),
+          mergingInto: led.optional(() => led.count()),
+          isTentative: led.optional(() => led.flag()),
+        }
+      }),
+    ),
+    noLongerLed: fields.flat(1, (ids) => ids.count()),
+    snapshots: fields.optional(() => fields.count()) ?? 0,
+    capacityBytes: fields.optional(() => fields.measure()) ?? 0,
+    availableBytes: fields.optional(() => fields.measure()) ?? 0,
+    damaged: optionalList(fields, 1, (ids) => ids.count()),
+    configVersion: fields.optional(() => fields.count()) ?? 0,
+    reserveBytes: fields.optional(() => fields.measure()) ?? 0,
+    diskState: fields.optional(() => fields.choice(DISK_STATES)) ?? 'ample',
+    formats: fields.optional(() => fields.nested(readFormats)),
+    time: fields.optional(() => fields.nested(readTime)),
+    syncMs: fields.optional(() => fields.measure()),
+  }
+}
+
+/** Reads a flat array that older releases omit. */
+function optionalList<T>(fields: FieldReader, width: number, read: (fields: FieldReader) => T): T[] {
+  return fields.optional(() => fields.flat(width, read)) ?? []
+}
+
+export function heartbeatAnswerToPlain(answer: StoreHeartbeatAnswer): readonly unknown[] {
+  const map = answer.map === undefined ? null : mapToPlain(answer.map)
+  const config = answer.config === undefined ? null : configToPlain(answer.config)
+  const formats = answer.formats === undefined ? null : [answer.formats.mark, answer.formats.obstacle ?? null]
+  const { snapshotBytesPerSecond = null, timeMs = null } = answer
+  return [answer.resend, map, leadersToPlain(answer.leaders), config, snapshotBytesPerSecond, formats, timeMs]
+}
+
+export function readHeartbeatAnswer(fields: FieldReader): StoreHeartbeatAnswer {
+  return {
+    resend: fields.flag(),
+    map: fields.optional(() => fields.model(mapFromPlain)),
+    leaders: readLeaders(fields),
+    config: fields.optional(() => fields.nested(readConfig)),
+    snapshotBytesPerSecond: fields.optional(() => Math.max(1, fields.count())),
+    formats: fields.optional(() => fields.nested(readFormatsAnswer)),
+    timeMs: fields.optional(() => fields.count()),
+  }
+}
+
+function readFormatsAnswer(fields: FieldReader): FormatsAnswer {
+  return { mark: fields.count(), obstacle: fields.optional(() => fields.text()) }
+}
+
+export function configToPlain({ version, settings }: ClusterConfig): readonly unknown[] {
+  return [version, [...settings]]
+}
+
+/** Reads cluster settings, failing the reader on invalid input. */
+export function readConfig(fields: FieldReader): ClusterConfig {
+  const version = fields.count()
+  const plain = fields.any()
+  const settings = Array.isArray(plain) ? readSettings(plain) : undefined
+  if (settings === undefined) fields.fail()
+  return { version, settings: new Map(settings) }
+}
+
+export function leadersToPlain(leaders: Readonly<Record<number, StoreId>>): readonly unknown[] {
+  return Object.entries(leaders).flatMap(([shard, store]) => [Number(shard), store])
+}
+
+export function readLeaders(fields: FieldReader): Record<number, StoreId> {
+  return Object.fromEntries(fields.flat(2, (pair) => [pair.count(), pair.text()] as const))
+}
+
+/** Removes items that failed to decode. The reader has already recorded the failure. */
+export function defined<T>(items: readonly (T | undefined)[]): T[] {
+  return items.filter((item) => item !== undefined)
+}

@@ -1,0 +1,172 @@
+/**
+ * Encodes recovery steps and replica inventories as MessagePack arrays. A step starts with its index in `STEPS`.
+ *
+ *   survey     after
+ *   give-up    [store, incarnation, ...], time
+ *   settle     shard, replica
+ *   yield      shard, replica, to, term, last index, last term
+ *   renew      shard, replica, term, index, last index, last term
+ *   found      shard, replica, machine state
+ *   note       report
+ *
+ *   inventory  [store, store descriptor, [store, incarnation, ...], [fenced incarnation, ...], [replica, ...],
+ *               has more, [shard, reason, ...], map version, config (see `heartbeat-codec.ts`), [report, ...]]
+ *   replica    [shard, replica, term, last index, last term, commit index, applied index, revision,
+ *               leader or null, leaderless ms, merge target or null, is bare]
+ */
+import { shardFromPlain, shardToPlain, storeFromPlain, storeToPlain } from '../../../shard-map/index.ts'
+import { unreachable } from '../../base/index.ts'
+import type { FieldReader } from '../encoding/field-reader.ts'
+import { configToPlain, readConfig } from './heartbeat-codec.ts'
+import type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './recovery.ts'
+
+/** Append only: a step is encoded as its index. */
+const STEPS = [
+  'survey',
+  'give-up',
+  'settle',
+  'yield',
+  'renew',
+  'found',
+  'note',
+] as const satisfies readonly RecoveryStep['kind'][]
+
+export function recoveryStepToPlain(step: RecoveryStep): readonly unknown[] {
+  const code = STEPS.indexOf(step.kind)
+  switch (step.kind) {
+    case 'survey':
+      return [code, step.after]
+    case 'give-up':
+      return [code, storesToPlain(step.stores), step.atMs]
+    case 'settle':
+      return [code, step.shard, step.replica]
+    case 'yield':
+      return [code, step.shard, step.replica, step.to, step.term, step.lastIndex, step.lastTerm]
+    case 'renew': {
+      const { replica, term, index, lastIndex, lastTerm } = step
+      return [code, shardToPlain(step.shard), replica, term, index, lastIndex, lastTerm]
+    }
+    case 'found':
+      return [code, shardToPlain(step.shard), step.replica, step.machine]
+    case 'note':
+      return [code, step.report]
+    default:
+      return unreachable(step)
+  }
+}
+
+/** On invalid input, returns undefined or fails the reader. */
+export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined {
+  const kind = fields.choice(STEPS)
+  switch (kind) {
+    case 'survey':
+      return { kind, after: fields.count() }
+    case 'give-up':
+      return { kind, stores: fields.flat(2, readStore), atMs: fields.count() }
+    case 'settle':
+      return { kind, shard: fields.count(), replica: fields.count() }
+    case 'yield':
+      return {
+        kind,
+        shard: fields.count(),
+        replica: fields.count(),
+        to: fields.count(),
+        term: fields.count(),
+        lastIndex: fields.count(),
+        lastTerm: fields.count(),
+      }
+    case 'renew': {
+      const shard = fields.model(shardFromPlain)
+      const replica = fields.count()
+      const where = { term: fields.count(), index: fields.count(), lastIndex: fields.count(), lastTerm: fields.count() }
+      return shard && { kind, shard, replica, ...where }
+    }
+    case 'found': {
+      const shard = fields.model(shardFromPlain)
+      const replica = fields.count()
+      const machine = fields.any()
+      return shard && machine instanceof Uint8Array ? { kind, shard, replica, machine } : undefined
+    }
+    case 'note':
+      return { kind, report: fields.text() }
+    default:
+      return unreachable(kind)
+  }
+}
+
+function storesToPlain(stores: readonly FencedStore[]): readonly string[] {
+  return stores.flatMap(({ store, incarnation }) => [store, incarnation])
+}
+
+function readStore(fields: FieldReader): FencedStore {
+  return { store: fields.text(), incarnation: fields.text() }
+}
+
+export function inventoryToPlain(inventory: StoreInventory): readonly unknown[] {
+  return [
+    inventory.store,
+    storeToPlain(inventory.info),
+    storesToPlain(inventory.known),
+    inventory.givenUp,
+    inventory.replicas.map(replicaToPlain),
+    inventory.hasMore,
+    inventory.damaged.flatMap(({ shard, reason }) => [shard, reason]),
+    inventory.mapVersion,
+    configToPlain(inventory.config),
+    inventory.reports,
+  ]
+}
+
+/** A placeholder after a decoding failure, in which case the whole inventory is discarded. */
+const NO_STORE = { id: '', address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
+
+export function readInventory(fields: FieldReader): StoreInventory {
+  return {
+    store: fields.text(),
+    info: fields.model(storeFromPlain) ?? NO_STORE,
+    known: fields.flat(2, readStore),
+    givenUp: fields.flat(1, (incarnation) => incarnation.text()),
+    replicas: fields.list(readReplica),
+    hasMore: fields.flag(),
+    damaged: fields.flat(2, (pair) => ({ shard: pair.count(), reason: pair.text() })),
+    mapVersion: fields.count(),
+    config: fields.nested(readConfig),
+    reports: fields.flat(1, (report) => report.text()),
+  }
+}
+
+function replicaToPlain(replica: InventoryEntry): readonly unknown[] {
+  return [
+    shardToPlain(replica.shard),
+    replica.replica,
+    replica.term,
+    replica.lastIndex,
+    replica.lastTerm,
+    replica.commitIndex,
+    replica.appliedIndex,
+    replica.revision,
+    replica.leader ?? null,
+    replica.leaderlessMs,
+    replica.merging === undefined ? null : shardToPlain(replica.merging),
+    replica.isBare,
+  ]
+}
+
+const NO_SHARD = { id: 0, start: '', end: '', epoch: { membership: 0, range: 0 }, replicas: [] } as const
+
+function readReplica(fields: FieldReader): InventoryEntry {
+  return {
+    shard: fields.model(shardFromPlain) ?? NO_SHARD,
+    replica: fields.count(),
+    term: fields.count(),
+    lastIndex: fields.count(),
+    lastTerm: fields.count(),
+    commitIndex: fields.count(),
+    appliedIndex: fields.count(),
+    revision: fields.count(),
+    leader: fields.optional(() => fields.text()),
+    leaderlessMs: fields.measure(),
+    merging: fields.optional(() => fields.model(shardFromPlain)),
+    isBare: fields.flag(),
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * A validating reader for the fields of an untrusted MessagePack array. An invalid field sets `failed` and yields an
+ * empty value, so a decoder needs only one check at its end. Frequent messages use `ByteReader` instead.
+ */
+import { isUnreadable, type Unreadable } from '../../../shard-map/index.ts'
+
+export class FieldReader {
+  readonly #fields: readonly unknown[]
+  #next = 0
+  #failed = false
+  #foreign = false
+
+  /** Fails unless `plain` is an array. Unread trailing fields are ignored, for forward compatibility. */
+  constructor(plain: unknown) {
+    this.#fields = Array.isArray(plain) ? plain : []
+    if (!Array.isArray(plain)) this.#failed = true
+  }
+
+  get failed(): boolean {
+    return this.#failed
+  }
+
+  /** Whether the failure was an enumeration value from a newer release. */
+  get foreign(): boolean {
+    return this.#foreign
+  }
+
+  fail(): void {
+    this.#failed = true
+  }
+
+  /** Returns the next field without validation, or undefined after the last. */
+  any(): unknown {
+    return this.#fields[this.#next++]
+  }
+
+  /** Reads a non-negative integer. */
+  count(): number {
+    const value = this.any()
+    if (Number.isSafeInteger(value) && (value as number) >= 0) return value as number
+    this.#failed = true
+    return 0
+  }
+
+  /** Reads a finite, non-negative number. */
+  measure(): number {
+    const value = this.any()
+    if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return value
+    this.#failed = true
+    return 0
+  }
+
+  flag(): boolean {
+    const value = this.any()
+    if (typeof value === 'boolean') return value
+    this.#failed = true
+    return false
+  }
+
+  text(): string {
+    const value = this.any()
+    if (typeof value === 'string') return value
+    this.#failed = true
+    return ''
+  }
+
+  /** Reads a field that may be null or missing. */
+  optional<T>(read: () => T): T | undefined {
+    const value = this.#fields[this.#next]
+    if (value !== null && value !== undefined) return read()
+    this.#next++
+    return undefined
+  }
+
+  /** Reads an enumeration value that is encoded as an index into `choices`. */
+  choice<const T extends readonly [unknown, ...unknown[]]>(choices: T): T[number] {
+    const index = this.count()
+    if (index >= choices.length) {
+      this.#foreign ||= !this.#failed
+      this.#failed = true
+    }
+    return choices[index] ?? choices[0]
+  }
+
+  /** Reads an array of arrays. A failure in an item fails this reader. */
+  list<T>(read: (item: FieldReader) => T): T[] {
+    const value = this.any()
+    const items: T[] = []
+    if (!Array.isArray(value)) {
+      this.#failed = true
+      return items
+    }
+    for (const plain of value) items.push(this.#within(new FieldReader(plain), read))
+    return items
+  }
+
+  /** Reads one nested array. */
+  nested<T>(read: (fields: FieldReader) => T): T {
+    return this.#within(new FieldReader(this.any()), read)
+  }
+
+  /** Reads a flat array in which each item takes `width` fields. */
+  flat<T>(width: number, read: (fields: FieldReader) => T): T[] {
+    const value = this.any()
+    const items: T[] = []
+    if (!Array.isArray(value) || value.length % width !== 0) {
+      this.#failed = true
+      return items
+    }
+    const fields = new FieldReader(value)
+    for (let i = 0; i < value.length; i += width) items.push(read(fields))
+    this.#take(fields)
+    return items
+  }
+
+  /** Reads a value with a `shard-map` decoder. Returns undefined on failure. */
+  model<T extends object>(read: (plain: unknown) => T | Unreadable): T | undefined {
+    const value = read(this.any())
+    if (!isUnreadable(value)) return value
+    this.#failed = true
+    return undefined
+  }
+
+  #within<T>(fields: FieldReader, read: (fields: FieldReader) => T): T {
+    const value = read(fields)
+    this.#take(fields)
+    return value
+  }
+
+  #take(fields: FieldReader): void {
+    if (!fields.failed) return
+    this.#foreign ||= fields.foreign && !this.#failed
+    this.#failed = true
+  }
+}

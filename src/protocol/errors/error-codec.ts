@@ -1,0 +1,98 @@
+/**
+ * Encodes an error as a MessagePack array:
+ *
+ *   [code, message, outcome, retryable, shard, leader, hint, revision, index, [shard, ...], lock, reason, bytes]
+ *
+ * Absent fields are null, except `revision`: there, false is an absent field and null an absent key. An unknown code
+ * decodes as UNAVAILABLE with the sender's `outcome` and `retryable`. An unknown reason is dropped.
+ */
+import { type Shard, shardFromPlain, shardToPlain } from '../../../shard-map/index.ts'
+import { defined } from '../cluster/heartbeat-codec.ts'
+import type { FieldReader } from '../encoding/field-reader.ts'
+import { lockToPlain, readLock } from '../kv/lock-codec.ts'
+import { isErrorCode } from './error-table.ts'
+import { ERROR_REASONS, type ErrorValue } from './errors.ts'
+
+/** Append only: an outcome is encoded as its index. */
+const OUTCOMES = ['none', 'applied', 'unknown'] as const
+
+export function errorToPlain(error: ErrorValue): readonly unknown[] {
+  return [
+    error.code,
+    error.message,
+    OUTCOMES.indexOf(error.outcome),
+    error.retryable,
+    error.shard ?? null,
+    error.leader ?? null,
+    error.hint ?? null,
+    error.revision === undefined ? false : error.revision,
+    error.index ?? null,
+    error.shards === undefined ? null : error.shards.map(shardToPlain),
+    ...trailingFields(error),
+  ]
+}
+
+/** Fields added after the first release. Older decoders ignore the ones that they do not know. */
+function trailingFields({ lock, reason, bytes }: ErrorValue): readonly unknown[] {
+  const plainLock = lock === undefined ? null : lockToPlain(lock)
+  if (bytes !== undefined) return [plainLock, reason ?? null, bytes]
+  if (reason !== undefined) return [plainLock, reason]
+  return plainLock === null ? [] : [plainLock]
+}
+
+export function readError(fields: FieldReader): ErrorValue {
+  const code = fields.text()
+  const message = fields.text()
+  const outcome = fields.choice(OUTCOMES)
+  const retryable = fields.flag()
+  const shard = fields.optional(() => fields.count())
+  const leader = fields.optional(() => fields.text())
+  const hint = fields.optional(() => fields.text())
+  const revision = readRevision(fields)
+  const index = fields.optional(() => fields.count())
+  const shards = fields.optional(() => fields.any())
+  const lock = fields.optional(() => fields.nested(readLock))
+  const reasonText = fields.optional(() => fields.text())
+  const reason = ERROR_REASONS.find((each) => each === reasonText)
+  const bytes = fields.optional(() => fields.count())
+  const known = isErrorCode(code)
+  return {
+    code: known ? code : 'UNAVAILABLE',
+    message: known ? message : `${code}: ${message}`,
+    outcome,
+    retryable,
+    ...(shard === undefined ? {} : { shard }),
+    ...(leader === undefined ? {} : { leader }),
+    ...(hint === undefined ? {} : { hint }),
+    ...(revision === undefined ? {} : { revision }),
+    ...(index === undefined ? {} : { index }),
+    ...(shards === undefined ? {} : { shards: readShards(fields, shards) }),
+    ...(lock === undefined ? {} : { lock }),
+    ...(reason === undefined ? {} : { reason }),
+    ...(bytes === undefined ? {} : { bytes }),
+  }
+}
+
+function readRevision(fields: FieldReader): number | null | undefined {
+  const value = fields.any()
+  if (value === false) return undefined
+  if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return value as number | null
+  fields.fail()
+  return undefined
+}
+
+/** Decodes shard descriptors from a field that the caller has already consumed. */
+export function readShards(fields: FieldReader, plain: unknown): readonly Shard[] {
+  if (!Array.isArray(plain)) {
+    fields.fail()
+    return []
+  }
+  return defined(
+    plain.map((item) => {
+      const shard = shardFromPlain(item)
+      if (!('unreadable' in shard)) return shard
+      fields.fail()
+      return undefined
+    }),
+  )
+}

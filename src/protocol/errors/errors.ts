@@ -1,0 +1,145 @@
+import type { Shard } from '../../../shard-map/index.ts'
+import type { LockConflict } from '../../machine/index.ts'
+
+/**
+ * The stable codes of request errors. Run `flotilla explain CODE` or see docs/reference/errors.md for their meanings.
+ */
+export type ErrorCode =
+  | 'INVALID_ARGUMENT'
+  | 'UNAUTHENTICATED'
+  | 'PERMISSION_DENIED'
+  | 'KEY_NOT_FOUND'
+  | 'SHARD_NOT_FOUND'
+  | 'STORE_NOT_FOUND'
+  | 'OPERATOR_NOT_FOUND'
+  | 'SCHEDULER_NOT_FOUND'
+  | 'MACHINE_NOT_FOUND'
+  | 'COMMAND_REJECTED'
+  | 'INVALID_VALUE'
+  | 'ROUTE_NOT_FOUND'
+  | 'METHOD_NOT_ALLOWED'
+  | 'REQUEST_TIMEOUT'
+  | 'OPERATOR_CONFLICT'
+  | 'TRANSACTION_CONFLICT'
+  | 'PRECONDITION_FAILED'
+  | 'KEY_TOO_LARGE'
+  | 'VALUE_TOO_LARGE'
+  | 'BATCH_TOO_LARGE'
+  | 'CROSS_SHARD'
+  | 'IDEMPOTENCY_KEY_REUSED'
+  | 'WATCH_COMPACTED'
+  | 'SNAPSHOT_LOST'
+  | 'OVERLOADED'
+  | 'HEADERS_TOO_LARGE'
+  | 'INTERNAL'
+  | 'NO_LEADER'
+  | 'QUORUM_LOST'
+  | 'DRAINING'
+  | 'NOT_READY'
+  | 'TIMEOUT'
+  | 'DISK_FULL'
+  | 'ABORTED'
+  | 'CLOSED'
+  | 'STORE_LOCKED'
+  | 'UNAVAILABLE'
+  // Internal to stores and routers. A router handles these by retrying.
+  | 'NOT_LEADER'
+  | 'STALE_EPOCH'
+
+/**
+ * Machine-readable refinements of an error code. Older releases send none.
+ *
+ * - `upgrade-required`: a store does not support the request because it runs an older release.
+ * - `too-many-shards`: the resume token of a watch does not fit in an HTTP event id.
+ * - `format-pending`: the request needs a cluster format that not all stores have adopted yet.
+ * - `not-an-integer`: an increment found a value that is not a decimal safe integer.
+ * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
+ * - `memory`: other requests hold the memory budget of a store or gateway.
+ * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
+ */
+export const ERROR_REASONS = [
+  'upgrade-required',
+  'too-many-shards',
+  'format-pending',
+  'not-an-integer',
+  'out-of-range',
+  'memory',
+  'machine-fault',
+] as const
+
+export type ErrorReason = (typeof ERROR_REASONS)[number]
+
+/** The effect of a failed write: it was not applied, it was applied, or it may have been applied. */
+export type Outcome = 'none' | 'applied' | 'unknown'
+
+/** An error as plain data, as sent over the wire. */
+export interface ErrorValue {
+  readonly code: ErrorCode
+  readonly message: string
+  readonly outcome: Outcome
+  readonly retryable: boolean
+  readonly reason?: ErrorReason
+  readonly shard?: number
+  /** The store that leads the shard, if known. */
+  readonly leader?: string
+  /** A human-readable suggestion for fixing the error. */
+  readonly hint?: string
+  /** PRECONDITION_FAILED: the key's current revision, null when absent. */
+  readonly revision?: number | null
+  /** The failed operation of an atomic batch (PRECONDITION_FAILED), or the invalidated read (TRANSACTION_CONFLICT). */
+  readonly index?: number
+  /** STALE_EPOCH: the current owners of the requested keys. */
+  readonly shards?: readonly Shard[]
+  /** NOT_READY: the blocking lock, which the router then resolves. */
+  readonly lock?: LockConflict
+  /** The size of a request or reply that was rejected for its size. It may be an estimate. */
+  readonly bytes?: number
+  /** COMMAND_REJECTED: the `code` of what the machine threw. */
+  readonly applicationCode?: string
+  /** COMMAND_REJECTED: the `details` of what the machine threw, a JSON value. */
+  readonly details?: unknown
+}
+
+/**
+ * The error with which client requests reject. Branch on `code` and `outcome`, because messages can change.
+ *
+ * @example
+ * try {
+ *   await client.put('user/1', 'Ada', { ifRevision: 0 })
+ * } catch (error) {
+ *   if (!(error instanceof FlotillaError) || error.code !== 'PRECONDITION_FAILED') throw error
+ * }
+ */
+export class FlotillaError extends Error implements ErrorValue {
+  override readonly name = 'FlotillaError'
+  readonly code: ErrorCode
+  readonly outcome: Outcome
+  readonly retryable: boolean
+  readonly reason?: ErrorReason
+  readonly shard?: number
+  readonly leader?: string
+  readonly hint?: string
+  readonly revision?: number | null
+  readonly index?: number
+  readonly shards?: readonly Shard[]
+  declare readonly bytes?: number
+  declare readonly applicationCode?: string
+  declare readonly details?: unknown
+
+  constructor(value: ErrorValue, options?: ErrorOptions) {
+    super(value.message, options)
+    this.code = value.code
+    this.outcome = value.outcome
+    this.retryable = value.retryable
+    if (value.reason !== undefined) this.reason = value.reason
+    if (value.bytes !== undefined) this.bytes = value.bytes
+    if (value.applicationCode !== undefined) this.applicationCode = value.applicationCode
+    if (value.details !== undefined) this.details = value.details
+    if (value.shard !== undefined) this.shard = value.shard
+    if (value.leader !== undefined) this.leader = value.leader
+    if (value.hint !== undefined) this.hint = value.hint
+    if (value.revision !== undefined) this.revision = value.revision
+    if (value.index !== undefined) this.index = value.index
+    if (value.shards !== undefined) this.shards = value.shards
+  }
+}

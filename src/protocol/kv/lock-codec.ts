@@ -1,0 +1,99 @@
+/**
+ * Encodes locks and transaction-record lookups as MessagePack arrays. Keys and ids are Latin-1 strings.
+ *
+ *   lock              [key, attempt id, primary key, deadline, participant, prepare revision]
+ *   decision request  [shard, range epoch, primary key, attempt id]
+ *   decision reply    [shard time, committed or null, [[participant, prepare revision, start, end or null], ...]]
+ *   locks request     [shard, range epoch]
+ *   locks reply       [[lock, ...]]
+ */
+import { LIMITS } from '../../base/index.ts'
+import {
+  ATTEMPT_ID_CHARS,
+  type LockConflict,
+  type PreparedParticipant,
+  type TransactionRecord,
+} from '../../machine/index.ts'
+import type { FieldReader } from '../encoding/field-reader.ts'
+import type { DecisionRequest, LocksRequest, Reply } from '../requests.ts'
+
+/** Participant indexes have 16 bits in commands. */
+const PART_MAX = 0xffff
+const TIMESTAMP_MAX = 2 ** 48 - 1
+
+export function lockToPlain({ key, holder }: LockConflict): readonly unknown[] {
+  return [key, holder.id, holder.home, holder.deadlineMs, holder.part, holder.number]
+}
+
+export function readLock(fields: FieldReader): LockConflict {
+  const key = readBound(fields)
+  const id = readAttemptId(fields)
+  const home = readBound(fields)
+  return {
+    key,
+    holder: { id, home, deadlineMs: upTo(TIMESTAMP_MAX, fields), part: upTo(PART_MAX, fields), number: fields.count() },
+  }
+}
+
+export function decisionRequestToPlain({ shard, rangeEpoch, home, id }: DecisionRequest): readonly unknown[] {
+  return [shard, rangeEpoch, home, id]
+}
+
+export function readDecisionRequest(fields: FieldReader): DecisionRequest {
+  return {
+    kind: 'decision',
+    shard: fields.count(),
+    rangeEpoch: fields.count(),
+    home: readBound(fields),
+    id: readAttemptId(fields),
+  }
+}
+
+export function readLocksRequest(fields: FieldReader): LocksRequest {
+  return { kind: 'locks', shard: fields.count(), rangeEpoch: fields.count() }
+}
+
+export function decisionToPlain({ clockMs, decision }: Reply & { readonly kind: 'decision' }): readonly unknown[] {
+  const parts = decision?.isCommitted === true ? decision.parts : []
+  return [
+    clockMs,
+    decision === undefined ? null : decision.isCommitted,
+    parts.map(({ part, number, span }) => [part, number, span.start, span.end ?? null]),
+  ]
+}
+
+export function readDecision(fields: FieldReader): Reply {
+  const clockMs = fields.count()
+  const isCommitted = fields.optional(() => fields.flag())
+  const parts = fields.list(readParticipant)
+  let decision: TransactionRecord | undefined
+  if (isCommitted !== undefined) decision = isCommitted ? { isCommitted, parts } : { isCommitted }
+  return { kind: 'decision', clockMs, decision }
+}
+
+function readParticipant(fields: FieldReader): PreparedParticipant {
+  const part = upTo(PART_MAX, fields)
+  const number = fields.count()
+  const start = readBound(fields)
+  return { part, number, span: { start, end: fields.optional(() => readBound(fields)) } }
+}
+
+function readAttemptId(fields: FieldReader): string {
+  const id = readBound(fields)
+  if (id.length !== ATTEMPT_ID_CHARS) fields.fail()
+  return id
+}
+
+/** Reads a range bound, which may be the successor of the longest key. */
+function readBound(fields: FieldReader): string {
+  const key = fields.text()
+  if (key.length > LIMITS.keyBytesMax + 1) fields.fail()
+  for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) > 0xff) fields.fail()
+  return key
+}
+
+function upTo(max: number, fields: FieldReader): number {
+  const count = fields.count()
+  if (count > max) fields.fail()
+  return count
+}

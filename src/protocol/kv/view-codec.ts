@@ -1,0 +1,158 @@
+/**
+ * Encodes the requests and replies of cross-shard snapshots; see `view-requests.ts`.
+ *
+ *   request drain      [[shard, range epoch, ...]]
+ *   request pin        [[shard, range epoch, ...], start, end or null, restMs, true for a backup?]
+ *   request view       [view, step]
+ *   request read-view  [view, [key, ...]]
+ *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
+ *   request export-view  [view, start, end or null, encoding, paced]
+ *
+ *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
+ * lengths
+ *   reply pinned       [view, revision, [start, end or null, ...]]
+ *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeTtls`
+ */
+import { LIMITS } from '../../base/index.ts'
+import type { ByteReader, ByteWriter } from '../../machine/index.ts'
+import { readBound, readKey } from '../cluster/shard-request-codec.ts'
+import type { FieldReader } from '../encoding/field-reader.ts'
+import type { KeySpan } from '../watch/positions.ts'
+import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
+import {
+  CHUNK_ENCODINGS,
+  type PinnedReply,
+  VIEW_STEPS,
+  type ViewChunkReply,
+  type ViewItemsReply,
+  type ViewRequest,
+} from './view-requests.ts'
+
+export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
+  switch (request.kind) {
+    case 'drain':
+      return [shardsToPlain(request)]
+    case 'pin':
+      return [
+        shardsToPlain(request),
+        request.start,
+        request.end ?? null,
+        request.restMs,
+        ...(request.isBackup ? [true] : []),
+      ]
+    case 'view':
+      return [request.view, VIEW_STEPS.indexOf(request.step)]
+    case 'export-view':
+      return [
+        request.view,
+        request.start,
+        request.end ?? null,
+        CHUNK_ENCODINGS.indexOf(request.encoding),
+        request.isPaced,
+      ]
+    case 'read-view':
+      return [request.view, request.keys]
+    case 'scan-view': {
+      const { view, start, end, reverse, keysOnly, itemsMax, bytesMax } = request
+      return [view, start, end ?? null, reverse, keysOnly, itemsMax, bytesMax]
+    }
+  }
+}
+
+function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' }): readonly number[] {
+  return shards.flatMap(({ shard, rangeEpoch }) => [shard, rangeEpoch])
+}
+
+export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader): ViewRequest | undefined {
+  switch (kind) {
+    case 'drain':
+      return { kind, shards: readRequestedShards(fields) }
+    case 'pin':
+      return {
+        kind,
+        shards: readRequestedShards(fields),
+        ...readSpan(fields),
+        restMs: fields.count(),
+        ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
+      }
+    case 'view':
+      return { kind, view: fields.count(), step: fields.choice(VIEW_STEPS) }
+    case 'export-view':
+      return {
+        kind,
+        view: fields.count(),
+        ...readSpan(fields),
+        encoding: fields.choice(CHUNK_ENCODINGS),
+        isPaced: fields.flag(),
+      }
+    case 'read-view': {
+      const view = fields.count()
+      const keys = fields.flat(1, readKey)
+      return keys.length > LIMITS.batchOpsMax ? undefined : { kind, view, keys }
+    }
+    case 'scan-view': {
+      const view = fields.count()
+      const span = readSpan(fields)
+      const [reverse, keysOnly, itemsMax, bytesMax] = [fields.flag(), fields.flag(), fields.count(), fields.count()]
+      // With a zero limit the scan would make no progress.
+      if (itemsMax < 1 || bytesMax < 1) return undefined
+      return { kind, view, ...span, reverse, keysOnly, itemsMax, bytesMax }
+    }
+  }
+}
+
+function readRequestedShards(fields: FieldReader) {
+  return fields.flat(2, (pair) => ({ shard: pair.count(), rangeEpoch: pair.count() }))
+}
+
+function readSpan(fields: FieldReader): KeySpan {
+  return { start: readBound(fields), end: fields.optional(() => readBound(fields)) }
+}
+
+export function pinnedToPlain({ view, revision, spans }: PinnedReply): readonly unknown[] {
+  return [view, revision, spans.flatMap(({ start, end }) => [start, end ?? null])]
+}
+
+export function readPinned(fields: FieldReader): PinnedReply {
+  return { kind: 'pinned', view: fields.count(), revision: fields.count(), spans: fields.flat(2, readSpan) }
+}
+
+export function viewChunkBytes({ first, last, bytes }: ViewChunkReply): number {
+  return 25 + first.length + last.length + bytes.length
+}
+
+export function writeViewChunk(writer: ByteWriter, reply: ViewChunkReply): ByteWriter {
+  const { first, last, bytes } = reply
+  writer.flag(reply.more).u32(reply.keys).u32(reply.rawBytes).u53(reply.checksum)
+  return writer.u16(first.length).latin1(first).u16(last.length).latin1(last).u32(bytes.length).bytes(bytes)
+}
+
+export function readViewChunk(reader: ByteReader): ViewChunkReply {
+  return {
+    kind: 'view-chunk',
+    more: reader.flag(),
+    keys: reader.u32(),
+    rawBytes: reader.u32(),
+    checksum: reader.u53(),
+    first: reader.latin1(reader.u16()),
+    last: reader.latin1(reader.u16()),
+    bytes: reader.bytes(reader.u32()),
+  }
+}
+
+export function viewItemsBytes({ items }: ViewItemsReply): number {
+  return 1 + itemsBytes(items) + TTL_BYTES * items.length
+}
+
+export function writeViewItems(writer: ByteWriter, { more, items }: ViewItemsReply): ByteWriter {
+  writeItems(writer.flag(more), items)
+  writeTtls(writer, items)
+  return writer
+}
+
+export function readViewItems(reader: ByteReader): ViewItemsReply {
+  const more = reader.flag()
+  const items = readItems(reader)
+  readTtls(reader, items)
+  return { kind: 'view-items', more, items }
+}

@@ -1,0 +1,99 @@
+import type { Key, ShardId } from '../../../shard-map/index.ts'
+import type { KeySpan } from '../watch/positions.ts'
+import type { Item } from './item.ts'
+
+/**
+ * The protocol of cross-shard snapshots. The router sends `drain`, then `pin`, to the leaders of all shards. `pin`
+ * starts a write barrier and pins a view once all earlier proposals are applied. When all stores have responded, the
+ * router sends `release`. A store confirms it only if its shards kept their leader and accepted no write since the pin.
+ * If all confirm, the views form one point-in-time snapshot. Older stores reject these requests without any effect.
+ */
+
+export interface RequestedShard {
+  readonly shard: ShardId
+  readonly rangeEpoch: number
+}
+
+/**
+ * - `release` ends the write barrier and validates the view.
+ * - `touch` keeps the view alive, and has the same reply as `pin`.
+ * - `close` discards the view.
+ */
+export const VIEW_STEPS = ['release', 'touch', 'close'] as const
+
+export const CHUNK_ENCODINGS = ['ndjson', 'binary', 'checksum'] as const
+
+export type ViewRequest =
+  /** Reads the first chunk of a range for a backup. With `isPaced`, it yields to foreground requests. */
+  | {
+      readonly kind: 'export-view'
+      readonly view: number
+      readonly start: Key
+      readonly end: Key | undefined
+      readonly encoding: (typeof CHUNK_ENCODINGS)[number]
+      readonly isPaced: boolean
+    }
+  /** Completes when these shards have no transaction in progress and little unflushed data. */
+  | { readonly kind: 'drain'; readonly shards: readonly RequestedShard[] }
+  /**
+   * Pins the shards' part of the range, with a write barrier of at most `restMs`. It is 0 if these shards cover the
+   * whole range; then there is no barrier, and `drain` and `release` are skipped.
+   */
+  | {
+      readonly kind: 'pin'
+      readonly shards: readonly RequestedShard[]
+      readonly start: Key
+      readonly end: Key | undefined
+      readonly restMs: number
+      /** May use the capacity reserved for backups. Stores before 0.3.0 ignore it. */
+      readonly isBackup?: true
+    }
+  | { readonly kind: 'view'; readonly view: number; readonly step: (typeof VIEW_STEPS)[number] }
+  | { readonly kind: 'read-view'; readonly view: number; readonly keys: readonly Key[] }
+  | {
+      readonly kind: 'scan-view'
+      readonly view: number
+      readonly start: Key
+      readonly end: Key | undefined
+      readonly reverse: boolean
+      readonly keysOnly: boolean
+      readonly itemsMax: number
+      readonly bytesMax: number
+    }
+
+/** Completes when the store's foreground latency allows this many bytes of bulk writes. */
+export interface AdmitIngestRequest {
+  readonly kind: 'admit-ingest'
+  readonly bytes: number
+}
+
+/** Encoded records; see `src/chunks/encode.ts`. */
+export interface ViewChunkReply {
+  readonly kind: 'view-chunk'
+  readonly keys: number
+  /** The size of the packed records. */
+  readonly rawBytes: number
+  /** Both keys are empty if there are no records. */
+  readonly first: Key
+  readonly last: Key
+  readonly more: boolean
+  readonly checksum: number
+  readonly bytes: Uint8Array
+}
+
+export interface PinnedReply {
+  readonly kind: 'pinned'
+  /** Unique in the cluster. */
+  readonly view: number
+  /** The highest revision of the pinned shards. */
+  readonly revision: number
+  /** The ranges in the view, sorted and disjoint. */
+  readonly spans: readonly KeySpan[]
+}
+
+/** The requested keys that exist in the view. `expiresInSeconds` is relative to the time of the snapshot. */
+export interface ViewItemsReply {
+  readonly kind: 'view-items'
+  readonly more: boolean
+  readonly items: readonly Item[]
+}
