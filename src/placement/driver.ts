@@ -16,14 +16,16 @@ import {
 } from '../../shard-map/index.ts'
 import type { Timer } from '../base/index.ts'
 import {
+  type ClusterConfig,
   type OperatorRecord,
   type PlacementCommand,
   type PlacementMachine,
   type PlacementResult,
   shardsOf,
 } from '../machine/index.ts'
-import { errorValue, type OperateRequest } from '../protocol/index.ts'
+import { callStore, errorValue, type OperateRequest } from '../protocol/index.ts'
 import { answerError, type Call, notLeader, type RequestContext } from '../store/index.ts'
+import type { Transport } from '../transport/index.ts'
 import { operate } from './admin/operate.ts'
 import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
 import { DriverIndex } from './driver-index.ts'
@@ -35,9 +37,15 @@ import { HotKeyEvents } from './heat/hot-key-events.ts'
 import { LeaderCalls } from './leader-calls.ts'
 import type { Liveness } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
-import { pushSettings } from './push-settings.ts'
 import { Scheduling } from './scheduling.ts'
 import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
+
+/**
+ * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
+ * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
+ * current placement leader to the store.
+ */
+const TIMEOUT_MS = 1_000
 
 /**
  * The control loop of the placement driver: runs the schedulers and the operator executor, and serves admin requests.
@@ -403,4 +411,27 @@ function isUrgentCopy({ plan, state }: OperatorRecord): boolean {
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */
 function isBatchedTransfer({ plan }: OperatorRecord): boolean {
   return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
+}
+
+/** After all replies or timeouts, calls `done` with the stores that did not acknowledge. */
+function pushSettings(
+  { transport, store }: { readonly transport: Transport; readonly store: RequestContext },
+  stores: readonly StoreId[],
+  config: ClusterConfig,
+  done: (unreached: readonly StoreId[]) => void,
+): void {
+  store.settings.learn(config)
+  const others = stores.filter((id) => id !== store.id)
+  const unreached: StoreId[] = []
+  let open = others.length
+  if (open === 0) done([])
+  const request = { kind: 'learn-settings', config } as const
+  for (const id of others) {
+    callStore(transport, id, request, TIMEOUT_MS, (reply) => {
+      if (reply?.kind !== 'done') unreached.push(id)
+      open--
+      if (open === 0) done(unreached)
+    })
+  }
+  transport.flush()
 }

@@ -23,7 +23,6 @@ import { assert } from '../base/index.ts'
 import { adoptCommitted } from './adopt.ts'
 import { RaftCore } from './core.ts'
 import { isAboutToCampaign, ordinaryCampaign, startCampaign, tickElection } from './elections.ts'
-import { commitAll } from './force-commit.ts'
 import { canQuiesce, defortify, fortify, setFortifiedBy, supportedReadIndex } from './fortification.ts'
 import { tickLeader } from './leader.ts'
 import { applyMembership } from './membership-apply.ts'
@@ -311,9 +310,18 @@ export class RaftNode {
     return adoptCommitted(this.#core, prevIndex, prevTerm, entries)
   }
 
-  /** Commits the whole log for unsafe recovery after permanent quorum loss; see `force-commit.ts`. */
+  /**
+   * Force-commit for unsafe recovery after permanent quorum loss. This is not part of Raft. The host must fence the
+   * lost stores first, so that no unknown leader can reach this replica again, and must force a new configuration
+   * afterwards.
+   *
+   * Commits the whole log. Its tail may have been acknowledged to clients, and no quorum remains to rule that out.
+   */
   commitAll(): void {
-    commitAll(this.#core)
+    const core = this.#core
+    assert(core.log.pendingSnapshot === undefined, 'cannot force-commit while a snapshot is pending')
+    if (core.role !== 'follower') becomeFollower(core, core.term, NO_REPLICA)
+    core.log.commitTo(core.log.lastIndex)
   }
 
   // ---- Outputs ----

@@ -7,13 +7,11 @@ import { type Channel, channelName, RAFT, REQUEST } from './channels.ts'
 import type { Counters } from './counters.ts'
 import { FRAGMENT_FIRST, FRAGMENT_NEXT, FrameReader, ITEM, type MessageKind, REPLY, REQUEST_ENTRY } from './frame.ts'
 import type { OutboxIdentity } from './outbox.ts'
-import type { Stream } from './peer.ts'
-import { type Admission, admitLater } from './peer.ts'
+import { type Admission, admitLater, type Stream } from './peer.ts'
 import type { Peers } from './peers.ts'
 import type { PendingRequests } from './pending-requests.ts'
-import { ReceivedRequest, type Responder } from './received-request.ts'
 import type { Sender } from './sender.ts'
-import type { TransportHandlers } from './transport.ts'
+import type { IncomingRequest, PeerAddress, TransportHandlers } from './transport.ts'
 
 /** Decides whether an instance of a peer replaces the current one. */
 export type Admit = (address: string, incarnation: string, session: number) => Admission
@@ -218,5 +216,50 @@ export class Receiver {
     if (assembly.isActive) this.assembling.add(stream)
     else this.assembling.delete(stream)
     return body
+  }
+}
+
+interface Responder {
+  answer(to: PeerAddress, session: number, id: number, body: Uint8Array): void
+  hasRoom(to: PeerAddress, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean
+}
+
+/** An incoming request. It records the sender's session, so that no other instance receives the response. */
+class ReceivedRequest implements IncomingRequest {
+  readonly from: PeerAddress
+  readonly incarnation: string
+  readonly body: Uint8Array
+  readonly timeoutMs: number
+  readonly #session: number
+  readonly #id: number
+  #responder: Responder | undefined
+
+  constructor(
+    responder: Responder,
+    from: PeerAddress,
+    incarnation: string,
+    session: number,
+    id: number,
+    timeoutMs: number,
+    body: Uint8Array,
+  ) {
+    this.#responder = responder
+    this.from = from
+    this.incarnation = incarnation
+    this.#session = session
+    this.#id = id
+    this.timeoutMs = timeoutMs
+    this.body = body
+  }
+
+  hasRoom(bytes: number, callerBytesMax: number, totalBytesMax: number): boolean {
+    return this.#responder?.hasRoom(this.from, bytes, callerBytesMax, totalBytesMax) ?? true
+  }
+
+  reply(body: Uint8Array): void {
+    const responder = this.#responder
+    if (responder === undefined) return
+    this.#responder = undefined
+    responder.answer(this.from, this.#session, this.#id, body)
   }
 }

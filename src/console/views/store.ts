@@ -29,7 +29,6 @@ import {
 } from '../parts/components.ts'
 import { bytes, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
-import { metricValue } from '../parts/metrics.ts'
 import { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
@@ -230,4 +229,10 @@ class StorePage implements Page {
   #behind(shard: Shard): Child {
     return lagCell(entriesBehind(shard, this.#id))
   }
+}
+
+/** Returns the value of an unlabelled series on a Prometheus page, if it is present. */
+function metricValue(page: string, name: string): number | undefined {
+  const line = page.split('\n').find((each) => each.startsWith(`${name} `))
+  return line === undefined ? undefined : Number(line.slice(name.length + 1))
 }

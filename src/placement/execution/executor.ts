@@ -16,7 +16,6 @@ import type { LeaderCalls } from '../leader-calls.ts'
 import { waitForLeaders } from '../query-group.ts'
 import { awaitedBy } from './awaited-stores.ts'
 import { isMergeStep, MergeAttempt, type MergeOutcome, type MergeStep } from './merge-steps.ts'
-import { beginExecution, type StepExecution } from './step-execution.ts'
 import { classifyRejection, expectedEpoch, reachedOf, requestEpoch } from './step-rejections.ts'
 import { caughtUp, newerEpoch, requestOf, timeoutMs } from './step-requests.ts'
 import { type StoreStepContext, storeStepLimitMs, tryStoreStep } from './store-steps.ts'
@@ -403,4 +402,35 @@ type Done = (result: PlacementResult | undefined) => void
 
 function isRepair({ plan }: OperatorRecord): boolean {
   return !isStoreOperator(plan) && plan.kind === 'remove-replica' && plan.scheduler === 'repair'
+}
+
+/** The executor's in-memory state for the current step of an operator. It is discarded on a leadership change. */
+interface StepExecution {
+  readonly stepIndex: number
+  readonly startedMs: number
+  isBusy: boolean
+  notBeforeMs: number
+  /** The descriptor from the shard leader's last reply. */
+  shard: Shard | undefined
+  middle: string | undefined
+  merge: MergeAttempt | undefined
+  /** The number of merge requests that timed out, used for backoff. */
+  unanswered: number
+  /** The reason why the last attempt did not complete the step. */
+  waitReason: string | undefined
+}
+
+/** `shard` is the descriptor after the previous step. */
+function beginExecution(index: number, startedMs: number, shard: Shard | undefined): StepExecution {
+  return {
+    stepIndex: index,
+    startedMs,
+    isBusy: false,
+    notBeforeMs: 0,
+    shard,
+    middle: undefined,
+    merge: undefined,
+    unanswered: 0,
+    waitReason: undefined,
+  }
 }

@@ -2,8 +2,9 @@
 
 import { type Key, locate, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { AssertionFailure, type EventRecord, SeededRandom } from '../../base/index.ts'
-import type { Router } from '../../router/index.ts'
+import { createRouter, type Router } from '../../router/index.ts'
 import { DataStoreError, LogStoreError } from '../../storage/index.ts'
+import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
 import { checkWatch, type HighestUse, type HistoryFocus } from '../check/index.ts'
 import type { RunningStore } from '../monitors/lease-monitor.ts'
 import { type CommandListener, StoreMonitor } from '../monitors/store-monitor.ts'
@@ -14,13 +15,12 @@ import type { SimulationFailure } from '../simulation.ts'
 import { Recorder } from '../workloads/recorder.ts'
 import { type Gateway, SimulatedClient } from '../workloads/simulated-client.ts'
 import { SimulatedWatcher } from '../workloads/simulated-watcher.ts'
-import { openClientProcess } from './client-process.ts'
 import { type DiskCopy, SimulatedDisk } from './disk.ts'
 import { frameLines } from './frame-lines.ts'
 import { Hosts } from './hosts.ts'
-import { Network } from './network.ts'
+import { Network, type SimulatedWire } from './network.ts'
 import { SimulatedProcess } from './simulated-process.ts'
-import { SimulatedStore } from './simulated-store.ts'
+import { CLUSTER_ID, SimulatedStore } from './simulated-store.ts'
 import { type EventOwner, Timeline } from './timeline.ts'
 import { Trace, type TraceLine } from './trace.ts'
 import type { WorldSettings } from './world-settings.ts'
@@ -459,4 +459,27 @@ function isSound({ errorsInjected, isDamaged, isSetBack }: SimulatedDisk): boole
 
 function errorText(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error)
+}
+
+/** A simulated process with a router and no store, like an application connected over NATS. */
+function openClientProcess(process: SimulatedProcess, network: Network, stores: readonly string[]): Router {
+  const { clock, random, name } = process
+  const wireOf: SimulatedWire[] = []
+  for (const channels of CONNECTIONS.client) {
+    const wire = network.connect(process, name)
+    for (const channel of channels) wireOf[channel] = wire
+  }
+  const transport = new FrameTransport(
+    { clusterId: CLUSTER_ID, address: name, incarnation: '', clock, random },
+    wireOf,
+    network.brokerPort('client', wireOf),
+  )
+  let next = random.below(stores.length)
+  return createRouter({
+    clock,
+    random,
+    transport,
+    anyStore: () => stores[next++ % stores.length] ?? '',
+    close: () => transport.close(),
+  })
 }

@@ -9,7 +9,6 @@ import type { Context } from '../../app/page.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { operatorPreview, operatorProgress } from '../cluster/operators.ts'
 import { button, failureNotice } from '../components.ts'
-import { copyButton } from '../copy.ts'
 import { commandLine, curlLine } from './command.ts'
 import { type Field, fieldNode, type Values } from './fields.ts'
 
@@ -230,5 +229,20 @@ function commandNode(command: string, context: Context): VirtualNode {
     'div.command',
     h('h3', 'Equivalent command'),
     h('div', h('code', wordSpans(command)), copyButton(command, context)),
+  )
+}
+
+/** A copy-to-clipboard button. It is omitted outside secure contexts, where the clipboard API is unavailable. */
+function copyButton(text: string, context: Context): Child {
+  if (!('clipboard' in navigator)) return null
+  return button(
+    'Copy',
+    () => {
+      navigator.clipboard.writeText(text).then(
+        () => context.showToast('Copied'),
+        () => context.showToast('Clipboard access was denied'),
+      )
+    },
+    { class: 'quiet' },
   )
 }
