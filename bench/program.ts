@@ -229,7 +229,7 @@ function addCompare(program: Command, action: (flags: CompareFlags) => Promise<v
     .option('--systems <list>', `some of ${SYSTEMS.join(', ')} (default: all that are installed, except etcd-json)`)
     .option(
       '--workloads <list>',
-      `some of ${WORKLOAD_WORDS.join(', ')}; the last two select groups. With YCSB, --keys defaults to ${YCSB_KEYS} (default: all except YCSB)`,
+      `some of ${WORKLOAD_WORDS.join(', ')}; the last four select groups. With YCSB, --keys defaults to ${YCSB_KEYS} (default: all except YCSB)`,
     )
     .option('--all-goals', `also run these parts of scale: ${GOAL_PARTS.join(', ')}`)
   addServersOptions(command).action((flags: CompareFlags) => {

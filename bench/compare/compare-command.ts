@@ -56,6 +56,10 @@ const NOTES = [
   'two minutes; jetstream-fsync syncs every write. In the HTTP workloads, etcd uses gRPC and etcd-json the JSON gateway.',
   'Ratios are computed per round, and their median is reported. Rounds with wrong reads or over 1% errors are excluded.',
 ]
+const CLIENT_NOTES = [
+  "The client workloads use Flotilla's HTTP client and the npm package etcd3, both with their defaults.",
+  "These figures include client cost. Flotilla's client batches concurrent calls, and etcd3 does not batch.",
+]
 
 /**
  * Returns exit code 1 if Flotilla returned a wrong value, if a system has no valid round of a workload or, with
@@ -71,6 +75,14 @@ export async function compareCommand(
     const systems = installedSystems(children, options, print)
     const workloads = possibleWorkloads(options, print)
     if (systems.length === 0 || workloads.length === 0) return 1
+    if (
+      workloads.some(usesClient) &&
+      systems.some(({ name, accesses }) => name === 'etcd' && !accesses?.includes('client'))
+    ) {
+      print(
+        'skipping etcd in the client workloads: etcd3 is not installed: npm install --no-save etcd3 (or set NODE_PATH)',
+      )
+    }
     const machine = await machineFacts(directory, clock.wallMs())
     const versions = await Promise.all(systems.map((system) => system.version()))
     for (const line of describeMachine(machine, versions, options.command)) print(line)
@@ -162,6 +174,11 @@ function printTables(
     if (reason !== undefined) print(`INVALID: ${system}, ${workload}, round ${round + 1}: ${reason}`)
   }
   for (const line of NOTES) print(line)
+  if (workloads.some(usesClient)) for (const line of CLIENT_NOTES) print(line)
+}
+
+function usesClient({ access }: Workload): boolean {
+  return access === 'client'
 }
 
 function exitCode(samples: readonly Sample[], judged: readonly Ratio[], enforce: boolean): number {

@@ -26,6 +26,10 @@ export const WORKLOADS: readonly Workload[] = [
   { name: 'http-get-1', title: 'HTTP get @1', access: 'http', lanes: 1, readRatio: 1 },
   { name: 'native-put', title: 'native put @64', access: 'native', lanes: 64, readRatio: 0 },
   { name: 'native-get', title: 'native get @64', access: 'native', lanes: 64, readRatio: 1 },
+  { name: 'client-put', title: 'client put @64', access: 'client', lanes: 64, readRatio: 0 },
+  { name: 'client-get', title: 'client get @64', access: 'client', lanes: 64, readRatio: 1 },
+  { name: 'client-put-1', title: 'client put @1', access: 'client', lanes: 1, readRatio: 0 },
+  { name: 'client-get-1', title: 'client get @1', access: 'client', lanes: 1, readRatio: 1 },
   { name: 'cold-put', title: 'HTTP put @64, just started', access: 'http', lanes: 64, readRatio: 0, isCold: true },
   { name: 'cold-get', title: 'HTTP get @64, just started', access: 'http', lanes: 64, readRatio: 1, isCold: true },
   ...transactions('one-shard', false),
@@ -49,25 +53,34 @@ function transactions(place: TransactionShape['place'], isHot: boolean): Workloa
 }
 
 /** These run only on request, because they need a large data set. */
-export const YCSB_WORKLOADS: readonly Workload[] = Object.entries(YCSB_MIXES).map(([letter, ycsb]) => ({
-  name: `ycsb-${letter}`,
-  title: `YCSB ${letter.toUpperCase()} @64`,
-  access: 'http',
-  lanes: 64,
-  readRatio: ycsb.readRatio,
-  ycsb,
-}))
+export const YCSB_WORKLOADS: readonly Workload[] = [...ycsbWorkloads('http'), ...ycsbWorkloads('client')]
 
-/** The workload names, and the groups `txn` and `ycsb`. */
-export const WORKLOAD_WORDS = [...[...WORKLOADS, ...YCSB_WORKLOADS].map(({ name }) => name), 'txn', 'ycsb']
+function ycsbWorkloads(access: 'http' | 'client'): Workload[] {
+  const [name, title] = access === 'http' ? ['ycsb', 'YCSB'] : ['client-ycsb', 'client YCSB']
+  return Object.entries(YCSB_MIXES).map(([letter, ycsb]) => ({
+    name: `${name}-${letter}`,
+    title: `${title} ${letter.toUpperCase()} @64`,
+    access,
+    lanes: 64,
+    readRatio: ycsb.readRatio,
+    ycsb,
+  }))
+}
 
-export function isWanted({ name, transaction, ycsb }: Workload, words: readonly string[] | undefined): boolean {
-  if (words === undefined) return ycsb === undefined
-  return (
-    words.includes(name) ||
-    (transaction !== undefined && words.includes('txn')) ||
-    (ycsb !== undefined && words.includes('ycsb'))
-  )
+const GROUPS = ['txn', 'ycsb', 'client', 'client-ycsb'] as const
+
+/** The workload names, followed by the group names. */
+export const WORKLOAD_WORDS = [...[...WORKLOADS, ...YCSB_WORKLOADS].map(({ name }) => name), ...GROUPS]
+
+export function isWanted(workload: Workload, words: readonly string[] | undefined): boolean {
+  if (words === undefined) return workload.ycsb === undefined
+  return words.some((word) => word === workload.name || word === groupOf(workload))
+}
+
+function groupOf({ access, transaction, ycsb }: Workload): (typeof GROUPS)[number] | undefined {
+  if (access === 'client') return ycsb === undefined ? 'client' : 'client-ycsb'
+  if (ycsb !== undefined) return 'ycsb'
+  return transaction === undefined ? undefined : 'txn'
 }
 
 /** `spread`: p99 over p50. */
@@ -111,6 +124,10 @@ export const RATIO_RULES: readonly RatioRule[] = [
   { workload: 'native-get', metric: 'throughput', peer: 'jetstream-fsync' },
   { workload: 'http-put', metric: 'throughput', peer: 'etcd-json' },
   { workload: 'http-get', metric: 'throughput', peer: 'etcd-json' },
+  { workload: 'client-put', metric: 'throughput', peer: 'etcd', goal: atLeast(5) },
+  { workload: 'client-get', metric: 'throughput', peer: 'etcd', goal: atLeast(8) },
+  { workload: 'client-put-1', metric: 'throughput', peer: 'etcd', goal: atLeast(1) },
+  { workload: 'client-get-1', metric: 'throughput', peer: 'etcd', goal: atLeast(1.5) },
   { workload: 'cold-put', metric: 'throughput', peer: 'etcd', goal: atLeast(2) },
   { workload: 'cold-get', metric: 'throughput', peer: 'etcd', goal: atLeast(2.5) },
   ...WORKLOADS.flatMap(({ name, transaction }): RatioRule[] => {

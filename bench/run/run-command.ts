@@ -14,7 +14,7 @@ import {
   HttpTransactionTarget,
 } from '../http/index.ts'
 import { hasEnoughKeys, type Target, type TransactionTarget } from '../load/index.ts'
-import { FlotillaNativeTarget, JetStreamTarget } from '../targets/index.ts'
+import { FlotillaClientTarget, JetStreamTarget } from '../targets/index.ts'
 import { createDataSet, measure, measureTransactions, preload } from './measure.ts'
 import { describeMeasurement, describeRun } from './report.ts'
 import { parseHttpEndpoint, type RunOptions, UsageError } from './run-options.ts'
@@ -70,7 +70,7 @@ function createTarget(options: RunOptions): Target {
       return new HttpTarget(etcdDialect(), endpoints, options.leaders ? new EtcdLeader(endpoints) : undefined)
     }
     case 'flotilla-native':
-      return new FlotillaNativeTarget({ url: options.endpoints.join(','), clients: 1 })
+      return new FlotillaClientTarget({ url: options.endpoints.join(','), clients: 1 })
     case 'jetstream':
       return new JetStreamTarget({
         servers: options.endpoints,

@@ -12,10 +12,10 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { etcdBatchWriter } from '../targets/index.ts'
+import { Etcd3Target, etcd3Version, etcdBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { fetchText, findProgram, freePorts, waitUntilReady } from './readiness.ts'
-import type { RunningSystem, System } from './system.ts'
+import type { Access, RunningSystem, System } from './system.ts'
 
 const MEMBERS = ['e1', 'e2', 'e3']
 /** A large data set and its uncompacted history would exceed the default of 2 GiB. */
@@ -23,13 +23,16 @@ const QUOTA_BYTES = 8 * 2 ** 30
 
 export class EtcdSystem implements System {
   readonly name: 'etcd' | 'etcd-json'
-  readonly accesses = ['http', 'http-leaders'] as const
+  readonly accesses: readonly Access[]
+  readonly #clientVersion: string | undefined
   readonly #children: ChildProcesses
   readonly #program = findProgram('etcd', 'ETCD_BIN')
 
   /** `etcd` is reached over gRPC, and `etcd-json` through the JSON gateway. */
   constructor(children: ChildProcesses, name: EtcdSystem['name'] = 'etcd') {
     this.name = name
+    this.#clientVersion = name === 'etcd' ? etcd3Version() : undefined
+    this.accesses = this.#clientVersion === undefined ? ['http', 'http-leaders'] : ['http', 'http-leaders', 'client']
     this.#children = children
   }
 
@@ -43,7 +46,8 @@ export class EtcdSystem implements System {
     assert(this.#program !== undefined, 'etcd is missing')
     const { stdout } = await promisify(execFile)(this.#program, ['--version'])
     const api = this.name === 'etcd' ? 'gRPC' : 'its JSON gateway'
-    return `etcd ${/etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'of unknown version'} over ${api}`
+    const client = this.#clientVersion === undefined ? '' : ` (client workloads: etcd3 ${this.#clientVersion})`
+    return `etcd ${/etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'of unknown version'} over ${api}${client}`
   }
 
   async start(directory: string): Promise<RunningSystem & { readonly endpoints: readonly HttpEndpoint[] }> {
@@ -80,7 +84,8 @@ export class EtcdSystem implements System {
       pids: children.map((child) => child.pid),
       metricsUrls: [],
       target: (access) => {
-        if (access === 'native') return undefined
+        if (!this.accesses.includes(access)) return undefined
+        if (access === 'client') return new Etcd3Target(clientPorts.map((port) => `http://127.0.0.1:${port}`))
         const leader = access === 'http' ? undefined : new EtcdLeader(endpoints)
         return isGrpc ? new EtcdGrpcTarget(endpoints, leader) : new HttpTarget(etcdDialect(), endpoints, leader)
       },

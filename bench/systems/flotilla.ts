@@ -11,7 +11,7 @@ import {
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { FlotillaNativeTarget, flotillaBatchWriter } from '../targets/index.ts'
+import { FlotillaClientTarget, flotillaBatchWriter } from '../targets/index.ts'
 import { startBrokers } from './brokers.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { packageRoot } from './package-root.ts'
@@ -24,7 +24,7 @@ const UNREACHABLE_OPS_PER_SECOND = 1_000_000
 const READY_MS_PER_STORE = 10_000
 const READY_MS_PER_SHARD = 20
 /** One client serves all lanes, as in an application; it batches what they send in one turn. */
-const NATIVE_CLIENTS = 1
+const CLIENTS = 1
 
 export interface FlotillaShape {
   readonly name?: SystemName
@@ -128,7 +128,11 @@ export class FlotillaSystem implements System {
       },
       metricsUrls: gatewayPorts.map((port) => `http://127.0.0.1:${port}/metrics`),
       target: (access) => {
-        if (access === 'native') return new FlotillaNativeTarget({ url: brokerUrl, clients: NATIVE_CLIENTS })
+        if (access === 'native') return new FlotillaClientTarget({ url: brokerUrl, clients: CLIENTS })
+        if (access === 'client') {
+          const url = gatewayPorts.map((port) => `http://127.0.0.1:${port}`).join(',')
+          return new FlotillaClientTarget({ url, clients: CLIENTS })
+        }
         const leaders = access === 'http-leaders' ? new FlotillaLeaders(endpoints) : undefined
         return new HttpTarget(flotillaDialect(), endpoints, leaders)
       },

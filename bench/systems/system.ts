@@ -17,9 +17,9 @@ export interface System {
 
 /**
  * How a workload reaches a system: over HTTP at any member, over HTTP straight at leaders, or with the native client.
- * etcd's gRPC API counts as HTTP.
+ * etcd's gRPC API counts as HTTP. `client` is the ordinary client library: `connect` over HTTP, or `etcd3`.
  */
-export type Access = 'http' | 'http-leaders' | 'native'
+export type Access = 'http' | 'http-leaders' | 'native' | 'client'
 
 export interface RunningSystem {
   /** Undefined when the system has no such access. */

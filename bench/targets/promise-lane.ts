@@ -1,10 +1,12 @@
 /** Adapts a promise-based client to a lane, ignoring the late results of abandoned operations. */
-import type { Lane, LaneObserver, WriteOutcome } from '../load/index.ts'
+import { assert } from '../../src/base/index.ts'
+import type { Entry, Lane, LaneObserver, WriteOutcome } from '../load/index.ts'
 
 /** The client methods that a lane uses. `Found` is the result of `get`. */
 export interface PromisedStore<Found> {
   put(key: string, value: Buffer): Promise<unknown>
   get(key: string): Promise<Found>
+  scan?(start: string, end: string, limit: number): Promise<readonly Entry[]>
   valueOf(found: Found): Uint8Array | undefined
   failureOf(error: unknown, isWrite: boolean): { readonly code: string; readonly outcome: WriteOutcome }
 }
@@ -37,6 +39,17 @@ export class PromiseLane<Found> implements Lane {
     this.#store.get(key).then(
       (found) => {
         if (operation === this.#operation) this.#observer.getDone(this.#index, this.#store.valueOf(found))
+      },
+      (error: unknown) => this.#failed(operation, error, false),
+    )
+  }
+
+  scan(start: string, end: string, limit: number): void {
+    assert(this.#store.scan !== undefined, 'the client must support scans')
+    const operation = ++this.#operation
+    this.#store.scan(start, end, limit).then(
+      (entries) => {
+        if (operation === this.#operation) this.#observer.scanDone?.(this.#index, entries)
       },
       (error: unknown) => this.#failed(operation, error, false),
     )

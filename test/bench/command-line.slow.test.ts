@@ -4,13 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { compareCommand } from '../../bench/compare/index.ts'
+import { compareCommand, type RatioRule } from '../../bench/compare/index.ts'
 import { systemClock } from '../../bench/system-clock.ts'
 import { ChildProcesses, EtcdSystem, FlotillaSystem, JetStreamSystem } from '../../bench/systems/index.ts'
+import { etcd3Version } from '../../bench/targets/index.ts'
 import { startStore } from '../server/running-store.ts'
 import { program } from '../support/places.ts'
 import { forgetfulFlotilla, likeEtcd, likeFlotilla, startFakeServer } from './fake-servers.ts'
@@ -26,10 +27,19 @@ interface Ended {
 }
 
 function bench(...words: readonly string[]): Promise<Ended> {
+  return benchWith({}, words)
+}
+
+function benchWith(variables: NodeJS.ProcessEnv, words: readonly string[]): Promise<Ended> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [...MAIN, ...words], (error, stdout, stderr) => {
-      resolve({ code: typeof error?.code === 'number' ? error.code : 0, stdout, stderr })
-    })
+    execFile(
+      process.execPath,
+      [...MAIN, ...words],
+      { env: { ...process.env, ...variables } },
+      (error, stdout, stderr) => {
+        resolve({ code: typeof error?.code === 'number' ? error.code : 0, stdout, stderr })
+      },
+    )
   })
 }
 
@@ -197,6 +207,46 @@ test('YCSB runs without errors on data that was loaded in batches', {
   const { medians } = JSON.parse(readFileSync(file, 'utf8'))
   assert.equal(medians.length, 6)
   for (const row of medians) assert.ok(row.p50Ms > 0 && row.violations === 0, JSON.stringify(row))
+})
+
+const optionalPackages = join(process.env.FLOTILLA_HOSTS_DIR ?? '', 'node_modules')
+const missingEtcd3 = !existsSync(join(optionalPackages, 'etcd3')) && 'requires etcd3 in FLOTILLA_HOSTS_DIR'
+const ONE_SHORT_ROUND = [
+  '--rounds',
+  '1',
+  '-d',
+  '1s',
+  '--warm-up',
+  '0',
+  '--run-in',
+  '0',
+  '-k',
+  '500',
+  '--dir',
+  directory,
+]
+
+test('the ordinary clients put, get and scan correctly, and are compared with their goals', {
+  skip: missingFlotilla ?? (missingPeers.join('; ') || missingEtcd3),
+}, async () => {
+  const file = join(directory, 'clients.json')
+  const words = ['compare', '--workloads', 'client,client-ycsb-e', ...ONE_SHORT_ROUND, '--json', file]
+  const ended = await benchWith({ NODE_PATH: optionalPackages }, words)
+  assert.equal(ended.code, 0, ended.stderr + ended.stdout)
+  assert.match(ended.stdout, /include client cost.*etcd3 does not batch/)
+  const { ratios } = JSON.parse(readFileSync(file, 'utf8'))
+  assert.deepEqual(
+    ratios.map(({ rule }: { rule: RatioRule }) => `${rule.workload} ${rule.goal?.value ?? '-'}`),
+    ['client-put 5', 'client-get 8', 'client-put-1 1', 'client-get-1 1.5', 'client-ycsb-e -'],
+  )
+})
+
+test('without etcd3, etcd skips only the client workloads', {
+  skip: missingPeers.join('; ') || (etcd3Version() !== undefined && 'etcd3 is installed'),
+}, async () => {
+  const ended = await bench('compare', '--systems', 'etcd', '--workloads', 'client,http-get-1', ...ONE_SHORT_ROUND)
+  assert.equal(ended.code, 0, ended.stderr + ended.stdout)
+  assert.match(ended.stdout, /^skipping etcd in the client workloads: etcd3 is not installed/m)
 })
 
 test('scale-out reports every cost of a cluster with three brokers', {

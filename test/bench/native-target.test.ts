@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LaneObserver } from '../../bench/load/index.ts'
-import { FlotillaNativeTarget, type NativeClient } from '../../bench/targets/index.ts'
+import { FlotillaClientTarget, type LoadClient } from '../../bench/targets/index.ts'
 
 class FakeError extends Error {
   readonly code = 'NO_LEADER'
@@ -33,7 +33,7 @@ function recorder(): { observer: LaneObserver; seen: string[]; next: () => Promi
 test('lanes share the clients; answers, absence and errors arrive', async () => {
   const urls: string[] = []
   let disposed = 0
-  const connect = async (url: string): Promise<NativeClient> => {
+  const connect = async (url: string): Promise<LoadClient> => {
     urls.push(url)
     const store = new Map<string, Uint8Array<ArrayBuffer>>()
     return {
@@ -44,13 +44,14 @@ test('lanes share the clients; answers, absence and errors arrive', async () => 
         return { revision: 1 }
       },
       get: async (key) => store.get(String(key)),
+      scan: () => assert.fail(),
       close: async () => {
         disposed++
       },
     }
   }
   const { observer, seen, next } = recorder()
-  const target = new FlotillaNativeTarget({ url: 'nats://x', clients: 2, connect })
+  const target = new FlotillaClientTarget({ url: 'nats://x', clients: 2, connect })
   const lanes = await target.open(3, observer)
   for (const [lane, key] of [
     [0, 'a'],
@@ -76,16 +77,17 @@ test('lanes share the clients; answers, absence and errors arrive', async () => 
 
 test('an abandoned operation settles once', async () => {
   let answer: (value: Uint8Array<ArrayBuffer> | undefined) => void = () => {}
-  const connect = async (): Promise<NativeClient> => ({
+  const connect = async (): Promise<LoadClient> => ({
     put: async () => ({ revision: 1 }),
     get: () =>
       new Promise((resolve) => {
         answer = resolve
       }),
+    scan: () => assert.fail(),
     close: async () => {},
   })
   const { observer, seen, next } = recorder()
-  const [lane] = await new FlotillaNativeTarget({ url: 'nats://x', clients: 1, connect }).open(1, observer)
+  const [lane] = await new FlotillaClientTarget({ url: 'nats://x', clients: 1, connect }).open(1, observer)
   assert.ok(lane !== undefined)
   lane.get('a')
   lane.abandon()

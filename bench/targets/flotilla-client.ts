@@ -1,27 +1,26 @@
-/**
- * A load target that uses Flotilla's NATS client. Results include the client's promise overhead, as applications do.
- */
+/** A load target that uses Flotilla's client with its defaults, over NATS or HTTP. Results include the client's cost. */
 import type { Client } from '../../src/index.ts'
-import type { Lane, LaneObserver, Target, WriteOutcome } from '../load/index.ts'
+import type { Entry, Lane, LaneObserver, Target, WriteOutcome } from '../load/index.ts'
 import { type PromisedStore, PromiseLane } from './promise-lane.ts'
 
 /** The part of the client's interface that a load needs. */
-export type NativeClient = Pick<Client, 'put' | 'get' | 'close'>
+export type LoadClient = Pick<Client, 'put' | 'get' | 'scan' | 'close'>
 
-export interface FlotillaNativeOptions {
+export interface FlotillaClientOptions {
   readonly url: string
   /** The number of separate clients over which lanes are spread. */
   readonly clients: number
   /** Makes a client; undefined is Flotilla's own `connect`. */
-  readonly connect?: (url: string) => Promise<NativeClient>
+  readonly connect?: (url: string) => Promise<LoadClient>
 }
 
-export class FlotillaNativeTarget implements Target {
-  readonly name = 'flotilla-native'
-  readonly #options: FlotillaNativeOptions
-  #clients: NativeClient[] = []
+export class FlotillaClientTarget implements Target {
+  readonly name: string
+  readonly #options: FlotillaClientOptions
+  #clients: LoadClient[] = []
 
-  constructor(options: FlotillaNativeOptions) {
+  constructor(options: FlotillaClientOptions) {
+    this.name = /^https?:/.test(options.url) ? 'flotilla-client' : 'flotilla-native'
     this.#options = options
   }
 
@@ -29,7 +28,7 @@ export class FlotillaNativeTarget implements Target {
     const connect = this.#options.connect ?? (await loadConnect())
     for (let i = 0; i < this.#options.clients; i++) this.#clients.push(await connect(this.#options.url))
     return Array.from({ length: lanes }, (_, index) => {
-      return new PromiseLane(index, storeOf(this.#clients[index % this.#clients.length] as NativeClient), observer)
+      return new PromiseLane(index, storeOf(this.#clients[index % this.#clients.length] as LoadClient), observer)
     })
   }
 
@@ -40,15 +39,22 @@ export class FlotillaNativeTarget implements Target {
 }
 
 /** Imported lazily, so that an HTTP benchmark does not load the server. */
-async function loadConnect(): Promise<(url: string) => Promise<NativeClient>> {
+async function loadConnect(): Promise<(url: string) => Promise<LoadClient>> {
   const { connect } = await import('../../src/index.ts')
   return connect
 }
 
-function storeOf(client: NativeClient): PromisedStore<Uint8Array | undefined> {
+function storeOf(client: LoadClient): PromisedStore<Uint8Array | undefined> {
+  const decoder = new TextDecoder()
   return {
     put: (key, value) => client.put(key, value),
     get: (key) => client.get(key),
+    async scan(start, end, limit) {
+      const entries: Entry[] = []
+      for await (const { key, value } of client.scan({ start, end, limit }))
+        entries.push({ key: decoder.decode(key), value })
+      return entries
+    },
     valueOf: (found) => found,
     failureOf: (error) => ({ code: codeOf(error), outcome: outcomeOf(error) }),
   }
