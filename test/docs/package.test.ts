@@ -43,10 +43,13 @@ import {
 } from 'flotilla'
 import { defineMachine, startStore } from 'flotilla'
 import { connect as connectOverHttp } from 'flotilla/client'
+import DefaultAdapter, { KeyvFlotilla } from 'flotilla/keyv'
+import defaultDriver, { flotillaDriver } from 'flotilla/unstorage'
 import { type CampaignOptions, Counter, campaign, type Item, leaderOf, Queue, Semaphore, type SemaphoreOptions } from 'flotilla/recipes'
 import { EMPTY_MAP, locate, planRound, type ShardMap } from 'flotilla/shard-map'
 import { checkHistory, FAULT_FAMILIES, type SimulationFailure, type SimulationOptions, type SimulationResult, simulate, TICK_MS, TICKS_DEFAULT } from 'flotilla/testing'
 
+export const adapters = (client: Client) => [new DefaultAdapter(client), new KeyvFlotilla(client, { prefix: 'a/' }), defaultDriver({ client }), flotillaDriver({ client, ttl: 1 })]
 export type Offered = [
   BatchOperation, BatchResult, Bytes, CampaignOptions, ConnectOptions, CreateClusterOptions, CreateEventsOptions, CustomEvent, EntryOf, ErrorCode, EventBus, EventRecord, EventSubscription, Item,
   FileOutputOptions, Lock, LockOptions, LogLevel, OpenStoreOptions, Outcome, PutOptions, ReadOptions, RequestOptions, ScanOptions, SemaphoreOptions, ShardMap, SimulationOptions, SimulationFailure, TouchOptions, TracingOptions, WriteOptions,

@@ -59,6 +59,8 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   },
   /** The `abstract-level` adapter. No other component imports it. */
   level: { uses: ['bundling', 'base', 'protocol', 'server'], types: ['client'] },
+  keyv: { uses: ['base', 'client'] },
+  unstorage: { uses: ['base', 'client'] },
   /** Application helpers built on `Client`. No other component imports them. */
   recipes: { uses: ['base', 'protocol', 'client'] },
   /** The checkers need only `base`. The simulator is a composition root and also decodes state machine records. */

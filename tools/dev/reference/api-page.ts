@@ -13,12 +13,15 @@ export function apiPage(): string {
   const sections = Object.entries(exports).flatMap(([subpath, { default: built }]) => {
     if (built === undefined) return []
     const entry = path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts'))
-    const names = reExports(parse(entry, sources)).map(({ name }) => name)
+    const exported = reExports(parse(entry, sources))
+    const names = exported.map(({ name }) => name).filter((name) => name !== 'default')
     const items = names.sort().map((name) => describe(name, declarationsOf(entry, name, sources)))
     const repeated = names.filter((_, position) => described.has(items[position] ?? ''))
     const own = items.filter((item) => !described.has(item))
     for (const item of own) described.add(item)
     if (repeated.length > 0) own.unshift(`Also exports, as described above: \`${repeated.join('`, `')}\`.`)
+    const byDefault = exported.find(({ name }) => name === 'default')
+    if (byDefault !== undefined) own.unshift(`The default export is \`${byDefault.original}\`.`)
     return [`## \`${path.posix.join('flotilla', subpath)}\``, ...own]
   })
   const introduction =
