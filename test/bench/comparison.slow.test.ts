@@ -59,7 +59,9 @@ async function runFakes(
   return samples
 }
 
-async function compare(runInMs: number): Promise<{ samples: Sample[]; operations: Record<Access, number> }> {
+async function compare(
+  runInMs: number,
+): Promise<{ samples: Sample[]; operations: Record<Exclude<Access, 'client'>, number> }> {
   const clock = new VirtualClock()
   const targets = {
     http: new FakeTarget(clock, { serviceMs: 10 }),
@@ -71,7 +73,7 @@ async function compare(runInMs: number): Promise<{ samples: Sample[]; operations
     missing: () => undefined,
     version: async () => 'a fake',
     start: async () => ({
-      target: (access) => (access === 'http-leaders' ? undefined : targets[access]),
+      target: (access) => (access === 'http' || access === 'native' ? targets[access] : undefined),
       pids: [],
       metricsUrls: [],
       pause: () => {},
