@@ -11,6 +11,8 @@ export interface CancelSignal {
 }
 
 export class Cancellation implements CancelSignal {
+  /** The argument of the first `abort`. */
+  reason: string | undefined
   #aborted = false
   #listeners: (() => void)[] = []
 
@@ -27,8 +29,9 @@ export class Cancellation implements CancelSignal {
     if (index >= 0) removeAt(this.#listeners, index)
   }
 
-  abort(): void {
+  abort(reason?: string): void {
     if (this.#aborted) return
+    this.reason = reason
     this.#aborted = true
     const listeners = this.#listeners
     this.#listeners = []

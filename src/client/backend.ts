@@ -12,8 +12,6 @@ export interface CallContext {
   readonly traceparent: string | undefined
   readonly consistency: Consistency
   readonly idempotencyKey: string | undefined
-  /** True if the client generated the key, so the application cannot reuse it for a retry. */
-  readonly isKeyGenerated: boolean
 }
 
 export type Operation<Kind extends KvOperation['kind']> = Extract<KvOperation, { readonly kind: Kind }>

@@ -59,7 +59,8 @@ export class BaseClient implements Client {
     return await this.#backend.admin(request)
   })
   readonly #backend: Backend
-  readonly #locks: Locks | undefined
+  readonly #world: ClientWorld | undefined
+  #locks: Locks | undefined
   readonly #transactions: Transactions | undefined
   readonly #newKey: (() => string) | undefined
   #closing: Promise<void> | undefined
@@ -67,7 +68,7 @@ export class BaseClient implements Client {
   constructor(backend: Backend, { world, newKey }: BaseClientOptions) {
     this.#backend = backend
     this.#newKey = newKey
-    this.#locks = world && new Locks(this, world)
+    this.#world = world
     this.#transactions = world && new Transactions(this, world)
   }
 
@@ -163,7 +164,8 @@ export class BaseClient implements Client {
 
   async lock(key: Bytes, options: LockOptions): Promise<Lock> {
     this.#checkOpen()
-    return await present(this.#locks, 'the lock manager of this client').take(key, options)
+    this.#locks ??= new Locks(this, present(this.#world, 'the clock of this client'))
+    return await this.#locks.take(key, options)
   }
 
   execute<Command, Result>(
@@ -243,7 +245,6 @@ export class BaseClient implements Client {
       traceparent,
       consistency,
       idempotencyKey,
-      isKeyGenerated: idempotencyKey !== options.idempotencyKey,
     }
   }
 

@@ -17,3 +17,8 @@ export function entryOf(key: Key, { value, revision, expiresInSeconds }: Found):
   const entry = { key: ownBytes(latin1ToBytes(key)), value: ownBytes(value), revision }
   return expiresInSeconds === undefined ? entry : extended(entry, { expiresIn: expiresInSeconds })
 }
+
+/** Adds the age bound of a stale read. */
+export function withStaleness(entry: EntryOf, stalenessMs: number | string | undefined): EntryOf {
+  return stalenessMs === undefined ? entry : extended(entry, { stalenessMs: Math.ceil(Number(stalenessMs)) })
+}

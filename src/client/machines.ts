@@ -1,6 +1,7 @@
 /** Defines application state machines, and validates their commands. */
 import { LIMITS, utf8Encode } from '../base/index.ts'
 import { invalid } from './arguments.ts'
+import { stringify } from './json-values.ts'
 import { rejectUnknownFields } from './options.ts'
 import type { AnyMachine, Machine } from './types.ts'
 
@@ -45,22 +46,6 @@ export function checkInstanceKey(key: string): void {
   // URLs cannot express a path segment that consists of one or two dots.
   if (typeof key !== 'string' || /^\.{0,2}$/.test(key))
     throw invalid('INVALID_ARGUMENT', 'an instance key must be a non-empty string other than "." and ".."')
-}
-
-/** Like `JSON.stringify`, but throws INVALID_ARGUMENT for a value without a JSON form. */
-export function stringify(value: unknown, what: string): string {
-  let text: string | undefined
-  try {
-    text = JSON.stringify(value)
-  } catch (error) {
-    throw invalid('INVALID_ARGUMENT', `${what} must be a JSON value: ${String(error).split('\n')[0]}`)
-  }
-  const isLost = text === undefined || (typeof value === 'number' && !Number.isFinite(value))
-  if (!isLost) return text
-  throw invalid(
-    'INVALID_ARGUMENT',
-    `${what} must be a JSON value, but is ${typeof value === 'number' ? value : typeof value}`,
-  )
 }
 
 /** Serialises a command or a result, and enforces its size limit. */

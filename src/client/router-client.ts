@@ -17,7 +17,7 @@ import type {
 import type { SendAdmin } from './admin/index.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from './backend.ts'
 import { BaseClient } from './base-client.ts'
-import { entryOf, ownBytes } from './entries.ts'
+import { entryOf, ownBytes, withStaleness } from './entries.ts'
 import { type ClientTracing, tracedCall } from './request-trace.ts'
 import type { ClientWorld } from './transactions.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
@@ -60,8 +60,8 @@ class RouterBackend implements Backend {
   }
 
   async getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined> {
-    const { found } = await this.#read(key, call, true)
-    return found && entryOf(key, found)
+    const { found, stalenessMs } = await this.#read(key, call, true)
+    return found && withStaleness(entryOf(key, found), call.consistency === 'stale' ? stalenessMs : undefined)
   }
 
   async getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
@@ -158,7 +158,7 @@ class RouterBackend implements Backend {
 
   scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
     const { limits, consistency } = call
-    return pages(range, (page) =>
+    return pages(range, consistency === 'stale', (page) =>
       this.#traced('scan', call, (trace) =>
         this.#router.scan({ ...page, consistency, withLifetimes: true }, { ...limits, ...trace }),
       ),
@@ -170,7 +170,7 @@ class RouterBackend implements Backend {
     return {
       id: snapshot.id,
       getMany: async (keys, { limits }) => (await snapshot.getMany(keys, limits)).map(copyValue),
-      scan: (range, { limits }) => pages(range, (page) => snapshot.scan(page, limits)),
+      scan: (range, { limits }) => pages(range, false, (page) => snapshot.scan(page, limits)),
       close: () => snapshot.close(),
     }
   }
@@ -202,13 +202,14 @@ class RouterBackend implements Backend {
 
 async function* pages(
   range: ScanRange,
+  isStale: boolean,
   read: (page: Omit<ScanRequest, 'consistency'>) => Promise<ScanAnswer>,
 ): AsyncGenerator<EntryOf[]> {
   const { reverse, keysOnly = false } = range
   let { start, end, limit: left } = range
   while (left > 0) {
     const page = await read({ start, end, reverse, keysOnly, itemsMax: Math.min(left, LIMITS.scanPageItemsMax) })
-    yield page.items.map((item) => entryOf(item.key, item))
+    yield page.items.map((item) => withStaleness(entryOf(item.key, item), isStale ? page.stalenessMs : undefined))
     left -= page.items.length
     if (page.next === undefined) return
     if (reverse) end = page.next

@@ -4,7 +4,7 @@
  * with backoff.
  */
 import { type Clock, LIMITS, type Random } from '../base/index.ts'
-import { errorValue, FlotillaError } from '../protocol/error-api/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalid } from './arguments.ts'
 import type { LocksOptions } from './locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
@@ -83,13 +83,18 @@ export class Transactions {
     const leftMs = deadlineMs - this.#clock.nowMs()
     if (leftMs > 0) return Math.max(1, leftMs)
     const message = 'the transaction timed out; nothing was written'
-    throw new FlotillaError(
-      errorValue('TIMEOUT', message, { hint: 'increase the timeout, or make the transaction smaller' }),
-    )
+    throw new FlotillaError({
+      code: 'TIMEOUT',
+      message,
+      outcome: 'none',
+      retryable: true,
+      hint: 'increase the timeout, or make the transaction smaller',
+    })
   }
 }
 
 function conflictError(attempts: number): FlotillaError {
   const message = `the transaction conflicted with other writes in all ${attempts} attempts; nothing was written`
-  return new FlotillaError(errorValue('TRANSACTION_CONFLICT', message))
+  const hint = 'retry with backoff, or make the transaction smaller'
+  return new FlotillaError({ code: 'TRANSACTION_CONFLICT', message, outcome: 'none', retryable: true, hint })
 }

@@ -134,6 +134,8 @@ export interface EntryOf<Key = OwnedBytes, Value = OwnedBytes> {
   readonly revision: number
   /** The remaining TTL in whole seconds; the key does not expire sooner. Absent if it has no TTL. */
   readonly expiresIn?: number
+  /** For a stale `getEntry` or `scan`: an upper bound of the age of the data, in milliseconds. */
+  readonly stalenessMs?: number
 }
 
 export interface WatchOptions extends RequestOptions {

@@ -4,6 +4,7 @@ import { webTimers } from './http/transport/index.ts'
 import type { ClientWorld } from './transactions.ts'
 
 export function webWorld(): ClientWorld {
+  let name: string | undefined
   return {
     clock: {
       nowMs: webTimers.nowMs,
@@ -13,7 +14,11 @@ export function webWorld(): ClientWorld {
     },
     awaited: webTimers,
     random: { below: (bound) => (crypto.getRandomValues(new Uint32Array(1))[0] ?? 0) % bound },
-    name: randomName(),
+    // Lazy, because workerd forbids random values while modules are loading.
+    get name() {
+      name ??= randomName()
+      return name
+    },
   }
 }
 

@@ -1,3 +1,5 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
@@ -25,8 +27,10 @@ export interface Gateway {
   readonly inflight: number
   /** The certificates in use. */
   readonly tls: GatewayTls | undefined
-  /** Serves a request whose path is relative to the gateway's root. */
-  fetch(request: Request): Promise<Response>
+  /** Serves a request whose path is relative to the gateway's root. `bindings` are those of `@hono/node-server`. */
+  fetch(request: Request, bindings?: unknown): Promise<Response>
+  /** Like `fetch`, for a Node server. */
+  readonly handler: (incoming: IncomingMessage, outgoing: ServerResponse) => Promise<void>
   /** Applies to new requests. The header timeout keeps its initial value. */
   setLimits(limits: Partial<GatewayLimits>): void
   /** Applies to new requests. Open streams continue. */
@@ -65,6 +69,7 @@ class RunningGateway implements Gateway {
       router: options.router,
       storeId: options.storeId,
       clock: options.clock,
+      random: options.random,
       logger: options.logger,
       events: options.events ?? silentEvents,
       tracer: options.tracer ?? silentTracer,
@@ -79,11 +84,12 @@ class RunningGateway implements Gateway {
     this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
     const [services, set] = [this.#services, this.#set]
     const limiter = new LoadLimiter(options.clock, limits)
-    const routes = routeTable(options, set, limiter)
+    const routes = routeTable(options, set, limiter, (call) => direct.run(call))
     this.#authentication = new Authentication(services, options)
     const middleware = createMiddleware(services, limiter, this.#authentication, options.cors?.origins)
     this.#app = createApp(routes, middleware)
-    const hot = options.fastPath === false ? undefined : new HotRoutes(routes, middleware)
+    const direct: HotRoutes = new HotRoutes(routes, middleware)
+    const hot = options.fastPath === false ? undefined : direct
     this.#listener = options.listen && new Listener({ services, set, app: this.#app, hot, tls: options.tls })
   }
 
@@ -92,8 +98,12 @@ class RunningGateway implements Gateway {
     return this.host.includes(':') ? `[${this.host}]:${this.port}` : `${this.host}:${this.port}`
   }
 
-  async fetch(request: Request): Promise<Response> {
-    const carrier = new MountedCarrier(request)
+  readonly handler = getRequestListener((request, bindings) => this.fetch(request, bindings), {
+    overrideGlobalObjects: false,
+  })
+
+  async fetch(request: Request, bindings?: unknown): Promise<Response> {
+    const carrier = new MountedCarrier(request, bindings)
     const exchange = new Exchange(this.#services, this.#set, carrier)
     const { response } = carrier.builder
     if (!this.#draining) return await this.#app.fetch(request, { exchange, response })

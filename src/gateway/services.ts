@@ -1,7 +1,7 @@
 /**
  * What every exchange of one gateway shares.
  */
-import type { Clock, EventSink, Logger, Tracer } from '../base/index.ts'
+import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import type { GatewayLimits, GatewayMetrics } from './options.ts'
@@ -10,6 +10,7 @@ export interface Services {
   readonly router: Router
   readonly storeId: string
   readonly clock: Clock
+  readonly random: Random
   readonly logger: Logger
   readonly events: EventSink
   readonly tracer: Tracer

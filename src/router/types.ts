@@ -34,7 +34,7 @@ import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 export interface CallOptions {
   /** Milliseconds until the call fails with TIMEOUT; LIMITS.requestTimeoutMsDefault when absent. */
   readonly timeoutMs?: number
-  readonly signal?: CancelSignal
+  readonly signal?: CancelSignal | undefined
   /** The parent span, if the call is traced. */
   readonly trace?: TraceContext | undefined
   /** Observes the shard requests made for this call. */

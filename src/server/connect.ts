@@ -37,10 +37,12 @@ export interface ConnectOptions {
   readonly tls?: ConnectTls
   /**
    * Generates an idempotency key for each write, and retries unknown outcomes until the deadline. Stores keep a small
-   * deduplication record per write for some minutes.
+   * deduplication record per write for some minutes. Over HTTP in Bun and Deno, it defaults to true.
    */
   readonly exactlyOnce?: boolean
-  /** HTTP only. Limits concurrent requests; further calls queue. Defaults to 64. Watches do not count. */
+  /** HTTP only. Added to every request, for example for the authentication of a host application. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** HTTP only. Limits concurrent data requests, each with many calls. Watches and lease renewals do not count. */
   readonly maxConnections?: number
 }
 
@@ -116,6 +118,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
     ...NATS_OPTIONS,
     token: 'string',
     tls: 'object',
+    headers: 'object',
     exactlyOnce: 'boolean',
     maxConnections: 'number',
   })
@@ -137,7 +140,7 @@ async function connectOverHttp(text: string, options: ConnectOptions): Promise<C
   if (misplaced !== undefined)
     throw invalidOption(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
   const { tls } = options
-  return openHttpClient(urls, options, tls && new NodeWire(toHttpsTls(urls, tls)))
+  return openHttpClient(urls, options, new NodeWire(tls && toHttpsTls(urls, tls)))
 }
 
 function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
@@ -167,8 +170,8 @@ function readPem(name: string, file: string): string {
 }
 
 async function connectOverNats(url: string, options: ConnectOptions): Promise<Client> {
-  if (options.maxConnections !== undefined)
-    throw invalidOption('maxConnections applies only to http:// and https:// addresses')
+  for (const name of ['maxConnections', 'headers'] as const)
+    if (options[name] !== undefined) throw invalidOption(`${name} applies only to http:// and https:// addresses`)
   const servers = url.split(',').map((server) => server.trim())
   const { user, password, token, nkey, creds, clusterKey, tls } = options
   const broker = {

@@ -11,9 +11,11 @@ import { base64Decode, base64UrlDecode, percentDecode } from '../../src/gateway/
 import { Query } from '../../src/gateway/http/query.ts'
 import { parseRevisions, parseTimeoutMs, preferredType } from '../../src/gateway/http/request-headers.ts'
 import { parseTarget } from '../../src/gateway/http/target.ts'
+import { parseCalls } from '../../src/gateway/routes/calls/calls.ts'
 import { parseBatch } from '../../src/gateway/routes/kv/batch.ts'
 import { parseConditions } from '../../src/gateway/routes/kv/conditions.ts'
 import { parseTransaction } from '../../src/gateway/routes/kv/txn.ts'
+import { encodeResults, ResultReader } from '../../src/protocol/calls/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/snapshot/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
@@ -161,6 +163,19 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     decode: (bytes) => parseBatch(decodeDocument(bytes, 'json'), VALUE_BYTES_MAX).operations.length >= 0,
     seeds: [bytesOf(JSON.stringify(BATCH)), bytesOf('{"ops":[]}')],
     allows: isRefusal,
+  },
+  {
+    name: 'list of calls',
+    covers: ['src/gateway/routes/calls/calls.ts#parseCalls'],
+    decode: (bytes) => parseCalls(decodeDocument(bytes, 'msgpack')).calls.length > 0,
+    seeds: [encodeMsgpack({ calls: [['PUT', '/kv/a', 5000, { 'if-match': '*' }, bytesOf('v'), 1]], holdMs: 250 })],
+    allows: isRefusal,
+  },
+  {
+    name: 'results of calls',
+    covers: ['src/protocol/calls/results.ts#ResultReader'],
+    decode: (bytes) => new ResultReader().feed(bytes) !== undefined,
+    seeds: [encodeResults([{ position: 0, status: 200, revision: 7, headers: { a: 'b' }, body: bytesOf('v') }])],
   },
   {
     name: 'batch body in MessagePack',

@@ -109,6 +109,14 @@ export class Harness {
   }
 }
 
+/** Holds the named router calls until the returned function is called. */
+export function stall({ router }: Harness, ...calls: string[]): () => void {
+  let release = (): void => {}
+  const released = new Promise<void>((resolve) => (release = resolve))
+  router.before = (call) => (calls.includes(call) ? released : undefined)
+  return release
+}
+
 export function checkProblem(answer: Answer, status: number, code: string): Record<string, unknown> {
   assert.equal(answer.status, status, answer.text)
   assert.equal(answer.headers['content-type'], 'application/problem+json')

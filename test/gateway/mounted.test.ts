@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Hono } from 'hono'
+import { mount as mountInHono } from 'hono/mount'
 import type { GatewayOptions } from '../../src/gateway/index.ts'
 import { startHarness } from './harness.ts'
 
@@ -19,7 +20,10 @@ async function mount(t: TestContext, options: Partial<GatewayOptions> = {}) {
     await next()
     context.header('x-outer', 'seen')
   })
-  app.mount('/db', (request) => harness.gateway.fetch(request))
+  app.all(
+    '/db/*',
+    mountInHono((request) => harness.gateway.fetch(request)),
+  )
   return { app, gateway: harness.gateway, router: harness.router }
 }
 

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '../../src/client/index.ts'
 import { findProxy, type ProxyKind, startProxy } from '../support/reverse-proxy.ts'
-import { type Answer, startHarness } from './harness.ts'
+import { type Answer, stall, startHarness } from './harness.ts'
 
 const VALUE = 'worth to be compressed '.repeat(100)
 
@@ -85,4 +85,25 @@ async function startWeakener(t: TestContext, gatewayPort: number): Promise<strin
 test('the client needs no tags', async (t) => {
   const { gateway } = await startHarness(t)
   await checkClient(await startWeakener(t, gateway.port))
+})
+
+const WITH_NGINX = { skip: findProxy('nginx') === undefined && 'SKIPPED: nginx is not installed' }
+
+test('behind a buffering proxy, a read completes while others in its request are stalled', WITH_NGINX, async (t) => {
+  const h = await startHarness(t)
+  const client = new HttpClient(
+    await startProxy(t, 'nginx', h.gateway.port, ['proxy_ignore_headers X-Accel-Buffering;']),
+  )
+  await client.put('k', 'v')
+  const release = stall(h, 'scan')
+  const stalled = client.text().scan({ timeout: 60_000 }).next()
+  assert.equal(await client.text().get('k'), 'v')
+  release()
+  assert.equal((await stalled).value?.value, 'v')
+})
+
+test('the largest value passes the default body limit of nginx', WITH_NGINX, async (t) => {
+  const client = new HttpClient(await startProxy(t, 'nginx', (await startHarness(t)).gateway.port))
+  await client.put('k', new Uint8Array(2 ** 20))
+  assert.equal((await client.get('k'))?.length, 2 ** 20)
 })

@@ -85,12 +85,12 @@ test('a malformed transaction is rejected as a whole', async (t) => {
   const condition = { key: 'a', exists: true }
   for (const [document, says] of [
     [{}, /^then .* a list/],
-    [{ then: [put], iff: [condition] }, /^the transaction has an unknown field$/],
+    [{ then: [put], iff: [condition] }, /^the transaction has an unknown field: "iff"$/],
     [{ then: [put], if: condition }, /^if .* a list/],
     [{ then: [put], if: [{ key: 'a' }] }, /if\[0\] must have one of/],
     [
       { then: [put], if: [{ key: 'a', exists: true, revision: 1 }] },
-      /^if\[0\] .* not allowed in a condition on revision$/,
+      /^if\[0\] .* not allowed in a condition on revision: "exists"$/,
     ],
     [{ then: [put], if: [{ key: 'a', revision: -1 }] }, /revision/],
     [{ then: [put], if: [condition, { key: '', exists: true }] }, /if\[1\]\.key/],

@@ -53,7 +53,8 @@ test('the client is under 100 KB, and neither it nor the recipes import server c
   const { text } = await bundle("import * as client from 'flotilla/client'; globalThis.client = client")
   t.diagnostic(`${Buffer.byteLength(text)} bytes`)
   assert(text.length > 10_000 && Buffer.byteLength(text) < 100_000, `${text.length} bytes`)
-  const allowed = /<stdin>|eventsource-parser|dist\/src\/(base|client|http|recipes|protocol\/[\w-]*error)/
+  const allowed =
+    /<stdin>|eventsource-parser|@msgpack|dist\/src\/(base|client|http|recipes|protocol\/(calls|[\w-]*error))/
   assert.deepEqual(
     (await bundle(PROGRAM)).inputs.filter((input) => !allowed.test(input)),
     [],

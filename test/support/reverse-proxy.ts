@@ -21,15 +21,25 @@ export function findProxy(kind: ProxyKind): string | undefined {
   return directories.map((directory) => join(directory, kind)).find(isExecutable)
 }
 
-/** Resolves with the proxy's URL once it listens. */
-export async function startProxy(t: TestContext, kind: ProxyKind, gatewayPort: number): Promise<string> {
+/** Resolves with the proxy's URL once it listens. `directives` are for nginx. */
+export async function startProxy(
+  t: TestContext,
+  kind: ProxyKind,
+  gatewayPort: number,
+  directives: readonly string[] = [],
+): Promise<string> {
   const program = findProxy(kind)
   if (program === undefined) throw new Error(`${kind} is not installed`)
   const directory = mkdtempSync(join(tmpdir(), `flotilla-${kind}-`))
   const port = await freePort()
   const file = join(directory, 'proxy.conf')
   const isNginx = kind === 'nginx'
-  writeFileSync(file, (isNginx ? nginxLines : apacheLines)(directory, port, gatewayPort).join('\n'))
+  writeFileSync(
+    file,
+    (isNginx ? nginxLines(directory, port, gatewayPort, directives) : apacheLines(directory, port, gatewayPort)).join(
+      '\n',
+    ),
+  )
   const words = isNginx ? ['-c', file, '-e', join(directory, 'error.log')] : ['-f', file, '-DFOREGROUND']
   const child = spawn(program, words, { stdio: 'ignore' })
   t.after(() => end(child).then(() => rmSync(directory, { recursive: true, force: true })))
@@ -40,14 +50,17 @@ export async function startProxy(t: TestContext, kind: ProxyKind, gatewayPort: n
   return `http://127.0.0.1:${port}`
 }
 
-function nginxLines(directory: string, port: number, gatewayPort: number): string[] {
+function nginxLines(directory: string, port: number, gatewayPort: number, directives: readonly string[]): string[] {
   const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   return [
     `daemon off; master_process off; pid ${directory}/pid; events {}`,
     'http {',
     `access_log off; ${folders.map((name) => `${name}_temp_path ${directory}/${name};`).join(' ')}`,
     'gzip on; gzip_types *; gzip_min_length 1; gzip_proxied any;',
-    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${gatewayPort}; } }`,
+    // Two upstreams make nginx repeat failed requests.
+    `upstream gateways { ${`server 127.0.0.1:${gatewayPort} max_fails=0; `.repeat(2)}}`,
+    ...directives,
+    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; } }`,
     '}',
   ]
 }

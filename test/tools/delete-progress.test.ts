@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { acceptRequest } from '../support/scripted-gateway.ts'
 import { run } from './run.ts'
 
 const SHARDS = [
@@ -15,7 +17,8 @@ const SHARDS = [
 /** Returns the progress lines for a gateway that deletes 2,000 keys in each of three requests of two seconds. */
 async function progressOf(t: TestContext, range: string, status: number, listing: object): Promise<string[]> {
   let pages = 0
-  const server = createServer(({ method }, response) => {
+  const server = createServer(async (request, response) => {
+    const { method } = acceptRequest(request, await buffer(request), response)
     const isDelete = method === 'DELETE'
     response.writeHead(isDelete ? 200 : status, { 'Content-Type': 'application/json' })
     response.end(JSON.stringify(isDelete ? { deleted: 2_000, next: ++pages < 3 ? 'more' : null } : listing))

@@ -2,6 +2,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ShardDocument, StoreDocument } from '../../src/gateway/documents/index.ts'
+import { acceptRequest } from '../support/scripted-gateway.ts'
 
 interface Record {
   readonly value: Buffer
@@ -137,8 +138,7 @@ class Fake implements FakeGateway {
     const chunks: Buffer[] = []
     request.on('data', (chunk: Buffer) => chunks.push(chunk))
     request.on('end', () => {
-      const { method = '', url = '', headers } = request
-      const asked = { method, url, headers, body: Buffer.concat(chunks) }
+      const asked = acceptRequest(request, Buffer.concat(chunks), response)
       this.asked.push(asked)
       if (this.misbehaviour?.(asked, response) === true) return
       this.#answer(asked, response)

@@ -38,13 +38,18 @@ async function startProxy(t: TestContext, { url }: { readonly url: string }, int
     targets.push(target)
     const action = await intercept(target, body)
     if (action === 'deny')
-      return response.writeHead(403, { 'Content-Type': 'application/problem+json' }).end('{"code":"PERMISSION_DENIED"}')
+      return response
+        .writeHead(403, { 'Content-Type': 'application/problem+json' })
+        .end('{"code":"PERMISSION_DENIED","outcome":"none"}')
     const content =
       body.length === 0 ? {} : { body, headers: { 'Content-Type': request.headers['content-type'] ?? '' } }
     const upstream = await fetch(url + target, { method, ...content })
     const bytes = Buffer.from(await upstream.arrayBuffer())
     if (action === 'corrupt') bytes.fill(7, bytes.length - 4)
-    response.writeHead(upstream.status, { 'Content-Type': upstream.headers.get('content-type') ?? '' })
+    response.writeHead(upstream.status, {
+      'Content-Type': upstream.headers.get('content-type') ?? '',
+      'Request-Id': 'relayed',
+    })
     return response.end(target === '/admin/shards' ? String(bytes).replace(/"bytes": ?\w+/g, '"bytes":1e8') : bytes)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -1,5 +1,6 @@
 /** Adapts the shared HTTP transport to the CLI: failures become a `CliError` with an exit code and a next step. */
 import type { Clock } from '../../src/base/index.ts'
+import { CallSender } from '../../src/client/http/calls/index.ts'
 import { type ClientTls, NodeWire } from '../../src/client/http/node/index.ts'
 import {
   type FailedAttempt,
@@ -9,6 +10,7 @@ import {
   type ServerEvent,
   StreamRejectedError,
 } from '../../src/client/http/transport/index.ts'
+import { responseError as sdkError } from '../../src/client/index.ts'
 import { CliError, EXIT, errorOfProblem, outcomeCommand, type Problem, unknownOutcome } from './cli-error.ts'
 
 export interface ClientRequest {
@@ -43,11 +45,13 @@ export interface HttpClientOptions {
 export class HttpClient {
   readonly #options: HttpClientOptions
   readonly #transport: HttpTransport
+  readonly #calls: CallSender
 
   constructor(options: HttpClientOptions) {
     const { endpoints, token, clock, tls } = options
     this.#options = options
     this.#transport = new HttpTransport({ endpoints, token, timers: clock, wire: new NodeWire(tls), maxConnections: 1 })
+    this.#calls = new CallSender(this.#transport, clock)
   }
 
   /** Resolves with a 2xx response, and rejects with `CliError` otherwise. */
@@ -57,12 +61,17 @@ export class HttpClient {
     const isWrite = request.method !== 'GET' && request.isHarmless !== true && !path.endsWith('?dry_run=true')
     // Administrative requests, such as a recovery, may run for long on a gateway that is not ready.
     const abandonIf = path.startsWith('/admin/') ? [] : (['not-ready'] as const)
-    const response = await this.#transport
-      .send({ ...request, isWrite, timeoutMs, abandonIf })
+    const headers = Object.fromEntries(
+      Object.entries(request.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]),
+    )
+    // Proxies repeat PUT and DELETE after a lost response, so these writes are sent as calls.
+    const isCall = isWrite && request.method !== 'POST' && path.startsWith('/kv')
+    const response = await (isCall ? this.#calls : this.#transport)
+      .send({ ...request, headers, isWrite, timeoutMs, abandonIf })
       .catch((error: unknown) => {
         throw error instanceof NoResponseError ? transportError(error, path) : error
       })
-    if (!response.ok) throw responseError(response, path, isWrite)
+    if (!response.ok || !response.isVerified) throw responseError(response, path, isWrite)
     return answerOf(response)
   }
 
@@ -86,29 +95,18 @@ function answerOf({ status, headers, body }: HttpResponse): Answer {
 }
 
 function responseError(response: HttpResponse, path: string, isWrite: boolean): CliError {
-  const { endpoint, status } = response
-  const problem = parseProblem(answerOf(response))
-  if (problem !== undefined) return errorOfProblem(problem, status, path)
-  const message = `${endpoint} responded with status ${status} and may not be a Flotilla gateway`
-  // A proxy may have forwarded the write before it failed.
-  if (isWrite && status >= 500)
-    return new CliError(EXIT.unknownOutcome, 'UNAVAILABLE', message + unknownOutcome(path), [outcomeCommand(path)])
-  return new CliError(EXIT.failed, 'UNAVAILABLE', message, ['flotilla status -e http://HOST:PORT'])
-}
-
-function parseProblem({ headers, body }: Answer): Problem | undefined {
-  if (!(headers['content-type'] ?? '').startsWith('application/problem+json')) return undefined
-  try {
-    const parsed = JSON.parse(body.toString('utf8')) as Partial<Problem> & { readonly title?: string }
-    if (typeof parsed.code !== 'string') return undefined
-    const detail = parsed.detail ?? parsed.title ?? 'the gateway gave no reason'
-    const { code, outcome = 'none', reason, applicationCode, details } = parsed
-    const problem = { code, detail, outcome, reason, applicationCode, details }
-    return parsed.hint === undefined ? problem : { ...problem, hint: parsed.hint }
-  } catch {
-    // A malformed problem document does not come from a gateway.
-    return undefined
-  }
+  const { problem, status } = response
+  if (problem !== undefined)
+    return errorOfProblem(
+      { detail: problem.title ?? 'the gateway gave no reason', ...problem } as Problem,
+      status,
+      path,
+    )
+  const { code, message } = sdkError(response, isWrite)
+  // A proxy may have forwarded the write before it failed, or have replaced the response.
+  if (isWrite && (status >= 500 || response.ok))
+    return new CliError(EXIT.unknownOutcome, code, message + unknownOutcome(path), [outcomeCommand(path)])
+  return new CliError(EXIT.failed, code, message, ['flotilla status -e http://HOST:PORT'])
 }
 
 function transportError({ code, outcome, attempts, message }: NoResponseError, path: string): CliError {

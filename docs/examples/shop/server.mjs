@@ -2,6 +2,7 @@
 import { serve } from '@hono/node-server'
 import { FlotillaError, startStore } from 'flotilla'
 import { Hono } from 'hono'
+import { mount } from 'hono/mount'
 import { inventory } from './inventory.mjs'
 
 const [id, port] = process.argv.slice(2)
@@ -37,7 +38,7 @@ app.put('/items/:item/orders/:order', async (c) => {
   return c.json(await store.execute(inventory, keyOf(c), command, { idempotencyKey: order }))
 })
 
-app.mount('/db', store.fetch)
+app.all('/db/*', mount(store.fetch))
 
 app.onError((error, c) => {
   if (!(error instanceof FlotillaError)) throw error

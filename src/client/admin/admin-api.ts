@@ -1,6 +1,6 @@
 /** Implements `Admin` with requests to a gateway's admin routes. The gateway may be remote or in this process. */
 
-import { errorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalid, toKey } from '../arguments.ts'
 import type { RequestOptions } from '../basic-types.ts'
 import { sleep, webTimers } from '../http/transport/index.ts'
@@ -123,23 +123,31 @@ export class AdminApi implements Admin {
     const { id } = started
     if (id === null || dryRun === true || wait === 0) return started
     const untilMs = webTimers.nowMs() + wait
-    const details = { outcome: 'unknown', hint: `see admin.operator('${id}')` } as const
+    const details = { outcome: 'unknown', retryable: false, hint: `see admin.operator('${id}')` } as const
     let operator = started
     for (let pauseMs = POLL_MS_MIN; operator.state === 'running'; pauseMs = Math.min(POLL_MS_MAX, 2 * pauseMs)) {
       const leftMs = untilMs - webTimers.nowMs()
       if (leftMs <= 0)
-        throw new FlotillaError(errorValue('TIMEOUT', `operator ${id} is still running after ${wait} ms`, details))
+        throw new FlotillaError({
+          code: 'TIMEOUT',
+          message: `operator ${id} is still running after ${wait} ms`,
+          ...details,
+        })
       await sleep(webTimers, Math.min(pauseMs, leftMs), options.signal)
       operator = await this.operator(id, request).catch((error: unknown) => {
         if (!(error instanceof FlotillaError)) throw error
         // The operator survives an election of the placement driver.
         if (error.retryable && error.code !== 'ABORTED') return operator
-        throw new FlotillaError(errorValue(error.code, `operator ${id} has started, but ${error.message}`, details))
+        throw new FlotillaError({
+          code: error.code,
+          message: `operator ${id} has started, but ${error.message}`,
+          ...details,
+        })
       })
     }
     if (operator.state === 'finished') return operator
     const message = `operator ${id} ended as ${operator.state}${operator.error === null ? '' : `: ${operator.error}`}`
-    throw new FlotillaError(errorValue('ABORTED', message, details))
+    throw new FlotillaError({ code: 'ABORTED', message, ...details })
   }
 }
 

@@ -7,6 +7,9 @@ import type { HttpConnectOptions } from './connect-options.ts'
 import { HttpClient } from './http-client.ts'
 import type { HttpWire } from './transport/index.ts'
 
+const RESERVED_HEADER =
+  /^((content|flotilla|if)-.*|accept(-encoding)?|connection|expect|host|idempotency-key|keep-alive|transfer-encoding|upgrade)$/i
+
 /** Validates a comma-separated list of gateway URLs. */
 export function toGatewayUrls(text: string): string[] {
   const urls = [
@@ -31,9 +34,32 @@ export function toGatewayUrls(text: string): string[] {
 }
 
 export function openHttpClient(urls: readonly string[], options: HttpConnectOptions, wire?: HttpWire): Client {
-  const { token, exactlyOnce, maxConnections } = options
+  const { token, maxConnections } = options
+  const mayRepeat = wire?.repeatsRequests ?? true
+  const { exactlyOnce = mayRepeat } = options
   if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
     throw invalidOption(`maxConnections must be a positive integer, but is ${maxConnections}`)
-  const newKey = exactlyOnce === true ? randomName : undefined
-  return new HttpClient(urls, { token, wire, maxConnections, world: webWorld(), newKey })
+  return new HttpClient(urls, {
+    token,
+    headers: toHeaders(options),
+    wire,
+    maxConnections,
+    world: webWorld(),
+    newKey: exactlyOnce ? randomName : undefined,
+    identifiesAttempts: exactlyOnce && mayRepeat,
+  })
+}
+
+function toHeaders({ headers, token }: HttpConnectOptions): Record<string, string> | undefined {
+  if (headers === undefined) return undefined
+  const entries = Symbol.iterator in headers ? [...(headers as Iterable<[string, string]>)] : Object.entries(headers)
+  for (const [name, value] of entries) {
+    // The message omits the value, which may be a secret.
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name) || typeof value !== 'string' || !/^[\t -~]*$/.test(value))
+      throw invalidOption('headers must map header names to strings of printable ASCII characters')
+    if (RESERVED_HEADER.test(name)) throw invalidOption(`headers must not include ${name}, which the client controls`)
+    if (token !== undefined && name.toLowerCase() === 'authorization')
+      throw invalidOption('token and an Authorization header must not be combined')
+  }
+  return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]))
 }

@@ -10,8 +10,10 @@ import type { AdminRequest } from '../admin/index.ts'
 import { invalid } from '../arguments.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from '../backend.ts'
 import { BaseClient, type BaseClientOptions } from '../base-client.ts'
+import { withStaleness } from '../entries.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from '../types.ts'
-import { type Coalescable, Coalescer, type Success } from './coalescer.ts'
+import { randomName } from '../web-world.ts'
+import { type CallRequest, CallSender } from './calls/index.ts'
 import {
   base64,
   fromJsonItem,
@@ -21,10 +23,19 @@ import {
   toJsonOperation,
   toJsonTxn,
 } from './documents.ts'
-import { type Reply, responseError, sendIdempotent, sendOnce } from './requests.ts'
+import { keyPath, percent, rangeQuery } from './paths.ts'
+import {
+  afterPossibleRepeat,
+  type Channel,
+  isSuccess,
+  type Reply,
+  responseError,
+  sendIdempotent,
+  sendOnce,
+  toFailure,
+} from './requests.ts'
 import {
   fetchWire,
-  type HttpRequest,
   type HttpResponse,
   HttpTransport,
   type HttpWire,
@@ -40,11 +51,14 @@ export interface HttpClientOptions extends BaseClientOptions {
   /** Defaults to the global `fetch`. */
   readonly wire?: HttpWire | undefined
   readonly maxConnections?: number | undefined
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  /** Gives an attempt id to each transaction that cannot take an idempotency key. */
+  readonly identifiesAttempts?: boolean
 }
 
-const CONNECTIONS_DEFAULT = 64
+type Request = Pick<CallRequest, 'isRenewal' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'>
 
-type Request = Pick<HttpRequest, 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'>
+type Success = Extract<BatchResult, { readonly ok: true }>
 
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
@@ -55,40 +69,35 @@ export class HttpClient extends BaseClient {
 
 class HttpBackend implements Backend {
   readonly #transport: HttpTransport
-  readonly #coalescer: Coalescer
-  readonly #endpointCount: number
+  readonly #batched: Channel
+  /** For the routes that `POST /calls` does not serve. */
+  readonly #direct: Channel
+  readonly #identifiesAttempts: boolean
 
-  constructor(
-    endpoints: readonly string[],
-    { token, wire = fetchWire(), maxConnections = CONNECTIONS_DEFAULT }: HttpClientOptions,
-  ) {
-    this.#transport = new HttpTransport({ endpoints, wire, token, maxConnections, timers: webTimers })
-    this.#endpointCount = endpoints.length
-    // The other half of the pool stays free, so that a burst of puts cannot delay a lock renewal.
-    this.#coalescer = new Coalescer(Math.ceil(maxConnections / 2), {
-      one: (operation, call) => this.#sendOne(operation, call),
-      many: (operations, call) => this.batch(operations, false, call),
-    })
+  constructor(endpoints: readonly string[], options: HttpClientOptions) {
+    const { token, headers, wire = fetchWire(), maxConnections } = options
+    const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, timers: webTimers })
+    const sender = new CallSender(transport, webTimers)
+    this.#transport = transport
+    this.#batched = { transport, send: (request) => sender.send(request) }
+    this.#direct = { transport, send: (request) => transport.send({ ...request, abandonIf: ['not-ready'] }) }
+    this.#identifiesAttempts = options.identifiesAttempts === true
   }
 
   async get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {
-    return (await this.#coalescer.run({ kind: 'get', key }, call)).value
+    return (await this.#read(key, call))?.body as OwnedBytes | undefined
   }
 
   async getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined> {
-    try {
-      const path = `${keyPath(key)}?consistency=${call.consistency}`
-      const { response } = await this.#send({ method: 'GET', path, isWrite: false }, call)
-      const entry = {
-        key: new Uint8Array(latin1ToBytes(key)),
-        value: response.body as OwnedBytes,
-        revision: revisionOf(response, false),
-      }
-      const expiresIn = response.headers['flotilla-expires-in']
-      return expiresIn === undefined ? entry : extended(entry, { expiresIn: Number(expiresIn) })
-    } catch (error) {
-      if (error instanceof FlotillaError && error.code === 'KEY_NOT_FOUND') return undefined
-      throw error
+    const response = await this.#read(key, call)
+    if (response === undefined) return undefined
+    const { 'flotilla-expires-in': expiresIn, 'flotilla-staleness-ms': stalenessMs } = response.headers
+    return {
+      key: new Uint8Array(latin1ToBytes(key)),
+      value: response.body as OwnedBytes,
+      revision: revisionOf(response, false),
+      ...(expiresIn === undefined ? {} : { expiresIn: Number(expiresIn) }),
+      ...(stalenessMs === undefined ? {} : { stalenessMs: Number(stalenessMs) }),
     }
   }
 
@@ -106,19 +115,28 @@ class HttpBackend implements Backend {
   }
 
   async put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }> {
-    return { revision: present((await this.#coalescer.run(operation, call)).revision, 'the revision of a put') }
+    if (operation.keepTtl === true)
+      return { revision: present((await this.#single(operation, call)).revision, 'the revision of a put') }
+    const { key, value, condition, ttlSeconds } = operation
+    const path = ttlSeconds === undefined ? keyPath(key) : `${keyPath(key)}?ttl=${ttlSeconds}`
+    const request = { method: 'PUT', path, headers: conditionHeaders(condition), body: value, isWrite: true }
+    return { revision: revisionOf((await this.#send(request, call)).response, true) }
   }
 
   async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
-    return present((await this.#coalescer.run(operation, call)).number, 'the result of an increment')
+    return present((await this.#single(operation, call)).number, 'the result of an increment')
   }
 
   async touch(operation: Operation<'touch'>, call: CallContext): Promise<boolean> {
-    return (await this.batch([operation], false, call)).every((result) => unwrap(result).found)
+    return (await this.#single(operation, call)).found === true
   }
 
-  async delete(operation: Operation<'delete'>, call: CallContext): Promise<boolean> {
-    return (await this.#coalescer.run(operation, call)).deleted === 1
+  async delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
+    const request = { method: 'DELETE', path: keyPath(key), headers: conditionHeaders(condition), isWrite: true }
+    const { response } = await this.#send(request, call)
+    const deleted = response.headers['flotilla-deleted']
+    if (deleted === undefined) throw responseError(response, true)
+    return deleted === '1'
   }
 
   async count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
@@ -154,17 +172,25 @@ class HttpBackend implements Backend {
   ): Promise<BatchResult[]> {
     const isWrite = operations.some(({ kind }) => kind !== 'get')
     const request = post('/batch', { ops: operations.map(toJsonOperation), atomic, snapshot }, isWrite)
-    const { response, lost } = await this.#send({ ...request, classify: classifyBatch }, call)
+    const [first] = operations
+    const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
+    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     if (results.length !== operations.length) throw responseError(response, isWrite)
-    return results.map((result) =>
-      result.ok || lost === undefined ? fromJsonResult(result) : { ok: false, error: lost },
-    )
+    const mayBeRepeat = isWrite && this.#transport.wire.repeatsRequests
+    return results.map((json) => {
+      const result = fromJsonResult(json)
+      if (result.ok) return result
+      const error = mayBeRepeat ? afterPossibleRepeat(result.error, Object(json.error).status) : result.error
+      return { ok: false, error: lost ?? error }
+    })
   }
 
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
     const isWrite = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
-    const headers = revisions === false ? { 'flotilla-revisions': 'false' } : {}
+    const headers: Record<string, string> = revisions === false ? { 'flotilla-revisions': 'false' } : {}
+    if (isWrite && this.#identifiesAttempts && call.idempotencyKey === undefined)
+      headers['flotilla-attempt-id'] = randomName()
     const { response, lost } = await this.#send(post('/txn', toJsonTxn(request), isWrite, headers), call)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     const succeeded = response.json?.succeeded === true
@@ -188,7 +214,7 @@ class HttpBackend implements Backend {
   async admin({ method, path, body, isWrite, limits }: AdminRequest): Promise<unknown> {
     const request = body === undefined ? { method, path, isWrite } : post(path, body, isWrite)
     const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-    const { response } = await sendOnce(this.#transport, { ...request, timeoutMs, signal })
+    const { response } = await sendOnce(this.#direct, { ...request, timeoutMs, signal })
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json
   }
@@ -209,7 +235,7 @@ class HttpBackend implements Backend {
       const path = `/kv?limit=${Math.min(left, LIMITS.scanPageItemsMax)}&${query}${cursor}`
       const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call)
       const items = listOf<JsonItem>(response, 'items', false)
-      yield items.map(fromJsonItem)
+      yield items.map((item) => withStaleness(fromJsonItem(item), response.headers['flotilla-staleness-ms']))
       left -= items.length
       const next = response.json?.next
       if (typeof next !== 'string') return
@@ -224,7 +250,7 @@ class HttpBackend implements Backend {
       keyEncoding: 'base64',
     }
     // A redundant snapshot expires by itself, so the request can be hedged like a read.
-    const { response } = await this.#send(post('/snapshots', bounds, false), call)
+    const { response } = await this.#send(post('/snapshots', bounds, false), call, this.#direct)
     const id = response.json?.id
     if (typeof id !== 'string') throw responseError(response, false)
     return {
@@ -234,7 +260,11 @@ class HttpBackend implements Backend {
       close: async () => {
         // After the client is closed, the snapshot is left to expire.
         if (this.#transport.closed.aborted) return
-        await this.#send({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: true }, { ...call, limits: {} })
+        await this.#send(
+          { method: 'DELETE', path: `/snapshots/${id}`, isWrite: true },
+          { ...call, limits: {} },
+          this.#direct,
+        )
       },
     }
   }
@@ -243,7 +273,13 @@ class HttpBackend implements Backend {
     const [{ start, end, from, initial, previous }, { limits }] = begin()
     const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
     const path = `/watch?${rangeQuery(start, end)}${initial ? '&initial=true' : ''}${previous ? '&previous=true' : ''}`
-    yield* watchOverHttp(this.#transport, { path, from, timeoutMs, signal, startAttempts: this.#endpointCount })
+    yield* watchOverHttp(this.#transport, {
+      path,
+      from,
+      timeoutMs,
+      signal,
+      startAttempts: this.#transport.endpointCount,
+    })
   }
 
   async close(): Promise<void> {
@@ -268,33 +304,33 @@ class HttpBackend implements Backend {
     }
   }
 
-  async #sendOne(operation: Coalescable, call: CallContext): Promise<Success> {
-    if (operation.kind === 'get') return { ok: true, ...(await this.getEntry(operation.key, call)) }
-    if (operation.kind === 'increment' || (operation.kind === 'put' && operation.keepTtl === true))
-      return unwrap(present((await this.batch([operation], false, call))[0], 'a result'))
-    const path = keyPath(operation.key)
-    const headers = conditionHeaders(operation.condition)
-    if (operation.kind === 'delete') {
-      const { response } = await this.#send({ method: 'DELETE', path, headers, isWrite: true }, call)
-      return { ok: true, deleted: response.headers['flotilla-deleted'] === '1' ? 1 : 0 }
-    }
-    const ttl = operation.ttlSeconds === undefined ? '' : `?ttl=${operation.ttlSeconds}`
-    const { response } = await this.#send(
-      { method: 'PUT', path: path + ttl, headers, body: operation.value, isWrite: true },
-      call,
-    )
-    return { ok: true, revision: revisionOf(response, true) }
+  async #single(operation: KvOperation, call: CallContext): Promise<Success> {
+    return unwrap(present((await this.batch([operation], false, call))[0], 'a result'))
   }
 
-  #send(request: Request, { limits, traceparent, idempotencyKey }: CallContext): Promise<Reply> {
-    const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-    const headers = { ...request.headers }
-    // A malformed traceparent is dropped, because it may not be a valid header value.
-    if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers.traceparent = traceparent
-    if (idempotencyKey !== undefined) headers['idempotency-key'] = idempotencyKey
-    const send = idempotencyKey === undefined ? sendOnce : sendIdempotent
-    return send(this.#transport, { ...request, headers, timeoutMs, signal })
+  /** A missing key is common, so it must not cost an exception. */
+  async #read(key: Key, call: CallContext): Promise<HttpResponse | undefined> {
+    const path = call.consistency === 'stale' ? `${keyPath(key)}?consistency=stale` : keyPath(key)
+    const result = await this.#batched.send(withContext({ method: 'GET', path, isWrite: false }, call)).catch(toFailure)
+    if (result instanceof FlotillaError) throw result
+    if (result.problem?.code === 'KEY_NOT_FOUND') return undefined
+    if (isSuccess(result) && (result.headers['flotilla-revision'] ?? result.headers.etag) !== undefined) return result
+    throw responseError(result, false)
   }
+
+  #send(request: Request, call: CallContext, channel = this.#batched): Promise<Reply> {
+    return (call.idempotencyKey === undefined ? sendOnce : sendIdempotent)(channel, withContext(request, call))
+  }
+}
+
+function withContext(request: Request, { limits, traceparent, idempotencyKey }: CallContext): CallRequest {
+  const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
+  const { method, path, body, isWrite, classify, isRenewal } = request
+  let { headers } = request
+  // A malformed traceparent is dropped, because it may not be a valid header value.
+  if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
+  if (idempotencyKey !== undefined) headers = { 'idempotency-key': idempotencyKey, ...headers }
+  return { method, path, headers, body, isWrite, classify, isRenewal, timeoutMs, signal }
 }
 
 function post(path: string, document: object, isWrite: boolean, headers: Request['headers'] = {}): Request {
@@ -333,22 +369,9 @@ function listOf<Item>(response: HttpResponse, field: string, isWrite: boolean): 
   return list
 }
 
-/** Uses base64url, because HTTP libraries normalise path segments such as `..`. */
-function keyPath(key: Key): string {
-  return `/kv64/${btoa(key).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')}`
-}
-
-function rangeQuery(start: Key, end: Key | undefined): string {
-  return `start=${percent(start)}${end === undefined ? '' : `&end=${percent(end)}`}`
-}
-
-function percent(key: Key): string {
-  return Array.from(key, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`).join('')
-}
-
-function conditionHeaders(condition: KvCondition): Record<string, string> {
+function conditionHeaders(condition: KvCondition): Record<string, string> | undefined {
   if (condition.kind === 'absent') return { 'if-none-match': '*' }
-  return condition.kind === 'revision' ? { 'if-match': `"${condition.revision}"` } : {}
+  return condition.kind === 'revision' ? { 'if-match': `"${condition.revision}"` } : undefined
 }
 
 /** Prefers `Flotilla-Revision`, because compressing proxies rewrite ETags. */

@@ -1,8 +1,8 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
 
-import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+import { type ErrorCode, type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+import type { CallRequest } from './calls/index.ts'
 import {
-  type HttpRequest,
   type HttpResponse,
   type HttpTransport,
   isUnavailable,
@@ -21,13 +21,26 @@ const RETRY_DELAY_MS = 100
 /** The shard has checked its deduplication records, so this status covers earlier attempts too. */
 const KEY_REUSED_STATUS = 422
 
-/** Resolves with a 2xx response, and rejects with `FlotillaError` otherwise. */
-export async function sendOnce(transport: HttpTransport, request: HttpRequest): Promise<Reply> {
-  // A write that cannot be retried waits for an unresponsive gateway, which may be draining or briefly stalled.
-  const response = await attempt(transport, { ...request, abandonIf: ['not-ready'] })
-  if (response instanceof FlotillaError) throw response
-  if (!response.ok) throw responseError(response, request.isWrite)
-  return { response }
+/** The errors with which a proxy or middleware rejects a request before forwarding it. */
+const FOREIGN_REJECTIONS: Readonly<Record<number, ErrorCode>> = {
+  401: 'UNAUTHENTICATED',
+  403: 'PERMISSION_DENIED',
+  413: 'VALUE_TOO_LARGE',
+  414: 'HEADERS_TOO_LARGE',
+  429: 'OVERLOADED',
+  431: 'HEADERS_TOO_LARGE',
+}
+
+export interface Channel {
+  readonly transport: HttpTransport
+  send(request: CallRequest): Promise<HttpResponse>
+}
+
+/** Resolves with a gateway's 2xx response, and rejects with `FlotillaError` otherwise. */
+export async function sendOnce(channel: Channel, request: CallRequest): Promise<Reply> {
+  const result = await channel.send(request).catch(toFailure)
+  if (isSuccess(result)) return { response: result }
+  throw failureOf(channel, request, result)
 }
 
 /**
@@ -35,34 +48,49 @@ export async function sendOnce(transport: HttpTransport, request: HttpRequest): 
  * an attempt is lost, the rejection of a later one proves nothing: the first may still be in flight, and a token may
  * have been revoked since.
  */
-export async function sendIdempotent(transport: HttpTransport, request: HttpRequest): Promise<Reply> {
+export async function sendIdempotent(channel: Channel, request: CallRequest): Promise<Reply> {
   const deadlineMs = webTimers.nowMs() + request.timeoutMs
   let lost: FlotillaError | undefined
-  for (;;) {
-    const timeoutMs = deadlineMs - webTimers.nowMs()
-    const result = await attempt(transport, { ...request, timeoutMs, abandonIf: ['not-ready', 'unresponsive'] })
+  for (let lostAttempts = 0; ; lostAttempts++) {
+    const attempt =
+      lost === undefined ? request : { ...request, timeoutMs: deadlineMs - webTimers.nowMs(), lostAttempts }
+    const result = await channel.send(attempt).catch(toFailure)
     const response = result instanceof FlotillaError ? undefined : result
-    if (response?.ok === true) return lost === undefined ? { response } : { response, lost }
-    const error = result instanceof FlotillaError ? result : responseError(result, request.isWrite)
+    if (isSuccess(result)) return lost === undefined ? { response: result } : { response: result, lost }
+    const error = failureOf(channel, request, result)
     if (lost === undefined) {
       if (error.outcome !== 'unknown' || (response !== undefined && response.status < 500)) throw error
       lost = error
     } else if (response !== undefined && !isUnavailable(response.status)) {
       throw response.status === KEY_REUSED_STATUS ? error : lost
     }
-    if (request.signal?.aborted === true || transport.closed.aborted) throw lost
+    if (request.signal?.aborted === true || channel.transport.closed.aborted) throw lost
     if (webTimers.nowMs() + RETRY_DELAY_MS >= deadlineMs) throw lost
     await sleep(webTimers, RETRY_DELAY_MS)
   }
 }
 
-async function attempt(transport: HttpTransport, request: HttpRequest): Promise<HttpResponse | FlotillaError> {
-  try {
-    return await transport.send(request)
-  } catch (error) {
-    if (error instanceof NoResponseError) return transportError(error)
-    throw error
-  }
+export function isSuccess(result: HttpResponse | FlotillaError): result is HttpResponse & { readonly ok: true } {
+  return !(result instanceof FlotillaError) && result.ok && result.isVerified
+}
+
+export function toFailure(error: unknown): FlotillaError {
+  if (error instanceof NoResponseError) return transportError(error)
+  throw error
+}
+
+function failureOf({ transport }: Channel, request: CallRequest, result: HttpResponse | FlotillaError): FlotillaError {
+  if (result instanceof FlotillaError) return result
+  const error = responseError(result, request.isWrite)
+  return request.isWrite && transport.wire.repeatsRequests ? afterPossibleRepeat(error, result.status) : error
+}
+
+/** A rejection that did not reach the deduplication records may be the response to the runtime's second attempt. */
+export function afterPossibleRepeat(error: FlotillaError, status: number): FlotillaError {
+  if (error.outcome !== 'none' || (status < 500 && !isUnavailable(status))) return error
+  // The cluster format never decreases, so it rejected every attempt.
+  if (error.reason === 'upgrade-required' || error.reason === 'format-pending') return error
+  return new FlotillaError({ ...error, message: error.message, outcome: 'unknown', retryable: false })
 }
 
 export function transportError({ code, message, outcome, cause }: NoResponseError): FlotillaError {
@@ -76,8 +104,13 @@ export function problemError(document: unknown): FlotillaError {
 }
 
 /** Returns the error for an unsuccessful or malformed response, which may come from a proxy instead of a gateway. */
-export function responseError({ ok, json, endpoint, status }: HttpResponse, isWrite: boolean): FlotillaError {
-  if (!ok && typeof json?.code === 'string') return problemError(json)
+export function responseError({ problem, endpoint, status }: HttpResponse, isWrite: boolean): FlotillaError {
+  if (problem !== undefined) return problemError(problem)
+  const code = FOREIGN_REJECTIONS[status]
+  if (code !== undefined) {
+    const message = `a proxy or middleware at ${endpoint} rejected the request with status ${status}`
+    return new FlotillaError({ code, message, outcome: 'none', retryable: code === 'OVERLOADED' })
+  }
   return new FlotillaError({
     code: 'UNAVAILABLE',
     message: `the response from ${endpoint} (status ${status}) is not from a Flotilla gateway`,

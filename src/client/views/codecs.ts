@@ -1,8 +1,8 @@
 /** Converts between stored bytes and the values of JSON and text views. */
 import { utf8Decode } from '../../base/index.ts'
-import { errorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalid } from '../arguments.ts'
-import { stringify } from '../machines.ts'
+import { stringify } from '../json-values.ts'
 import type { Schema, SchemaResult } from './schema.ts'
 
 /** Both methods return a promise only if the schema is asynchronous. */
@@ -13,6 +13,12 @@ export interface Codec<Value, Input> {
 }
 
 const SHOWN_CHARS_MAX = 100
+const INVALID_VALUE = {
+  code: 'INVALID_VALUE',
+  outcome: 'none',
+  retryable: false,
+  hint: 'read the key without the view, and correct or delete it',
+} as const
 
 export const TEXT: Codec<string, string> = {
   encode(value) {
@@ -54,7 +60,7 @@ export function keyText(key: Uint8Array): string {
   const text = utf8Decode(key)
   if (text !== undefined) return text
   const shown = JSON.stringify(new TextDecoder().decode(key.subarray(0, SHOWN_CHARS_MAX)))
-  throw new FlotillaError(errorValue('INVALID_VALUE', `the key ${shown} is not valid UTF-8`))
+  throw new FlotillaError({ ...INVALID_VALUE, message: `the key ${shown} is not valid UTF-8` })
 }
 
 function textOf(bytes: Uint8Array, key: string): string {
@@ -75,7 +81,7 @@ function parse(bytes: Uint8Array, key: string): unknown {
 
 function invalidValue(key: string, problem: string, options?: ErrorOptions): FlotillaError {
   const message = `the value of ${JSON.stringify(key.slice(0, SHOWN_CHARS_MAX))} ${problem}`
-  return new FlotillaError(errorValue('INVALID_VALUE', message), options)
+  return new FlotillaError({ ...INVALID_VALUE, message }, options)
 }
 
 function locationOf({ issues }: SchemaResult<unknown>): string {

@@ -12,6 +12,11 @@ import type { Client } from '../types.ts'
  * await db.text().put('greeting', 'hello')
  */
 export async function connect(url: string, options: HttpConnectOptions = {}): Promise<Client> {
-  checkOptions('connect', options, { token: 'string', exactlyOnce: 'boolean', maxConnections: 'number' })
+  checkOptions('connect', options, {
+    token: 'string',
+    headers: 'object',
+    exactlyOnce: 'boolean',
+    maxConnections: 'number',
+  })
   return openHttpClient(toGatewayUrls(url), options)
 }

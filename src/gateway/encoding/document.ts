@@ -10,6 +10,8 @@ import { jsonErrorPosition } from './json-error.ts'
 const JSON_TYPE = 'application/json'
 export const MSGPACK_TYPE = 'application/vnd.msgpack'
 
+const SHOWN_CHARS_MAX = 50
+
 export type DocumentType = 'json' | 'msgpack'
 
 export function documentTypeOf(contentType: string | undefined): DocumentType {
@@ -94,7 +96,10 @@ export class Fields {
     for (const name in this.all) {
       if (known.includes(name) || !Object.hasOwn(this.all, name)) continue
       const field = kind === undefined ? 'an unknown field' : `a field that is not allowed in ${kind}`
-      throw invalidArgument(`${this.where} has ${field}`, `Known fields: ${known.join(', ')}.`)
+      throw invalidArgument(
+        `${this.where} has ${field}: ${JSON.stringify(name.slice(0, SHOWN_CHARS_MAX))}`,
+        `Known fields: ${known.join(', ')}.`,
+      )
     }
   }
 

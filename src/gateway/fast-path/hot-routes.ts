@@ -1,8 +1,9 @@
 /**
  * Dispatches the hot data routes without Hono, which saves a `Request`, a `Response` and a promise per middleware. It
- * runs the same middleware and handlers. `gateway.fastPath: false` disables it.
+ * runs the same middleware and handlers. `gateway.fastPath: false` disables it, except for the calls of `POST /calls`.
  */
 import { present } from '../../base/index.ts'
+import { CALLS_PATH } from '../../protocol/calls/index.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { Middleware } from '../middleware/chain.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
@@ -10,6 +11,10 @@ import type { RouteDefinition } from '../openapi/route-definition.ts'
 const KEY_METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
 
 export function isHotRoute(method: string | undefined, url: string): boolean {
+  return isDataRoute(method, url) || (method === 'POST' && url === CALLS_PATH)
+}
+
+export function isDataRoute(method: string | undefined, url: string): boolean {
   if (url.startsWith('/kv/') || url.startsWith('/kv64/')) return KEY_METHODS.includes(method)
   return method === 'POST' && (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url))
 }
@@ -17,15 +22,17 @@ export function isHotRoute(method: string | undefined, url: string): boolean {
 export class HotRoutes {
   readonly #middleware: Middleware
   readonly #keyRoutes: ReadonlyMap<string, RouteDefinition>
+  readonly #rangeRoutes: ReadonlyMap<string, RouteDefinition>
   readonly #postRoutes: ReadonlyMap<string, RouteDefinition>
 
   constructor(routes: readonly RouteDefinition[], middleware: Middleware) {
     this.#middleware = middleware
     this.#keyRoutes = new Map(routes.filter(({ path }) => path === '/kv/{key}').map((route) => [route.method, route]))
+    this.#rangeRoutes = new Map(routes.filter(({ path }) => path === '/kv').map((route) => [route.method, route]))
     this.#postRoutes = new Map(routes.filter(({ method }) => method === 'POST').map((route) => [route.path, route]))
   }
 
-  /** The request must satisfy `isHotRoute`. */
+  /** The request must satisfy `isHotRoute`, or read or delete a range. */
   run(exchange: Exchange): void {
     try {
       for (const step of this.#middleware.beforeRouting) if (!step(exchange)) return
@@ -40,6 +47,7 @@ export class HotRoutes {
 
   #routeOf({ target, method }: Exchange): RouteDefinition | undefined {
     if (target.kind === 'key') return this.#keyRoutes.get(method)
+    if (target.path === '/kv') return this.#rangeRoutes.get(method)
     return this.#postRoutes.get(target.path.startsWith('/machines/') ? '/machines/{name}/{key}' : target.path)
   }
 }

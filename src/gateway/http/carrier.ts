@@ -4,6 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
+import type { Grant } from '../middleware/access.ts'
 import type { BodySink } from './body.ts'
 
 /** Bodies up to this size are sent as latin1 text in the same write as the head. */
@@ -12,7 +13,16 @@ export const JOINED_BYTES_MAX = 12 * 1024
 /** A string has only ASCII, and at most `JOINED_BYTES_MAX` characters. */
 export type ResponseBody = Uint8Array | string
 
+/** Describes a request that is one call of `POST /calls`. */
+export interface CallOrigin {
+  /** The grant of the enclosing request. */
+  readonly grant: Grant | undefined
+  readonly isRenewal: boolean
+  readonly isRepeatable: boolean
+}
+
 export interface Carrier {
+  readonly call?: CallOrigin
   readonly method: string
   /** The request target as it arrived. */
   readonly url: string

@@ -19,6 +19,8 @@ interface Watched {
 
 /** Active streams detect a disconnect when they write, so only idle ones need the sweep. */
 const SWEEPS_PER_STREAM = 10
+/** After this time a call frees its admission slot, so that an unavailable shard cannot lock out the others. */
+const CALL_SLOT_MS = 1_000
 
 export class ExchangeSet {
   readonly #clock: Clock
@@ -120,6 +122,8 @@ export class ExchangeSet {
     this.unread.makeRoom()
     // Iterate over a copy, since the sweep removes entries.
     for (const exchange of [...this.#open]) {
+      const isStalledCall = exchange.carrier.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
+      if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
       else if (

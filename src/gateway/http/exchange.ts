@@ -95,6 +95,7 @@ export class Exchange implements BodySink, CallWitness {
   /** The size of the last chunk of a stream. */
   #chunkBytes = 0
   #closesConnection = false
+  #isDelegated = false
   #isTagged = false
   #stream: ResponseStream | undefined
   #bodyIsComing: boolean
@@ -188,6 +189,23 @@ export class Exchange implements BodySink, CallWitness {
     return this.#cancellation
   }
 
+  /** The signal for a single-key request, which needs one only if its client may soon repeat it. */
+  get interruption(): CancelSignal | undefined {
+    return this.carrier.call?.isRepeatable === true ? this.signal : undefined
+  }
+
+  /** Aborts the signal. */
+  cancel(): void {
+    this.#cancellation?.abort()
+  }
+
+  /** Marks a request whose work is done by other exchanges, which have the deadlines and appear in the metrics. */
+  delegate(): void {
+    this.#isDelegated = true
+    this.mayHaveWritten = true
+    this.deadlineMs = Number.POSITIVE_INFINITY
+  }
+
   /** The client is gone, or never finished its request. */
   get isAbandoned(): boolean {
     return this.carrier.isAbandoned
@@ -200,6 +218,10 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Frees the request's slot, so that waiting requests cannot lock out the small ones. */
   waitsForMemory(): void {
+    this.releaseSlot()
+  }
+
+  releaseSlot(): void {
     this.#isTimed ||= this.limiter !== undefined
     this.#leaveLimiter()
   }
@@ -215,7 +237,8 @@ export class Exchange implements BodySink, CallWitness {
   takeBody(bytesMax: number): Buffer | undefined {
     const { body } = this.carrier
     if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
-    if (!this.memory.pool.tryGrow(this.memory, bodyCost(body.length, this.target.kind === 'path'))) return undefined
+    const missingBytes = bodyCost(body.length, this.target.kind === 'path') - this.memory.bytes
+    if (!this.memory.pool.tryGrow(this.memory, missingBytes)) return undefined
     this.receivedBytes += body.length
     this.#bodyIsComing = false
     return body
@@ -307,7 +330,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Adds headers that identify where a single-key request was served. */
   servedHeaders(served: Served): void {
-    addServedHeaders(this.#headers, served)
+    if (this.carrier.call === undefined) addServedHeaders(this.#headers, served)
   }
 
   sendEmpty(status: number): void {
@@ -407,6 +430,8 @@ export class Exchange implements BodySink, CallWitness {
     this.phase = 'streaming'
     this.#owner.streams(this)
     this.#leaveLimiter()
+    // ETag and compression middleware would otherwise wait for the end of the stream.
+    if (isLive && this.isMounted) this.tag(`W/"${this.services.nextRequestId()}"`)
     this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
     if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
@@ -489,7 +514,7 @@ export class Exchange implements BodySink, CallWitness {
     if (tookMs >= slow.afterMs && (this.limiter !== undefined || this.#isTimed))
       slow.take(slowRequestOf(this, status, tookMs, slow.keepsKeys))
     this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs)
-    this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)
+    if (!this.#isDelegated) this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)
     this.#cancellation?.abort()
   }
 }

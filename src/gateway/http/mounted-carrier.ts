@@ -16,10 +16,14 @@ export class MountedCarrier implements Carrier {
   readonly isComplete = true
   readonly builder = new ResponseBuilder(() => this.disconnect())
   readonly #request: Request
+  readonly #isConsumed: boolean
   #isDisconnected = false
   #whenClosed: (() => void) | undefined
 
-  constructor(request: Request) {
+  constructor(request: Request, bindings: unknown) {
+    // The adapter presents a consumed Node stream as an empty body, unless the platform has kept it as `rawBody`.
+    const { readableDidRead, rawBody } = Object(Object(bindings).incoming)
+    this.#isConsumed = readableDidRead === true && !(rawBody instanceof Buffer)
     const { pathname, search } = new URL(request.url)
     this.method = request.method
     this.url = pathname + search
@@ -34,7 +38,12 @@ export class MountedCarrier implements Carrier {
 
   readBody(declaredBytes: number | undefined, sink: BodySink): void {
     this.#read(declaredBytes ?? 0, sink).catch(() =>
-      sink.failBody(invalidArgument('the request body is incomplete, or was already read by a middleware')),
+      sink.failBody(
+        invalidArgument(
+          'the request body is incomplete, or was already read by a middleware',
+          'Mount the gateway before any body parser.',
+        ),
+      ),
     )
   }
 
@@ -47,6 +56,7 @@ export class MountedCarrier implements Carrier {
       body.append(Buffer.from(chunk))
     }
     if (body.bytes.length < declaredBytes) throw new Error('the body was truncated')
+    if (this.#isConsumed && body.bytes.length === 0) throw new Error('the body was consumed')
     sink.endBody(body.bytes)
   }
 

@@ -1,5 +1,6 @@
 /** Admission control: rejects data requests beyond the adaptive concurrency limit. */
 import type { Clock } from '../../base/index.ts'
+import { CALLS_PATH } from '../../protocol/calls/index.ts'
 import { refusal } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
@@ -8,16 +9,15 @@ import type { LoadLimiter } from './load-limiter.ts'
 
 export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
   const held = new DelayedRejections(clock)
+  const overloaded = refusal('OVERLOADED', 'too many requests are in progress', 'Retry shortly, or use another store.')
   return (exchange, route) => {
-    if (route.tag !== 'data') return true
-    if (limiter.enter()) {
+    // The calls of a list are admitted individually.
+    if (route.tag !== 'data' || route.path === CALLS_PATH) return true
+    if (limiter.enter(exchange.carrier.call?.isRenewal)) {
       exchange.limiter = limiter
       return true
     }
-    held.hold(
-      exchange,
-      refusal('OVERLOADED', 'too many requests are in progress', 'Retry shortly, or use another store.'),
-    )
+    held.hold(exchange, overloaded)
     return false
   }
 }

@@ -57,7 +57,7 @@ export class Authentication {
   }
 
   #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
-    const grant = tokens.grantOf(exchange.requestHeaders.authorization)
+    const grant = exchange.carrier.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
     if (grant === undefined) {
       exchange.header('WWW-Authenticate', 'Bearer')
       throw refusal('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')

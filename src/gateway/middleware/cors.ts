@@ -6,7 +6,7 @@ import type { Exchange } from '../http/exchange.ts'
 const EXPOSED_HEADERS =
   'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
 const ALLOWED_HEADERS =
-  'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Flotilla-Revisions, Idempotency-Key, Last-Event-ID, traceparent'
+  'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Flotilla-Revisions, Flotilla-Attempt-Id, Idempotency-Key, Last-Event-ID, traceparent'
 /** A browser may cache a preflight for ten minutes. */
 const PREFLIGHT_SECONDS = 600
 
@@ -19,8 +19,13 @@ export function cors(origins: readonly string[]): (exchange: Exchange) => boolea
     exchange.header('Access-Control-Allow-Origin', origin)
     exchange.header('Access-Control-Expose-Headers', EXPOSED_HEADERS)
     if (exchange.method !== 'OPTIONS' || wantedMethod === undefined) return true
+    // A client may add headers for a proxy.
+    const wantedHeaders = exchange.requestHeaders['access-control-request-headers']
     exchange.header('Access-Control-Allow-Methods', 'GET, HEAD, PUT, POST, PATCH, DELETE')
-    exchange.header('Access-Control-Allow-Headers', ALLOWED_HEADERS)
+    exchange.header(
+      'Access-Control-Allow-Headers',
+      wantedHeaders ? `${ALLOWED_HEADERS}, ${wantedHeaders}` : ALLOWED_HEADERS,
+    )
     exchange.header('Access-Control-Max-Age', String(PREFLIGHT_SECONDS))
     exchange.sendEmpty(204)
     return false
@@ -28,8 +33,10 @@ export function cors(origins: readonly string[]): (exchange: Exchange) => boolea
 }
 
 /** Browsers send text POSTs from any origin without a preflight. */
-export function rejectCrossSite({ requestHeaders }: Exchange, origins: readonly string[]): void {
+export function rejectCrossSite({ requestHeaders, isMounted }: Exchange, origins: readonly string[]): void {
   if (requestHeaders['sec-fetch-site'] !== 'cross-site' || isAllowed(requestHeaders.origin, origins)) return
+  // These types require a preflight, which the application's own CORS middleware has approved.
+  if (isMounted && /^application\/(json|vnd\.msgpack)$/.test(requestHeaders['content-type'] ?? '')) return
   throw refusal(
     'PERMISSION_DENIED',
     'cross-origin requests from this origin are not allowed',

@@ -2,7 +2,7 @@
  * Delays overload rejections briefly and sends them in batches. This throttles clients that retry immediately, whose
  * retries would otherwise crowd out useful work.
  */
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
 import type { Exchange } from '../http/exchange.ts'
 
@@ -11,7 +11,6 @@ const HOLD_MS = 50
 
 export class DelayedRejections {
   readonly #clock: Clock
-  /** At most one for each connection. */
   #held: { readonly exchange: Exchange; readonly error: FlotillaError }[] = []
   #timer: Timer | undefined
 
@@ -20,6 +19,10 @@ export class DelayedRejections {
   }
 
   hold(exchange: Exchange, error: FlotillaError): void {
+    if (this.#held.length >= LIMITS.inflightRequestsMax) {
+      exchange.sendError(error)
+      return
+    }
     this.#held.push({ exchange, error })
     this.#timer ??= this.#clock.after(HOLD_MS, () => {
       this.#timer = undefined

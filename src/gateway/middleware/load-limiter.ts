@@ -68,10 +68,10 @@ export class LoadLimiter {
     return this.#refused
   }
 
-  /** Returns true if the request is admitted. The caller must then call `leave`. */
-  enter(): boolean {
+  /** Returns true if the request is admitted. The caller must then call `leave`. Renewals have reserved slots. */
+  enter(isRenewal = false): boolean {
     this.#adjustLimit(this.#clock.nowMs())
-    if (this.#inflight >= this.limit) {
+    if (this.#inflight >= (isRenewal ? this.#limits.inflightMax + this.#limits.inflightMin : this.limit)) {
       this.#refused++
       return false
     }

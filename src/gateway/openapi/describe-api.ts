@@ -9,5 +9,8 @@ import { type ApiDocument, openApiDocument } from './openapi.ts'
 export function describeApi(version: string): ApiDocument {
   // The other options are only used when handling requests.
   const options = { version, clock: { nowMs: () => 0 } as Clock } as GatewayOptions
-  return openApiDocument(routeTable(options, {} as ExchangeSet, {} as LoadLimiter), version)
+  return openApiDocument(
+    routeTable(options, {} as ExchangeSet, {} as LoadLimiter, () => {}),
+    version,
+  )
 }

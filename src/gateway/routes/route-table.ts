@@ -9,6 +9,7 @@ import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
 import { chunkRoutes } from './bulk/chunks.ts'
 import { ingestRoute } from './bulk/ingest.ts'
+import { callsRoute } from './calls/calls.ts'
 import { clusterRoutes } from './cluster/cluster.ts'
 import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
@@ -30,13 +31,19 @@ import { snapshotRoutes } from './kv/snapshots.ts'
 import { transactionRoutes } from './kv/txn.ts'
 import { watchRoutes } from './kv/watch.ts'
 
-export function routeTable(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): RouteDefinition[] {
+export function routeTable(
+  options: GatewayOptions,
+  set: ExchangeSet,
+  limiter: LoadLimiter,
+  dispatchCall: Handler,
+): RouteDefinition[] {
   const routes: RouteDefinition[] = [
     ...keyRoutes(),
     ...rangeRoutes(),
     ...batchRoutes(),
     ...transactionRoutes(),
     ...machineRoutes(),
+    callsRoute(set, dispatchCall),
     ...snapshotRoutes(),
     ...chunkRoutes(),
     ingestRoute,

@@ -1,4 +1,3 @@
-/** Request errors without the wire codecs, for code that is bundled into `flotilla/client`. */
-export { errorValue } from '../errors/error-values.ts'
+/** Request errors without the wire codecs and the error table, for code that is bundled into `flotilla/client`. */
 export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from '../errors/errors.ts'
 export { incrementFailed } from '../errors/increment-error.ts'

@@ -111,7 +111,8 @@ function toEmbeddedStore(running: RunningStore, release: () => void): EmbeddedSt
   return Object.assign(client, {
     id: node.id,
     address: running.address || undefined,
-    fetch: (request: Request) => gateway.fetch(request),
+    fetch: (request: Request, bindings?: unknown) => gateway.fetch(request, bindings),
+    handler: gateway.handler as EmbeddedStore['handler'],
     localShards: () => shards.list(),
     onShardsChanged: shards.subscribe.bind(shards),
     closed,

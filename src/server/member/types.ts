@@ -37,9 +37,16 @@ export interface EmbeddedStore extends Client {
   /**
    * Serves the HTTP API and the console. Requires `gateway.tokens` or `gateway.allowAnonymous`.
    * @example
-   * app.mount('/db', store.fetch)
+   * app.all('/db/*', mount(store.fetch)) // from hono/mount
    */
   readonly fetch: (request: Global<'Request'>) => Promise<Global<'Response'>>
+  /**
+   * Like `fetch`, for the `IncomingMessage` and `ServerResponse` of a Node server. `request.url` must not include the
+   * base path. A request whose body a middleware has already read is rejected.
+   * @example
+   * app.use('/db', store.handler) // Express, before any body parser
+   */
+  readonly handler: (request: { readonly url?: string | undefined }, response: { statusCode: number }) => Promise<void>
   /**
    * Returns this store's replicas in key order.
    * @example

@@ -4,6 +4,8 @@
  */
 import http from 'node:http'
 import https from 'node:https'
+import { setImmediate } from 'node:timers'
+import { urlToHttpOptions } from 'node:url'
 import {
   type HttpWire,
   isHandshakeFailure,
@@ -25,23 +27,35 @@ export interface ClientTls {
 const KEEP_ALIVE = { keepAlive: true, timeout: 4_000 }
 
 export class NodeWire implements HttpWire {
+  /** Bun and Deno implement `node:http` with their own clients. */
+  readonly repeatsRequests = process.versions.bun !== undefined || process.versions.deno !== undefined
+  readonly isBrowser = false
+  readonly isRequestScoped = false
   readonly #plain = new http.Agent(KEEP_ALIVE)
   readonly #secure: https.Agent
+  readonly #targets = new Map<string, http.RequestOptions>()
   #isClosed = false
 
   constructor(tls: ClientTls = {}) {
     this.#secure = new https.Agent({ ...KEEP_ALIVE, ...tls })
   }
 
+  afterTick(run: () => void): void {
+    setImmediate(run)
+  }
+
   request({ endpoint, path, method, headers, body, signal }: WireRequest): Promise<WireResponse> {
     if (this.#isClosed) return Promise.reject(new WireError('the client is closed', false))
-    const url = new URL(endpoint)
-    const isTls = url.protocol === 'https:'
+    const { protocol, hostname, port, auth, path: base } = this.#targetOf(endpoint)
+    const isTls = protocol === 'https:'
     let isConnected = false
     return new Promise<WireResponse>((resolve, reject) => {
-      const outgoing = (isTls ? https : http).request(url, {
+      const outgoing = (isTls ? https : http).request({
+        hostname,
+        port,
+        auth,
         method,
-        path: url.pathname === '/' ? path : url.pathname + path,
+        path: base === '/' ? path : base + path,
         headers: body === undefined ? headers : { 'content-length': body.length, ...headers },
         agent: isTls ? this.#secure : this.#plain,
       })
@@ -54,8 +68,9 @@ export class NodeWire implements HttpWire {
       })
       outgoing.on('error', reject)
       outgoing.on('response', (incoming) => {
-        const fields = Object.entries(incoming.headers).map(([name, value]) => [name, String(value)])
-        resolve({ status: incoming.statusCode ?? 0, headers: Object.fromEntries(fields), body: chunksOf(incoming) })
+        // Node makes a list only of `set-cookie`, which no caller reads.
+        const fields = incoming.headers as WireResponse['headers']
+        resolve({ status: incoming.statusCode ?? 0, headers: fields, body: new BodyReader(incoming) })
       })
       outgoing.on(
         'close',
@@ -67,6 +82,12 @@ export class NodeWire implements HttpWire {
     })
   }
 
+  #targetOf(endpoint: string): http.RequestOptions {
+    const target = this.#targets.get(endpoint) ?? urlToHttpOptions(new URL(endpoint))
+    this.#targets.set(endpoint, target)
+    return target
+  }
+
   close(): void {
     this.#isClosed = true
     this.#plain.destroy()
@@ -74,11 +95,32 @@ export class NodeWire implements HttpWire {
   }
 }
 
-async function* chunksOf(incoming: http.IncomingMessage): AsyncGenerator<Uint8Array> {
-  try {
-    yield* incoming
-  } catch (error) {
-    throw wireError(error, true)
+/** Cheaper than the stream's own iterator. A consumer that stops early must abort the request. */
+class BodyReader implements AsyncIterableIterator<Uint8Array> {
+  readonly #incoming: http.IncomingMessage
+  #wake: (() => void) | undefined
+
+  constructor(incoming: http.IncomingMessage) {
+    this.#incoming = incoming
+    const wake = (): void => this.#wake?.()
+    incoming.on('readable', wake).on('error', wake).on('close', wake)
+  }
+
+  async next(): Promise<IteratorResult<Uint8Array>> {
+    const incoming = this.#incoming
+    for (;;) {
+      const value = incoming.read()
+      if (value !== null) return { done: false, value }
+      if (incoming.complete && incoming.readableLength === 0) return { done: true, value: undefined }
+      if (incoming.destroyed) throw wireError(incoming.errored ?? new Error('the connection was closed'), true)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
+    }
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
   }
 }
 

@@ -3,14 +3,15 @@
  * listeners in linear time and warns above ten. `AbortSignal.any` is avoided because Node 20 can garbage-collect its
  * sources while they are still needed.
  */
-const subscribers = new WeakMap<AbortSignal, Set<() => void>>()
+import type { CancelSignal } from '../../../base/index.ts'
+
+const subscribers = new WeakMap<CancelSignal, { readonly all: Set<() => void>; readonly dispatch: () => void }>()
 
 /** Calls `run` when the signal aborts, or immediately if it has. Returns a function that unsubscribes. */
-export function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
+export function onAbort(signal: CancelSignal | undefined, run: () => void): () => void {
   if (signal?.aborted === true) run()
   if (signal === undefined || signal.aborted) return () => {}
-  const all = subscribers.get(signal) ?? new Set()
-  subscribers.set(signal, all)
+  const { all, dispatch } = subscribers.get(signal) ?? subscribe(signal)
   if (all.size === 0) signal.addEventListener('abort', dispatch)
   all.add(run)
   return () => {
@@ -19,6 +20,11 @@ export function onAbort(signal: AbortSignal | undefined, run: () => void): () =>
   }
 }
 
-function dispatch(this: AbortSignal): void {
-  for (const run of subscribers.get(this) ?? []) run()
+function subscribe(signal: CancelSignal) {
+  const all = new Set<() => void>()
+  const dispatch = (): void => {
+    for (const run of all) run()
+  }
+  subscribers.set(signal, { all, dispatch })
+  return { all, dispatch }
 }

@@ -2,6 +2,8 @@
  * Tracks which gateway to prefer. A gateway that is cut off from its cluster still accepts requests, and then holds
  * them until they time out. Slow writes and open streams therefore poll their gateway's readiness.
  */
+
+import { Cancellation } from '../../../base/index.ts'
 import { hedge } from './hedge.ts'
 import type { Unhealthy } from './messages.ts'
 import type { Timers } from './timers.ts'
@@ -12,7 +14,7 @@ const CHECK_INTERVAL_MS = 1_000
 /** Requests that check a gateway within this time share one probe. */
 const SHARED_MS = 500
 
-type Probe = (endpoint: string, controller: AbortController) => Promise<Unhealthy | 'ready'>
+type Probe = (endpoint: string, controller: Cancellation) => Promise<Unhealthy | 'ready'>
 
 export class EndpointHealth {
   readonly #timers: Timers
@@ -76,7 +78,7 @@ export class EndpointHealth {
 
   /** If no gateway is ready, leaving this one gains nothing, so it is not reported. */
   async #check(endpoint: string): Promise<Unhealthy | undefined> {
-    const state = await this.#probe(endpoint, new AbortController())
+    const state = await this.#probe(endpoint, new Cancellation())
     if (state === 'ready') return undefined
     const results = await hedge(
       this.#timers,

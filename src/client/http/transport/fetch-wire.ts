@@ -1,4 +1,6 @@
 /** The `HttpWire` adapter for `fetch`. */
+
+import { abortSignalOf } from '../../../base/index.ts'
 import { type HttpWire, isHandshakeFailure, WireError } from './wire.ts'
 
 type Fetch = (url: string, init: RequestInit) => Promise<Response>
@@ -14,10 +16,16 @@ const CONNECT_FAILURES: ReadonlySet<string> = new Set([
 ])
 
 export function fetchWire(send: Fetch = (url, init) => fetch(url, init)): HttpWire {
+  // Node 20 has no navigator.
+  const { userAgent = '' }: { userAgent?: string } = Reflect.get(globalThis, 'navigator') ?? { userAgent: 'Node.js' }
   return {
+    repeatsRequests: !userAgent.startsWith('Node.js'),
+    isBrowser: userAgent.startsWith('Mozilla/'),
+    isRequestScoped: userAgent === 'Cloudflare-Workers',
+    afterTick: (run) => void Promise.resolve().then(run),
     async request({ endpoint, path, method, headers, body, signal }) {
       // With `redirect: 'error'`, Node 20 ignores the signal once the request object has been garbage-collected.
-      const init: RequestInit = { method, headers, signal, redirect: 'manual' }
+      const init: RequestInit = { method, headers, signal: abortSignalOf(signal), redirect: 'manual' }
       if (body !== undefined) init.body = body as Uint8Array<ArrayBuffer>
       const response = await send(`${endpoint}${path}`, init).catch(throwWireError)
       const { status } = response
@@ -25,7 +33,12 @@ export function fetchWire(send: Fetch = (url, init) => fetch(url, init)): HttpWi
         await response.body?.cancel().catch(throwWireError)
         throw new WireError('unexpected redirect', true)
       }
-      return { status, headers: Object.fromEntries(response.headers), body: chunksOf(response) }
+      return {
+        status,
+        headers: Object.fromEntries(response.headers),
+        body: chunksOf(response),
+        hidesHeaders: response.type === 'cors',
+      }
     },
     close() {
       // The runtime owns the connections of `fetch`.

@@ -1,5 +1,5 @@
 /** Hedged requests. A hung server looks like a slow one, so the next is tried while the first is still pending. */
-import type { Timer } from '../../../base/index.ts'
+import { Cancellation, type Timer } from '../../../base/index.ts'
 import type { Timers } from './timers.ts'
 
 /**
@@ -11,11 +11,11 @@ export function hedge<Result>(
   timers: Timers,
   endpoints: readonly string[],
   delayMs: number,
-  attempt: (endpoint: string, controller: AbortController) => Promise<Result>,
+  attempt: (endpoint: string, controller: Cancellation) => Promise<Result>,
   isAccepted: (result: Result) => boolean,
 ): Promise<Result[]> {
   const untried = [...endpoints]
-  const pending = new Set<AbortController>()
+  const pending = new Set<Cancellation>()
   const results: Result[] = []
   let timer: Timer | undefined
   const stop = (): void => {
@@ -28,7 +28,7 @@ export function hedge<Result>(
       timer?.cancel()
       const endpoint = untried.shift()
       if (endpoint === undefined) return
-      const controller = new AbortController()
+      const controller = new Cancellation()
       pending.add(controller)
       attempt(endpoint, controller)
         .then((result) => {

@@ -2,14 +2,18 @@
 export { onAbort } from './abort.ts'
 export { fetchWire } from './fetch-wire.ts'
 export {
+  collectResponse,
   type FailedAttempt,
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
   isUnavailable,
   NoResponseError,
+  type PreparedAttempt,
+  RESEND_MS_MIN,
   StreamRejectedError,
   type Verdict,
+  verdictOf,
 } from './messages.ts'
 export { sleep, type Timers, webTimers } from './timers.ts'
 export { HttpTransport, type ServerEvent } from './transport.ts'

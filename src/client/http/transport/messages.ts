@@ -1,7 +1,21 @@
 /** The requests, responses and errors of `HttpTransport`. */
 
+import type { CancelSignal } from '../../../base/index.ts'
+import { joinChunks } from '../../../protocol/calls/index.ts'
+import type { WireResponse } from './wire.ts'
+
 /** A gateway responds at the request's deadline. Waiting this much longer yields its definite outcome. */
 export const GRACE_MS = 1_000
+
+/** With less time left, resending a rejected write would mostly turn a definite failure into an unknown outcome. */
+export const RESEND_MS_MIN = 250
+const OUTCOMES: readonly unknown[] = ['none', 'applied', 'unknown']
+const textDecoder = new TextDecoder()
+
+export interface PreparedAttempt {
+  readonly body: Uint8Array
+  consume(response: WireResponse): Promise<HttpResponse>
+}
 
 export interface HttpRequest {
   readonly method: string
@@ -12,11 +26,15 @@ export interface HttpRequest {
   readonly isWrite: boolean
   /** Includes the time spent waiting for a connection. */
   readonly timeoutMs: number
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: CancelSignal | undefined
   /** Ends a pending write, with an unknown outcome, if its gateway is in one of these states and another is ready. */
   readonly abandonIf?: readonly Unhealthy[]
   /** Classifies a 2xx response that can contain failures, such as that of a batch. */
-  readonly classify?: (response: HttpResponse) => Verdict
+  readonly classify?: ((response: HttpResponse) => Verdict) | undefined
+  /** The shortest timeout of the calls in the request, which determines when it is hedged. */
+  readonly urgentMs?: number
+  /** Builds the body for each attempt, and reads its response as it arrives. */
+  readonly prepare?: (endpoint: string) => PreparedAttempt
 }
 
 export type Unhealthy = 'not-ready' | 'unresponsive'
@@ -25,8 +43,17 @@ export type Unhealthy = 'not-ready' | 'unresponsive'
  * - `served`: the gateway handled the request, possibly with an error that any gateway would return.
  * - `rejected`: the gateway was unavailable, and the request certainly had no effect.
  * - `failed`: the gateway was unavailable, and the request may have had an effect.
+ * - `undecided`: the request is complete, but does not show that the gateway is healthy.
  */
-export type Verdict = 'served' | 'rejected' | 'failed'
+export type Verdict = 'served' | 'rejected' | 'failed' | 'undecided'
+
+export function verdictOf({ classify }: HttpRequest, attempt: HttpResponse | FailedAttempt): Verdict {
+  if (!(attempt instanceof HttpResponse)) return attempt.maybeSent ? 'failed' : 'rejected'
+  if (attempt.ok) return attempt.isVerified ? (classify?.(attempt) ?? 'served') : 'failed'
+  if (!isUnavailable(attempt.status)) return 'served'
+  // Only a gateway can promise that nothing happened. A proxy's error page does not.
+  return attempt.problem?.outcome === 'none' ? 'rejected' : 'failed'
+}
 
 /** Whether the status indicates an overloaded or isolated gateway, or a proxy that cannot reach one. */
 export function isUnavailable(status: unknown): boolean {
@@ -40,9 +67,18 @@ export class HttpResponse {
   /** Names are lower-case. */
   readonly headers: Readonly<Record<string, string | undefined>>
   readonly body: Uint8Array
+  /** Whether the headers show that a gateway sent it. An error is identified by `problem` instead. */
+  readonly isVerified: boolean
   #json: unknown
 
-  constructor(endpoint: string, status: number, headers: HttpResponse['headers'], body: Uint8Array) {
+  constructor(
+    endpoint: string,
+    status: number,
+    headers: HttpResponse['headers'],
+    body: Uint8Array,
+    isVerified: boolean,
+  ) {
+    this.isVerified = isVerified
     this.endpoint = endpoint
     this.status = status
     this.headers = headers
@@ -53,16 +89,40 @@ export class HttpResponse {
     return this.status >= 200 && this.status < 300
   }
 
+  /** The problem document of a gateway. Undefined for the errors of proxies and middleware. */
+  get problem(): Readonly<Record<string, unknown>> | undefined {
+    const json = this.ok ? undefined : this.json
+    return typeof json?.code === 'string' && OUTCOMES.includes(json.outcome) ? json : undefined
+  }
+
+  unverified(): HttpResponse {
+    return new HttpResponse(this.endpoint, this.status, this.headers, this.body, false)
+  }
+
   /** The body as a JSON object, or undefined if it is not one. */
   get json(): Readonly<Record<string, unknown>> | undefined {
     try {
-      this.#json ??= JSON.parse(new TextDecoder().decode(this.body))
+      this.#json ??= JSON.parse(textDecoder.decode(this.body))
     } catch {
       // Proxies and captive portals respond with HTML.
       return undefined
     }
     return typeof this.#json === 'object' && this.#json !== null ? (this.#json as Record<string, unknown>) : undefined
   }
+}
+
+export async function collectResponse(
+  endpoint: string,
+  { status, headers, body, hidesHeaders }: WireResponse,
+): Promise<HttpResponse> {
+  const chunks: Uint8Array[] = []
+  for await (const chunk of body) chunks.push(chunk)
+  // CORS middleware hides the request id from a page, but it cannot hide Cache-Control.
+  const isMarked =
+    headers['request-id'] !== undefined ||
+    (hidesHeaders === true && (status === 204 || /no-store/.test(headers['cache-control'] ?? '')))
+  const isPage = headers['content-type']?.startsWith('text/html') === true
+  return new HttpResponse(endpoint, status, headers, joinChunks(chunks), isMarked && !isPage)
 }
 
 export interface FailedAttempt {

@@ -1,4 +1,6 @@
 /** A FIFO semaphore that bounds concurrent requests, and with them the connections to each gateway. */
+
+import type { CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import type { Timers } from './timers.ts'
 
@@ -13,7 +15,7 @@ export class RequestPool {
   }
 
   /** Resolves with true once the caller holds a slot, or with false if it times out or aborts first. */
-  async acquire(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+  async acquire(timeoutMs: number, signal: CancelSignal | undefined): Promise<boolean> {
     if (signal?.aborted === true) return false
     if (this.#free > 0) {
       this.#free--

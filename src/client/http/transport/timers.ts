@@ -1,5 +1,5 @@
 /** The transport's source of time. */
-import type { Clock } from '../../../base/index.ts'
+import type { CancelSignal, Clock } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 
 export type Timers = Pick<Clock, 'nowMs' | 'after'>
@@ -15,7 +15,7 @@ export const webTimers: Timers = {
 }
 
 /** Resolves after the delay, or as soon as one of the signals aborts. */
-export async function sleep(timers: Timers, delayMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
+export async function sleep(timers: Timers, delayMs: number, ...signals: (CancelSignal | undefined)[]): Promise<void> {
   const cleanups: (() => void)[] = []
   await new Promise<void>((resolve) => {
     const timer = timers.after(delayMs, resolve)

@@ -5,19 +5,23 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
+import { Cancellation, type CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import { EndpointHealth } from './endpoint-health.ts'
 import { hedge } from './hedge.ts'
 import {
+  collectResponse,
   type FailedAttempt,
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
   isUnavailable,
   NoResponseError,
+  RESEND_MS_MIN,
   StreamRejectedError,
   type Unhealthy,
   type Verdict,
+  verdictOf,
 } from './messages.ts'
 import { RequestPool } from './request-pool.ts'
 import type { Timers } from './timers.ts'
@@ -30,7 +34,9 @@ export interface HttpTransportOptions {
   readonly timers: Timers
   readonly token: string | undefined
   /** Limits concurrent requests. Event streams and their readiness probes are not counted. */
-  readonly maxConnections: number
+  readonly maxConnections: number | undefined
+  /** Added to every request. Names are lower-case. */
+  readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
 export interface ServerEvent {
@@ -46,13 +52,13 @@ export interface StreamRequest {
   readonly timeoutMs: number
   /** Ends the stream if nothing arrives for this long. */
   readonly silenceMs?: number
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: CancelSignal | undefined
 }
 
 interface OpenStream {
   readonly endpoint: string
   readonly chunks: AsyncIterable<Uint8Array>
-  readonly controller: AbortController
+  readonly controller: Cancellation
 }
 
 type Attempt = HttpResponse | FailedAttempt
@@ -60,32 +66,58 @@ type Attempt = HttpResponse | FailedAttempt
 /** A read is hedged after this fraction of its timeout. */
 const HEDGE_SHARES = 5
 const GATEWAY_TIMEOUT_MS_MAX = 60_000
-/** With less time left, resending a rejected write would mostly turn a definite failure into an unknown outcome. */
-const RESEND_MS_MIN = 250
+const POOL_DEFAULT = 64
+/** Reached only while calls are stalled. */
+const CONNECTIONS_DEFAULT = 512
+/** Of a browser's six connections per host, one is reserved for renewals. */
+const BROWSER_CONNECTIONS = 5
 /** With the grace period, the timeout allows for a new connection to a distant gateway. */
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
 const PROBE_HEDGE_MS = 1_000
 
 export class HttpTransport {
-  readonly #wire: HttpWire
+  readonly wire: HttpWire
+  readonly #maxConnections: number | undefined
   readonly #timers: Timers
-  readonly #authorization: Readonly<Record<string, string>>
+  readonly #headers: Readonly<Record<string, string>>
   readonly #pool: RequestPool
   readonly #health: EndpointHealth
-  readonly #closing = new AbortController()
+  readonly #closing = new Cancellation()
+  #streams = 0
 
-  constructor({ endpoints, wire, timers, token, maxConnections }: HttpTransportOptions) {
-    this.#wire = wire
+  constructor({ endpoints, wire, timers, token, headers, maxConnections }: HttpTransportOptions) {
+    this.wire = wire
     this.#timers = timers
-    this.#authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
-    this.#pool = new RequestPool(maxConnections, timers)
+    this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token}` }
+    this.#maxConnections = maxConnections
+    this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
     const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
     this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#probe(endpoint, controller))
   }
 
   /** Aborts when the transport is closed. */
-  get closed(): AbortSignal {
-    return this.#closing.signal
+  get closed(): CancelSignal {
+    return this.#closing
+  }
+
+  get endpointCount(): number {
+    return this.#health.order.length
+  }
+
+  /** The limit for users of `sendNow`. */
+  get connectionLimit(): number {
+    const { isBrowser } = this.wire
+    return this.#maxConnections ?? (isBrowser ? Math.max(2, BROWSER_CONNECTIONS - this.#streams) : CONNECTIONS_DEFAULT)
+  }
+
+  demote(endpoint: string): void {
+    this.#health.demote(endpoint)
+  }
+
+  /** Like `send`, without waiting for the pool. */
+  async sendNow(request: HttpRequest, deadlineMs = this.#timers.nowMs() + request.timeoutMs): Promise<HttpResponse> {
+    if (request.isWrite) return await this.#write(request, deadlineMs)
+    return this.#lastResponse(request, await this.#read(request, this.#health.order, deadlineMs))
   }
 
   /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
@@ -93,8 +125,7 @@ export class HttpTransport {
     const deadlineMs = this.#timers.nowMs() + request.timeoutMs
     if (!(await this.#pool.acquire(request.timeoutMs, request.signal))) throw this.#error(request, [])
     try {
-      if (request.isWrite) return await this.#write(request, deadlineMs)
-      return this.#lastResponse(request, await this.#read(request, this.#health.order, deadlineMs))
+      return await this.sendNow(request, deadlineMs)
     } finally {
       this.#pool.release()
     }
@@ -106,20 +137,22 @@ export class HttpTransport {
    * `StreamRejectedError` if no stream can be opened.
    */
   async *events(request: StreamRequest): AsyncGenerator<ServerEvent> {
-    const ended = new AbortController()
+    const ended = new Cancellation()
     const end = (): void => ended.abort()
     const cleanups = [end, onAbort(request.signal, end), onAbort(this.closed, end)]
+    this.#streams++
     try {
-      const stream = await this.#openStream(request, ended.signal)
+      const stream = await this.#openStream(request, ended)
       this.#health.promote(stream.endpoint)
       cleanups.push(
-        onAbort(ended.signal, () => stream.controller.abort()),
+        onAbort(ended, () => stream.controller.abort()),
         this.#health.monitor(stream.endpoint, end),
       )
       yield* this.#parse(stream, request.silenceMs)
     } catch (error) {
-      if (!(error instanceof WireError || ended.signal.aborted)) throw error
+      if (!(error instanceof WireError || ended.aborted)) throw error
     } finally {
+      this.#streams--
       for (const cleanup of cleanups) cleanup()
     }
   }
@@ -127,7 +160,7 @@ export class HttpTransport {
   /** Ends all event streams and closes the wire. */
   close(): void {
     this.#closing.abort()
-    this.#wire.close()
+    this.wire.close()
   }
 
   #read(
@@ -140,8 +173,8 @@ export class HttpTransport {
       this.#timers,
       endpoints,
       hedgeMs,
-      (endpoint, controller) => this.#attempt(endpoint, request, deadlineMs, controller, readResponse),
-      (attempt) => this.#record(request, attempt) === 'served',
+      (endpoint, controller) => this.#exchange(endpoint, request, deadlineMs, controller),
+      (attempt) => ['served', 'undecided'].includes(this.#record(request, attempt)),
     )
   }
 
@@ -152,11 +185,11 @@ export class HttpTransport {
       if (untried.length === 0) break
       const endpoint = await this.#chooseForWrite(request, untried, deadlineMs)
       if (typeof endpoint !== 'string') return this.#lastResponse(request, [...attempts, ...endpoint])
-      const controller = new AbortController()
+      const controller = new Cancellation()
       const stopMonitor = this.#health.monitor(endpoint, (state) => {
         if (request.abandonIf?.includes(state) === true) controller.abort(`gateway ${state}`)
       })
-      const attempt = await this.#attempt(endpoint, request, deadlineMs, controller, readResponse).finally(stopMonitor)
+      const attempt = await this.#exchange(endpoint, request, deadlineMs, controller).finally(stopMonitor)
       if (this.#record(request, attempt) !== 'rejected') {
         if (attempt instanceof HttpResponse) return attempt
         throw this.#error(request, [attempt], 'unknown')
@@ -186,14 +219,14 @@ export class HttpTransport {
     return chosen ?? probes
   }
 
-  async #probe(endpoint: string, controller: AbortController): Promise<Unhealthy | 'ready'> {
+  async #probe(endpoint: string, controller: Cancellation): Promise<Unhealthy | 'ready'> {
     const deadlineMs = this.#timers.nowMs() + PROBE.timeoutMs
     const attempt = await this.#attempt(
       endpoint,
       { ...PROBE, signal: this.closed },
       deadlineMs,
       controller,
-      readResponse,
+      collectResponse,
     )
     if (!isResponse(attempt)) return 'unresponsive'
     // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
@@ -201,7 +234,7 @@ export class HttpTransport {
     return attempt.json?.code === 'NOT_READY' ? 'not-ready' : 'unresponsive'
   }
 
-  async #openStream({ path, lastEventId, timeoutMs }: StreamRequest, signal: AbortSignal): Promise<OpenStream> {
+  async #openStream({ path, lastEventId, timeoutMs }: StreamRequest, signal: CancelSignal): Promise<OpenStream> {
     const headers = {
       accept: 'text/event-stream',
       ...(lastEventId === undefined ? {} : { 'last-event-id': lastEventId }),
@@ -218,9 +251,9 @@ export class HttpTransport {
           this.#timers.nowMs() + timeoutMs,
           controller,
           async (_, response): Promise<OpenStream | HttpResponse> =>
-            response.status === 200
+            response.status === 200 && response.headers['content-type']?.startsWith('text/event-stream') === true
               ? { endpoint, controller, chunks: response.body }
-              : await readResponse(endpoint, response),
+              : await collectResponse(endpoint, response),
         ),
       (result) => 'chunks' in result || this.#record(request, result) === 'served',
     )
@@ -253,33 +286,45 @@ export class HttpTransport {
       if (chunk.done === true) return this.#health.demote(endpoint)
       parser.feed(decoder.decode(chunk.value, { stream: true }))
       for (const event of events.splice(0)) {
-        if (controller.signal.aborted) return
+        if (controller.aborted) return
         if (event.type === 'failed') this.#health.demote(endpoint)
         yield event
       }
     }
   }
 
+  #exchange(endpoint: string, request: HttpRequest, deadlineMs: number, controller: Cancellation): Promise<Attempt> {
+    const prepared = request.prepare?.(endpoint)
+    if (prepared === undefined) return this.#attempt(endpoint, request, deadlineMs, controller, collectResponse)
+    const { body, consume } = prepared
+    return this.#attempt(endpoint, request, deadlineMs, controller, (_, response) => consume(response), body)
+  }
+
   async #attempt<Result>(
     endpoint: string,
     request: HttpRequest,
     deadlineMs: number,
-    controller: AbortController,
+    controller: Cancellation,
     consume: (endpoint: string, response: WireResponse) => Promise<Result>,
+    body = request.body,
   ): Promise<Result | FailedAttempt> {
     if (request.signal?.aborted === true) return { endpoint, reason: 'aborted', isTimeout: false, maybeSent: false }
-    const { method, path, body } = request
-    const { signal } = controller
+    const { method, path } = request
+    const signal = controller
     const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
-    const timeout = { 'flotilla-timeout-ms': String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX)) }
-    const headers = { ...timeout, ...this.#authorization, ...request.headers }
+    const headers: Record<string, string> = Object.assign({}, this.#headers, request.headers)
+    headers['flotilla-timeout-ms'] ??= String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX))
+    // CSRF middleware takes a request without a type for a form.
+    if (method !== 'GET') headers['content-type'] ??= method === 'PUT' ? 'application/octet-stream' : 'application/json'
     const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
     const unsubscribe = onAbort(request.signal, () => controller.abort('aborted'))
     try {
-      return await consume(endpoint, await this.#wire.request({ endpoint, method, path, headers, body, signal }))
+      return await consume(endpoint, await this.wire.request({ endpoint, method, path, headers, body, signal }))
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       const reason = signal.aborted ? String(signal.reason) : error.message
+      // Closes the connection of a malformed response.
+      controller.abort(reason)
       return {
         endpoint,
         reason,
@@ -297,12 +342,12 @@ export class HttpTransport {
   #record(request: HttpRequest, attempt: Attempt): Verdict {
     const verdict = verdictOf(request, attempt)
     if (verdict === 'served') this.#health.promote(attempt.endpoint)
-    else if (request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
+    else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
     return verdict
   }
 
-  #hedgeMs({ timeoutMs }: HttpRequest): number {
-    return timeoutMs / Math.max(HEDGE_SHARES, this.#health.order.length)
+  #hedgeMs({ timeoutMs, urgentMs = timeoutMs }: HttpRequest): number {
+    return urgentMs / Math.max(HEDGE_SHARES, this.#health.order.length)
   }
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
@@ -329,24 +374,4 @@ export class HttpTransport {
 
 function isResponse(attempt: Attempt): attempt is HttpResponse {
   return attempt instanceof HttpResponse
-}
-
-function verdictOf({ classify }: HttpRequest, attempt: Attempt): Verdict {
-  if (!isResponse(attempt)) return attempt.maybeSent ? 'failed' : 'rejected'
-  if (attempt.ok) return classify?.(attempt) ?? 'served'
-  if (!isUnavailable(attempt.status)) return 'served'
-  // Only a gateway can promise that nothing happened. A proxy's error page does not.
-  return attempt.json?.outcome === 'none' ? 'rejected' : 'failed'
-}
-
-async function readResponse(endpoint: string, { status, headers, body }: WireResponse): Promise<HttpResponse> {
-  const chunks: Uint8Array[] = []
-  for await (const chunk of body) chunks.push(chunk)
-  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0))
-  let offset = 0
-  for (const chunk of chunks) {
-    bytes.set(chunk, offset)
-    offset += chunk.length
-  }
-  return new HttpResponse(endpoint, status, headers, bytes)
 }

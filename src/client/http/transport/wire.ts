@@ -1,5 +1,15 @@
 /** The port for one HTTP exchange. Its adapters are `fetchWire` and, in `src/client/http/node/`, `NodeWire`. */
+import type { CancelSignal } from '../../../base/index.ts'
+
 export interface HttpWire {
+  /** Whether the runtime silently resends a request if its connection closes before the response. */
+  readonly repeatsRequests: boolean
+  /** A browser allows few connections per host, and applies CORS. */
+  readonly isBrowser: boolean
+  /** Whether timers and connections end with the incoming request that created them, as in workerd. */
+  readonly isRequestScoped: boolean
+  /** Runs after the calls of the current tick have been made. */
+  afterTick(run: () => void): void
   /** Resolves when the response headers arrive. Both this promise and the body reject with `WireError`. */
   request(request: WireRequest): Promise<WireResponse>
   close(): void
@@ -13,7 +23,7 @@ export interface WireRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array | undefined
   /** Aborts the exchange, including the response body. */
-  readonly signal: AbortSignal
+  readonly signal: CancelSignal
 }
 
 export interface WireResponse {
@@ -21,6 +31,8 @@ export interface WireResponse {
   /** Names are lower-case. */
   readonly headers: Readonly<Record<string, string | undefined>>
   readonly body: AsyncIterable<Uint8Array>
+  /** Set for a cross-origin response in a browser. */
+  readonly hidesHeaders?: boolean
 }
 
 export class WireError extends Error {

@@ -222,6 +222,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
+    signal: exchange.interruption,
   })
   exchange.servedHeaders(answer.served)
   if (consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(answer.stalenessMs)))
@@ -273,6 +274,7 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
+    signal: exchange.interruption,
   })
   exchange.servedHeaders(answer.served)
   const { result } = answer
@@ -345,6 +347,7 @@ function write(
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
+    signal: exchange.interruption,
   })
 }
 

@@ -76,7 +76,12 @@ async function execute(exchange: Exchange): Promise<void> {
   exchange.mayHaveWritten = true
   const result = await exchange.services.router.execute(
     { machine, key, command, namespaceBytes: namespace.length, prefixes: exchange.grant?.prefixes ?? [] },
-    { idempotencyKey: once, timeoutMs: exchange.remainingMs, trace: exchange.span?.context },
+    {
+      idempotencyKey: once,
+      timeoutMs: exchange.remainingMs,
+      trace: exchange.span?.context,
+      signal: exchange.interruption,
+    },
   )
   exchange.sendJsonText(200, `{"result":${result}}`)
 }

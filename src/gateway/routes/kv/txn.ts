@@ -20,7 +20,7 @@ import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import { type Grant, outOfScope } from '../../middleware/access.ts'
 import type { ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { refuseConditions } from './conditions.ts'
-import { idempotencyKeyOf } from './idempotency.ts'
+import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
 import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
@@ -45,6 +45,13 @@ const revisions: ParameterDefinition = {
     'If `false`, a cross-shard transaction responds as soon as it commits, and writes outside the shard of its first key may report revision 0',
   schema: z.enum(['true', 'false']),
 }
+const attemptId: ParameterDefinition = {
+  in: 'header',
+  name: 'Flotilla-Attempt-Id',
+  description:
+    'A random id for a transaction that cannot take an idempotency key; a repeated request is not run, and has the outcome `unknown`',
+}
+
 export function transactionRoutes(): RouteDefinition[] {
   return [
     {
@@ -58,7 +65,7 @@ export function transactionRoutes(): RouteDefinition[] {
       checksKeys: true,
       operationId: 'runTransaction',
       summary: 'Run an atomic if/then/else transaction',
-      parameters: [idempotencyKey, revisions, timeout],
+      parameters: [idempotencyKey, attemptId, revisions, timeout],
       body: {
         description:
           'At most 1000 key conditions, 100 range conditions, 1000 operations per branch, and 4 MiB of keys and values',
@@ -89,7 +96,10 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (exchange.grant !== undefined) authorize(exchange.grant, request)
-  exchange.mayHaveWritten = request.whenTrue.some(isWrite) || request.whenFalse.some(isWrite)
+  const firstWrite = request.whenTrue.find(isWrite) ?? request.whenFalse.find(isWrite)
+  const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
+  exchange.mayHaveWritten = firstWrite !== undefined
+  if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
   const answer = await exchange.services.router.txn(request, {
     idempotencyKey,
     revisions,

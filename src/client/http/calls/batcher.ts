@@ -1,0 +1,221 @@
+/**
+ * Groups concurrent calls into requests. Each call keeps its own result, deadline and signal. Concurrent calls have no
+ * order, so any grouping is linearizable. A write is sent again only if it certainly had no effect.
+ */
+import { LIMITS, type Timer } from '../../../base/index.ts'
+import { STATUS_INTERRUPTED } from '../../../protocol/calls/index.ts'
+import {
+  type HttpResponse,
+  type HttpTransport,
+  NoResponseError,
+  onAbort,
+  RESEND_MS_MIN,
+  type Timers,
+  verdictOf,
+} from '../transport/index.ts'
+import { CallBatch, type ResultHandler } from './call-batch.ts'
+import { Lane } from './lane.ts'
+import { type CallRequest, type LaneName, PendingCall } from './pending-call.ts'
+
+/** Sends a call on its own route if the rejection of its list calls for that, and otherwise returns undefined. */
+export type Fallback = (request: CallRequest, rejection: HttpResponse) => Promise<HttpResponse> | undefined
+
+/** Stalled calls may keep this share of the connections, and the slow lane as many again. */
+const STALLED_SHARE = 0.25
+const HOLD_MS = 250
+const SWEEP_MS_MIN = 5
+const OVERLOADED_STATUS = 429
+const BACKOFF_MS = 25
+const BACKOFF_MS_MAX = 1_000
+
+export class Batcher {
+  readonly #transport: HttpTransport
+  readonly #timers: Timers
+  readonly #fallback: Fallback
+  /** A lane moves to the end when it takes the last connection, so that lanes take turns. */
+  readonly #lanes = new Map<LaneName, Lane>()
+  /** May include settled calls. */
+  #calls: PendingCall[] = []
+  #unsettled = 0
+  #connections = 0
+  #isScheduled = false
+  #paceTimer: Timer | undefined
+  #sweepTimer: Timer | undefined
+  #sweepAtMs = Number.POSITIVE_INFINITY
+
+  constructor(transport: HttpTransport, timers: Timers, fallback: Fallback) {
+    this.#transport = transport
+    this.#timers = timers
+    this.#fallback = fallback
+  }
+
+  /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
+  send(request: CallRequest): Promise<HttpResponse> {
+    return new Promise((resolve, reject) => {
+      const call = new PendingCall(request, this.#timers.nowMs(), resolve, reject)
+      this.#calls.push(call)
+      this.#unsettled++
+      this.#enqueue(call)
+      if (request.signal !== undefined) call.unsubscribe = onAbort(request.signal, () => this.#cancel(call, 'ABORTED'))
+    })
+  }
+
+  #enqueue(call: PendingCall): void {
+    const name = call.lane
+    if (!this.#lanes.has(name)) this.#lanes.set(name, new Lane())
+    this.#lanes.get(name)?.push(call)
+    call.retryAtMs = undefined
+    this.#sweepBy(call.dueMs)
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#transport.wire.afterTick(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    this.#isScheduled = false
+    this.#paceTimer?.cancel()
+    if (this.#calls.length > 2 * this.#unsettled) this.#calls = this.#calls.filter(({ isSettled }) => !isSettled)
+    const nowMs = this.#timers.nowMs()
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const [name, lane] of [...this.#lanes]) {
+      while (lane.hasQueued && this.#hasConnection(name, lane) && lane.readyAtMs <= nowMs) {
+        const calls = lane.take(nowMs)
+        if (calls.length > 0) void this.#run(name, lane, calls)
+        if (!this.#hasConnection(name, lane) && this.#lanes.delete(name)) this.#lanes.set(name, lane)
+      }
+      if (lane.hasQueued && this.#hasConnection(name, lane)) nextMs = Math.min(nextMs, lane.readyAtMs)
+    }
+    this.#paceTimer = Number.isFinite(nextMs) ? this.#timers.after(Math.ceil(nextMs - nowMs), this.#flush) : undefined
+  }
+
+  #hasConnection(name: LaneName, { open }: Lane): boolean {
+    if (name === 'renewal') return true
+    const limit = this.#transport.connectionLimit
+    if (this.#connections >= limit) return false
+    if (name === 'slow') return open.length < this.#stalledMax
+    // These writes cannot be interrupted, so they leave a connection for reads.
+    return (name !== 'write' && name !== 'large') || open.length < Math.max(1, limit - 1)
+  }
+
+  get #stalledMax(): number {
+    return Math.max(1, Math.floor(this.#transport.connectionLimit * STALLED_SHARE))
+  }
+
+  /** How long the gateway may hold the request without a result. Interrupted calls are repeated in the slow lane. */
+  #holdMs(name: LaneName, { open }: Lane, calls: readonly PendingCall[]): number | undefined {
+    if (name === 'slow' && open.length + 1 >= this.#stalledMax) {
+      const interruptions = Math.min(...calls.map((call) => call.interruptions))
+      return Math.min(2 * HOLD_MS * 2 ** interruptions, LIMITS.requestTimeoutMsMax)
+    }
+    if (name !== 'read' && name !== 'keyed') return undefined
+    if (this.#connections >= this.#stalledMax) return HOLD_MS
+    // A buffering proxy delivers no result before the last one.
+    return name === 'read' && calls.length > 1 ? 2 * HOLD_MS : undefined
+  }
+
+  async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[]): Promise<void> {
+    const batch = new CallBatch(calls, this.#holdMs(name, lane, calls), this.#timers, this.#answered)
+    const connections = name === 'renewal' ? 0 : 1
+    lane.open.push(batch)
+    this.#connections += connections
+    try {
+      const response = await this.#transport.sendNow(batch.request)
+      for (const call of batch.unanswered) {
+        const request = { ...call.request, timeoutMs: call.deadlineMs - this.#timers.nowMs() }
+        // A successful response that is not a list of results says nothing about the call.
+        this.#settle(call).resolve(
+          this.#fallback(request, response) ?? (response.ok ? response.unverified() : response),
+        )
+      }
+    } catch (error) {
+      for (const call of batch.unanswered) this.#fail(call, error)
+    }
+    lane.open.splice(lane.open.indexOf(batch), 1)
+    this.#connections -= connections
+    if (this.#unsettled > 0) this.#schedule()
+  }
+
+  readonly #answered: ResultHandler = (call, response) => {
+    const { request } = call
+    if (response.status === STATUS_INTERRUPTED) {
+      call.interruptions++
+      if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', response.endpoint))
+      else this.#enqueue(call)
+      return 'undecided'
+    }
+    const verdict = verdictOf(request, response)
+    if (verdict !== 'served') this.#transport.demote(response.endpoint)
+    const mayResend = verdict === 'rejected' || (verdict === 'failed' && !request.isWrite)
+    if (!mayResend || !this.#retry(call, response)) this.#settle(call).resolve(response)
+    return verdict
+  }
+
+  /** Tries each gateway once. If they are overloaded, backs off until the deadline. */
+  #retry(call: PendingCall, response: HttpResponse): boolean {
+    const backoffs = ++call.rejections - this.#transport.endpointCount
+    if (backoffs >= 0 && response.status !== OVERLOADED_STATUS) return false
+    const retryAtMs = this.#timers.nowMs() + (backoffs < 0 ? 0 : Math.min(BACKOFF_MS * 2 ** backoffs, BACKOFF_MS_MAX))
+    if (retryAtMs + RESEND_MS_MIN >= call.deadlineMs) return false
+    call.rejection = response
+    call.retryAtMs = retryAtMs
+    this.#sweepBy(retryAtMs)
+    return true
+  }
+
+  #sweepBy(dueMs: number): void {
+    if (dueMs + SWEEP_MS_MIN >= this.#sweepAtMs) return
+    this.#sweepTimer?.cancel()
+    this.#sweepAtMs = dueMs
+    this.#sweepTimer = this.#timers.after(Math.max(SWEEP_MS_MIN, Math.ceil(dueMs - this.#timers.nowMs())), this.#sweep)
+  }
+
+  /** One timer enforces all deadlines and backoffs. */
+  readonly #sweep = (): void => {
+    const nowMs = this.#timers.nowMs()
+    this.#sweepAtMs = Number.POSITIVE_INFINITY
+    for (const call of this.#calls) {
+      if (call.isSettled) continue
+      if (call.dueMs > nowMs) this.#sweepBy(call.dueMs)
+      else if (call.retryAtMs === undefined) this.#cancel(call, 'TIMEOUT')
+      else this.#enqueue(call)
+    }
+  }
+
+  #cancel(call: PendingCall, code: 'TIMEOUT' | 'ABORTED'): void {
+    const { batch } = call
+    this.#fail(call, cancellation(code, batch?.endpoint))
+    if (code === 'ABORTED') batch?.cancelled()
+  }
+
+  #fail(call: PendingCall, error: unknown): void {
+    this.#settle(call)
+    if (!(error instanceof NoResponseError) || (call.request.isWrite && error.outcome === 'unknown')) call.reject(error)
+    // An error response is more informative than a connection failure.
+    else if (call.rejection !== undefined && error.code !== 'ABORTED') call.resolve(call.rejection)
+    else call.reject(error.outcome === 'none' ? error : new NoResponseError(error.code, 'none', error.attempts))
+  }
+
+  #settle(call: PendingCall): PendingCall {
+    call.isSettled = true
+    call.batch = undefined
+    call.unsubscribe?.()
+    if (--this.#unsettled === 0) {
+      this.#calls = []
+      this.#sweepTimer?.cancel()
+      this.#sweepAtMs = Number.POSITIVE_INFINITY
+    }
+    return call
+  }
+}
+
+/** `endpoint` is undefined if the call is not in flight. */
+function cancellation(code: 'TIMEOUT' | 'ABORTED', endpoint: string | undefined): NoResponseError {
+  if (endpoint === undefined) return new NoResponseError(code, 'none', [])
+  const isTimeout = code === 'TIMEOUT'
+  const attempt = { endpoint, reason: isTimeout ? 'timed out' : 'aborted', isTimeout, maybeSent: true }
+  return new NoResponseError(code, 'unknown', [attempt])
+}

@@ -1,0 +1,93 @@
+/** The carrier for one call of `POST /calls`. */
+import {
+  FLAG_RENEWAL,
+  FLAG_REPEATABLE,
+  STATUS_INTERRUPTED,
+  STATUS_PARTIAL,
+  type WireCall,
+} from '../../../protocol/calls/index.ts'
+import { type BodySink, NO_BODY } from '../../http/body.ts'
+import type { CallOrigin, Carrier, ResponseBody, ResponseStream } from '../../http/carrier.ts'
+import type { ResultStream } from './result-stream.ts'
+
+const NO_HEADERS = {}
+/** The response headers that are part of a result, apart from the revision. The others only describe the routing. */
+const RESULT_HEADERS: ReadonlyMap<string | undefined, string> = new Map(
+  ['Flotilla-Deleted', 'Flotilla-Expires-In', 'Flotilla-Staleness-Ms', 'Flotilla-Warning'].map((name) => [
+    name,
+    name.toLowerCase(),
+  ]),
+)
+
+export class CallCarrier implements Carrier {
+  readonly method: string
+  readonly url: string
+  readonly headers: Carrier['headers']
+  readonly socket: Carrier['socket']
+  readonly body: Buffer
+  readonly call: CallOrigin
+  readonly hasBody = true
+  readonly expectsContinue = false
+  readonly isComplete = true
+  readonly #results: ResultStream
+  readonly #position: number
+
+  constructor(results: ResultStream, position: number, [method, path, , headers, body, flags]: WireCall) {
+    this.method = method
+    this.url = path
+    this.headers = headers ?? NO_HEADERS
+    this.socket = results.exchange.carrier.socket
+    this.body = body === null ? NO_BODY : Buffer.from(body.buffer, body.byteOffset, body.length)
+    this.call = {
+      grant: results.exchange.grant,
+      isRenewal: (flags & FLAG_RENEWAL) !== 0,
+      isRepeatable: (flags & FLAG_REPEATABLE) !== 0,
+    }
+    this.#results = results
+    this.#position = position
+  }
+
+  get isAbandoned(): boolean {
+    return this.#results.exchange.isAbandoned
+  }
+
+  readBody(_declaredBytes: number | undefined, sink: BodySink): void {
+    if (sink.takeBytes(this.body.length)) sink.endBody(this.body)
+  }
+
+  send(status: number, headers: readonly string[], body: ResponseBody | undefined): void {
+    let revision: number | undefined
+    let others: Record<string, string> | undefined
+    for (let i = 0; i < headers.length; i += 2) {
+      if (headers[i] === 'Flotilla-Revision') revision = Number(headers[i + 1])
+      const name = RESULT_HEADERS.get(headers[i])
+      if (name === undefined) continue
+      others ??= {}
+      others[name] = headers[i + 1] as string
+    }
+    const bytes = typeof body === 'string' ? Buffer.from(body) : (body ?? NO_BODY)
+    this.#results.push({ position: this.#position, status, revision, headers: others, body: bytes })
+  }
+
+  stream(status: number, headers: string[]): ResponseStream {
+    return {
+      status,
+      write: (chunk) => {
+        this.send(STATUS_PARTIAL, [], chunk)
+        return false
+      },
+      drained: () => this.#results.flushed(),
+      end: () => this.send(status, headers, undefined),
+      // The list's own stream detects a stalled client.
+      abort() {},
+    }
+  }
+
+  whenClosed(): void {
+    // `ResultStream` cancels all of its calls at once.
+  }
+
+  abandon(): void {
+    this.send(STATUS_INTERRUPTED, [], undefined)
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * The wire format of `POST /calls`, which multiplexes independent data requests. It is bundled into `flotilla/client`.
+ *
+ *   request    MessagePack: { calls: [call, ...], holdMs? }
+ *   call       [method, path, timeout in ms, headers or nil, body or nil, flags]
+ *   response   results, in order of completion
+ *   result     2 position of the call, 2 status, 8 revision (a double, NaN if none), 4 length of the headers,
+ *              4 length of the body, headers (a JSON object, or nothing), body. Numbers are big-endian
+ *
+ * Results are not MessagePack, whose decoder would add a tenth to the size of the client.
+ */
+export { encodeResults, joinChunks, ResultReader, type WireResult } from './results.ts'
+
+export const CALLS_PATH = '/calls'
+export const CALLS_TYPE = 'application/vnd.msgpack'
+export const RESULTS_TYPE = 'application/vnd.flotilla.results'
+
+/** The call is safe to repeat, so the gateway may interrupt it after `holdMs` without any result. */
+export const FLAG_REPEATABLE = 1
+/** The call renews a lease, and may use reserved capacity. */
+export const FLAG_RENEWAL = 2
+
+/** The result holds a piece of the body, and more results follow for this call. */
+export const STATUS_PARTIAL = 100
+/** The gateway has stopped waiting for the call. The outcome of a write is unknown. */
+export const STATUS_INTERRUPTED = 102
+
+export type WireCall = readonly [
+  method: string,
+  path: string,
+  timeoutMs: number,
+  headers: Readonly<Record<string, string>> | null,
+  body: Uint8Array | null,
+  flags: number,
+]

@@ -1,0 +1,63 @@
+/** `POST /calls` on the wire: validation, access checks, metrics and interruption. */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { test } from 'node:test'
+import { encode } from '@msgpack/msgpack'
+import { FLAG_REPEATABLE, ResultReader, STATUS_INTERRUPTED } from '../../src/protocol/calls/index.ts'
+import { type Answer, stall, startHarness } from './harness.ts'
+
+const PUT = ['PUT', '/kv/a', 5000, null, Buffer.from('v'), 0]
+const get = (path: string, timeoutMs = 5000, flags = 0) => ['GET', path, timeoutMs, null, null, flags]
+const post = (document: object, headers = {}) => ({ method: 'POST', body: encode(document), headers })
+
+/** Feeds single bytes, because a proxy may split frames anywhere. */
+function statusesOf({ body }: Answer): number[][] {
+  const frames = new ResultReader()
+  return [...body]
+    .flatMap((byte) => frames.feed(Uint8Array.of(byte)) ?? [])
+    .map(({ position, status }) => [position, status])
+}
+
+test('one malformed call rejects the list before anything runs', async (t) => {
+  const h = await startHarness(t)
+  const malformed = [
+    get('/admin/status'),
+    get('/watch?prefix=a'),
+    get('/kv/\u0100'),
+    get('/kv/a', 0),
+    get('/kv/a', 60_001),
+    ['POST', '/calls', 5000, null, null, 0],
+    ['PUT', '/kv/a', 5000, { 'if-macth': '"1"' }, null, 0],
+    ['PUT', '/kv/a', 5000, null, 'text', 0],
+    PUT.slice(1),
+  ]
+  for (const call of malformed) await h.problem('/calls', post({ calls: [PUT, call] }), 400, 'INVALID_ARGUMENT')
+  await h.problem('/calls', post({ calls: [PUT] }, { 'idempotency-key': 'k' }), 400, 'INVALID_ARGUMENT')
+  await h.problem('/calls', post({ calls: new Array(1001).fill(PUT) }), 413, 'BATCH_TOO_LARGE')
+  assert.deepEqual(h.router.calls, [])
+})
+
+test('each call is authorised and counted as its own route', async (t) => {
+  const digest = createHash('sha256').update('secret').digest()
+  const h = await startHarness(t, { tokens: [{ name: 'a', digest, role: 'read', prefixes: ['a'] }] })
+  const calls = [PUT, get('/kv/a'), get('/kv?prefix=b')]
+  await h.ask('/calls', post({ calls }))
+  await h.ask('/calls', post({ calls }, { authorization: 'Bearer secret' }))
+  assert.deepEqual(h.observed.sort(), ['GET /kv 403', 'GET /kv/{key} 404', 'POST /calls 401', 'PUT /kv/{key} 403'])
+  assert.deepEqual(h.router.calls, ['get'])
+})
+
+test('results arrive as they complete, and only repeatable calls are interrupted', async (t) => {
+  const h = await startHarness(t)
+  stall(h, 'get')
+  const calls = [get('/kv/a', 300), get('/kv/a', 60_000, FLAG_REPEATABLE), PUT]
+  const [first, ...others] = statusesOf(await h.ask('/calls', post({ calls, holdMs: 100 })))
+  assert.deepEqual(
+    [first, ...others.sort()],
+    [
+      [2, 204],
+      [0, 504],
+      [1, STATUS_INTERRUPTED],
+    ],
+  )
+})
