@@ -40,12 +40,7 @@ import type { PlacementOptions } from './options.ts'
 import { Scheduling } from './scheduling.ts'
 import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
 
-/**
- * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
- * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
- * current placement leader to the store.
- */
-const TIMEOUT_MS = 1_000
+const PUSH_TIMEOUT_MS = 1_000
 
 /**
  * The control loop of the placement driver: runs the schedulers and the operator executor, and serves admin requests.
@@ -413,7 +408,13 @@ function isBatchedTransfer({ plan }: OperatorRecord): boolean {
   return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
 }
 
-/** After all replies or timeouts, calls `done` with the stores that did not acknowledge. */
+/**
+ * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
+ * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
+ * current placement leader to the store.
+ *
+ * After all replies or timeouts, calls `done` with the stores that did not acknowledge.
+ */
 function pushSettings(
   { transport, store }: { readonly transport: Transport; readonly store: RequestContext },
   stores: readonly StoreId[],
@@ -427,7 +428,7 @@ function pushSettings(
   if (open === 0) done([])
   const request = { kind: 'learn-settings', config } as const
   for (const id of others) {
-    callStore(transport, id, request, TIMEOUT_MS, (reply) => {
+    callStore(transport, id, request, PUSH_TIMEOUT_MS, (reply) => {
       if (reply?.kind !== 'done') unreached.push(id)
       open--
       if (open === 0) done(unreached)
