@@ -22,13 +22,13 @@ export interface FormatsInUse {
    * Returns undefined if `format` is enabled. Otherwise requests an upgrade from the driver and returns the reason for
    * the delay, which the caller reports in a retryable `NOT_READY` error.
    */
-  whyNotYet(format: number): string | undefined
+  unavailableReason(format: number): string | undefined
 }
 
 /** The initial format, which every release reads. */
 export const FORMAT_FIRST = 1
 /** Adds TTLs and per-key metadata rows. */
-export const FORMAT_LIFETIMES = 2
+export const FORMAT_TTL = 2
 /** Adds the change history for watches. */
 export const FORMAT_WATCH = 3
 /** Adds deduplication records for idempotent writes. */
@@ -47,7 +47,7 @@ export const FORMAT_STAGED_RECEIPTS = 9
 export const FORMAT_READ_LIMIT = 9
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
-  FORMAT_LIFETIMES,
+  FORMAT_TTL,
   FORMAT_WATCH,
   FORMAT_DEDUP,
   FORMAT_TRANSACTIONS,

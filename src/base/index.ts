@@ -17,13 +17,13 @@ export {
   FORMAT_DEDUP,
   FORMAT_EXTENDED,
   FORMAT_FIRST,
-  FORMAT_LIFETIMES,
   FORMAT_LOCKS,
   FORMAT_READ,
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
   FORMAT_TRANSACTIONS,
+  FORMAT_TTL,
   FORMAT_WATCH,
   type FormatsInUse,
 } from './cluster-time.ts'
@@ -55,14 +55,14 @@ export { MemoryPool, Reservation } from './memory-pool.ts'
 export {
   escapeKey,
   isIntentRow,
-  isSideRow,
+  isMetadataRow,
+  METADATA_DEDUP,
   METADATA_INTENT,
   METADATA_ROWS,
   METADATA_TXN_RECORD,
   metadataKindOf,
+  metadataRowOf,
   ownerOfRow,
-  SIDE_ROW_OUTCOME,
-  sideRowOf,
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
 export { revisionFloor } from './revision-floor.ts'

@@ -7,21 +7,21 @@ const METADATA_ROWS_UNIT = METADATA_ROWS.charCodeAt(0)
 
 /** Row kinds, from 1 to 254. They are stored on disk, so never reuse a number. */
 export const METADATA_INTENT = 1
-export const SIDE_ROW_OUTCOME = 2
+export const METADATA_DEDUP = 2
 export const METADATA_TXN_RECORD = 4
 
 /** Builds a row key. `id` is a Latin-1 byte string that distinguishes rows of the same kind. */
-export function sideRowOf(key: string, kind: number, id: string): string {
+export function metadataRowOf(key: string, kind: number, id: string): string {
   return `${METADATA_ROWS}${escapeKey(key)}\0${String.fromCharCode(kind)}${id}`
 }
 
-export function isSideRow(row: string): boolean {
+export function isMetadataRow(row: string): boolean {
   return row.charCodeAt(0) === METADATA_ROWS_UNIT
 }
 
 /** Returns whether the row is a write intent. Intents are usually deleted within milliseconds. */
 export function isIntentRow(row: string): boolean {
-  return isSideRow(row) && metadataKindOf(row) === METADATA_INTENT
+  return isMetadataRow(row) && metadataKindOf(row) === METADATA_INTENT
 }
 
 export function escapeKey(key: string): string {
@@ -30,7 +30,7 @@ export function escapeKey(key: string): string {
 
 /** Returns the user key that owns a row or a row prefix. A user record owns itself. */
 export function ownerOfRow(row: string): string {
-  if (!isSideRow(row)) return row
+  if (!isMetadataRow(row)) return row
   const end = ownerEnd(row)
   const owner = row.slice(1, end)
   return owner.includes('\0') ? owner.replaceAll('\0\u00ff', '\0') : owner

@@ -33,5 +33,5 @@ export interface RpcRecorder {
     failed: boolean,
   ): void
   /** Timestamps all messages recorded since the last call, so that the clock is read once per frame or turn. */
-  stamp(): void
+  assignTimestamps(): void
 }

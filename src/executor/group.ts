@@ -161,7 +161,7 @@ export class Group {
     items: readonly KvReceipt[],
   ): Promise<readonly (ReceiptConflict | undefined)[] | undefined> {
     const { router, formats } = this.#context
-    const canStage = (): boolean => formats.whyNotYet(FORMAT_STAGED_RECEIPTS) === undefined
+    const canStage = (): boolean => formats.unavailableReason(FORMAT_STAGED_RECEIPTS) === undefined
     const timeoutMs = this.#timeoutMs
     if (items.length > 0)
       return await router.commitReceipts(transaction, { instance: this.#instance, items, canStage }, { timeoutMs })

@@ -43,14 +43,14 @@ export type {
   KvCommand,
   KvCommit,
   KvCondition,
-  KvDue,
-  KvOnce,
+  KvExpiry,
+  KvIdempotency,
+  KvIdempotentWrite,
   KvOperation,
   KvOperationResult,
   KvRangeCheck,
   KvReceipt,
   KvRecord,
-  KvRepeatable,
   KvResult,
   KvTransaction,
   KvWrite,
@@ -59,7 +59,7 @@ export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, Transacti
 export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
-export { shardsOf, stepsBegun } from './placement/operator-table.ts'
+export { shardsOf, startedStepCount } from './placement/operator-table.ts'
 export type {
   OperatorEnd,
   OperatorRecord,
@@ -68,6 +68,6 @@ export type {
   WantedLearner,
 } from './placement/operator-types.ts'
 export { PlacementMachine } from './placement/placement-machine.ts'
-export { rangesMadeBy } from './placement/range-changes.ts'
+export { shardsChangedBy } from './placement/range-changes.ts'
 export type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './placement/types.ts'
 export { UnreadableStateError } from './unreadable-state.ts'

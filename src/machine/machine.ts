@@ -74,7 +74,7 @@ export interface StateMachine<Result = unknown> {
   /** The cluster format version that `command` requires. Inspects only its header. */
   format?(command: Uint8Array): number
   /** Returns a copy of the command that includes the leader's cluster time. */
-  stamped?(command: Uint8Array, lifetimesFromMs: number): Uint8Array
+  stamped?(command: Uint8Array, ttlStartMs: number): Uint8Array
   /** The keys whose whole values the command reads, once for each operation. */
   valueKeys?(command: Uint8Array): readonly string[]
   /** The highest cluster time in any applied command, or 0. */

@@ -10,7 +10,7 @@ import {
   type ShardStatistics,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { type PlacementMachine, rangesMadeBy, shardsOf } from '../machine/index.ts'
+import { type PlacementMachine, shardsChangedBy, shardsOf } from '../machine/index.ts'
 import type { Liveness } from './liveness.ts'
 
 /**
@@ -185,7 +185,7 @@ export class DriverIndex {
         this.#lastMoves.set(shard, after(this.#lastMoves.get(shard) ?? NO_MOVES, plan, endedMs))
         changed.add(shard)
       }
-      for (const shard of rangesMadeBy(operator)) changed.add(shard)
+      for (const shard of shardsChangedBy(operator)) changed.add(shard)
     }
     for (const id of this.#seen) if (!operators.finished.has(id)) this.#seen.delete(id)
   }

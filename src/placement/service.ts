@@ -7,7 +7,7 @@ import {
   type StoreId,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { alignedDelayMs, assert, FORMAT_LIFETIMES, type Timer } from '../base/index.ts'
+import { alignedDelayMs, assert, FORMAT_TTL, type Timer } from '../base/index.ts'
 import {
   encodePlacementCommand,
   formatInUse,
@@ -179,8 +179,7 @@ export class PlacementService implements PlacementHandler {
     this.#reports.record(replica.shard, map)
     this.#takeReports(map)
     this.#driver.act(this.#machine(replica))
-    const timeMs =
-      formatInUse(this.#machine(replica).config) < FORMAT_LIFETIMES ? undefined : this.#time.takeCheckpoint()
+    const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_TTL ? undefined : this.#time.takeCheckpoint()
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
     else if (this.#time.isStarting) void this.checkpointTime(EARLY_CHECKPOINT_MS)
   }
@@ -190,7 +189,7 @@ export class PlacementService implements PlacementHandler {
     if (replica?.isLeader !== true) return undefined
     const { map, config, timeMs } = this.#machine(replica)
     const others = map.stores.filter(({ id, state }) => id !== this.#store?.id && state !== 'gone').map(({ id }) => id)
-    const ms = formatInUse(config) < FORMAT_LIFETIMES ? undefined : this.#time.confirmedTime(others)
+    const ms = formatInUse(config) < FORMAT_TTL ? undefined : this.#time.confirmedTime(others)
     if (ms === undefined || ms < timeMs + advanceMsMin) return undefined
     const committed = new Promise<void>((resolve) => this.#propose({ kind: 'note-time', ms }, () => resolve()))
     // With other stores, the quorum may already have stopped.

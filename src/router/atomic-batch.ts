@@ -51,13 +51,13 @@ async function batchInOneShard(
   router: Pick<Router, 'getMany'> & { readonly admin: AdminRouter },
   { operations, options, retry }: AtomicBatch,
 ): Promise<BatchItemAnswer[]> {
-  const home = operations.findIndex(({ kind }) => kind !== 'get')
+  const firstWrite = operations.findIndex(({ kind }) => kind !== 'get')
   const crossShardError = (shard: Shard): FlotillaError | undefined => {
     const outside = operations.findIndex(({ key }) => !contains(shard, key))
-    return outside < 0 ? undefined : crossShard(outside === 0 ? home : outside)
+    return outside < 0 ? undefined : crossShard(outside === 0 ? firstWrite : outside)
   }
   const answer = await sendWholeWrite(context, router.admin, {
-    home: present(operations[home], 'a write operation').key,
+    primaryKey: present(operations[firstWrite], 'a write operation').key,
     crossShardError,
     request: (shard, once) => writeRequest(shard, operations, true, once),
     options,

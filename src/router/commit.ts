@@ -1,7 +1,7 @@
 /** Commits a transaction: with one command if its keys are in one shard, otherwise by two-phase commit. */
 import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
-import type { KvOnce } from '../machine/index.ts'
+import type { KvIdempotency } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
@@ -21,13 +21,14 @@ export interface Commit {
 }
 
 export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
-  const home = primaryKeyOf(work.request)
-  if (home === undefined) return Promise.resolve({ results: [] })
-  const shard = context.view.locate(home)
+  const primaryKey = primaryKeyOf(work.request)
+  if (primaryKey === undefined) return Promise.resolve({ results: [] })
+  const shard = context.view.locate(primaryKey)
   if (shard === undefined) return commitWhenMapIsKnown(context, admin, work)
-  if (!fits(shard, work.request)) return commitInSeveralShards(context, home, work, deadlineOf(context, work.options))
-  if (work.retry !== undefined) return commitIdempotent(context, admin, home, work)
-  return commitInOneShard(context, home, work)
+  if (!fits(shard, work.request))
+    return commitInSeveralShards(context, primaryKey, work, deadlineOf(context, work.options))
+  if (work.retry !== undefined) return commitIdempotent(context, admin, primaryKey, work)
+  return commitInOneShard(context, primaryKey, work)
 }
 
 async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
@@ -38,11 +39,11 @@ async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter,
 }
 
 /** The common case. If a split has separated the keys, the command has no effect and two-phase commit takes over. */
-function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Promise<CommitAnswer> {
+function commitInOneShard(context: RoutingContext, primaryKey: Key, work: Commit): Promise<CommitAnswer> {
   const { request, options } = work
   const deadlineMs = deadlineOf(context, options)
   const target: CallTarget = {
-    shard: () => context.view.locate(home),
+    shard: () => context.view.locate(primaryKey),
     request: (shard) => crossShardErrorOf(shard, request) ?? transactionRequest(shard, request, undefined),
     isRead: false,
     anyReplica: false,
@@ -55,7 +56,7 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
     },
     (error: unknown) => {
       if (!isSpread(error)) throw error
-      return commitInSeveralShards(context, home, work, deadlineMs)
+      return commitInSeveralShards(context, primaryKey, work, deadlineMs)
     },
   )
 }
@@ -64,27 +65,27 @@ function commitInOneShard(context: RoutingContext, home: Key, work: Commit): Pro
 async function commitIdempotent(
   context: RoutingContext,
   admin: AdminRouter,
-  home: Key,
+  primaryKey: Key,
   work: Commit,
 ): Promise<CommitAnswer> {
   const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
   const answer = await unlessCrossShard(
     sendWholeWrite(context, admin, {
-      home,
+      primaryKey,
       crossShardError: (shard) => crossShardErrorOf(shard, request),
       request: (shard, once) => transactionRequest(shard, request, once),
       options,
       retry,
     }),
   )
-  if (answer === undefined) return await commitInSeveralShards(context, home, work, deadlineMs)
+  if (answer === undefined) return await commitInSeveralShards(context, primaryKey, work, deadlineMs)
   return { results: atomicResults(answer, retry) }
 }
 
 async function commitInSeveralShards(
   context: RoutingContext,
-  home: Key,
+  primaryKey: Key,
   { request, options, retry }: Commit,
   deadlineMs: number,
 ): Promise<CommitAnswer> {
@@ -96,7 +97,7 @@ async function commitInSeveralShards(
     wantsRevisions: options.revisions !== false,
     positions: request.operations.map((_, position) => position),
     findStoredResults: async () =>
-      retry && (await storedResults(context, home, retry, until(context, options, deadlineMs))),
+      retry && (await storedResults(context, primaryKey, retry, until(context, options, deadlineMs))),
   })
   return { results }
 }
@@ -104,7 +105,7 @@ async function commitInSeveralShards(
 function transactionRequest(
   shard: Shard,
   { checks, ranges, operations }: CommitRequest,
-  once: KvOnce | undefined,
+  once: KvIdempotency | undefined,
 ): ReturnType<typeof requestOf> {
   return requestOf(shard, { kind: 'transaction', rangeEpoch: shard.epoch.range, checks, ranges, operations }, once)
 }

@@ -1,6 +1,6 @@
 import type { Key, Shard, StoreId } from '../../shard-map/index.ts'
 import { assert, LIMITS, present } from '../base/index.ts'
-import { type KvCondition, type KvOperation, type KvRepeatable, transactionExcess } from '../machine/index.ts'
+import { type KvCondition, type KvIdempotentWrite, type KvOperation, transactionExcess } from '../machine/index.ts'
 import {
   type Consistency,
   FlotillaError,
@@ -338,7 +338,7 @@ export class DataRouter implements StoreRouter {
   }
 
   /** Creates the retry state of an idempotent request. */
-  #newRetry(idempotencyKey: string, command: KvRepeatable): IdempotentRetry {
+  #newRetry(idempotencyKey: string, command: KvIdempotentWrite): IdempotentRetry {
     return new IdempotentRetry(idempotencyKey, fingerprintOf(command), this.#context.time)
   }
 

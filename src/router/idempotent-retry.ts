@@ -3,7 +3,7 @@
  * them.
  */
 import type { Clock } from '../base/index.ts'
-import type { KvOnce } from '../machine/index.ts'
+import type { KvIdempotency } from '../machine/index.ts'
 import type { ErrorValue } from '../protocol/index.ts'
 
 /**
@@ -55,7 +55,7 @@ export class IdempotentRetry {
   /**
    * Builds the envelope. All attempts that can take effect carry the same start time, so a very late one is rejected.
    */
-  envelope(positions: readonly number[] = []): KvOnce {
+  envelope(positions: readonly number[] = []): KvIdempotency {
     return { key: this.#key, fingerprint: this.#fingerprint, askedMs: this.#firstAttemptMs, positions }
   }
 

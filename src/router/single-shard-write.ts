@@ -4,7 +4,7 @@
  */
 import type { Key, Shard } from '../../shard-map/index.ts'
 import { assert, present } from '../base/index.ts'
-import type { KvOnce, KvOperationResult, KvResult } from '../machine/index.ts'
+import type { KvIdempotency, KvOperationResult, KvResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
@@ -14,10 +14,10 @@ import { refusalOf, type requestOf, resultsOf, writeRequest } from './write-shap
 
 export interface SingleShardWrite {
   /** The first written key, or any key of a read-only request. */
-  readonly home: Key
+  readonly primaryKey: Key
   /** Returns an error unless the shard contains all keys. */
   crossShardError(shard: Shard): FlotillaError | undefined
-  request(shard: Shard, once: KvOnce | undefined): ReturnType<typeof requestOf>
+  request(shard: Shard, once: KvIdempotency | undefined): ReturnType<typeof requestOf>
   readonly options: CallOptions
   readonly retry: IdempotentRetry | undefined
 }
@@ -34,24 +34,24 @@ export interface WholeAnswer {
 export async function sendWholeWrite(
   context: RoutingContext,
   admin: AdminRouter,
-  { home, crossShardError, request, options, retry }: SingleShardWrite,
+  { primaryKey, crossShardError, request, options, retry }: SingleShardWrite,
 ): Promise<WholeAnswer> {
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
   if (view.isEmpty) await refresher.whenKnown(options.timeoutMs)
   // The cache may not reflect a merge yet, so refresh it. An unknown split is detected by the leader.
-  if (crossShardError(present(view.locate(home), 'the shard of a key')) !== undefined)
-    await learnShardOf(context, admin, home, options, deadlineMs)
+  if (crossShardError(present(view.locate(primaryKey), 'the shard of a key')) !== undefined)
+    await learnShardOf(context, admin, primaryKey, options, deadlineMs)
   let refusal: FlotillaError | undefined
   const { reply, shard } = await route(
     context,
     {
-      shard: () => view.locate(home),
+      shard: () => view.locate(primaryKey),
       request: (shard) => {
         refusal = crossShardError(shard)
         if (refusal === undefined) return request(shard, retry?.envelope())
         if (retry === undefined) return refusal
-        return writeRequest(shard, [{ kind: 'get', key: home }], true, retry.envelope())
+        return writeRequest(shard, [{ kind: 'get', key: primaryKey }], true, retry.envelope())
       },
       isRead: false,
       anyReplica: false,

@@ -2,10 +2,10 @@ import type { Shard } from '../../shard-map/index.ts'
 import { assert, contentHash, LIMITS } from '../base/index.ts'
 import {
   encodeKvCommand,
-  type KvOnce,
+  type KvIdempotency,
+  type KvIdempotentWrite,
   type KvOperation,
   type KvOperationResult,
-  type KvRepeatable,
   type KvResult,
 } from '../machine/index.ts'
 import { type ErrorValue, errorValue, FlotillaError, incrementFailed, type Reply } from '../protocol/index.ts'
@@ -14,11 +14,11 @@ import type { BatchItemAnswer } from './types.ts'
 /** Builds write requests, and converts shard replies into results and errors. */
 
 /** With `once`, the command is wrapped in an idempotency envelope. */
-export function writeRequest(shard: Shard, operations: readonly KvOperation[], atomic: boolean, once?: KvOnce) {
+export function writeRequest(shard: Shard, operations: readonly KvOperation[], atomic: boolean, once?: KvIdempotency) {
   return requestOf(shard, { kind: 'operations', rangeEpoch: shard.epoch.range, atomic, operations }, once)
 }
 
-export function requestOf(shard: Shard, command: KvRepeatable, once: KvOnce | undefined) {
+export function requestOf(shard: Shard, command: KvIdempotentWrite, once: KvIdempotency | undefined) {
   const rangeEpoch = shard.epoch.range
   return {
     kind: 'write' as const,
@@ -29,7 +29,7 @@ export function requestOf(shard: Shard, command: KvRepeatable, once: KvOnce | un
 }
 
 /** Hashes the whole request. It must not depend on shard boundaries, time or release limits, so that retries match. */
-export function fingerprintOf(command: KvRepeatable): number {
+export function fingerprintOf(command: KvIdempotentWrite): number {
   return contentHash(encodeKvCommand(command.kind === 'delete-range' ? { ...command, keysMax: 1 } : command))
 }
 

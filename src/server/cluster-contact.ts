@@ -10,9 +10,9 @@ import type { AdminRouter } from '../router/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import { type DiscoveredCluster, type Transport, TransportError } from '../transport/index.ts'
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /** Short, because the placement group may be electing a leader and the next poll retries. */
-const ASK_MS_MAX = 1_000
+const REQUEST_TIMEOUT_MS = 1_000
 /** As on stores, brief interruptions do not affect readiness. */
 const DISCONNECTED_MS_MAX = 2_000
 const SILENCE_MS_MAX = 3_000
@@ -35,9 +35,9 @@ export class ClusterContact {
   #next = 0
   #hasMap = false
   /** The reason why there is no shard map yet. */
-  #trouble = 'no store has been found yet'
+  #noMapReason = 'no store has been found yet'
   #frames = 0
-  #heardMs = Number.NEGATIVE_INFINITY
+  #lastFrameMs = Number.NEGATIVE_INFINITY
   #disconnectedSinceMs: number | undefined
   #timer: Timer | undefined
   #isOver = false
@@ -54,11 +54,11 @@ export class ClusterContact {
 
   /** Polls immediately, and then every second. */
   start(admin: AdminRouter, settings: SettingsCache): void {
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       await this.#poll(admin, settings)
-      if (!this.#isOver) this.#timer = this.#options.clock.after(LOOK_MS, () => void look())
+      if (!this.#isOver) this.#timer = this.#options.clock.after(POLL_MS, () => void poll())
     }
-    void look()
+    void poll()
   }
 
   stop(): void {
@@ -73,8 +73,8 @@ export class ClusterContact {
     const disconnectedMs = nowMs - (this.#disconnectedSinceMs ?? nowMs)
     if (disconnectedMs > DISCONNECTED_MS_MAX || (!this.#hasMap && this.#disconnectedSinceMs !== undefined))
       return [`there has been no connection to the broker for ${Math.round(disconnectedMs / 1000)} s`]
-    if (!this.#hasMap) return [`no shard map yet: ${this.#trouble}`]
-    const silentMs = nowMs - this.#heardMs
+    if (!this.#hasMap) return [`no shard map yet: ${this.#noMapReason}`]
+    const silentMs = nowMs - this.#lastFrameMs
     return silentMs > SILENCE_MS_MAX ? [`no store has answered for ${Math.round(silentMs / 1000)} s`] : []
   }
 
@@ -84,7 +84,7 @@ export class ClusterContact {
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
     else this.#disconnectedSinceMs ??= nowMs
     const { framesReceived } = transport.stats()
-    if (framesReceived !== this.#frames) this.#heardMs = nowMs
+    if (framesReceived !== this.#frames) this.#lastFrameMs = nowMs
     this.#frames = framesReceived
   }
 
@@ -94,7 +94,7 @@ export class ClusterContact {
     if (transport.state !== 'open') return
     if (!this.#hasMap && !(await this.#findStores())) return
     const probe = clock.after(PROBE_AFTER_MS, () => this.#probeStores(admin))
-    await Promise.all([this.#askForMap(admin), this.#askForSettings(admin, settings)])
+    await Promise.all([this.#fetchMap(admin), this.#fetchSettings(admin, settings)])
     probe.cancel()
     this.#listen(clock.nowMs())
   }
@@ -103,7 +103,7 @@ export class ClusterContact {
   #probeStores(admin: AdminRouter): void {
     const stores = new Set(Array.from({ length: PROBED_STORES }, () => this.anyStore()))
     for (const store of stores)
-      admin.queryDiagnostics(store, 'network', null, { timeoutMs: ASK_MS_MAX }).catch(() => {})
+      admin.queryDiagnostics(store, 'network', null, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => {})
   }
 
   async #findStores(): Promise<boolean> {
@@ -112,31 +112,31 @@ export class ClusterContact {
       return true
     } catch (error) {
       if (!(error instanceof TransportError)) throw error
-      this.#trouble = error.message
+      this.#noMapReason = error.message
       return false
     }
   }
 
   /** Refreshes the router's map, from a store if the placement group has no leader. */
-  async #askForMap(admin: AdminRouter): Promise<void> {
+  async #fetchMap(admin: AdminRouter): Promise<void> {
     try {
-      await admin.map({ timeoutMs: ASK_MS_MAX })
+      await admin.map({ timeoutMs: REQUEST_TIMEOUT_MS })
       this.#hasMap = true
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
-      const isHeard = this.#options.clock.nowMs() - this.#heardMs < SILENCE_MS_MAX
-      this.#trouble = isHeard
+      const hasContact = this.#options.clock.nowMs() - this.#lastFrameMs < SILENCE_MS_MAX
+      this.#noMapReason = hasContact
         ? 'the stores have none either; most of those that found the cluster must run'
         : `${this.#stores.join(', ')} ${this.#stores.length === 1 ? 'is' : 'are'} there and will not answer; transport.clusterKey must be that of the stores`
     }
   }
 
-  async #askForSettings(admin: AdminRouter, settings: SettingsCache): Promise<void> {
+  async #fetchSettings(admin: AdminRouter, settings: SettingsCache): Promise<void> {
     const known = settings.config.version
     try {
-      const document = await admin.operate({ what: 'show-settings' }, { timeoutMs: ASK_MS_MAX })
-      const kept = document as { readonly version: number; readonly settings: Readonly<Record<string, JsonValue>> }
-      const config = { version: kept.version, settings: new Map(Object.entries(kept.settings)) }
+      const document = await admin.operate({ what: 'show-settings' }, { timeoutMs: REQUEST_TIMEOUT_MS })
+      const stored = document as { readonly version: number; readonly settings: Readonly<Record<string, JsonValue>> }
+      const config = { version: stored.version, settings: new Map(Object.entries(stored.settings)) }
       // A version below the one known before the request means that the cluster was bootstrapped again.
       if (config.version < known) settings.begin(config)
       else settings.learn(config)

@@ -19,18 +19,18 @@ import { SETTINGS } from './config/settings.ts'
 
 export class DynamicSettings implements SettingsPort {
   readonly #started: StartedWith
-  readonly #heard: SettingsCache
+  readonly #cache: SettingsCache
   readonly #shown: ReadonlySet<string> | undefined
   readonly #followers: ((config: Config) => void)[] = []
   #config: Config
 
   /** `shown` limits the settings that this process displays. By default it displays all. */
-  constructor(started: StartedWith, heard: SettingsCache, events: EventSink, shown?: ReadonlySet<string>) {
+  constructor(started: StartedWith, cache: SettingsCache, events: EventSink, shown?: ReadonlySet<string>) {
     this.#started = started
     this.#shown = shown
-    this.#heard = heard
-    this.#config = effectiveConfig(started, heard.config.settings).config
-    heard.follow(({ version, settings }) => {
+    this.#cache = cache
+    this.#config = effectiveConfig(started, cache.config.settings).config
+    cache.follow(({ version, settings }) => {
       this.#config = effectiveConfig(started, settings).config
       for (const follow of this.#followers) follow(this.#config)
       const data = { version, settings: [...settings.keys()].sort().join(', ') }
@@ -49,13 +49,13 @@ export class DynamicSettings implements SettingsPort {
     take(this.#config)
   }
 
-  get heard(): ClusterSettings {
-    return this.#heard.config.settings
+  get cache(): ClusterSettings {
+    return this.#cache.config.settings
   }
 
-  hear(version: number, settings: ClusterSettings): void {
+  update(version: number, settings: ClusterSettings): void {
     // The values were decoded from JSON.
-    this.#heard.learn({ version, settings: settings as ReadonlyMap<string, JsonValue> })
+    this.#cache.learn({ version, settings: settings as ReadonlyMap<string, JsonValue> })
   }
 
   show(cluster: ClusterSettings): Record<string, unknown> {

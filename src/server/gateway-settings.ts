@@ -21,8 +21,8 @@ export function gatewaySettings(
 }
 
 /** Applies the limits that can change at run time. */
-export function limitGateway(face: Gateway, { gateway: { limits } }: Config): void {
-  face.setLimits({
+export function limitGateway(gateway: Gateway, { gateway: { limits } }: Config): void {
+  gateway.setLimits({
     valueBytesMax: limits.valueBytes,
     inflightMax: limits.inflight,
     inflightMin: limits.inflightMin,
@@ -33,7 +33,7 @@ export function limitGateway(face: Gateway, { gateway: { limits } }: Config): vo
 
 /** Reloads tokens and certificates. On failure, changes nothing and returns the reason. */
 export function reloadGateway(
-  face: Gateway,
+  gateway: Gateway,
   { gateway: started }: Config,
   changed: Config,
   events: EventSink,
@@ -51,12 +51,12 @@ export function reloadGateway(
   }
   try {
     const renewed = loadGatewayTls(changed)
-    if (renewed !== undefined) face.setTls(renewed)
+    if (renewed !== undefined) gateway.setTls(renewed)
   } catch (error) {
     // Keep using the previous certificates.
     return error instanceof Error ? error.message : String(error)
   }
-  face.setTokens(accessTokens(changed))
+  gateway.setTokens(accessTokens(changed))
   events.emit({ type: 'config_reloaded', data: { tokens: changed.gateway.tokens.length } })
   return undefined
 }

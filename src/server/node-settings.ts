@@ -18,9 +18,9 @@ type Settings = Omit<
   | 'openTransport'
   | 'shared'
   | 'acceptsSetting'
-  | 'recall'
+  | 'queryDiagnostics'
   | 'machines'
-  | 'beginsWithNewestFormat'
+  | 'startsWithNewestFormat'
 >
 
 export function nodeSettings(
@@ -55,7 +55,7 @@ export function nodeSettings(
 }
 
 /** Describes this process for identity conflict messages. */
-export function whereabouts({ storage, store }: Config): ProcessInfo {
+export function processInfo({ storage, store }: Config): ProcessInfo {
   return {
     host: hostname(),
     directory: storage.engine === 'memory' ? '' : path.resolve(store.dir),

@@ -44,7 +44,7 @@ export interface NodeStorage {
   readonly engine: DataEngine
   readonly formatMark: FormatMark
   /** Stores the directory generation. Absent for in-memory storage. */
-  readonly stamps?: SmallRecord
+  readonly generations?: SmallRecord
   /** Stores recovery reports. Absent for in-memory storage. */
   readonly reports?: SmallRecord
   /** Reports disk usage. Absent for in-memory storage. */
@@ -79,7 +79,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     openLog: () => openSegmentLog({ files: new NodeFiles(dir), segmentBytes, random, logger }),
     engine: { kind: engine, directory: path.resolve(dir) },
     formatMark: directory,
-    stamps: new FileRecord(dir, 'stamps'),
+    generations: new FileRecord(dir, 'stamps'),
     reports: new FileRecord(dir, 'recovery'),
     space: () => diskSpaceOf(dir),
     probe: (disk) => probes[disk].run(),

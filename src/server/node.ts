@@ -46,7 +46,7 @@ export interface NodeOptions extends StorageOptions {
   /** Enables tracing. */
   readonly tracer?: Tracer
   /** Serves diagnostics queries; see `StoreOptions`. */
-  readonly recall?: StoreOptions['recall']
+  readonly queryDiagnostics?: StoreOptions['queryDiagnostics']
   /** Called after the data directory is locked. */
   readonly openRpcLog?: () => Promise<RpcRecorder | undefined>
   /** Every frame carries the incarnation. `instance` is passed if `shared` is set. */
@@ -60,7 +60,7 @@ export interface NodeOptions extends StorageOptions {
    * Makes a newly bootstrapped cluster upgrade its format version as soon as all stores support it, instead of on first
    * use. A new cluster needs no downgrade path, and a store failure could otherwise block the first watch or TTL.
    */
-  readonly beginsWithNewestFormat?: boolean
+  readonly startsWithNewestFormat?: boolean
 }
 
 /** Options for detecting a duplicate store id, caused by misconfiguration or a copied directory. */
@@ -69,7 +69,7 @@ export interface SharedId {
   readonly cluster: string
   readonly whereabouts: ProcessInfo
   /** Opens a transport with a unique temporary address, used to claim the store id. */
-  readonly openAsker: () => Promise<Transport>
+  readonly openProbeTransport: () => Promise<Transport>
 }
 
 export interface Node {
@@ -160,9 +160,9 @@ interface Resources extends Composition {
   readonly log: LogStore
   readonly data: DataStore
   readonly transport: Transport
-  /** With identity checks, `late` stays disconnected until the id has been claimed through `asking`. */
+  /** With identity checks, `late` stays disconnected until the id has been claimed through `probeOpening`. */
   readonly late: LateTransport | undefined
-  readonly asking: Promise<Transport> | undefined
+  readonly probeOpening: Promise<Transport> | undefined
 }
 
 /** A late-bound reference: the store is created before its identity guard, which exists only with identity checks. */
@@ -174,8 +174,8 @@ async function openResources(composition: Composition): Promise<Resources> {
   const { options, storage, closers, fail } = composition
   const { id, clock, shared } = options
   // Connect to the broker in parallel with opening the log and the data.
-  const asking = shared?.openAsker()
-  closers.add(async () => (await asking?.catch(() => undefined))?.close())
+  const probeOpening = shared?.openProbeTransport()
+  closers.add(async () => (await probeOpening?.catch(() => undefined))?.close())
   const log = storage.openLog()
   closers.add(() => log.close())
   const data = await openDataStore({
@@ -190,7 +190,7 @@ async function openResources(composition: Composition): Promise<Resources> {
   const late = shared === undefined ? undefined : new LateTransport(id, (run) => clock.soon(run))
   const transport = late ?? (await options.openTransport(storage.incarnation))
   closers.add(() => transport.close())
-  return { ...composition, log, data, transport, late, asking }
+  return { ...composition, log, data, transport, late, probeOpening }
 }
 
 /** Creates the store and connects it to its transport, without starting it. */
@@ -217,9 +217,9 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     probeDisk: storage.probe,
     diskLimits: options.diskLimits ?? DISK_LIMITS_DEFAULT,
     watchHistoryBytes: options.watchHistoryBytes,
-    recall: options.recall,
+    queryDiagnostics: options.queryDiagnostics,
     identify: (other) => identity.presence?.identify(other),
-    onSetBack: (setBack) => identity.presence?.recordRollback(setBack),
+    onRollback: (setBack) => identity.presence?.recordRollback(setBack),
     recovery: new RecoveryRecords(() => identity.presence, storage.reports),
     onFatal: fail,
   })
@@ -238,7 +238,7 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
 
 /** Starts the store, after claiming its id if identity checks are enabled. */
 async function startStore(resources: Resources, store: Store, identity: Identity): Promise<void> {
-  const { options, closers, transport, late, asking } = resources
+  const { options, closers, transport, late, probeOpening } = resources
   const { bootstrap, clock, logger, events, shared, placement: defaults, acceptsSetting } = options
   const placement = new PlacementService({
     bootstrap,
@@ -254,17 +254,17 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
     await store.start(placement, found, identity.presence?.setBack)
-    if (found && options.beginsWithNewestFormat) store.formats.requestNewest()
+    if (found && options.startsWithNewestFormat) store.formats.requestNewest()
   }
   closers.add(() => store.stop())
-  if (shared === undefined || late === undefined || asking === undefined) await start()
-  else await startUnderSharedId({ ...resources, shared, late, asking }, store, identity, start)
+  if (shared === undefined || late === undefined || probeOpening === undefined) await start()
+  else await startUnderSharedId({ ...resources, shared, late, probeOpening }, store, identity, start)
 }
 
 type SharedResources = Resources & {
   readonly shared: SharedId
   readonly late: LateTransport
-  readonly asking: Promise<Transport>
+  readonly probeOpening: Promise<Transport>
 }
 
 async function startUnderSharedId(
@@ -273,14 +273,14 @@ async function startUnderSharedId(
   identity: Identity,
   start: () => Promise<void>,
 ): Promise<void> {
-  const { options, closers, fail, asking } = resources
+  const { options, closers, fail, probeOpening } = resources
   const presence = createIdentityGuard(resources, store)
   identity.presence = presence
-  const asker = await asking
-  const taken = claimStoreId(resources, presence, asker).then(start)
+  const probeTransport = await probeOpening
+  const taken = claimStoreId(resources, presence, probeTransport).then(start)
   closers.add(async () => {
     presence.close()
-    await asker.close()
+    await probeTransport.close()
     // Any error has already been reported below.
     await taken.catch(() => {})
   })
@@ -302,13 +302,13 @@ function createIdentityGuard(
     clock,
     random,
     logger,
-    record: storage.stamps,
+    record: storage.generations,
     transport,
     registeredAs: (other) => store.map.map.stores.find((each) => each.id === other)?.incarnation,
     stores: () => [...new Set([...bootstrap.stores, ...near, ...store.map.map.stores.map((each) => each.id)])],
     hasData: () => store.replicas.size > 0 || near.length > 0,
     promises: () => log.stats().syncs,
-    onDefeat: (reason) => {
+    onSuperseded: (reason) => {
       void transport.abandon()
       store.fail(reason)
     },
@@ -319,10 +319,10 @@ function createIdentityGuard(
 async function claimStoreId(
   { options, storage, closers, late }: SharedResources,
   presence: IdentityGuard,
-  asker: Transport,
+  probeTransport: Transport,
 ): Promise<void> {
-  await presence.claim(asker)
-  await asker.close()
+  await presence.claim(probeTransport)
+  await probeTransport.close()
   if (closers.isClosing) return
   storage.join?.()
   await presence.begin()
@@ -339,21 +339,21 @@ async function mayBootstrap(
 ): Promise<boolean> {
   const { id, clock } = options
   const { incarnation } = storage
-  const founders = store.options.placementShard.replicas.map((replica) => replica.store)
+  const initialMembers = store.options.placementShard.replicas.map((replica) => replica.store)
   const isEmpty = [[...data.groups()], [...log.groups()], log.damaged(), data.damaged()].every(
     (each) => each.length === 0,
   )
-  if (!founders.includes(id) || !isEmpty) return false
-  const asked = decideBootstrap({ clock, transport, id, incarnation, founders })
-  const verdict = await Promise.race([asked, timeout(clock, BOOTSTRAP_WAIT_MS)])
+  if (!initialMembers.includes(id) || !isEmpty) return false
+  const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers })
+  const verdict = await Promise.race([decision, timeout(clock, BOOTSTRAP_WAIT_MS)])
   if (verdict?.kind === 'refuse') throw new Error(verdict.reason)
   // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
   if (verdict === undefined)
-    asked.then((late) => {
+    decision.then((late) => {
       if (late.kind === 'refuse') fail(new Error(late.reason))
       else if (late.kind === 'found') {
         store.found()
-        if (options.beginsWithNewestFormat) store.formats.requestNewest()
+        if (options.startsWithNewestFormat) store.formats.requestNewest()
       }
     })
   return verdict?.kind === 'found'

@@ -72,9 +72,9 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   try {
     reach = await connectToStores(config, telemetry)
     const { contact, router } = reach
-    const heard = new SettingsCache()
-    const settings = followSettings({ config, sources }, heard, telemetry)
-    contact.start(router.admin, heard)
+    const settingsCache = new SettingsCache()
+    const settings = followSettings({ config, sources }, settingsCache, telemetry)
+    contact.start(router.admin, settingsCache)
     let isStopping = false
     const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
     let feeds: Feeds | undefined
@@ -159,10 +159,10 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
 /** Applies cluster-wide settings as they change. */
 function followSettings(
   started: { readonly config: Config; readonly sources: Sources },
-  heard: SettingsCache,
+  settingsCache: SettingsCache,
   { logger, processEvents, tracing }: Telemetry,
 ): DynamicSettings {
-  const settings = new DynamicSettings(started, heard, processEvents.bus, SETTINGS_WITHOUT_STORE)
+  const settings = new DynamicSettings(started, settingsCache, processEvents.bus, SETTINGS_WITHOUT_STORE)
   settings.follow((now) => {
     const { log, events } = now.observability
     logger.adjust(log.level, logFormat(now))
@@ -234,7 +234,7 @@ async function openGateway(parts: {
     settings,
     tracer: telemetry.tracing,
     slow,
-    recall: async (what, query) => (what === 'slow' ? slow.recall(what, query) : undefined),
+    recall: async (topic, query) => (topic === 'slow' ? slow.query(topic, query) : undefined),
   })
   settings.follow((now) => limitGateway(gateway, now))
   return gateway

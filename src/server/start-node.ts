@@ -17,7 +17,7 @@ import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings
 import { ModuleHost } from './machine-modules/module-host.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
-import { nodeSettings, whereabouts } from './node-settings.ts'
+import { nodeSettings, processInfo } from './node-settings.ts'
 import { runAll } from './runtime/closers.ts'
 import type { Host } from './runtime/embedding.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
@@ -120,8 +120,8 @@ function serviceOptions(
     events,
     tracer: tracing,
     acceptsSetting,
-    beginsWithNewestFormat: true,
-    recall: diagnostics.recall,
+    startsWithNewestFormat: true,
+    queryDiagnostics: diagnostics.query,
     openRpcLog: async () => {
       await rpcLog.configure(config)
       return rpcLog
@@ -130,8 +130,8 @@ function serviceOptions(
       openNatsTransport({ ...connection, address: config.store.id, incarnation, role: 'store', ...instance }),
     shared: {
       cluster: config.cluster.id,
-      whereabouts: whereabouts(config),
-      openAsker: () =>
+      whereabouts: processInfo(config),
+      openProbeTransport: () =>
         openNatsTransport({ ...connection, address: `asks-${uniqueName()}`, incarnation: '', role: 'client' }),
     },
   }
@@ -205,7 +205,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     tracer: tracing,
     rpcLog,
     slow,
-    recall: diagnostics.recall,
+    recall: diagnostics.query,
   })
   gateway = opened
   settings.follow((now) => limitGateway(opened, now))

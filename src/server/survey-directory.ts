@@ -10,7 +10,7 @@ import { decodeStateRecord } from '../store/index.ts'
 import { openStorage } from './node-storage.ts'
 import { systemClock, systemRandom } from './system.ts'
 
-export interface DirectorySurvey {
+export interface DirectoryInventory {
   readonly store: string
   readonly replicas: readonly { readonly shard: number; readonly lastTerm: number; readonly lastIndex: number }[]
   /** The groups with corrupt replicas. */
@@ -18,7 +18,7 @@ export interface DirectorySurvey {
 }
 
 /** Rejects with LogStoreError or DataStoreError if the directory is invalid, in use or unreadable. */
-export async function surveyDirectory(directory: string): Promise<DirectorySurvey> {
+export async function inspectDirectory(directory: string): Promise<DirectoryInventory> {
   const id = storeOf(directory)
   const engine = existsSync(path.join(directory, 'rocks')) ? 'rocksdb' : 'classic-level'
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger }

@@ -16,48 +16,48 @@
  * snapshot installation write them together with their rows. A value that expires starts with the byte 2 and has its
  * expiry time in bytes 8 to 13; values are otherwise opaque.
  */
-import { escapeKey, isSideRow, METADATA_ROWS, ownerOfRow } from '../base/index.ts'
+import { escapeKey, isMetadataRow, METADATA_ROWS, ownerOfRow } from '../base/index.ts'
 import type { DataKey, KeyRange } from './data-store.ts'
 
-const DUE_ROWS = '\u0101'
+const EXPIRY_ROWS = '\u0101'
 const BEYOND = '\u0102'
 /** The end of the user key space, which an unbounded range implies. */
 export const USER_KEYS_END: DataKey = METADATA_ROWS
 const SIDE_ROWS_UNIT = METADATA_ROWS.charCodeAt(0)
-const DUE_ROWS_UNIT = DUE_ROWS.charCodeAt(0)
+const EXPIRY_ROWS_UNIT = EXPIRY_ROWS.charCodeAt(0)
 /** The whole expiry index. */
-export const ALL_DUE_ROWS: KeyRange = { start: DUE_ROWS, end: BEYOND }
+export const EXPIRY_INDEX: KeyRange = { start: EXPIRY_ROWS, end: BEYOND }
 
 /** The length of an expiry index key before the user key. */
-const DUE_HEAD_CHARS = 8
+const EXPIRY_HEAD_CHARS = 8
 /** The separator for a metadata row; a user key has 0x00 instead. */
-const DUE_SIDE_ROW = '\u0001'
+const EXPIRY_OF_METADATA = '\u0001'
 const U32 = 0x1_0000_0000
 
-const LIMITED_RECORD = 2
-const RECORD_DUE_AT = 8
-const LIMITED_RECORD_BYTES_MIN = 14
+const EXPIRING_RECORD = 2
+const RECORD_EXPIRY_AT = 8
+const EXPIRING_RECORD_BYTES_MIN = 14
 
 /** Returns the row's expiry time, or undefined if it has none. */
-export function dueOf(row: DataKey, value: Uint8Array): number | undefined {
+export function expiryOf(row: DataKey, value: Uint8Array): number | undefined {
   // Fast path, since this runs for every put.
-  if (value[0] !== LIMITED_RECORD) return undefined
-  if (value.length < LIMITED_RECORD_BYTES_MIN || row >= DUE_ROWS) return undefined
+  if (value[0] !== EXPIRING_RECORD) return undefined
+  if (value.length < EXPIRING_RECORD_BYTES_MIN || row >= EXPIRY_ROWS) return undefined
   let dueMs = 0
-  for (let at = RECORD_DUE_AT; at < LIMITED_RECORD_BYTES_MIN; at++) dueMs = dueMs * 256 + (value[at] as number)
+  for (let at = RECORD_EXPIRY_AT; at < EXPIRING_RECORD_BYTES_MIN; at++) dueMs = dueMs * 256 + (value[at] as number)
   return dueMs
 }
 
-export interface DueRow {
+export interface ExpiryRow {
   readonly dueMs: number
   /** The key of the expiring record or metadata row. */
   readonly key: DataKey
 }
 
-export function dueRowKey(dueMs: number, key: DataKey): DataKey {
+export function expiryRowKey(dueMs: number, key: DataKey): DataKey {
   const high = Math.floor(dueMs / U32)
   const low = dueMs >>> 0
-  const moment = String.fromCharCode(
+  const time = String.fromCharCode(
     high >>> 8,
     high & 0xff,
     low >>> 24,
@@ -65,47 +65,50 @@ export function dueRowKey(dueMs: number, key: DataKey): DataKey {
     (low >>> 8) & 0xff,
     low & 0xff,
   )
-  return isSideRow(key) ? DUE_ROWS + moment + DUE_SIDE_ROW + key.slice(1) : `${DUE_ROWS}${moment}\0${key}`
+  return isMetadataRow(key) ? EXPIRY_ROWS + time + EXPIRY_OF_METADATA + key.slice(1) : `${EXPIRY_ROWS}${time}\0${key}`
 }
 
-/** The inverse of `dueRowKey`. */
-export function readDueRowKey(row: DataKey): DueRow {
+/** The inverse of `expiryRowKey`. */
+export function readExpiryRowKey(row: DataKey): ExpiryRow {
   let dueMs = 0
-  for (let i = 1; i < DUE_HEAD_CHARS - 1; i++) dueMs = dueMs * 256 + row.charCodeAt(i)
-  return { dueMs, key: keyOfDueRow(row) }
+  for (let i = 1; i < EXPIRY_HEAD_CHARS - 1; i++) dueMs = dueMs * 256 + row.charCodeAt(i)
+  return { dueMs, key: keyOfExpiryRow(row) }
 }
 
-function keyOfDueRow(row: DataKey): DataKey {
-  const rest = row.slice(DUE_HEAD_CHARS)
-  return row[DUE_HEAD_CHARS - 1] === DUE_SIDE_ROW ? METADATA_ROWS + rest : rest
+function keyOfExpiryRow(row: DataKey): DataKey {
+  const rest = row.slice(EXPIRY_HEAD_CHARS)
+  return row[EXPIRY_HEAD_CHARS - 1] === EXPIRY_OF_METADATA ? METADATA_ROWS + rest : rest
 }
 
 /** Returns the part of the expiry index from `dueMs` onwards. */
-export function dueRowsFrom(dueMs: number): KeyRange {
-  return { start: dueRowKey(dueMs, ''), end: BEYOND }
+export function expiryRowsFrom(dueMs: number): KeyRange {
+  return { start: expiryRowKey(dueMs, ''), end: BEYOND }
 }
 
 /** `rest` is the key without its first code unit. */
-export function sideRowKey(rest: string): DataKey {
+export function metadataRowKey(rest: string): DataKey {
   return METADATA_ROWS + rest
 }
 
 /** Returns the range of the metadata rows of a user key range. */
-export function sideRowsOf({ start, end }: KeyRange): KeyRange {
-  return { start: METADATA_ROWS + escapeKey(start), end: end === undefined ? DUE_ROWS : METADATA_ROWS + escapeKey(end) }
+export function metadataRowsOf({ start, end }: KeyRange): KeyRange {
+  return {
+    start: METADATA_ROWS + escapeKey(start),
+    end: end === undefined ? EXPIRY_ROWS : METADATA_ROWS + escapeKey(end),
+  }
 }
 
 /** Whether the range can contain a metadata row. */
-export function reachesSideRows({ start, end = USER_KEYS_END }: KeyRange): boolean {
-  return end > METADATA_ROWS && start < DUE_ROWS
+export function reachesMetadataRows({ start, end = USER_KEYS_END }: KeyRange): boolean {
+  return end > METADATA_ROWS && start < EXPIRY_ROWS
 }
 
 /** Returns the user keys that may own the metadata rows in [start, end). */
-export function ownersOfSideRows(start: DataKey, end: DataKey): KeyRange {
+export function ownersOfMetadataRows(start: DataKey, end: DataKey): KeyRange {
   return {
     start: start <= METADATA_ROWS ? '' : ownerOfRow(start),
     // Include the owner of `end`: the bound may be truncated, or that key may have earlier rows.
-    end: end >= DUE_ROWS ? undefined : `${ownerOfRow(end)}\0`,
+    end: end >= EXPIRY_ROWS ? undefined : `${ownerOfRow(end)}\0`,
   }
 }
 
@@ -117,9 +120,9 @@ export function inRange(key: DataKey, { start, end = USER_KEYS_END }: KeyRange):
 export function belongsTo(row: DataKey, range: KeyRange): boolean {
   switch (row.charCodeAt(0)) {
     case SIDE_ROWS_UNIT:
-      return inRange(row, sideRowsOf(range))
-    case DUE_ROWS_UNIT:
-      return belongsTo(keyOfDueRow(row), range)
+      return inRange(row, metadataRowsOf(range))
+    case EXPIRY_ROWS_UNIT:
+      return belongsTo(keyOfExpiryRow(row), range)
     default:
       return inRange(row, range)
   }

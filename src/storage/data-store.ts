@@ -173,7 +173,7 @@ export interface DataStore {
   /** Deletes the key's expiry index entry for `dueMs`. */
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void
   /** Returns the earliest expiry time written since the last call, or Infinity. */
-  takeEarliestDue(): number
+  takeEarliestExpiry(): number
   /**
    * Replaces the group's state record; covers every write of the group made before this call and none made after.
    * Writes that no state record covers yet are visible, but a flush leaves them out.
@@ -214,7 +214,7 @@ export interface DataStore {
    * A more accurate estimate for repeated use. Small ranges are counted incrementally, up to `itemsMax` records per
    * call. The caller changes `version` with every write; `isSettled` means that the result is final for that version.
    */
-  surveySize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
+  scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
   /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.

@@ -1,6 +1,6 @@
 /** Durable storage: the shared Raft log, applied data and files. Ports are in this folder, and adapters below it. */
 
-export { dueRowsFrom, readDueRowKey, sideRowsOf } from './data-keys.ts'
+export { expiryRowsFrom, metadataRowsOf, readExpiryRowKey } from './data-keys.ts'
 export {
   DAMAGED_BEFORE,
   type DamagedGroup,
@@ -23,13 +23,13 @@ export {
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'
 export { DiskProbe, type DiskRole } from './directory/disk-probe.ts'
 export {
+  assessDisk,
   DISK_LIMITS_DEFAULT,
   type DiskAmount,
-  type DiskJudgement,
+  type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
   diskSpaceOf,
-  judgeDisk,
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'

@@ -33,7 +33,7 @@
  * order, is free for ASCII keys, and measured 10 to 20% less CPU per read than a Buffer per key.
  */
 import { assert, ownerOfRow } from '../base/index.ts'
-import { ALL_DUE_ROWS, ownersOfSideRows, readDueRowKey, sideRowsOf } from './data-keys.ts'
+import { EXPIRY_INDEX, metadataRowsOf, ownersOfMetadataRows, readExpiryRowKey } from './data-keys.ts'
 import { type DataKey, DataStoreError, type KeyRange } from './data-store.ts'
 import type { EngineKey, EngineRange } from './kv-store.ts'
 import type { GroupId } from './log-store.ts'
@@ -45,41 +45,43 @@ export const ENGINE_KEY: EngineKey = '\x00engine'
 const STATE_PREFIX = '\x01'
 const INSTALL_PREFIX = '\x02'
 const DESTROY_PREFIX = '\x03'
-const LINK_PREFIX = '\x04'
+const SEQUENCE_PREFIX = '\x04'
 const USER_PREFIX = '\x10'
 const USER_END = '\x11'
-const SIDE_END = '\x12'
-const DUE_END = '\x13'
-const BESIDE_FIRST = USER_END.charCodeAt(0)
-/** In memory, metadata and index keys start with a character above 0xff. Subtracting this gives their prefix on disk. */
-const BESIDE_OFFSET = 0x100 - BESIDE_FIRST
+const METADATA_END = '\x12'
+const EXPIRY_END = '\x13'
+const INTERNAL_FIRST = USER_END.charCodeAt(0)
+/**
+ * In memory, metadata and index keys start with a character above 0xff. Subtracting this gives their prefix on disk.
+ */
+const INTERNAL_OFFSET = 0x100 - INTERNAL_FIRST
 
 export const WHOLE_ENGINE: EngineRange = { start: '\x00', end: '\xff' }
 export const STATE_RANGE: EngineRange = { start: STATE_PREFIX, end: INSTALL_PREFIX }
 export const INSTALL_RANGE: EngineRange = { start: INSTALL_PREFIX, end: DESTROY_PREFIX }
-export const DESTROY_RANGE: EngineRange = { start: DESTROY_PREFIX, end: LINK_PREFIX }
-export const LINK_RANGE: EngineRange = { start: LINK_PREFIX, end: '\x05' }
+export const DESTROY_RANGE: EngineRange = { start: DESTROY_PREFIX, end: SEQUENCE_PREFIX }
+export const SEQUENCE_RANGE: EngineRange = { start: SEQUENCE_PREFIX, end: '\x05' }
 /** All metadata rows. */
-export const SIDE_RANGE: EngineRange = { start: USER_END, end: SIDE_END }
+export const METADATA_RANGE: EngineRange = { start: USER_END, end: METADATA_END }
 /** All records, metadata rows and expiry index entries. */
-export const DATA_RANGE: EngineRange = { start: USER_PREFIX, end: DUE_END }
+export const DATA_RANGE: EngineRange = { start: USER_PREFIX, end: EXPIRY_END }
 /** The data store's own records, user records, metadata rows and the expiry index. */
 export const SECTIONS: readonly EngineRange[] = [
   { start: WHOLE_ENGINE.start, end: USER_PREFIX },
   { start: USER_PREFIX, end: USER_END },
-  SIDE_RANGE,
-  { start: SIDE_END, end: DUE_END },
+  METADATA_RANGE,
+  { start: METADATA_END, end: EXPIRY_END },
 ]
 
 export function engineKey(key: DataKey): EngineKey {
   const first = key.charCodeAt(0)
   // For the empty key, `first` is NaN and the comparison is false.
-  return first > 0xff ? String.fromCharCode(first - BESIDE_OFFSET) + key.slice(1) : USER_PREFIX + key
+  return first > 0xff ? String.fromCharCode(first - INTERNAL_OFFSET) + key.slice(1) : USER_PREFIX + key
 }
 
 export function dataKeyOf(key: EngineKey): DataKey {
   const first = key.charCodeAt(0)
-  return first < BESIDE_FIRST ? key.slice(1) : String.fromCharCode(first + BESIDE_OFFSET) + key.slice(1)
+  return first < INTERNAL_FIRST ? key.slice(1) : String.fromCharCode(first + INTERNAL_OFFSET) + key.slice(1)
 }
 
 /** The range must contain rows of only one kind. */
@@ -89,25 +91,25 @@ export function engineRange(range: KeyRange): EngineRange {
 
 /** Returns the engine ranges with rows of these user keys. The last is the expiry index of all keys. */
 export function rangesOf(range: KeyRange): readonly EngineRange[] {
-  return [range, sideRowsOf(range), ALL_DUE_ROWS].map(engineRange)
+  return [range, metadataRowsOf(range), EXPIRY_INDEX].map(engineRange)
 }
 
 /**
  * Returns the user keys that own rows in an engine range, if any. Several expiry index entries may belong to any keys.
  */
 export function userPart({ start, end }: EngineRange): KeyRange | undefined {
-  if (end <= USER_PREFIX || start >= DUE_END) return undefined
+  if (end <= USER_PREFIX || start >= EXPIRY_END) return undefined
   if (end <= USER_END)
     return { start: start <= USER_PREFIX ? '' : start.slice(1), end: end === USER_END ? undefined : end.slice(1) }
-  if (start >= USER_END && end <= SIDE_END) return ownersOfSideRows(dataKeyOf(start), dataKeyOf(end))
-  if (start < SIDE_END || end !== `${start}\0`) return { start: '', end: undefined }
-  const key = ownerOfRow(readDueRowKey(dataKeyOf(start)).key)
+  if (start >= USER_END && end <= METADATA_END) return ownersOfMetadataRows(dataKeyOf(start), dataKeyOf(end))
+  if (start < METADATA_END || end !== `${start}\0`) return { start: '', end: undefined }
+  const key = ownerOfRow(readExpiryRowKey(dataKeyOf(start)).key)
   return { start: key, end: `${key}\0` }
 }
 
 /** Whether the range includes the data store's internal records. */
 export function hasOwnKeys({ start }: EngineRange): boolean {
-  return start < LINK_RANGE.end
+  return start < SEQUENCE_RANGE.end
 }
 
 export function stateKey(group: GroupId): EngineKey {
@@ -122,14 +124,14 @@ export function destroyKey(group: GroupId): EngineKey {
   return DESTROY_PREFIX + groupBytes(group)
 }
 
-export function linkKey(group: GroupId, number: number): EngineKey {
+export function sequenceKey(group: GroupId, number: number): EngineKey {
   const bytes = Buffer.allocUnsafe(6)
   bytes.writeUIntBE(number, 0, 6)
-  return LINK_PREFIX + groupBytes(group) + bytes.toString('latin1')
+  return SEQUENCE_PREFIX + groupBytes(group) + bytes.toString('latin1')
 }
 
-/** The inverse of `linkKey`. Returns undefined for a malformed key. */
-export function linkOfKey(key: EngineKey): { readonly group: GroupId; readonly number: number } | undefined {
+/** The inverse of `sequenceKey`. Returns undefined for a malformed key. */
+export function sequenceOfKey(key: EngineKey): { readonly group: GroupId; readonly number: number } | undefined {
   const bytes = Buffer.from(key, 'latin1')
   if (bytes.length !== 15) return undefined
   return { group: Number(bytes.readBigUInt64BE(1)), number: bytes.readUIntBE(9, 6) }
@@ -187,10 +189,10 @@ export function encodeRange(range: KeyRange): Uint8Array {
 /** Throws IO_ERROR for a malformed record. */
 export function decodeRange(record: Uint8Array): KeyRange {
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
-  if (bytes.length < RANGE_HEAD_BYTES) throw notWhatWasWritten('a range record', bytes)
+  if (bytes.length < RANGE_HEAD_BYTES) throw malformedRecord('a range record', bytes)
   const startEnd = RANGE_HEAD_BYTES + bytes.readUInt32BE(1)
   const end = startEnd + bytes.readUInt32BE(5)
-  if (end !== bytes.length) throw notWhatWasWritten('a range record', bytes)
+  if (end !== bytes.length) throw malformedRecord('a range record', bytes)
   return {
     start: bytes.toString('latin1', RANGE_HEAD_BYTES, startEnd),
     end: bytes[0] === 0 ? undefined : bytes.toString('latin1', startEnd, end),
@@ -219,7 +221,7 @@ export function decodeInstallMarker(record: Uint8Array): InstallMarker {
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
   const rangeEnd = 4 + lengthAt(bytes, 0)
   const fileEnd = rangeEnd + 4 + lengthAt(bytes, rangeEnd)
-  if (fileEnd > bytes.length) throw notWhatWasWritten('an install marker', bytes)
+  if (fileEnd > bytes.length) throw malformedRecord('an install marker', bytes)
   return {
     range: decodeRange(bytes.subarray(4, rangeEnd)),
     file: bytes.toString('latin1', rangeEnd + 4, fileEnd),
@@ -228,14 +230,14 @@ export function decodeInstallMarker(record: Uint8Array): InstallMarker {
 }
 
 function lengthAt(bytes: Buffer, at: number): number {
-  if (at + 4 > bytes.length) throw notWhatWasWritten('an install marker', bytes)
+  if (at + 4 > bytes.length) throw malformedRecord('an install marker', bytes)
   return bytes.readUInt32BE(at)
 }
 
-function notWhatWasWritten(what: string, bytes: Uint8Array): DataStoreError {
+function malformedRecord(description: string, bytes: Uint8Array): DataStoreError {
   return new DataStoreError(
     'IO_ERROR',
-    `${what} of ${bytes.length} bytes is damaged, although the engine reported no error`,
+    `${description} of ${bytes.length} bytes is damaged, although the engine reported no error`,
   )
 }
 

@@ -29,13 +29,17 @@ export function checkNewGroup(group: GroupId, replica: number): void {
   assert(Number.isSafeInteger(replica) && replica > 0, `${replica} is not a replica id`)
 }
 
-/** Builds a fatal log error. `what` names the failed operation. */
-export function diskError(what: string, cause: NodeJS.ErrnoException): LogStoreError {
+/** Builds a fatal log error. `description` names the failed operation. */
+export function diskError(description: string, cause: NodeJS.ErrnoException): LogStoreError {
   const full = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
-  const why = full
+  const reason = full
     ? 'the disk is full; free space, then start the store again'
     : 'nothing more is acknowledged; check the disk'
-  return new LogStoreError(full ? 'DISK_FULL' : 'IO_ERROR', `${what} failed (${cause.code ?? cause.message}): ${why}`, {
-    cause,
-  })
+  return new LogStoreError(
+    full ? 'DISK_FULL' : 'IO_ERROR',
+    `${description} failed (${cause.code ?? cause.message}): ${reason}`,
+    {
+      cause,
+    },
+  )
 }

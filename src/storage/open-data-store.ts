@@ -11,7 +11,7 @@ import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './eng
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
 import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
-import { DamageNotes } from './integrity/damage-notes.ts'
+import { CorruptionRecord } from './integrity/damage-notes.ts'
 import { RecordScrubber } from './integrity/record-scrubber.ts'
 import { SCRUB_BYTES_PER_SECOND_DEFAULT, type Scrubber } from './integrity/scrubber.ts'
 import type { KvStore } from './kv-store.ts'
@@ -63,16 +63,16 @@ const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
 const WRITE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 
 /** The location of an engine. */
-interface Place {
-  readonly notes: DamageNotes
-  readonly keeper: Scrubber
+interface EngineLocation {
+  readonly corruption: CorruptionRecord
+  readonly scrubber: Scrubber
   readonly staging: Staging
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
   readonly open: () => Promise<KvStore>
   /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
-  readonly planAside: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
+  readonly planQuarantine: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
   readonly runnerOn: (kv: ChecksummedKvStore) => SnapshotRunner
 }
 
@@ -86,22 +86,22 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     new Promise((resolve) => {
       clock.soon(resolve)
     })
-  const place = placeOf(options, pause)
-  if (options.hasLog === true && place.notes.lostEngine === undefined && (await place.isEmpty()))
-    place.notes.loseEngine('the files of the data engine are gone')
-  place.keeper.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
-  const recovered = await recoverEngine(place, pause)
-  const { lostEngine, ended } = place.notes
+  const location = locationOf(options, pause)
+  if (options.hasLog === true && location.corruption.lostEngine === undefined && (await location.isEmpty()))
+    location.corruption.loseEngine('the files of the data engine are gone')
+  location.scrubber.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
+  const recovered = await recoverEngine(location, pause)
+  const { lostEngine, quarantined } = location.corruption
   const lost = lostEngine === undefined ? [] : [{ group: UNKNOWN_GROUP, reason: lostEngine }]
   const found = new Set(recovered.damaged.map(({ group }) => group))
-  const known = [...ended].filter((group) => !found.has(group))
+  const known = [...quarantined].filter((group) => !found.has(group))
   return new OverlayDataStore({
     ...recovered,
     damaged: [...recovered.damaged, ...known.map((group) => ({ group, reason: DAMAGED_BEFORE })), ...lost],
-    keeper: place.keeper,
-    notes: place.notes,
-    staging: place.staging,
-    runner: place.runnerOn(recovered.kv),
+    scrubber: location.scrubber,
+    corruption: location.corruption,
+    staging: location.staging,
+    runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
     clock,
     pause,
@@ -112,32 +112,32 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
 /**
  * Opens the engine. If it is corrupt, scrubs it and retries. If that fails too, moves it aside and starts an empty one.
  */
-async function recoverEngine(place: Place, pause: Pause): Promise<Recovered> {
-  const { notes, keeper, staging } = place
+async function recoverEngine(location: EngineLocation, pause: Pause): Promise<Recovered> {
+  const { corruption, scrubber, staging } = location
   for (const attempt of ['as it is', 'mended', 'empty'] as const) {
     let raw: KvStore | undefined
     try {
-      await keeper.prepare()
-      raw = await place.open()
+      await scrubber.prepare()
+      raw = await location.open()
       return await recover(raw, staging, pause)
     } catch (error) {
       // Release the directory lock on any failure.
       await raw?.close()
       if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED' || attempt === 'empty') throw error
       if (attempt === 'as it is') {
-        notes.distrust(true)
+        corruption.setSuspect(true)
         continue
       }
-      const { where, move } = await place.planAside()
+      const { where, move } = await location.planQuarantine()
       // Record the loss first. An unexplained empty engine would let replicas that have voted start afresh.
-      notes.loseEngine(`${error.message}; the files of the data engine were put aside and are in ${where}`)
+      corruption.loseEngine(`${error.message}; the files of the data engine were put aside and are in ${where}`)
       await move()
     }
   }
   throw new Error('unreachable: the last attempt returns or throws')
 }
 
-function placeOf(options: DataStoreOptions, pause: Pause): Place {
+function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
   const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
     case 'classic-level': {
@@ -147,17 +147,17 @@ function placeOf(options: DataStoreOptions, pause: Pause): Place {
         writeBufferBytes: engine.writeBufferBytes ?? WRITE_BUFFER_BYTES_DEFAULT,
       }
       const files = new EngineFiles(engine.directory, database.directory)
-      const { notes } = files
-      const keeper = new TableScrubber({ directory: database.directory, notes, clock, startupCheckBytes })
+      const { corruption } = files
+      const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
       const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
         new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
       return {
-        notes,
-        keeper,
+        corruption,
+        scrubber,
         staging: new FileStaging(files.snapshots),
         isEmpty: async () => !(await hasEngine(database.directory)),
-        open: () => files.open(() => LevelKvStore.open(database, keeper.verifier)),
-        planAside: () => files.planAside(),
+        open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
+        planQuarantine: () => files.planQuarantine(),
         runnerOn,
       }
     }
@@ -167,11 +167,11 @@ function placeOf(options: DataStoreOptions, pause: Pause): Place {
       const staging = new FileStaging(files.snapshots)
       const open = (at: string): Promise<KvStore> => openRocksKvStore(at, engine.moduleDirectory)
       return {
-        notes: files.notes,
+        corruption: files.corruption,
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
-        planAside: () => files.planAside(),
-        ...withRecordKeeper(clock, () =>
+        planQuarantine: () => files.planQuarantine(),
+        ...withRecordScrubber(clock, () =>
           files.open(() => openSalvaged({ directory, files, open, startupCheckBytes, logger: options.logger })),
         ),
         runnerOn: (kv) => new InlineRunner(kv, staging, pause, new WorkerTasks()),
@@ -180,17 +180,17 @@ function placeOf(options: DataStoreOptions, pause: Pause): Place {
     case 'memory': {
       const { disk } = engine
       const staging = new MemoryStaging(disk)
-      const notes = new DamageNotes(disk.notes, (text) => {
-        disk.notes = text
+      const corruption = new CorruptionRecord(disk.corruption, (text) => {
+        disk.corruption = text
       })
       return {
-        notes,
+        corruption,
         staging,
         isEmpty: async () => disk.isEmpty,
-        planAside: async () => ({ where: 'memory', move: async () => disk.putAside() }),
-        ...withRecordKeeper(clock, async () => {
+        planQuarantine: async () => ({ where: 'memory', move: async () => disk.quarantine() }),
+        ...withRecordScrubber(clock, async () => {
           if (disk.isUnreadable) throw new DataStoreError('DAMAGED', 'the memory disk cannot be read')
-          noteHoles(disk, notes)
+          recordHoles(disk, corruption)
           return new MemoryKvStore(disk)
         }),
         runnerOn: (kv) => new InlineRunner(kv, staging, pause),
@@ -200,18 +200,18 @@ function placeOf(options: DataStoreOptions, pause: Pause): Place {
 }
 
 /** Records lost ranges, as the LevelDB scrubber does for missing tables. */
-function noteHoles({ holes }: MemoryDisk, notes: DamageNotes): void {
+function recordHoles({ holes }: MemoryDisk, corruption: CorruptionRecord): void {
   const reason = 'a part of the memory disk is gone'
   if (holes.some(hasOwnKeys)) throw new DataStoreError('DAMAGED', reason)
   const ranges = holes.map(userPart).filter((range) => range !== undefined)
-  if (ranges.length > 0) notes.add(ranges.map((range) => ({ range, reason })))
+  if (ranges.length > 0) corruption.add(ranges.map((range) => ({ range, reason })))
   holes.length = 0
 }
 
-function withRecordKeeper(clock: Clock, open: () => Promise<KvStore>): Pick<Place, 'keeper' | 'open'> {
+function withRecordScrubber(clock: Clock, open: () => Promise<KvStore>): Pick<EngineLocation, 'scrubber' | 'open'> {
   let opened: KvStore | undefined
   return {
-    keeper: new RecordScrubber(() => present(opened, 'the engine that was opened'), clock),
+    scrubber: new RecordScrubber(() => present(opened, 'the engine that was opened'), clock),
     open: async () => {
       opened = await open()
       return opened

@@ -6,7 +6,7 @@
 import { type DamagedGroup, DataStoreError } from './data-store.ts'
 import { openFormat } from './engines/engine-format.ts'
 import { readAll } from './engines/read-all.ts'
-import { Chain, isWhole, type Links } from './integrity/chain.ts'
+import { BatchSequence, isWhole, type SequenceMarkers } from './integrity/chain.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import type { KvStore } from './kv-store.ts'
 import {
@@ -15,9 +15,9 @@ import {
   decodeRange,
   groupOfKey,
   INSTALL_RANGE,
-  LINK_RANGE,
-  linkOfKey,
+  SEQUENCE_RANGE,
   STATE_RANGE,
+  sequenceOfKey,
   stateKey,
 } from './layout.ts'
 import type { GroupId } from './log-store.ts'
@@ -27,16 +27,16 @@ export interface Recovered {
   /** The engine, with checksum verification. */
   readonly kv: ChecksummedKvStore
   readonly states: ReadonlyMap<GroupId, Uint8Array>
-  readonly chains: ReadonlyMap<GroupId, Chain>
+  readonly sequences: ReadonlyMap<GroupId, BatchSequence>
   readonly damaged: readonly DamagedGroup[]
   readonly nextStagingNumber: number
 }
 
 export async function recover(raw: KvStore, staging: Staging, pause: Pause): Promise<Recovered> {
   const kv = await openFormat(raw)
-  const links = await readLinks(raw, kv)
-  const chains = new Map<GroupId, Chain>()
-  for (const [group, { numbers }] of links) chains.set(group, new Chain(group, numbers))
+  const markers = await readMarkers(raw, kv)
+  const sequences = new Map<GroupId, BatchSequence>()
+  for (const [group, { numbers }] of markers) sequences.set(group, new BatchSequence(group, numbers))
   const damaged = new Map<GroupId, string>()
   const finished = new Set<GroupId>()
   const filesInUse = new Set<string>()
@@ -44,7 +44,7 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
     const group = groupOfKey(entry[0])
     // The group's batch sequence shows whether an operation is in progress, even if this marker's key is corrupt. If
     // none is, the write that removed the marker was lost.
-    if (group === undefined || links.get(group)?.isInPieces !== true) continue
+    if (group === undefined || markers.get(group)?.isIncomplete !== true) continue
     const record = kv.contentOf(entry)
     if (record === undefined) {
       damaged.set(group, 'the note of which keys are to be deleted fails its checksum')
@@ -52,12 +52,12 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
     }
     const [state] = await raw.getMany([stateKey(group)])
     const destruction = { range: decodeRange(record), keepsState: state !== undefined }
-    await destroyRange(kv, group, chainOf(chains, group), destruction, pause)
+    await destroyRange(kv, group, sequenceOf(sequences, group), destruction, pause)
     finished.add(group)
   }
   for (const entry of await readAll(raw, INSTALL_RANGE)) {
     const group = groupOfKey(entry[0])
-    if (group === undefined || links.get(group)?.isInPieces !== true) continue
+    if (group === undefined || markers.get(group)?.isIncomplete !== true) continue
     const record = kv.contentOf(entry)
     if (record === undefined) {
       damaged.set(group, 'the note of a snapshot that was being put in place fails its checksum')
@@ -65,7 +65,7 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
     }
     const marker = decodeInstallMarker(record)
     try {
-      await installRange(kv, staging, group, chainOf(chains, group), marker, pause)
+      await installRange(kv, staging, group, sequenceOf(sequences, group), marker, pause)
       finished.add(group)
     } catch (error) {
       // A corrupt staging file affects only this replica. Other errors affect the store.
@@ -76,59 +76,59 @@ export async function recover(raw: KvStore, staging: Staging, pause: Pause): Pro
   }
   const states = new Map<GroupId, Uint8Array>()
   // The earlier data of these groups is partly overwritten.
-  const inPieces = new Set(damaged.keys())
+  const incomplete = new Set(damaged.keys())
   for (const entry of await readAll(raw, STATE_RANGE)) {
     const group = groupOfKey(entry[0])
-    if (group === undefined || inPieces.has(group)) continue
+    if (group === undefined || incomplete.has(group)) continue
     const state = kv.contentOf(entry)
     if (state === undefined) damaged.set(group, 'its state record fails its checksum')
     else states.set(group, state)
   }
-  for (const group of new Set([...links.keys(), ...states.keys()])) {
+  for (const group of new Set([...markers.keys(), ...states.keys()])) {
     if (damaged.has(group) || finished.has(group)) continue
-    const reason = whyBroken(links.get(group), states.has(group))
+    const reason = lossReason(markers.get(group), states.has(group))
     if (reason === undefined) continue
     damaged.set(group, reason)
-    if (links.get(group)?.isInPieces === true) states.delete(group)
+    if (markers.get(group)?.isIncomplete === true) states.delete(group)
   }
   return {
     kv,
     states,
-    chains,
+    sequences,
     damaged: [...damaged].map(([group, reason]) => ({ group, reason })),
     nextStagingNumber: await removeLeftovers(staging, filesInUse),
   }
 }
 
-function chainOf(chains: Map<GroupId, Chain>, group: GroupId): Chain {
-  const known = chains.get(group)
+function sequenceOf(sequences: Map<GroupId, BatchSequence>, group: GroupId): BatchSequence {
+  const known = sequences.get(group)
   if (known !== undefined) return known
-  const chain = new Chain(group, [])
-  chains.set(group, chain)
-  return chain
+  const sequence = new BatchSequence(group, [])
+  sequences.set(group, sequence)
+  return sequence
 }
 
 /** Detects missing data from a group's batch sequence and state record. */
-function whyBroken(links: Links | undefined, hasState: boolean): string | undefined {
-  if (links === undefined || !isWhole(links))
+function lossReason(markers: SequenceMarkers | undefined, hasState: boolean): string | undefined {
+  if (markers === undefined || !isWhole(markers))
     return 'a write that was durable is missing from the data, and later ones are there'
-  if (links.isInPieces) return 'its keys were being replaced or deleted, and the note of that is missing'
+  if (markers.isIncomplete) return 'its keys were being replaced or deleted, and the note of that is missing'
   return hasState ? undefined : 'its state record is missing'
 }
 
-async function readLinks(raw: KvStore, kv: ChecksummedKvStore): Promise<Map<GroupId, Links>> {
-  const links = new Map<GroupId, Links>()
+async function readMarkers(raw: KvStore, kv: ChecksummedKvStore): Promise<Map<GroupId, SequenceMarkers>> {
+  const markers = new Map<GroupId, SequenceMarkers>()
   // Keys are ordered by group, then by sequence number.
-  for (const entry of await readAll(raw, LINK_RANGE)) {
-    const link = linkOfKey(entry[0])
+  for (const entry of await readAll(raw, SEQUENCE_RANGE)) {
+    const link = sequenceOfKey(entry[0])
     if (link === undefined) continue
     const content = kv.contentOf(entry)
-    const numbers = links.get(link.group)?.numbers ?? []
+    const numbers = markers.get(link.group)?.numbers ?? []
     // A corrupt marker counts as missing.
-    if (content === undefined) links.set(link.group, { numbers, isInPieces: false })
-    else links.set(link.group, { numbers: [...numbers, link.number], isInPieces: content.length > 0 })
+    if (content === undefined) markers.set(link.group, { numbers, isIncomplete: false })
+    else markers.set(link.group, { numbers: [...numbers, link.number], isIncomplete: content.length > 0 })
   }
-  return links
+  return markers
 }
 
 /** Returns the next unused staging file number. */

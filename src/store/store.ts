@@ -12,7 +12,7 @@ import type { DirectoryRollback } from './replica/corruption.ts'
 import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
-import { noteMembers } from './replica/shard-membership.ts'
+import { emitMemberChanges } from './replica/shard-membership.ts'
 import { CallAdmission } from './requests/call-admission.ts'
 import type { CommandExecutor, PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
@@ -155,7 +155,7 @@ export class Store implements RequestContext {
       time: this.time,
       bulk: this.bulk,
       diskState: () => this.disk.state,
-      flush: () => this.#maintenance.upkeep(undefined),
+      flush: () => this.#maintenance.flushAndCompact(undefined),
     })
     this.conditions = new Conditions(this, [this.#sender.failures, this.#receiver.failures])
     this.#heartbeats = new HeartbeatSender(this)
@@ -349,7 +349,7 @@ export class Store implements RequestContext {
     this.#sender.stop(replica)
     this.#receiver.stop(replica)
     this.loop.forget(replica)
-    this.#requests.replicaGone(replica, reason)
+    this.#requests.replicaRemoved(replica, reason)
   }
 
   #takeMap(map: ShardMap): void {
@@ -373,7 +373,7 @@ export class Store implements RequestContext {
 
   #membershipChanged(replica: Replica, before: Shard | undefined): void {
     this.onReplicasChanged?.()
-    if (before !== undefined) noteMembers(this.options.events, before, replica.shard)
+    if (before !== undefined) emitMemberChanges(this.options.events, before, replica.shard)
     this.#heartbeats.changed(replica.group)
     this.loop.liveness.membershipChanged()
     this.#lifecycle.changes.wakeTarget(replica)

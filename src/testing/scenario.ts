@@ -4,7 +4,7 @@
  */
 
 import { PLACEMENT_SHARD, sameShard } from '../../shard-map/index.ts'
-import { FORMAT_LIFETIMES } from '../base/index.ts'
+import { FORMAT_TTL } from '../base/index.ts'
 import {
   checkAudits,
   checkHistory,
@@ -170,7 +170,7 @@ function assertVerdict(world: World, verdict: Verdict): void {
  * which must first re-establish cluster time. It is skipped if a lost store blocks the format upgrade for TTLs.
  */
 async function checkExpiry(world: World): Promise<void> {
-  const isInUse = world.stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_LIFETIMES)
+  const isInUse = world.stores.some(({ node }) => (node?.store.formats.inUse ?? 0) >= FORMAT_TTL)
   if (!isInUse) return
   for (let attempt = 1; !world.isOver; attempt++) {
     await within(world, RECOVERY_MS_MAX, 'every store knows the time', () => withoutTime(world))

@@ -2,7 +2,7 @@
  * The decoders of LevelDB's own files, which the search for damage reads beside the engine. See `decoder.ts` for what
  * an item says.
  */
-import { decodeFooter, decodePlace, encodeFooter, visitEntries } from '../../src/storage/engines/level/block.ts'
+import { decodeFooter, decodeHandle, encodeFooter, visitEntries } from '../../src/storage/engines/level/block.ts'
 import { crc32c, masked } from '../../src/storage/engines/level/crc32c.ts'
 import { readRecords } from '../../src/storage/engines/level/record-file.ts'
 import type { Decoder } from './decoder.ts'
@@ -42,8 +42,8 @@ export const LEVEL_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'place in a table',
-    covers: ['src/storage/engines/level/block.ts#decodePlace'],
-    decode: (bytes) => decodePlace(bytes, FILE_BYTES) !== undefined,
+    covers: ['src/storage/engines/level/block.ts#decodeHandle'],
+    decode: (bytes) => decodeHandle(bytes, FILE_BYTES) !== undefined,
     seeds: [Uint8Array.of(0, 8), Uint8Array.of(0x80, 0x01, 5)],
   },
   {

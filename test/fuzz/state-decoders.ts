@@ -37,8 +37,8 @@ import { encodeIntent } from '../../src/machine/kv/txn/write-intent.ts'
 import type { KvCommand } from '../../src/machine/kv/types.ts'
 import { decodePlacementCommand, encodePlacementCommand } from '../../src/machine/placement/command.ts'
 import type { Entry } from '../../src/raft/index.ts'
-import { readStamps, writeStamps } from '../../src/server/identity/stamps.ts'
-import { dueRowKey, readDueRowKey } from '../../src/storage/data-keys.ts'
+import { readGenerations, writeGenerations } from '../../src/server/identity/stamps.ts'
+import { expiryRowKey, readExpiryRowKey } from '../../src/storage/data-keys.ts'
 import { parseObject } from '../../src/storage/directory/directory-lock.ts'
 import { parseLockHolder } from '../../src/storage/directory/lock-holder.ts'
 import { DataStoreError, LogStoreError, openSegmentLog } from '../../src/storage/index.ts'
@@ -181,13 +181,13 @@ function withReceipt(decision: KvCommand): KvCommand | undefined {
 export const STATE_DECODERS: readonly Decoder[] = [
   {
     name: 'stamps',
-    covers: ['src/server/identity/stamps.ts#readStamps'],
-    decode: (bytes) => readStamps(textOf(bytes)) !== undefined,
+    covers: ['src/server/identity/stamps.ts#readGenerations'],
+    decode: (bytes) => readGenerations(textOf(bytes)) !== undefined,
     // A checksum stands before it.
     allows: (error) => error instanceof SyntaxError,
     seeds: fc.sample(life, { seed: 11, numRuns: 20 }).map((each) => {
       const setBack = each.hasData ? { reason: each.store, upTo: each.stamp } : undefined
-      return Buffer.from(writeStamps({ stamp: each.stamp, stores: [each], setBack }))
+      return Buffer.from(writeGenerations({ stamp: each.stamp, stores: [each], setBack }))
     }),
   },
   {
@@ -208,7 +208,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
       'src/machine/kv/txn/two-phase-commands.ts#decodeDecide',
       'src/machine/kv/idempotency/receipts.ts#readReceipts',
       'src/machine/kv/txn/two-phase-commands.ts#decodeFinish',
-      'src/machine/kv/txn/two-phase-commands.ts#readParts',
+      'src/machine/kv/txn/two-phase-commands.ts#readParticipants',
       'src/machine/kv/txn/lock-codec.ts#readAttempt',
       'src/machine/kv/txn/lock-codec.ts#readSpan',
     ],
@@ -498,9 +498,9 @@ export const STATE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'key of a due row',
-    covers: ['src/storage/data-keys.ts#readDueRowKey'],
-    decode: (bytes) => readDueRowKey(bytesToLatin1(bytes)).dueMs >= 0,
-    seeds: [Buffer.from(dueRowKey(2 ** 40, 'a'), 'latin1')],
+    covers: ['src/storage/data-keys.ts#readExpiryRowKey'],
+    decode: (bytes) => readExpiryRowKey(bytesToLatin1(bytes)).dueMs >= 0,
+    seeds: [Buffer.from(expiryRowKey(2 ** 40, 'a'), 'latin1')],
   },
   {
     name: 'install marker',

@@ -8,8 +8,8 @@ import { startHarness } from './harness.ts'
 
 /** A configuration without a setting. */
 const NO_SETTINGS: SettingsPort = {
-  heard: new Map(),
-  hear: () => {},
+  cache: new Map(),
+  update: () => {},
   show: () => ({}),
   plan: () => ({ ok: true, changes: [], shown: {} }),
   display: (_name, value) => value,

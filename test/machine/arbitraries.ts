@@ -2,16 +2,16 @@
  * Random keys, operations and commands for property tests: few distinct keys, so that operations meet.
  */
 import fc from 'fast-check'
-import { SIDE_ROW_OUTCOME, sideRowOf } from '../../src/base/index.ts'
+import { METADATA_DEDUP, metadataRowOf } from '../../src/base/index.ts'
 import type {
   KvAttempt,
   KvCheck,
   KvCommand,
   KvCondition,
+  KvIdempotentWrite,
   KvOperation,
   KvOperationResult,
   KvRangeCheck,
-  KvRepeatable,
   KvTransaction,
   KvWrite,
   PreparedParticipant,
@@ -71,7 +71,7 @@ const dueKey = fc.oneof(
   key,
   fc
     .tuple(key, fc.string({ unit: 'grapheme-ascii', minLength: 1 }))
-    .map(([owner, id]) => sideRowOf(owner, SIDE_ROW_OUTCOME, id)),
+    .map(([owner, id]) => metadataRowOf(owner, METADATA_DEDUP, id)),
 )
 
 const check: fc.Arbitrary<KvCheck> = fc
@@ -120,7 +120,7 @@ const anyEpoch: fc.Arbitrary<KvCommand> = fc.oneof(
         rangeEpoch: epoch,
         atomic: fc.boolean(),
         operations: fc.constant([...others, one]),
-        lifetimesFromMs: moment,
+        ttlStartMs: moment,
       }),
     ),
   fc.tuple(moment, fc.array(fc.record({ key: dueKey, dueMs: moment }), { maxLength: 5 })).chain(([clockMs, rows]) =>
@@ -132,9 +132,9 @@ const anyEpoch: fc.Arbitrary<KvCommand> = fc.oneof(
     }),
   ),
   fc.record({ kind: fc.constant('watched' as const), rangeEpoch: epoch, withPrevious: fc.boolean() }),
-  fc.tuple(transaction, epoch, moment).map(([transaction, rangeEpoch, lifetimesFromMs]): KvCommand => {
+  fc.tuple(transaction, epoch, moment).map(([transaction, rangeEpoch, ttlStartMs]): KvCommand => {
     const hasLifetimes = transaction.operations.some((operation) => 'ttlSeconds' in operation)
-    return { kind: 'transaction', rangeEpoch, ...transaction, ...(hasLifetimes ? { lifetimesFromMs } : {}) }
+    return { kind: 'transaction', rangeEpoch, ...transaction, ...(hasLifetimes ? { ttlStartMs } : {}) }
   }),
 )
 
@@ -230,15 +230,15 @@ export const command: fc.Arbitrary<KvCommand> = fc.oneof(
         const isOperations = inner.kind === 'operations'
         const parts = isOperations && !inner.atomic ? inner.operations.filter(({ kind }) => kind !== 'get') : []
         const positions = parts.map((_, i) => firstPosition + 2 * i)
-        const hasLifetimes = inner.kind !== 'delete-range' && inner.lifetimesFromMs !== undefined
-        const command = hasLifetimes ? { ...inner, lifetimesFromMs: proposedMs } : inner
+        const hasLifetimes = inner.kind !== 'delete-range' && inner.ttlStartMs !== undefined
+        const command = hasLifetimes ? { ...inner, ttlStartMs: proposedMs } : inner
         const once = { key, fingerprint, askedMs, positions }
         return { kind: 'once', rangeEpoch: inner.rangeEpoch, once, proposedMs, command }
       }),
   },
 )
 
-function isRepeatable(command: KvCommand): command is KvRepeatable {
+function isRepeatable(command: KvCommand): command is KvIdempotentWrite {
   if (command.kind === 'delete-range') return command.end === undefined || command.end > command.start
   return command.kind === 'operations' || command.kind === 'transaction'
 }

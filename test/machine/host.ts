@@ -1,20 +1,20 @@
 /** Hosts a key-value machine on a model data store, with an expiry index and metadata rows. */
 import assert from 'node:assert/strict'
-import { isSideRow, LIMITS } from '../../src/base/index.ts'
+import { isMetadataRow, LIMITS } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
   type KvCommand,
-  type KvDue,
+  type KvExpiry,
+  type KvIdempotentWrite,
   KvMachine,
   type KvOperation,
-  type KvRepeatable,
   type KvResult,
   type KvShard,
   type MachineData,
   type Needs,
 } from '../../src/machine/index.ts'
-import { dueOf } from '../../src/storage/data-keys.ts'
+import { expiryOf } from '../../src/storage/data-keys.ts'
 import { checkNamedOnce, foundIn, headOf } from './found-in.ts'
 
 const START_MS = 1_000_000
@@ -22,7 +22,7 @@ const START_MS = 1_000_000
 /** The data shared by the shards of a store. */
 export class Data {
   readonly records = new Map<string, Uint8Array>()
-  readonly due = new Map<string, KvDue>()
+  readonly due = new Map<string, KvExpiry>()
 
   view(needs: Needs): MachineData {
     const known = new Set([...needs.keys, ...needs.heads])
@@ -31,7 +31,7 @@ export class Data {
       known.add(key)
       heads.delete(key)
       this.records.set(key, value)
-      const dueMs = dueOf(key, value)
+      const dueMs = expiryOf(key, value)
       if (dueMs !== undefined) this.due.set(`${dueMs} ${key}`, { key, dueMs })
     }
     const remove = (key: string): void => {
@@ -71,7 +71,7 @@ export class Data {
   }
 
   get outcomes(): number {
-    return [...this.records.keys()].filter(isSideRow).length
+    return [...this.records.keys()].filter(isMetadataRow).length
   }
 }
 
@@ -100,7 +100,7 @@ export class Host {
 
   once(
     key: string,
-    command: KvRepeatable,
+    command: KvIdempotentWrite,
     more: { fingerprint?: number; askedMs?: number; positions?: number[] } = {},
   ) {
     const { fingerprint = 1, askedMs = this.nowMs } = more
@@ -110,13 +110,13 @@ export class Host {
     return this.run({ kind: 'once', rangeEpoch: command.rangeEpoch, once, proposedMs: 0, command })
   }
 
-  operations(operations: readonly KvOperation[], atomic = false): KvRepeatable {
+  operations(operations: readonly KvOperation[], atomic = false): KvIdempotentWrite {
     return { kind: 'operations', rangeEpoch: this.epoch, atomic, operations }
   }
 
   /** Expires all due records, as a leader does. */
   expire(): void {
-    const isDue = ({ dueMs }: KvDue): boolean => dueMs <= this.nowMs
+    const isDue = ({ dueMs }: KvExpiry): boolean => dueMs <= this.nowMs
     const rows = [...this.data.due.values()].filter(isDue).slice(0, LIMITS.expireKeysMax)
     this.run({ kind: 'expire', rangeEpoch: this.epoch, clockMs: this.nowMs, rows })
   }

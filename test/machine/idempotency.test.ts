@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_DEDUP, FORMAT_LIFETIMES, isSideRow } from '../../src/base/index.ts'
+import { FORMAT_DEDUP, FORMAT_TTL, isMetadataRow } from '../../src/base/index.ts'
 import {
   encodeKvCommand,
   type KvCommand,
+  type KvIdempotentWrite,
   type KvOperation,
-  type KvRepeatable,
   type KvResult,
 } from '../../src/machine/index.ts'
 import { operationOn } from './arbitraries.ts'
@@ -188,7 +188,7 @@ test('a retried range delete resumes and spares newer keys', () => {
   assert.deepEqual(slice('a2\0', right, 'b'), { kind: 'range-deleted', deleted: 3, next: 'a5\0' })
   assert.deepEqual(slice('a5\0', right, 'b'), { kind: 'range-deleted', deleted: 1, next: 'b' })
   assert.deepEqual(
-    [...host.data.records.keys()].filter((key) => !isSideRow(key)),
+    [...host.data.records.keys()].filter((key) => !isMetadataRow(key)),
     ['a1'],
   )
 })
@@ -216,9 +216,9 @@ test('idempotent commands require their cluster format', () => {
   assert.equal(format({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command: write }), FORMAT_DEDUP)
   const expire = (key: string): KvCommand => ({ kind: 'expire', rangeEpoch: 1, clockMs: 5, rows: [{ key, dueMs: 5 }] })
   assert.equal(format(expire('\u0100a\0\u0002id')), FORMAT_DEDUP)
-  assert.equal(format(expire('a')), FORMAT_LIFETIMES)
+  assert.equal(format(expire('a')), FORMAT_TTL)
   // A nearly full disk still accepts commands that free space.
-  const grows = (command: KvRepeatable): boolean =>
+  const grows = (command: KvIdempotentWrite): boolean =>
     machine.grows(encodeKvCommand({ kind: 'once', rangeEpoch: 1, once, proposedMs: 0, command }))
   assert.deepEqual([grows(write), grows({ ...write, operations: [del('a')] })], [true, false])
 })
@@ -249,7 +249,7 @@ test('property: retries at any position do not change the result', () => {
         for (const [position, result] of repeated.results.entries())
           if (result.kind !== 'get') assert.deepEqual(result, known.results[position])
       }
-      const recordsOf = ({ data }: Host) => [...data.records].filter(([key]) => !isSideRow(key))
+      const recordsOf = ({ data }: Host) => [...data.records].filter(([key]) => !isMetadataRow(key))
       assert.deepEqual(recordsOf(host), recordsOf(plain))
       assert.equal(host.machine.revision, plain.machine.revision)
     }),

@@ -88,11 +88,11 @@ test('the encoding matches the golden bytes', () => {
       { kind: 'touch', key: 'b', condition: { kind: 'revision', revision: 7 }, ttlSeconds: 258 },
       { kind: 'get', key: 'd' },
     ],
-    lifetimesFromMs: 2 ** 40 + 5,
+    ttlStartMs: 2 ** 40 + 5,
   }
   const gets = ['15000100000002' + '0000001e' + '610102', '340001' + '00000102' + '0000000000000007' + '62', '03000164']
   assert.equal(hex(encodeKvCommand(limited)), ['0302000000030003' + '010000000005', ...gets].join(''))
-  const unstamped = encodeKvCommand({ ...limited, lifetimesFromMs: 0 })
+  const unstamped = encodeKvCommand({ ...limited, ttlStartMs: 0 })
   const stamped = new KvMachine({ start: '', end: undefined, epoch: { range: 3 } }).stamped(unstamped, 2 ** 40 + 5)
   assert.deepEqual(hex(stamped), hex(encodeKvCommand(limited)))
   assert.notEqual(hex(unstamped), hex(stamped), 'what the sender has is left as it was')

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isSideRow, ownerOfRow } from '../../src/base/index.ts'
+import { isMetadataRow, ownerOfRow } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
@@ -181,7 +181,7 @@ class Story {
     for (let i = 0; i < 1_000 && this.cluster.holders.length > 0; i++) this.#settle()
     this.#compare()
     assert.deepEqual(this.cluster.holders, [])
-    const rows = [...this.cluster.data.keys()].filter(isSideRow)
+    const rows = [...this.cluster.data.keys()].filter(isMetadataRow)
     const left = rows.filter((row) => !this.#attempts.some((attempt) => transactionRecordRow(attempt) === row))
     assert.deepEqual(left, [], 'nothing lies ready any more')
   }
@@ -519,7 +519,7 @@ test('overlapping participants of one attempt are resolved separately', () => {
   assert.ok(finish(cluster, 'c', 1, left, true))
   assert.ok(finish(cluster, 'f', 2, right, true))
   assert.deepEqual([textOf(cluster, 'c'), textOf(cluster, 'f')], ['new', 'new'])
-  assert.deepEqual([...cluster.data.keys()].filter(isSideRow), [])
+  assert.deepEqual([...cluster.data.keys()].filter(isMetadataRow), [])
 })
 
 test('no step has an effect with a stale epoch', () => {

@@ -8,8 +8,8 @@ import {
   encodeKvCommand,
   type KvCheck,
   type KvCommand,
+  type KvIdempotentWrite,
   type KvRangeCheck,
-  type KvRepeatable,
   type KvResult,
   type KvTransaction,
   type KvWrite,
@@ -50,7 +50,7 @@ class Reader {
     return keys
   }
 
-  command(...operations: readonly KvWrite[]): KvRepeatable {
+  command(...operations: readonly KvWrite[]): KvIdempotentWrite {
     const { checks, ranges } = this
     return { kind: 'transaction', rangeEpoch: this.#host.epoch, checks, ranges, operations }
   }

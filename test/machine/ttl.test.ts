@@ -2,19 +2,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { FORMAT_LIFETIMES, LIMITS } from '../../src/base/index.ts'
+import { FORMAT_TTL, LIMITS } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
   type KvCommand,
-  type KvDue,
+  type KvExpiry,
   KvMachine,
   type KvOperation,
   type KvResult,
   type MachineData,
   type Needs,
 } from '../../src/machine/index.ts'
-import { dueOf } from '../../src/storage/data-keys.ts'
+import { expiryOf } from '../../src/storage/data-keys.ts'
 import { limitedOperationOn, operationOn } from './arbitraries.ts'
 
 import { checkNamedOnce, headOf } from './found-in.ts'
@@ -47,7 +47,7 @@ class Host {
         known.add(key)
         heads.delete(key)
         this.records.set(key, value)
-        const dueMs = dueOf(key, value)
+        const dueMs = expiryOf(key, value)
         if (dueMs !== undefined) this.rows.add(`${dueMs} ${key}`)
       },
       delete: (key, _revision, isExpired) => {
@@ -69,10 +69,10 @@ class Host {
   }
 
   at(nowMs: number, ...operations: readonly KvOperation[]): KvResult {
-    return this.run({ kind: 'operations', rangeEpoch: 1, atomic: false, operations, lifetimesFromMs: nowMs })
+    return this.run({ kind: 'operations', rangeEpoch: 1, atomic: false, operations, ttlStartMs: nowMs })
   }
 
-  expire(clockMs: number, ...rows: readonly KvDue[]): KvResult {
+  expire(clockMs: number, ...rows: readonly KvExpiry[]): KvResult {
     return this.run({ kind: 'expire', rangeEpoch: 1, clockMs, rows })
   }
 
@@ -156,7 +156,7 @@ test('a command with a stale epoch has no effect', () => {
   const rows = [{ key: 'a', dueMs: 11_000 }]
   assert.deepEqual(host.run({ kind: 'expire', rangeEpoch: 2, clockMs: 50_000, rows }), { kind: 'stale-epoch' })
   const operations = [put('a', 10)]
-  const stale: KvCommand = { kind: 'operations', rangeEpoch: 0, atomic: false, operations, lifetimesFromMs: 60_000 }
+  const stale: KvCommand = { kind: 'operations', rangeEpoch: 0, atomic: false, operations, ttlStartMs: 60_000 }
   assert.deepEqual(host.run(stale), { kind: 'stale-epoch' })
   assert.deepEqual(host.machine.save(), before)
   assert.equal(host.dueMs('a'), 11_000)
@@ -193,8 +193,8 @@ test('TTLs require their cluster format, and the maximum TTL is encodable', () =
   const { machine } = new Host()
   const limited = { kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put('a', 1)] } as const
   const format = (command: KvCommand): number => machine.format(encodeKvCommand(command))
-  assert.equal(format(limited), FORMAT_LIFETIMES)
-  assert.equal(format({ kind: 'expire', rangeEpoch: 1, clockMs: 1, rows: [] }), FORMAT_LIFETIMES)
+  assert.equal(format(limited), FORMAT_TTL)
+  assert.equal(format({ kind: 'expire', rangeEpoch: 1, clockMs: 1, rows: [] }), FORMAT_TTL)
   assert.equal(format({ ...limited, operations: [put('a')] }), 1)
   const host = new Host()
   host.at(2 ** 48 - 1, put('a', LIMITS.ttlSecondsMax))
@@ -220,7 +220,7 @@ test('property: keys expire when due, never early, and are always indexed', () =
           const { operations, atomic } = step
           const isLimited = operations.some((operation) => 'ttlSeconds' in operation)
           const command = { kind: 'operations', rangeEpoch: 1, atomic, operations } as const
-          host.run(isLimited ? { ...command, lifetimesFromMs: nowMs } : command)
+          host.run(isLimited ? { ...command, ttlStartMs: nowMs } : command)
         } else {
           const dueKeys = [...host.records.keys()].filter((key) => (host.dueMs(key) ?? nowMs + 1) <= nowMs)
           const rows = [...host.rows].map((row) => ({

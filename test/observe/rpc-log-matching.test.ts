@@ -25,7 +25,7 @@ function matching() {
   const recorder = new Recorder(clock, () => {}, 64)
   const note = (...words: Parameters<RpcRecorder['record']>): string[] => {
     recorder.record(...words)
-    recorder.stamp()
+    recorder.assignTimestamps()
     recorder.drain((each) => matcher.take(each))
     return ended.splice(0)
   }

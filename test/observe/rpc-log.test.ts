@@ -26,13 +26,13 @@ test('a full buffer counts dropped messages and requests one drain', () => {
   const recorder = new Recorder(virtualClock(), () => hastened++, 8)
   for (let i = 0; i < 12; i++) {
     recorder.record(Heartbeat, 's2', i, 1, 0, 0, 1, false)
-    recorder.stamp()
+    recorder.assignTimestamps()
   }
   assert.deepEqual([recorder.waiting, recorder.dropped, hastened], [8, 4, 1])
   const groups: number[] = []
   recorder.drain((note) => void groups.push(note.group))
   recorder.record(Heartbeat, 's3', 99, 1, 0, 0, 1, false)
-  recorder.stamp()
+  recorder.assignTimestamps()
   recorder.drain((note) => void groups.push(note.group, note.peer))
   assert.deepEqual(groups, [0, 1, 2, 3, 4, 5, 6, 7, 99, 1])
   assert.deepEqual(recorder.names, ['s2', 's3'])
@@ -50,13 +50,13 @@ test('a message can be drained only after it is timestamped', () => {
   for (const group of [1, 2]) recorder.record(Heartbeat, 's2', group, 1, 0, 0, 1, false)
   assert.deepEqual(empty(), [])
   clock.advance(3)
-  recorder.stamp()
+  recorder.assignTimestamps()
   clock.advance(4)
   recorder.record(Heartbeat, 's2', 3, 1, 0, 0, 1, false)
   assert.deepEqual([empty(), recorder.waiting], [[startMs + 3, startMs + 3], 1])
   // Wrap around the ring.
   for (let i = 0; i < 7; i++) recorder.record(Heartbeat, 's2', 4, 1, 0, 0, 1, false)
-  recorder.stamp()
+  recorder.assignTimestamps()
   assert.deepEqual(empty(), Array(8).fill(startMs + 7))
 })
 
@@ -86,10 +86,10 @@ test('an all-zero row is invalid', () => {
 async function fill(log: RpcLog, clock: ReturnType<typeof virtualClock>, count: number, peer = 's2', first = 1) {
   for (let i = first; i < first + count; i++) {
     log.recorder.record(AppendEntries, peer, 2 + (i % 3), 7, i, 1, 100 + i, false)
-    log.recorder.stamp()
+    log.recorder.assignTimestamps()
     clock.advance(2)
     log.recorder.record(AppendEntriesReply, peer, 2 + (i % 3), 7, i, 0, 0, false)
-    log.recorder.stamp()
+    log.recorder.assignTimestamps()
     clock.advance(998)
     await log.query({}, 1)
   }
@@ -105,7 +105,7 @@ test('rows survive a restart and can be filtered, newest first', async (t) => {
   first.recorder.record(Heartbeat, 's3', 2, 8, 0, 0, 40, false)
   first.recorder.record(HeartbeatReply, 's3', 2, 8, 0, 0, 0, false)
   first.recorder.record(RequestVoteReply, 's3', 2, 8, 0, 0, 0, true)
-  first.recorder.stamp()
+  first.recorder.assignTimestamps()
   await first.close()
   const log = await open()
   const calls = await log.query({}, 100)
@@ -259,7 +259,7 @@ test('a disk error disables the log and is reported once', async (t) => {
   rmSync(directory, { recursive: true })
   for (let i = 0; i < 3; i++) {
     log.recorder.record(TimeoutNow, `s${i}`, 2, 1, 0, 0, 1, false)
-    log.recorder.stamp()
+    log.recorder.assignTimestamps()
     await log.query({}, 1)
   }
   assert.equal(failures.length, 1)

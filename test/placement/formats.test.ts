@@ -7,8 +7,8 @@ import {
   type EventRecord,
   type EventSink,
   FORMAT_FIRST,
-  FORMAT_LIFETIMES,
   FORMAT_READ,
+  FORMAT_TTL,
   FORMAT_WATCH,
 } from '../../src/base/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -33,14 +33,14 @@ function hear(type: EventRecord['type'], take: () => void): EventSink {
 async function insist(cluster: TestCluster, id: string, whyNot: RegExp | undefined): Promise<void> {
   let last: string | undefined
   await poll(`the TTL format on ${id}: ${whyNot}`, WAIT_MS, () => {
-    last = cluster.store(id).formats.whyNotYet(FORMAT_LIFETIMES)
+    last = cluster.store(id).formats.unavailableReason(FORMAT_TTL)
     return whyNot === undefined ? last === undefined : last !== undefined && whyNot.test(last)
   })
 }
 
 async function usedEverywhere(cluster: TestCluster): Promise<void> {
   await poll('every store uses the TTL format', WAIT_MS, () =>
-    cluster.runningStores().every(({ formats }) => formats.inUse === FORMAT_LIFETIMES),
+    cluster.runningStores().every(({ formats }) => formats.inUse === FORMAT_TTL),
   )
 }
 
@@ -56,10 +56,10 @@ test('a format is enabled on first use, after every directory is marked', async 
       ids.map(() => [FORMAT_FIRST, FORMAT_FIRST]),
       'an unused format must not prevent a downgrade',
     )
-    assert.match(cluster.store('s2').formats.whyNotYet(FORMAT_LIFETIMES) ?? '', /preparing/)
+    assert.match(cluster.store('s2').formats.unavailableReason(FORMAT_TTL) ?? '', /preparing/)
     await insist(cluster, 's2', undefined)
     await usedEverywhere(cluster)
-    assert.deepEqual(marks, [ids.map(() => FORMAT_LIFETIMES)])
+    assert.deepEqual(marks, [ids.map(() => FORMAT_TTL)])
     await cluster.restart('s1')
     await usedEverywhere(cluster)
   })
@@ -74,7 +74,7 @@ test('an unreachable store blocks the upgrade and is named in the reason', async
     assert.equal(cluster.markOf(away), FORMAT_FIRST)
     await cluster.start(away)
     await insist(cluster, 's1', undefined)
-    assert.equal(cluster.markOf(away), FORMAT_LIFETIMES)
+    assert.equal(cluster.markOf(away), FORMAT_TTL)
   })
 })
 
@@ -101,13 +101,13 @@ test('during a rolling upgrade, the format waits for the last store on the older
 })
 
 test('an unsupported format does not block the upgrade to a lower one', async () => {
-  const formatRead = (id: string): number => (id === 's3' ? FORMAT_LIFETIMES : FORMAT_WATCH)
+  const formatRead = (id: string): number => (id === 's3' ? FORMAT_TTL : FORMAT_WATCH)
   await TestCluster.with({ formatRead }, async (cluster) => {
     const { formats } = cluster.store('s1')
-    assert.match(formats.whyNotYet(FORMAT_WATCH) ?? '', /preparing/)
+    assert.match(formats.unavailableReason(FORMAT_WATCH) ?? '', /preparing/)
     await insist(cluster, 's1', undefined)
-    await poll('s3 is named', WAIT_MS, () => /s3 runs release 0/.test(formats.whyNotYet(FORMAT_WATCH) ?? ''))
-    assert.deepEqual([formats.inUse, cluster.markOf('s1')], [FORMAT_LIFETIMES, FORMAT_LIFETIMES])
+    await poll('s3 is named', WAIT_MS, () => /s3 runs release 0/.test(formats.unavailableReason(FORMAT_WATCH) ?? ''))
+    assert.deepEqual([formats.inUse, cluster.markOf('s1')], [FORMAT_TTL, FORMAT_TTL])
   })
 })
 
@@ -126,7 +126,7 @@ test('a joining store marks its directory first, and an older release cannot joi
     await running.start('s5')
     await running.start('s4')
     await poll('s4 is registered', WAIT_MS, () => isRegistered('s4'))
-    assert.deepEqual(marks, [FORMAT_LIFETIMES])
+    assert.deepEqual(marks, [FORMAT_TTL])
     await new Promise((resolve) => setTimeout(resolve, LATER_MS))
     assert.equal(isRegistered('s5'), false)
     assert.equal(running.markOf('s5'), FORMAT_FIRST)

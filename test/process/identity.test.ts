@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { test } from 'node:test'
-import { readStamps } from '../../src/server/identity/stamps.ts'
+import { readGenerations } from '../../src/server/identity/stamps.ts'
 import { FileRecord } from '../../src/storage/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { http } from '../../tools/dev/cluster/http.ts'
@@ -48,7 +48,7 @@ function copyOf(cluster: ProcessCluster): string {
 
 /** The directory generation. */
 function stampOf(directory: string): number {
-  return readStamps(new FileRecord(directory, 'stamps').read())?.stamp ?? 0
+  return readGenerations(new FileRecord(directory, 'stamps').read())?.stamp ?? 0
 }
 
 /** The duplicate must have exited with an error that names both directories. */

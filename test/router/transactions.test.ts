@@ -1,7 +1,7 @@
 /** Cross-shard transactions on a cluster are atomic despite conflicts, crashes and shard changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSideRow, METADATA_INTENT, metadataKindOf, SeededRandom } from '../../src/base/index.ts'
+import { isMetadataRow, METADATA_INTENT, metadataKindOf, SeededRandom } from '../../src/base/index.ts'
 import {
   decodeKvCommand,
   decodeRecord,
@@ -68,7 +68,7 @@ async function settled(cluster: TestCluster): Promise<void> {
       bytesMax: 1 << 20,
       keysOnly: true,
     })
-    const staged = page.items.filter(({ key }) => isSideRow(key) && metadataKindOf(key) === METADATA_INTENT)
+    const staged = page.items.filter(({ key }) => isMetadataRow(key) && metadataKindOf(key) === METADATA_INTENT)
     assert.deepEqual(staged, [])
   }
 }

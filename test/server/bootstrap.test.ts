@@ -55,8 +55,8 @@ async function judge(peers: Readonly<Record<string, Peer>>): Promise<BootstrapVe
     },
   } as unknown as Transport
   let verdict: BootstrapVerdict | undefined
-  const founders = ['s1', ...Object.keys(peers)]
-  decideBootstrap({ clock, transport, id: 's1', incarnation: 'mine', founders }).then((judged) => {
+  const initialMembers = ['s1', ...Object.keys(peers)]
+  decideBootstrap({ clock, transport, id: 's1', incarnation: 'mine', initialMembers }).then((judged) => {
     verdict = judged
   })
   for (let step = 0; step < 1_000; step++) {

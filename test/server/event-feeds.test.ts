@@ -33,9 +33,9 @@ test('a subscriber receives each event once, from its first request onwards', as
   const ids = async (answer: Promise<unknown>): Promise<string[]> =>
     ((await answer) as { events: EventView[] }).events.map(({ id }) => id)
   const next = (feed: string, more = {}): Promise<unknown> =>
-    feeds.recall('events', { feed, waitMs: 8_000, filter: { level: 'warn' }, ...more })
+    feeds.query('events', { feed, waitMs: 8_000, filter: { level: 'warn' }, ...more })
 
-  assert.deepEqual(await ids(feeds.recall('events', { filter: {}, limit: 5 })), ['b', 'a'])
+  assert.deepEqual(await ids(feeds.query('events', { filter: {}, limit: 5 })), ['b', 'a'])
   assert.deepEqual(await ids(next('one')), [], 'it is answered at once')
   happen('1')
   happen('2')
@@ -53,8 +53,8 @@ test('a subscriber receives each event once, from its first request onwards', as
   clock.advance(100_000)
   assert.equal(followers.length, 0, 'nobody asked any more')
 
-  assert.equal(await feeds.recall('events', { filter: { level: 'loud' }, limit: 5 }), undefined)
-  assert.equal(await feeds.recall('events', 'x'), undefined)
+  assert.equal(await feeds.query('events', { filter: { level: 'loud' }, limit: 5 }), undefined)
+  assert.equal(await feeds.query('events', 'x'), undefined)
   await next('three')
   const last = ids(next('three'))
   feeds.close()

@@ -7,7 +7,7 @@ import { decodeRequest, encodeReply, type Reply, type Request, type StoreInstanc
 import { type ClaimVerdict, claim } from '../../src/server/identity/claim.ts'
 import { IdentityGuard } from '../../src/server/identity/identity-guard.ts'
 import { InstanceRegistry } from '../../src/server/identity/instance-registry.ts'
-import { writeStamps } from '../../src/server/identity/stamps.ts'
+import { writeGenerations } from '../../src/server/identity/stamps.ts'
 import type { SmallRecord } from '../../src/storage/index.ts'
 import type { RequestFailure, Transport } from '../../src/transport/index.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -39,7 +39,7 @@ const OLDER_RELEASE: Peer = ({ kind }) =>
 /** Runs a claim for `self`. `peers` are the subscribed addresses. */
 async function judge(peers: Readonly<Record<string, Peer>>, self = lifeOf()): Promise<[ClaimVerdict, number]> {
   const clock = new VirtualClock()
-  const asker = {
+  const probeTransport = {
     state: 'open',
     isTaken: async (address: string) => address in peers,
     request(to: string, body: Uint8Array, timeoutMs: number, done: (answer: Uint8Array | RequestFailure) => void) {
@@ -52,7 +52,7 @@ async function judge(peers: Readonly<Record<string, Peer>>, self = lifeOf()): Pr
     flush: () => {},
   } as unknown as Transport
   let verdict: ClaimVerdict | undefined
-  void claim({ clock, asker, cluster: 'c', self, others: ['s1', 's2', 's3'] }).then((answer) => {
+  void claim({ clock, probeTransport, cluster: 'c', self, others: ['s1', 's2', 's3'] }).then((answer) => {
     verdict = answer
   })
   while (verdict === undefined) {
@@ -142,7 +142,7 @@ function begin(
 ): IdentityGuard {
   const name = `process ${seed}`
   const record: SmallRecord = {
-    read: () => writeStamps({ stamp, stores: [], setBack: undefined }),
+    read: () => writeGenerations({ stamp, stores: [], setBack: undefined }),
     write: async () => {},
   }
   const presence = new IdentityGuard({
@@ -161,7 +161,7 @@ function begin(
     stores: () => ['s1'],
     hasData: () => true,
     promises: () => 0,
-    onDefeat: ({ message }) => defeats.push(`${name}: ${message}`),
+    onSuperseded: ({ message }) => defeats.push(`${name}: ${message}`),
   })
   everybody.push(presence)
   return presence

@@ -48,7 +48,7 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
       ...world,
       logger: silentLogger,
       events: silentEvents,
-      recall: recollection.recall,
+      queryDiagnostics: recollection.query,
       openTransport: async (incarnation) =>
         openMemoryTransport(hub, { clusterId: 'slow', address: id, incarnation, ...world }),
     },
@@ -63,7 +63,7 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
   const slow = await SlowRequests.open(id, undefined, systemClock, node.router)
   slow.afterMs = AFTER_MS
   node.store.loop.slow.afterMs = AFTER_MS / 4
-  recollection.add('slow', slow.recall)
+  recollection.add('slow', slow.query)
   const gateway = await startGateway({
     listen: { port: 0 },
     router: node.router,
@@ -73,7 +73,7 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
     ...world,
     logger: silentLogger,
     slow,
-    recall: recollection.recall,
+    recall: recollection.query,
   })
   return { id, node, log, gateway, slow }
 }

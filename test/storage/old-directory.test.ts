@@ -8,7 +8,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { brotliDecompressSync } from 'node:zlib'
-import { DEFAULTS, FORMAT_FIRST, FORMAT_LIFETIMES, silentEvents, silentLogger } from '../../src/base/index.ts'
+import { DEFAULTS, FORMAT_FIRST, FORMAT_TTL, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { openStore } from '../../src/index.ts'
 import { openNode } from '../../src/server/node.ts'
 import { systemClock, systemRandom } from '../../src/server/system.ts'
@@ -122,7 +122,7 @@ async function needLifetimes(directory: string): Promise<void> {
       openMemoryTransport(hub, { clusterId: 'test', address: 's1', incarnation, ...world }),
   })
   try {
-    await poll('lifetimes are in use', 5_000, () => node.store.formats.whyNotYet(FORMAT_LIFETIMES) === undefined)
+    await poll('lifetimes are in use', 5_000, () => node.store.formats.unavailableReason(FORMAT_TTL) === undefined)
   } finally {
     await node.close()
   }
@@ -132,7 +132,7 @@ test('a directory from before TTLs opens intact, and is upgraded only on their f
   const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-2-'))
   t.after(() => rmSync(directory, { recursive: true, force: true }))
   unpack('format-2', directory)
-  for (const format of [FORMAT_FIRST, FORMAT_LIFETIMES]) {
+  for (const format of [FORMAT_FIRST, FORMAT_TTL]) {
     const store = await openStore(directory, { shards: 3 })
     const found: Record<string, string> = {}
     for await (const { key, value } of store.scan()) found[Buffer.from(key).toString()] = Buffer.from(value).toString()

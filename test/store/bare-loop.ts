@@ -12,7 +12,7 @@ export function bareLoop(
 ): Loop {
   const { clock, log = { dirty: false }, hooks = {}, replicas = new Map() } = given
   return new Loop({
-    formats: { inUse: FORMAT_READ, whyNotYet: () => undefined },
+    formats: { inUse: FORMAT_READ, unavailableReason: () => undefined },
     memory: new MemoryBudget(clock),
     storeId: 's1',
     raft: RAFT_SETTINGS_DEFAULT,

@@ -199,7 +199,7 @@ describe('data corruption on one store', () => {
         // The corruption records are removed after the repair.
         await cluster.restart(victim)
         assert.equal(cluster.store(victim).damaged.size, 0)
-        assert.equal(cluster.disk(victim).notes, undefined)
+        assert.equal(cluster.disk(victim).corruption, undefined)
       })
     })
   }
@@ -245,15 +245,15 @@ describe('data corruption on one store', () => {
       cluster.disk(victim).loseRange({ start: engineKey(shard.start), end: engineKey(`${shard.start}~`) })
       await cluster.start(victim)
       await flushed(cluster, victim)
-      const { notes } = cluster.disk(victim)
-      assert(notes !== undefined)
+      const { corruption } = cluster.disk(victim)
+      assert(corruption !== undefined)
       await healed(cluster, victim, shard.id, before)
       cluster.crash(victim)
-      cluster.disk(victim).notes = notes
+      cluster.disk(victim).corruption = corruption
       await cluster.start(victim)
       assert(cluster.store(victim).damaged.has(shard.id))
       await healed(cluster, victim, shard.id, before)
-      assert.equal(cluster.disk(victim).notes, undefined)
+      assert.equal(cluster.disk(victim).corruption, undefined)
     })
   })
 

@@ -1,8 +1,8 @@
 /** TTL expiry over a real data store, with cluster time and proposals controlled by the test. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_LIFETIMES, LIMITS, SIDE_ROW_OUTCOME, sideRowOf, silentLogger } from '../../src/base/index.ts'
-import { decodeKvCommand, encodeKvCommand, type KvCommand, type KvDue, KvMachine } from '../../src/machine/index.ts'
+import { FORMAT_TTL, LIMITS, METADATA_DEDUP, metadataRowOf, silentLogger } from '../../src/base/index.ts'
+import { decodeKvCommand, encodeKvCommand, type KvCommand, type KvExpiry, KvMachine } from '../../src/machine/index.ts'
 import type { Reply, Request } from '../../src/protocol/index.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../src/storage/index.ts'
 import { ContentionManager } from '../../src/store/contention/contention-manager.ts'
@@ -27,7 +27,7 @@ function replicaOf(group: number, start: string, end: string | undefined, isLead
 class Scene {
   readonly data: DataStore
   readonly time = { lowMs: 0 as number | undefined, highMs: 0 as number | undefined }
-  formatInUse = FORMAT_LIFETIMES
+  formatInUse = FORMAT_TTL
   readonly replicas = new Map<number, Replica>()
   /** The proposals made so far. */
   readonly proposed: (Expire & { readonly shard: number })[] = []
@@ -51,7 +51,7 @@ class Scene {
     this.expiry = new Expiry({
       options: { clock: testClock, data, logger: silentLogger },
       replicas: this.replicas,
-      unfinished: { deletable: async (rows: readonly KvDue[]) => rows },
+      unfinished: { deletable: async (rows: readonly KvExpiry[]) => rows },
       time: { low: () => time.lowMs, high: () => time.highMs },
       formats: {
         get inUse() {
@@ -123,7 +123,7 @@ test('only keys that have certainly expired are proposed, each to its own shard'
 
 test('a metadata row expires through the shard that owns its key', () =>
   withScene(async (scene) => {
-    const beside = (key: string): string => sideRowOf(key, SIDE_ROW_OUTCOME, 'id')
+    const beside = (key: string): string => metadataRowOf(key, METADATA_DEDUP, 'id')
     for (const key of ['b\0', 'z']) scene.put(beside(key), 1_000)
     scene.put('b', 1_000)
     assert.deepEqual(await scene.sweepAt(1_000), [`2: b 1000`, `2: ${beside('b\0')} 1000`])
@@ -150,7 +150,7 @@ test('the index is not scanned while no key can have expired', () =>
     scene.formatInUse = 1
     await scene.sweepAt(1_000)
     assert.equal(scene.scans.length, 0, 'the cluster has never used TTLs')
-    scene.formatInUse = FORMAT_LIFETIMES
+    scene.formatInUse = FORMAT_TTL
     await scene.sweepAt(1_000)
     assert.equal(scene.scans.length, 1, 'one scan is needed after startup')
     for (let i = 0; i < 5; i++) await scene.sweepAt(10_000 + i)
@@ -213,7 +213,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
 test('a TTL starts at the upper bound of cluster time plus the grace period', () => {
   const { commands } = stampedBy({ low: () => 10_000, high: () => 12_000 })
   assert.deepEqual(
-    commands.map((command) => command.kind === 'operations' && command.lifetimesFromMs),
+    commands.map((command) => command.kind === 'operations' && command.ttlStartMs),
     [13_000],
   )
 })

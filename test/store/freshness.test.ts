@@ -8,7 +8,7 @@ describe('freshness', () => {
     const freshness = new Freshness()
     assert.equal(ageMs(freshness.asOfMs, 1_000), Number.MAX_SAFE_INTEGER, 'nothing is known at first')
     assert.equal(freshness.wantsRound(1_000), true)
-    freshness.roundBegun(7, 1_000)
+    freshness.roundStarted(7, 1_000)
     assert.equal(freshness.wantsRound(1_100), false, 'one at a time')
     assert.equal(freshness.roundConfirmed(7, 50), true)
     assert.equal(freshness.settle(49), false, 'the read index is not applied yet')
@@ -20,11 +20,11 @@ describe('freshness', () => {
 
   it('ignores responses to other rounds, and abandons an unanswered round', () => {
     const freshness = new Freshness()
-    freshness.roundBegun(7, 0)
+    freshness.roundStarted(7, 0)
     assert.equal(freshness.roundConfirmed(8, 1), false)
     assert.equal(freshness.wantsRound(499), false)
     assert.equal(freshness.wantsRound(500), true)
-    freshness.roundBegun(9, 500)
+    freshness.roundStarted(9, 500)
     assert.equal(freshness.roundConfirmed(7, 1), false, 'the response to the abandoned round')
     assert.equal(freshness.settle(1), false)
     assert.equal(freshness.roundConfirmed(9, 1), true)
@@ -32,7 +32,7 @@ describe('freshness', () => {
 
   it('enforces a minimum interval between rounds', () => {
     const freshness = new Freshness()
-    freshness.roundBegun(1, 100)
+    freshness.roundStarted(1, 100)
     freshness.roundConfirmed(1, 5)
     freshness.settle(5)
     assert.equal(freshness.wantsRound(101), false)

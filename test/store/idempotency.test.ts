@@ -1,7 +1,7 @@
 /** A write with an idempotency key is applied once and returns the same result when retried after cluster changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FORMAT_DEDUP, FORMAT_LIFETIMES } from '../../src/base/index.ts'
+import { FORMAT_DEDUP, FORMAT_TTL } from '../../src/base/index.ts'
 import { encodeKvCommand, type KvOperation } from '../../src/machine/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { TestCluster } from './cluster.ts'
@@ -133,7 +133,7 @@ test('a write with an implausible start time has no effect and receives the clus
 })
 
 test('idempotent writes are rejected while a store cannot read deduplication records', async () => {
-  const formatRead = (store: string): number => (store === 's3' ? FORMAT_LIFETIMES : FORMAT_DEDUP)
+  const formatRead = (store: string): number => (store === 's3' ? FORMAT_TTL : FORMAT_DEDUP)
   await TestCluster.with({ formatRead }, async ({ router, client }) => {
     const write = router.put('a', bytes('x'), NONE, { idempotencyKey: 'k', timeoutMs: 1_500 })
     const refusal = await write.catch((error: unknown) => error)

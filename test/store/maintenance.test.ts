@@ -19,7 +19,7 @@ interface Estimate {
 function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store: Store; readonly replica: Replica } {
   const data = {
     overlayBytes: 0,
-    surveySize: () =>
+    scanSize: () =>
       new Promise((answer, refuse) => {
         estimates.push({ answer, refuse })
       }),
@@ -75,7 +75,7 @@ test('disk errors in a flush are left to the data store, and other errors propag
     const { store } = storeWith(clock, [])
     let fail: (error: Error) => void = () => {}
     Object.assign(store.options.data, {
-      surveySize: () => Promise.resolve({ bytes: 0, keys: 0, isSettled: true }),
+      scanSize: () => Promise.resolve({ bytes: 0, keys: 0, isSettled: true }),
       overlayBytes: 1,
       flush: () =>
         new Promise((_, reject) => {
@@ -120,7 +120,7 @@ test('corruption found during compaction stops that replica, and other logs are 
   })
   Object.assign(store.options, { raft: { compactEntries: 100 } })
   Object.assign(store.options.data, {
-    surveySize: () => Promise.resolve({ bytes: 0, keys: 0, isSettled: true }),
+    scanSize: () => Promise.resolve({ bytes: 0, keys: 0, isSettled: true }),
     overlayBytes: 1,
     flush: () => Promise.resolve(),
     durableState: () => undefined,

@@ -75,7 +75,7 @@ test('a replica below the id fence is blocked unless this process destroyed its 
   assert.equal(conflictOf(table), lost, 'the tombstone is from before this process')
   table.addTombstone(5, tombstone)
   assert.equal(conflictOf(table), '')
-  table.distrustTombstones()
+  table.markTombstonesStale()
   assert.equal(conflictOf(table), lost, 'the directory was rolled back')
 })
 

@@ -5,7 +5,7 @@ import { SeededRandom, silentEvents } from '../../src/base/index.ts'
 import { LoadMeter } from '../../src/store/replica/load-meter.ts'
 import { MemberHealth } from '../../src/store/replica/member-health.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
-import { noteLeadership } from '../../src/store/turn/turn-events.ts'
+import { recordLeadership } from '../../src/store/turn/turn-events.ts'
 import { isSignificant, isUnchanged, statisticsOf } from '../../src/store/upkeep/shard-statistics.ts'
 
 function elected(isSized: boolean): Replica {
@@ -20,7 +20,7 @@ function elected(isSized: boolean): Replica {
     load: new LoadMeter(new SeededRandom(1)),
     members: new MemberHealth(),
   } as unknown as Replica
-  noteLeadership(replica, 0, silentEvents)
+  recordLeadership(replica, 0, silentEvents)
   return replica
 }
 

@@ -39,23 +39,23 @@ test('draining blocks only prepares, and a full barrier admits only intent resol
     waiting: [],
     refused: ['prepare'],
   })
-  assert.equal(barrier.beganMs, undefined, 'writes are not blocked yet')
+  assert.equal(barrier.blockingSinceMs, undefined, 'writes are not blocked yet')
   barrier.hold(resting, 10, false)
   assert.deepEqual(dispositions(barrier), { proposed: ['finish'], waiting: ['plain', 'decide'], refused: ['prepare'] })
-  assert.equal(barrier.beganMs, 10)
+  assert.equal(barrier.blockingSinceMs, 10)
   barrier.afterTurn(2)
   assert.deepEqual([draining.looks, resting.looks], [1, 1])
   assert.equal(barrier.release(resting), true)
-  assert.equal(barrier.beganMs, undefined)
+  assert.equal(barrier.blockingSinceMs, undefined)
   assert.equal(barrier.release(draining), false)
 })
 
 test('writes queued before a barrier pass first, so consecutive snapshots cannot starve them', () => {
   const barrier = new WriteBarrier()
   barrier.hold(holder(false), 0, true)
-  assert.equal(barrier.hasBegun, false)
+  assert.equal(barrier.isBlocking, false)
   assert.equal(dispositions(barrier).proposed?.length, CALLS.length)
-  assert.equal(barrier.hasBegun, true)
+  assert.equal(barrier.isBlocking, true)
   assert.deepEqual(dispositions(barrier).proposed, ['finish'])
 })
 

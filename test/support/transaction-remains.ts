@@ -4,8 +4,8 @@ import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { isIntentRow } from '../../src/base/index.ts'
 import { readState } from '../../src/machine/kv/machine-state.ts'
-import { unseal } from '../../src/storage/integrity/envelope.ts'
-import { dataKeyOf, SIDE_RANGE, stateKey } from '../../src/storage/layout.ts'
+import { verifyChecksum } from '../../src/storage/integrity/envelope.ts'
+import { dataKeyOf, METADATA_RANGE, stateKey } from '../../src/storage/layout.ts'
 import { decodeStateRecord } from '../../src/store/index.ts'
 
 export interface Remains {
@@ -21,11 +21,11 @@ export async function remainsIn(directory: string, shards: readonly number[]): P
     createIfMissing: false,
   })
   try {
-    const sideRows = await db.keys({ gte: SIDE_RANGE.start, lt: SIDE_RANGE.end }).all()
+    const sideRows = await db.keys({ gte: METADATA_RANGE.start, lt: METADATA_RANGE.end }).all()
     let holders = 0
     for (const key of shards.map(stateKey)) {
       const sealed = (await db.get(key)) ?? assert.fail('a shard has no state')
-      const record = decodeStateRecord(unseal(key, sealed, false) ?? assert.fail('a state is damaged'))
+      const record = decodeStateRecord(verifyChecksum(key, sealed, false) ?? assert.fail('a state is damaged'))
       assert(typeof record !== 'string', String(record))
       holders += (readState(record.machine) ?? assert.fail('a state cannot be read')).holds.length
     }

@@ -152,8 +152,8 @@ class Demo {
     const named = (this.#context.env.FLOTILLA_NATS ?? '').split(',').filter((server) => server !== '')
     if (named.length > 0) {
       // Import lazily, and check before the starting stores saturate the CPU.
-      const { brokerTrouble } = await import('../../src/server/index.ts')
-      await Promise.race([this.#warnAboutBroker(brokerTrouble(named)), this.#pause(BROKER_MS_MAX)])
+      const { brokerFailure } = await import('../../src/server/index.ts')
+      await Promise.race([this.#warnAboutBroker(brokerFailure(named)), this.#pause(BROKER_MS_MAX)])
       return named
     }
     // If the default port is taken, use any free port.

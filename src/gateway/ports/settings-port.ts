@@ -22,9 +22,9 @@ export type SettingsPlan =
 
 export interface SettingsPort {
   /** The last known cluster settings. */
-  readonly heard: ClusterSettings
+  readonly cache: ClusterSettings
   /** Applies settings from the placement driver if they are newer. */
-  hear(version: number, settings: ClusterSettings): void
+  update(version: number, settings: ClusterSettings): void
   /** This store's effective settings, given these cluster settings. */
   show(cluster: ClusterSettings): SettingsView
   /** Evaluates a merge patch without applying it. */

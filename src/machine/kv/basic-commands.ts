@@ -67,7 +67,7 @@ export function encodeOperations(command: KvCommand & { kind: 'operations' }): U
     .u8((command.atomic ? FLAG_ATOMIC : 0) | (reads ? FLAG_READS : 0))
     .u32(command.rangeEpoch)
     .u16(operations.length)
-  if (isTtlFormat) writer.u48(command.lifetimesFromMs ?? 0)
+  if (isTtlFormat) writer.u48(command.ttlStartMs ?? 0)
   for (const operation of operations) writeOperation(writer, operation)
   return writer.finish()
 }
@@ -78,7 +78,7 @@ export function decodeOperations(bytes: Uint8Array, isTtlFormat: boolean): KvCom
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const count = reader.u16()
-  const lifetimesFromMs = isTtlFormat ? reader.u48() : undefined
+  const ttlStartMs = isTtlFormat ? reader.u48() : undefined
   const atomic = (flags & FLAG_ATOMIC) !== 0
   if (count > operationsMax(atomic)) return `${count} operations, at most ${operationsMax(atomic)}`
   const operations: KvOperation[] = []
@@ -97,8 +97,8 @@ export function decodeOperations(bytes: Uint8Array, isTtlFormat: boolean): KvCom
   if (dataBytes > LIMITS.batchBytesMax) return `${dataBytes} bytes of keys and values`
   if (reads !== ((flags & FLAG_READS) !== 0)) return 'the reads flag does not match the operations'
   if (hasTtl !== isTtlFormat) return 'format 3 requires a TTL'
-  if (lifetimesFromMs === undefined) return { kind: 'operations', rangeEpoch, atomic, operations }
-  return { kind: 'operations', rangeEpoch, atomic, operations, lifetimesFromMs }
+  if (ttlStartMs === undefined) return { kind: 'operations', rangeEpoch, atomic, operations }
+  return { kind: 'operations', rangeEpoch, atomic, operations, ttlStartMs }
 }
 
 export function encodeDeleteRange(command: KvCommand & { kind: 'delete-range' }): Uint8Array {

@@ -9,8 +9,8 @@ import type { KvCommand } from './types.ts'
 export function commandKeys(bytes: Uint8Array): readonly Key[] {
   const command = decodeKvCommand(bytes)
   if (command.kind === 'malformed') return []
-  const asked = command.kind === 'once' ? command.command : command
-  return asked.kind === 'delete-range' ? [asked.start] : operationsOf(asked).map(({ key }) => key)
+  const inner = command.kind === 'once' ? command.command : command
+  return inner.kind === 'delete-range' ? [inner.start] : operationsOf(inner).map(({ key }) => key)
 }
 
 /**

@@ -15,12 +15,12 @@ import {
   FORMAT_DEDUP,
   FORMAT_EXTENDED,
   FORMAT_FIRST,
-  FORMAT_LIFETIMES,
   FORMAT_LOCKS,
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
   FORMAT_TRANSACTIONS,
+  FORMAT_TTL,
   FORMAT_WATCH,
   LIMITS,
   unreachable,
@@ -67,7 +67,7 @@ import {
   FORMAT_FINISH,
   FORMAT_PREPARE,
 } from './txn/two-phase-commands.ts'
-import type { KvCommand, KvOperation, KvRepeatable, KvTransaction } from './types.ts'
+import type { KvCommand, KvIdempotentWrite, KvOperation, KvTransaction } from './types.ts'
 
 const TIME_OFFSET = 8
 
@@ -100,7 +100,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   [FORMAT_TTL_OPERATIONS]: {
     isExtensible: true,
     flagsMax: FLAG_ATOMIC | FLAG_READS,
-    clusterFormat: () => FORMAT_LIFETIMES,
+    clusterFormat: () => FORMAT_TTL,
     needsTime: always,
     mayPut: true,
     decode: (bytes) => decodeOperations(bytes, true),
@@ -115,7 +115,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
   },
   [FORMAT_EXPIRE]: {
     flagsMax: FLAG_METADATA,
-    clusterFormat: (flags) => (flags === FLAG_METADATA ? FORMAT_DEDUP : FORMAT_LIFETIMES),
+    clusterFormat: (flags) => (flags === FLAG_METADATA ? FORMAT_DEDUP : FORMAT_TTL),
     needsTime: never,
     mayPut: false,
     decode: decodeExpire,
@@ -215,9 +215,9 @@ function encodeByKind(command: KvCommand): Uint8Array {
 }
 
 /** Clears the time of a wrapped command, because its idempotency envelope carries the time. */
-function encodeInner(command: KvRepeatable): Uint8Array {
-  const hasTtl = command.kind !== 'delete-range' && command.lifetimesFromMs !== undefined
-  return encodeKvCommand(hasTtl ? extended(command, { lifetimesFromMs: 0 }) : command)
+function encodeInner(command: KvIdempotentWrite): Uint8Array {
+  const hasTtl = command.kind !== 'delete-range' && command.ttlStartMs !== undefined
+  return encodeKvCommand(hasTtl ? extended(command, { ttlStartMs: 0 }) : command)
 }
 
 /** Never throws, and enforces every limit because the sender may be another release. Values are views of `bytes`. */
@@ -244,10 +244,10 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
   const parts = command.kind === 'operations' && !command.atomic ? command.operations : []
   const writes = parts.filter(isWrite).length
   if (once.positions.length !== writes) return `${once.positions.length} positions of ${writes} writes`
-  if (command.kind === 'delete-range' || command.lifetimesFromMs === undefined)
+  if (command.kind === 'delete-range' || command.ttlStartMs === undefined)
     return { kind: 'once', rangeEpoch, once, proposedMs, command }
-  if (command.lifetimesFromMs !== 0) return 'the inner command must not have its own time'
-  return { kind: 'once', rangeEpoch, once, proposedMs, command: extended(command, { lifetimesFromMs: proposedMs }) }
+  if (command.ttlStartMs !== 0) return 'the inner command must not have its own time'
+  return { kind: 'once', rangeEpoch, once, proposedMs, command: extended(command, { ttlStartMs: proposedMs }) }
 }
 
 /** Whether the format or flags come from a newer release. A truncated header is malformed in every release. */

@@ -10,25 +10,25 @@
  *
  * For a metadata row, the key is the row name without its prefix.
  */
-import { assert, isSideRow, LIMITS, METADATA_ROWS } from '../../base/index.ts'
+import { assert, isMetadataRow, LIMITS, METADATA_ROWS } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
-import type { KvCommand, KvDue } from './types.ts'
+import type { KvCommand, KvExpiry } from './types.ts'
 
 export const FORMAT_EXPIRE = 4
 const HEADER_BYTES = 14
 const ROW_HEADER_BYTES = 8
 export const FLAG_METADATA = 1
 /** Escaping can double the length of a key, and the id of a deduplication record follows it. */
-const SIDE_ROW_CHARS_MAX = 2 * (LIMITS.keyBytesMax + 1) + 2 + 2 + LIMITS.idempotencyKeyCharsMax
+const METADATA_ROW_CHARS_MAX = 2 * (LIMITS.keyBytesMax + 1) + 2 + 2 + LIMITS.idempotencyKeyCharsMax
 
 type Expire = KvCommand & { kind: 'expire' }
 
 export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array {
   assert(rows.length <= LIMITS.expireKeysMax, `too many keys in an expire command: ${rows.length}`)
-  const hasMetadata = rows.some(({ key }) => isSideRow(key))
+  const hasMetadata = rows.some(({ key }) => isMetadataRow(key))
   let bytes = HEADER_BYTES
-  for (const { key } of rows) bytes += ROW_HEADER_BYTES + key.length + (hasMetadata && !isSideRow(key) ? 1 : 0)
+  for (const { key } of rows) bytes += ROW_HEADER_BYTES + key.length + (hasMetadata && !isMetadataRow(key) ? 1 : 0)
   const writer = new ByteWriter(bytes)
     .u8(FORMAT_EXPIRE)
     .u8(hasMetadata ? FLAG_METADATA : 0)
@@ -36,7 +36,7 @@ export function encodeExpire({ rangeEpoch, clockMs, rows }: Expire): Uint8Array 
     .u16(rows.length)
     .u48(clockMs)
   for (const { key, dueMs } of rows) {
-    const isMetadata = isSideRow(key)
+    const isMetadata = isMetadataRow(key)
     const name = isMetadata ? key.slice(METADATA_ROWS.length) : key
     writer.u48(dueMs).u16(name.length)
     if (hasMetadata) writer.flag(isMetadata)
@@ -54,13 +54,13 @@ export function decodeExpire(bytes: Uint8Array): Expire | string {
   const count = reader.u16()
   const clockMs = reader.u48()
   if (count > LIMITS.expireKeysMax) return `${count} keys, at most ${LIMITS.expireKeysMax}`
-  const rows: KvDue[] = []
+  const rows: KvExpiry[] = []
   let hasMetadata = false
   for (let i = 0; i < count; i++) {
     const dueMs = reader.u48()
     const keyBytes = reader.u16()
     const isMetadata = flags === FLAG_METADATA && reader.flag()
-    if (keyBytes < 1 || keyBytes > (isMetadata ? SIDE_ROW_CHARS_MAX : LIMITS.keyBytesMax))
+    if (keyBytes < 1 || keyBytes > (isMetadata ? METADATA_ROW_CHARS_MAX : LIMITS.keyBytesMax))
       return `invalid key length ${keyBytes}`
     if (dueMs > clockMs) return `expiry time ${dueMs} is after the command time ${clockMs}`
     hasMetadata ||= isMetadata

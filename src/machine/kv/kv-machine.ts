@@ -12,7 +12,16 @@
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 
-import { isSideRow, KeyMap, LIMITS, NONE, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
+import {
+  isMetadataRow,
+  KeyMap,
+  LIMITS,
+  NONE,
+  ownerOfRow,
+  present,
+  revisionFloor,
+  unreachable,
+} from '../../base/index.ts'
 import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
   commandFormat,
@@ -41,7 +50,15 @@ import { clipLockSet, type LockConflict, LockTable } from './txn/lock-table.ts'
 import { Participant } from './txn/participant.ts'
 import { firstInvalidRead, needRanges } from './txn/read-set.ts'
 import { transactionRecordRow } from './txn/transaction-record.ts'
-import type { Comparison, KvCheck, KvCommand, KvOperation, KvRepeatable, KvResult, KvTransaction } from './types.ts'
+import type {
+  Comparison,
+  KvCheck,
+  KvCommand,
+  KvIdempotentWrite,
+  KvOperation,
+  KvResult,
+  KvTransaction,
+} from './types.ts'
 
 /** The fields of the shard descriptor that the machine needs. */
 export interface KvShard {
@@ -79,7 +96,7 @@ export class KvMachine implements StateMachine<KvResult> {
     this.#writer = new RecordWriter(revision)
     this.#participant = new Participant(
       this.#writer,
-      lockTableOf(holds.flatMap((hold) => clipLockSet(hold, shard) ?? [])),
+      lockTableOf(holds.flatMap((lockSet) => clipLockSet(lockSet, shard) ?? [])),
     )
     this.#clockMs = clockMs
   }
@@ -132,8 +149,8 @@ export class KvMachine implements StateMachine<KvResult> {
     return commandNeedsTime(command)
   }
 
-  stamped(command: Uint8Array, lifetimesFromMs: number): Uint8Array {
-    return withClusterTime(command, lifetimesFromMs)
+  stamped(command: Uint8Array, ttlStartMs: number): Uint8Array {
+    return withClusterTime(command, ttlStartMs)
   }
 
   unknown(command: Uint8Array): string | undefined {
@@ -286,7 +303,7 @@ export class KvMachine implements StateMachine<KvResult> {
   }
 
   /** Whether the command has the current range epoch and all of its keys are in the shard. */
-  #isRoutedCorrectly(command: KvRepeatable): boolean {
+  #isRoutedCorrectly(command: KvIdempotentWrite): boolean {
     if (command.rangeEpoch !== this.#shard.epoch.range) return false
     if (command.kind === 'delete-range')
       return (command.end !== undefined && command.end <= command.start) || this.#coversRange(command)
@@ -306,16 +323,16 @@ export class KvMachine implements StateMachine<KvResult> {
     return range.start >= start && (end === undefined || (range.end !== undefined && range.end <= end))
   }
 
-  #idempotentWrite(repeatable: KvCommand & { kind: 'once' }, data: MachineData): KvResult {
-    const { command, proposedMs } = repeatable
+  #idempotentWrite(idempotent: KvCommand & { kind: 'once' }, data: MachineData): KvResult {
+    const { command, proposedMs } = idempotent
     if (!this.#isRoutedCorrectly(command)) return STALE_EPOCH
     if (proposedMs === 0) return UNSTAMPED
     this.#advanceClock(proposedMs)
     this.#writer.ttlStartMs = proposedMs
-    const result = applyIdempotent(repeatable, this.#clockMs, data, this.#executor)
+    const result = applyIdempotent(idempotent, this.#clockMs, data, this.#executor)
     if (result !== OVERSIZED) return result
     // The values may have grown since an earlier attempt was applied.
-    const isRetry = dedupRowsOf(repeatable).some((row) => row !== undefined && data.get(row) !== undefined)
+    const isRetry = dedupRowsOf(idempotent).some((row) => row !== undefined && data.get(row) !== undefined)
     return isRetry ? { ...OVERSIZED, oversized: 'unknown' } : result
   }
 
@@ -334,17 +351,17 @@ export class KvMachine implements StateMachine<KvResult> {
     return this.#participant.decide(command, this.#clockMs, data)
   }
 
-  #write(command: KvRepeatable, data: MachineData): KvResult {
+  #write(command: KvIdempotentWrite, data: MachineData): KvResult {
     if (!this.#isRoutedCorrectly(command)) return STALE_EPOCH
     if (command.kind === 'delete-range') return this.#deleteRange(command, data)
     const { locks } = this.#participant
     const conflict = locks && conflictWith(command, locks)
     if (conflict !== undefined) return { kind: 'locked', ...conflict }
-    const { lifetimesFromMs, operations } = command
-    if (lifetimesFromMs !== undefined) {
-      if (lifetimesFromMs === 0) return UNSTAMPED
-      this.#writer.ttlStartMs = lifetimesFromMs
-      this.#advanceClock(lifetimesFromMs)
+    const { ttlStartMs, operations } = command
+    if (ttlStartMs !== undefined) {
+      if (ttlStartMs === 0) return UNSTAMPED
+      this.#writer.ttlStartMs = ttlStartMs
+      this.#advanceClock(ttlStartMs)
     }
     if (command.kind === 'transaction') return this.#transaction(command, data)
     return command.atomic ? this.#writer.atomic(operations, data) : this.#writer.each(operations, data)
@@ -389,7 +406,7 @@ export class KvMachine implements StateMachine<KvResult> {
       const isDue = stored !== undefined && recordExpiry(stored) === dueMs
       data.forgetDue(key, dueMs)
       if (!isDue) continue
-      if (isSideRow(key)) data.deleteMetadata(key)
+      if (isMetadataRow(key)) data.deleteMetadata(key)
       else data.delete(key, this.#writer.nextRevision(), true)
       deleted++
     }

@@ -42,8 +42,8 @@ export function operationBytes(operation: OperationFields): number {
 }
 
 /** Fails an assertion for a limit that the sender did not validate. */
-export function limitExceeded(what: string): never {
-  throw new AssertionFailure(`cannot encode a command with ${what}`)
+export function limitExceeded(description: string): never {
+  throw new AssertionFailure(`cannot encode a command with ${description}`)
 }
 
 export function writeOperation(writer: ByteWriter, operation: OperationFields): void {

@@ -2,7 +2,7 @@
  * Limits the stored bytes that one command reads and rewrites. The rejection changes a command's meaning, so it applies
  * only to commands that the leader has flagged, from cluster format 9. The constants are part of that format.
  */
-import { isSideRow, LIMITS, NONE } from '../../base/index.ts'
+import { isMetadataRow, LIMITS, NONE } from '../../base/index.ts'
 import { commandReads, decodeKvCommand, operationsOf } from './command.ts'
 import { FLAG_READ_LIMIT } from './extended-commands.ts'
 import { specOf } from './operation-table.ts'
@@ -37,5 +37,5 @@ export function withReadLimit(command: Uint8Array, valueReads: number): Uint8Arr
 
 /** The bytes that a record counts towards the limit. A header alone counts nothing. */
 export function limitedBytesOf(key: string, record: Uint8Array | undefined): number {
-  return record === undefined || isSideRow(key) ? 0 : Math.max(0, record.length - RECORD_HEAD_BYTES)
+  return record === undefined || isMetadataRow(key) ? 0 : Math.max(0, record.length - RECORD_HEAD_BYTES)
 }

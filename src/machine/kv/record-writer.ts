@@ -11,7 +11,7 @@ import {
   recordExpiry,
   writeExpiry,
 } from './record.ts'
-import type { KvCondition, KvDue, KvOperation, KvOperationResult, KvResult } from './types.ts'
+import type { KvCondition, KvExpiry, KvOperation, KvOperationResult, KvResult } from './types.ts'
 
 const ABSENT: KvOperationResult = { kind: 'get', found: false }
 const UNTOUCHED: KvOperationResult = { kind: 'touch', found: false, revision: 0 }
@@ -27,7 +27,7 @@ interface Draft {
   readonly records: Staged
   readonly results: readonly KvOperationResult[]
   /** The expiry index entries of the replaced records. */
-  readonly forgotten: readonly KvDue[]
+  readonly forgotten: readonly KvExpiry[]
 }
 
 export class RecordWriter {
@@ -201,7 +201,7 @@ export class RecordWriter {
 class StagedData implements MachineData {
   readonly #staged: Staged
   readonly #data: MachineData
-  readonly forgotten: KvDue[] = []
+  readonly forgotten: KvExpiry[] = []
 
   constructor(staged: Staged, data: MachineData) {
     this.#staged = staged

@@ -65,13 +65,13 @@ export type KvCommand =
       readonly atomic: boolean
       readonly operations: readonly KvOperation[]
       /** The start time of the TTLs: 0 until the leader sets it, and undefined if there are none. */
-      readonly lifetimesFromMs?: number | undefined
+      readonly ttlStartMs?: number | undefined
     }
   /** A single-shard transaction. */
   | ({
       readonly kind: 'transaction'
       readonly rangeEpoch: number
-      readonly lifetimesFromMs?: number | undefined
+      readonly ttlStartMs?: number | undefined
     } & KvTransaction)
   | {
       readonly kind: 'delete-range'
@@ -86,7 +86,7 @@ export type KvCommand =
       readonly kind: 'expire'
       readonly rangeEpoch: number
       readonly clockMs: number
-      readonly rows: readonly KvDue[]
+      readonly rows: readonly KvExpiry[]
     }
   /** Starts or extends the retention of change history on every replica, for watches. Changes no data. */
   | { readonly kind: 'watched'; readonly rangeEpoch: number; readonly withPrevious: boolean }
@@ -98,10 +98,10 @@ export type KvCommand =
   | {
       readonly kind: 'once'
       readonly rangeEpoch: number
-      readonly once: KvOnce
+      readonly once: KvIdempotency
       /** The cluster time of the proposal; 0 until the leader sets it. */
       readonly proposedMs: number
-      readonly command: KvRepeatable
+      readonly command: KvIdempotentWrite
     }
 
   /** The first phase of two-phase commit: validates the reads, takes locks and stores write intents. */
@@ -133,22 +133,22 @@ export interface KvCommit {
   readonly transaction: KvTransaction
   /** Set for an idempotent request. `results` covers all its operations, with undefined for the primary shard's. */
   readonly once?:
-    | (Omit<KvOnce, 'positions'> & { readonly results: readonly (KvOperationResult | undefined)[] })
+    | (Omit<KvIdempotency, 'positions'> & { readonly results: readonly (KvOperationResult | undefined)[] })
     | undefined
   /** Set for a group of application commands with idempotency keys; see `idempotency/receipts.ts`. */
   readonly receipts?: readonly KvReceipt[] | undefined
 }
 
 /** The deduplication record of an application command. */
-export interface KvReceipt extends Omit<KvOnce, 'positions'> {
+export interface KvReceipt extends Omit<KvIdempotency, 'positions'> {
   readonly outcome: Uint8Array
 }
 
 /** The commands that can be made idempotent. Their TTLs start at the proposal time of the envelope. */
-export type KvRepeatable = KvCommand & { readonly kind: 'operations' | 'transaction' | 'delete-range' }
+export type KvIdempotentWrite = KvCommand & { readonly kind: 'operations' | 'transaction' | 'delete-range' }
 
 /** The identity of an idempotent write. */
-export interface KvOnce {
+export interface KvIdempotency {
   /** The caller's idempotency key, in printable ASCII. */
   readonly key: string
   /** A hash of the whole request across all shards, which detects reuse of the key for a different request. */
@@ -163,7 +163,7 @@ export interface KvOnce {
 }
 
 /** An expiry index entry, possibly stale: a key or metadata row, and its expiry in cluster time. */
-export interface KvDue {
+export interface KvExpiry {
   readonly key: Key
   readonly dueMs: number
 }

@@ -193,7 +193,7 @@ export class OperatorTable {
     if (operator.unwinding !== undefined && steps.length > 0) {
       return refused('operator-conflict', `operator ${id} is already rolling back`)
     }
-    if (begun !== undefined && begun !== stepsBegun(operator))
+    if (begun !== undefined && begun !== startedStepCount(operator))
       return refused('operator-conflict', `operator ${id} has advanced to another step`)
     // Drop the steps that will now never run.
     const done = operator.steps
@@ -298,7 +298,7 @@ function reachedAfter(
 }
 
 /** Counts both forward and rollback steps. */
-export function stepsBegun({ steps }: OperatorRecord): number {
+export function startedStepCount({ steps }: OperatorRecord): number {
   return steps.filter(({ state }) => state !== 'waiting').length
 }
 

@@ -31,7 +31,7 @@ export class RangeChanges {
     const { kind, other } = plan
     if (kind !== 'split' && kind !== 'merge') return
     if (other !== undefined) this.#changes.delete(other.shard)
-    for (const shard of rangesMadeBy(operator)) {
+    for (const shard of shardsChangedBy(operator)) {
       this.#changes.delete(shard)
       this.#changes.set(shard, { shard, kind, atMs: endedMs })
     }
@@ -47,7 +47,7 @@ export class RangeChanges {
 }
 
 /** The shards whose range an operator creates or changes. */
-export function rangesMadeBy({ plan, freshIds }: OperatorRecord): readonly ShardId[] {
+export function shardsChangedBy({ plan, freshIds }: OperatorRecord): readonly ShardId[] {
   if (isStoreOperator(plan)) return []
   const [step] = plan.steps
   if (plan.kind === 'merge') return [plan.shard]

@@ -69,7 +69,7 @@ export class Recorder implements RpcRecorder {
     this.#unstamped++
   }
 
-  stamp(): void {
+  assignTimestamps(): void {
     if (this.#unstamped === 0) return
     const nowMs = this.#clock.nowMs()
     const mask = this.#rows - 1

@@ -9,7 +9,7 @@ import {
   undoSteps,
 } from '../../../shard-map/index.ts'
 import { assert, type Clock, type EventSink, present, type Timer, unreachable } from '../../base/index.ts'
-import { type OperatorEnd, type OperatorRecord, type PlacementResult, stepsBegun } from '../../machine/index.ts'
+import { type OperatorEnd, type OperatorRecord, type PlacementResult, startedStepCount } from '../../machine/index.ts'
 import type { ErrorValue, Reply, Request } from '../../protocol/index.ts'
 import { operatorSubject } from '../admin/responses.ts'
 import type { LeaderCalls } from '../leader-calls.ts'
@@ -99,13 +99,13 @@ export class OperatorExecutor {
   /** Aborts an operator and replaces its remaining steps with their rollback. */
   unwind(operator: OperatorRecord, outcome: OperatorEnd, reason: string, done?: Done): void {
     const { id, plan } = operator
-    const begun = stepsBegun(operator)
+    const begun = startedStepCount(operator)
     const steps = operator.unwinding === undefined && !isStoreOperator(plan) ? undoSteps(plan, begun) : []
     const command = { kind: 'unwind-operator', id, outcome, reason, steps, atMs: this.#wallMs(), begun } as const
     this.#context.propose(command, (result) => {
       // This or an earlier driver advanced the operator concurrently. Recompute the rollback from its new position.
       const now = result?.kind === 'refused' ? this.#context.running().get(id) : undefined
-      if (now !== undefined && now.unwinding === undefined && stepsBegun(now) !== begun) {
+      if (now !== undefined && now.unwinding === undefined && startedStepCount(now) !== begun) {
         this.unwind(now, outcome, reason, done)
         return
       }

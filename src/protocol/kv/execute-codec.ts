@@ -11,7 +11,7 @@
  */
 import type { Key, ShardId } from '../../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../../base/index.ts'
-import { type KvOnce, pack, unpack } from '../../machine/index.ts'
+import { type KvIdempotency, pack, unpack } from '../../machine/index.ts'
 import { FieldReader } from '../encoding/field-reader.ts'
 import { isErrorCode } from '../errors/error-table.ts'
 import type { ErrorCode } from '../errors/errors.ts'
@@ -35,7 +35,7 @@ export interface ExecuteRequest extends MachineCommand {
   readonly rangeEpoch: number
   /** The timeout of the whole call, which may exceed that of this attempt. */
   readonly timeoutMs: number
-  readonly once: Omit<KvOnce, 'positions'> | undefined
+  readonly once: Omit<KvIdempotency, 'positions'> | undefined
 }
 
 /** In place of a shard id, lets a store evaluate a command without leading its instance key. */

@@ -11,7 +11,7 @@ import type { RecoveryView } from './recovery-view.ts'
  */
 const STEP_MS = 3_000
 
-export async function releaseStopped(channel: Channel, { shards, inventory }: RecoveryView): Promise<void> {
+export async function unfreezeShards(channel: Channel, { shards, inventory }: RecoveryView): Promise<void> {
   const leaders = new Map<ShardId, Holder>()
   for (const plan of shards) {
     const leader = leaderOf(plan)

@@ -2,7 +2,7 @@ import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../../shard-map/in
 import { errorValue, type FencedStore, FlotillaError, type RecoveryStep } from '../../protocol/index.ts'
 import type { RoutingContext } from '../routing-context.ts'
 import { bootstrapEmpty, bootstrapPlacement, bootstrapStore } from './bootstrap.ts'
-import { releaseStopped } from './frozen-shards.ts'
+import { unfreezeShards } from './frozen-shards.ts'
 import { collectInventories, query } from './inventory.ts'
 import { type Inventories, planRecovery, type Renewal, type ShardPlan, votersFor } from './plan.ts'
 import type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery-view.ts'
@@ -80,7 +80,7 @@ export class Recovery {
     }
     // Unless a recovery has happened, the placement driver still has the merge operator and completes it itself.
     if ([...view.inventory.inventories.values()].some(({ reports }) => reports.length > 0))
-      await releaseStopped(this.#context.channel, view)
+      await unfreezeShards(this.#context.channel, view)
     return view
   }
 

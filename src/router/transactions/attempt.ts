@@ -119,8 +119,8 @@ export class Attempt {
     while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
     this.#staged = receiptsToStage(shared, partitions)
     const instance = this.#staged === undefined ? shared.receipts?.instance : undefined
-    const home = instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
-    this.#attempt = { id, home: present(home, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
+    const primaryKey = instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
+    this.#attempt = { id, home: present(primaryKey, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
   }
 
   /**
@@ -130,20 +130,20 @@ export class Attempt {
   async run(isOrdered: boolean): Promise<AttemptResult> {
     const partitions = this.#partitions
     const isReading = this.#shared.transaction.operations.length === 0 && this.#shared.receipts === undefined
-    const home = present(
+    const primary = present(
       partitions.find(({ span }) => isWithin(this.#attempt.home, span)),
       'the piece with the primary key',
     )
     try {
       if (isOrdered)
-        for (const partition of partitions) await this.#prepare(partition, partition === home && !isReading)
+        for (const partition of partitions) await this.#prepare(partition, partition === primary && !isReading)
       else
         await all(
           partitions
-            .filter((partition) => partition !== home || isReading)
+            .filter((partition) => partition !== primary || isReading)
             .map((partition) => this.#prepare(partition, false)),
         )
-      return isReading ? await this.#validateReadOnly() : await this.#decide(home)
+      return isReading ? await this.#validateReadOnly() : await this.#decide(primary)
     } catch (error) {
       // Release the locks only if it is certain that the attempt can never commit.
       const isOver = error instanceof AttemptAborted || (error instanceof FlotillaError && error.outcome === 'none')
@@ -187,27 +187,27 @@ export class Attempt {
     return { kind: 'committed', results: [], written: Promise.resolve([]) }
   }
 
-  async #decide(home: Partition): Promise<AttemptResult> {
+  async #decide(primary: Partition): Promise<AttemptResult> {
     const { deadlineMs, retry } = this.#shared
     const elsewhere = this.#prepared.filter(({ isPrimary }) => !isPrimary)
     const parts = elsewhere.map(({ name: { part, number }, partition: { span } }) => ({ part, number, span }))
     const once = retry && extended(retry.envelope(), { results: this.#resultsToStore(elsewhere) })
     const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
-    const commit = { parts, transaction: home.transaction, once, receipts }
+    const commit = { parts, transaction: primary.transaction, once, receipts }
     const attempt = this.#attempt
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
-    const decision = this.#send(home.span, false, decide(attempt, commit), timeoutMs)
+    const decision = this.#send(primary.span, false, decide(attempt, commit), timeoutMs)
     const answer = await decision.catch((error: unknown) => {
       if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()
       throw error
     })
     if (answer === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
     const { result } = answer
-    if (result.kind !== 'decided') throw this.#failureOf(answer, home)
+    if (result.kind !== 'decided') throw this.#failureOf(answer, primary)
     if (!result.isCommitted) throw new AttemptAborted(retryResult(TIMED_OUT))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
     for (const { partition, results: own } of elsewhere) fillIn(results, partition, own)
-    fillIn(results, home, result.results)
+    fillIn(results, primary, result.results)
     return { kind: 'committed', results, written: this.finish(true).then(({ written }) => written) }
   }
 

@@ -30,12 +30,12 @@ export async function crossShardBatch(
   { operations, options, deadlineMs, retry }: CrossShardBatch,
 ): Promise<CrossShardResult> {
   const writes = operations.flatMap((operation): KvWrite[] => (operation.kind === 'get' ? [] : [operation]))
-  const home = present(writes[0], 'a write operation').key
+  const primaryKey = present(writes[0], 'a write operation').key
   let written = 0
   const positions = operations.map(({ kind }) => (kind === 'get' ? undefined : written++))
   const keys = unwrittenReads(operations)
   const findStoredResults = async (): Promise<readonly KvOperationResult[] | undefined> =>
-    retry && (await storedResults(context, home, retry, until(context, options, deadlineMs)))
+    retry && (await storedResults(context, primaryKey, retry, until(context, options, deadlineMs)))
   // A failed read must not hide that an earlier request with this idempotency key committed.
   const before = await findStoredResults()
   if (before !== undefined) return { results: before, isDeduplicated: true }

@@ -11,15 +11,15 @@ import { resultsOf, writeRequest } from '../write-shapes.ts'
 /** Returns the stored results, or undefined if the request has not been applied. */
 export async function storedResults(
   context: RoutingContext,
-  home: Key,
+  primaryKey: Key,
   retry: IdempotentRetry,
   options: CallOptions,
 ): Promise<readonly KvOperationResult[] | undefined> {
   const { reply } = await route(
     context,
     {
-      shard: () => context.view.locate(home),
-      request: (shard) => writeRequest(shard, [{ kind: 'get', key: home }], true, retry.envelope()),
+      shard: () => context.view.locate(primaryKey),
+      request: (shard) => writeRequest(shard, [{ kind: 'get', key: primaryKey }], true, retry.envelope()),
       isRead: false,
       anyReplica: false,
       retry,

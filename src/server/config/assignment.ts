@@ -13,11 +13,11 @@ export interface Assignment {
   readonly name: string
   readonly value: unknown
   readonly source: SourceKind
-  readonly place: SourceLocation
+  readonly location: SourceLocation
   /** Locates a nested value, falling back to the location of the whole value. */
-  readonly placeOf: (path: readonly PropertyKey[]) => SourceLocation
+  readonly locationOf: (path: readonly PropertyKey[]) => SourceLocation
   /** Locates a key of the map at `path`. */
-  readonly placeOfKey: (path: readonly PropertyKey[], key: string) => SourceLocation
+  readonly locationOfKey: (path: readonly PropertyKey[], key: string) => SourceLocation
 }
 
 /** The assignments and syntax errors of one source. */
@@ -27,6 +27,6 @@ export interface Layer {
 }
 
 /** Returns text such as ` on line 3`, or an empty string for sources without lines. */
-export function onLine(place: SourceLocation): string {
-  return place.line === undefined ? '' : ` on line ${place.line}`
+export function onLine(location: SourceLocation): string {
+  return location.line === undefined ? '' : ` on line ${location.line}`
 }

@@ -6,10 +6,10 @@ import type { Config } from './schema.ts'
 import { tokenContradictions } from './tokens.ts'
 import { formatBytes } from './units.ts'
 
-/** A problem with a setting. `sentence` is printed after its name. */
+/** A problem with a setting. `message` is printed after its name. */
 export interface Finding {
   readonly name: string
-  readonly sentence: string
+  readonly message: string
 }
 
 /** Returns the conflicts that prevent startup. */
@@ -29,16 +29,16 @@ function clusterContradictions({ cluster, raft }: Config): Finding[] {
   if (repeated !== undefined) {
     findings.push({
       name: 'cluster.bootstrap.stores',
-      sentence: `must list each store once, but lists ${repeated} twice`,
+      message: `must list each store once, but lists ${repeated} twice`,
     })
   }
   if (replicas > stores.length) {
-    const sentence = `is ${replicas}, but must not exceed the number of cluster.bootstrap.stores (${stores.length})`
-    findings.push({ name: 'cluster.bootstrap.replicas', sentence })
+    const message = `is ${replicas}, but must not exceed the number of cluster.bootstrap.stores (${stores.length})`
+    findings.push({ name: 'cluster.bootstrap.replicas', message })
   }
   if (raft.heartbeatTicks >= raft.electionTicks) {
-    const sentence = `is ${raft.heartbeatTicks}, but must be less than raft.electionTicks (${raft.electionTicks})`
-    findings.push({ name: 'raft.heartbeatTicks', sentence })
+    const message = `is ${raft.heartbeatTicks}, but must be less than raft.electionTicks (${raft.electionTicks})`
+    findings.push({ name: 'raft.heartbeatTicks', message })
   }
   return findings
 }
@@ -51,33 +51,33 @@ function transportContradictions({ transport }: Config): Finding[] {
   )
   const [first, second] = given
   if (first !== undefined && second !== undefined) {
-    findings.push({ name: second, sentence: `must not be combined with ${first}; use one kind of credentials` })
+    findings.push({ name: second, message: `must not be combined with ${first}; use one kind of credentials` })
   }
   if (password !== undefined && user === undefined) {
-    findings.push({ name: 'transport.password', sentence: 'requires transport.user' })
+    findings.push({ name: 'transport.password', message: 'requires transport.user' })
   }
   const unusable = findUnusableKey({ clusterKey, clusterKeyAccepted })
-  if (unusable !== undefined) findings.push({ name: `transport.${unusable.name}`, sentence: unusable.reason })
+  if (unusable !== undefined) findings.push({ name: `transport.${unusable.name}`, message: unusable.reason })
   const addresses = brokerAddresses(transport)
   if (tls === null && addresses.some((address) => address.isEncrypted)) {
-    const sentence = 'must not be null (TLS disabled) when transport.servers has a tls:// address'
-    findings.push({ name: 'transport.tls', sentence })
+    const message = 'must not be null (TLS disabled) when transport.servers has a tls:// address'
+    findings.push({ name: 'transport.tls', message })
   }
   if (embedded !== true) return findings
   if (addresses[0]?.isEncrypted === true) {
-    const sentence = 'must not be true with a tls:// address: the embedded broker has no TLS; use a nats-server'
-    findings.push({ name: 'transport.embedded', sentence })
+    const message = 'must not be true with a tls:// address: the embedded broker has no TLS; use a nats-server'
+    findings.push({ name: 'transport.embedded', message })
   }
   if (tls !== undefined && tls !== null) {
     findings.push({
       name: 'transport.tls',
-      sentence: 'must not be set: the embedded broker has no TLS; use a nats-server',
+      message: 'must not be set: the embedded broker has no TLS; use a nats-server',
     })
   }
   const foreign = nkey !== undefined ? 'transport.nkey' : creds !== undefined ? 'transport.creds' : undefined
   if (foreign !== undefined) {
-    const sentence = 'is not supported by the embedded broker; use transport.user with a password, or transport.token'
-    findings.push({ name: foreign, sentence })
+    const message = 'is not supported by the embedded broker; use transport.user with a password, or transport.token'
+    findings.push({ name: foreign, message })
   }
   return findings
 }
@@ -90,12 +90,12 @@ function sizeContradictions({ placement }: Config): Finding[] {
   const { split, merge } = placement
   if (merge.bytes * 2 <= split.bytes) return []
   // Otherwise, merging two small shards could produce one that is split again immediately.
-  const sentence = `is ${formatBytes(merge.bytes)}, but must be at most half of placement.split.bytes (${formatBytes(split.bytes)})`
-  return [{ name: 'placement.merge.bytes', sentence }]
+  const message = `is ${formatBytes(merge.bytes)}, but must be at most half of placement.split.bytes (${formatBytes(split.bytes)})`
+  return [{ name: 'placement.merge.bytes', message }]
 }
 
 function gatewayContradictions({ gateway }: Config): Finding[] {
-  const findings = tokenContradictions(gateway.tokens).map((sentence) => ({ name: 'gateway.tokens', sentence }))
+  const findings = tokenContradictions(gateway.tokens).map((message) => ({ name: 'gateway.tokens', message }))
   const { host, text } = gateway.listen
   if (
     !isLoopbackHost(host) &&
@@ -103,13 +103,13 @@ function gatewayContradictions({ gateway }: Config): Finding[] {
     gateway.tls?.caFile === undefined &&
     !gateway.allowAnonymous
   ) {
-    const sentence = `is ${text}, which is reachable from the network and requires authentication; set gateway.tokens (see flotilla token new) or gateway.tls.caFile, use a loopback address, or set gateway.allowAnonymous: true to give every client full access`
-    findings.push({ name: 'gateway.listen', sentence })
+    const message = `is ${text}, which is reachable from the network and requires authentication; set gateway.tokens (see flotilla token new) or gateway.tls.caFile, use a loopback address, or set gateway.allowAnonymous: true to give every client full access`
+    findings.push({ name: 'gateway.listen', message })
   }
   if (gateway.cors.origins.includes('*') && gateway.tokens.length === 0 && !gateway.allowAnonymous) {
-    const sentence =
+    const message =
       'must not contain * while gateway.tokens is empty, because any web page would have full access; add tokens, list specific origins, or set gateway.allowAnonymous: true'
-    findings.push({ name: 'gateway.cors.origins', sentence })
+    findings.push({ name: 'gateway.cors.origins', message })
   }
   return findings
 }
@@ -117,8 +117,8 @@ function gatewayContradictions({ gateway }: Config): Finding[] {
 /** Returns the warnings that apply to any gateway. */
 export function gatewayWarnings({ gateway }: Config): Finding[] {
   if (isLoopbackHost(gateway.listen.host) || gateway.tokens.length === 0 || gateway.tls !== null) return []
-  const sentence = 'are sent unencrypted; set gateway.tls, unless the network is encrypted or a proxy terminates TLS'
-  return [{ name: 'gateway.tokens', sentence }]
+  const message = 'are sent unencrypted; set gateway.tls, unless the network is encrypted or a proxy terminates TLS'
+  return [{ name: 'gateway.tokens', message }]
 }
 
 /** Returns all warnings for a store, including those for its gateway. */
@@ -126,40 +126,40 @@ export function storeWarnings(config: Config): Finding[] {
   const findings = gatewayWarnings(config)
   const { gateway } = config
   if (['0.0.0.0', '::'].includes(gateway.listen.host)) {
-    const sentence = `is ${gateway.listen.text}, which is advertised to other stores and clients; use a routable address of this machine`
-    findings.push({ name: 'gateway.listen', sentence })
+    const message = `is ${gateway.listen.text}, which is advertised to other stores and clients; use a routable address of this machine`
+    findings.push({ name: 'gateway.listen', message })
   }
   const { bootstrap } = config.cluster
   findings.push(...embeddedWarnings(config.transport, bootstrap.stores.length))
   if (bootstrap.replicas % 2 === 0) {
-    const sentence = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
-    findings.push({ name: 'cluster.bootstrap.replicas', sentence })
+    const message = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
+    findings.push({ name: 'cluster.bootstrap.replicas', message })
   }
   if (!bootstrap.stores.includes(config.store.id)) {
-    const sentence = `is ${config.store.id}, which is not in cluster.bootstrap.stores, so it joins an existing cluster`
-    findings.push({ name: 'store.id', sentence })
+    const message = `is ${config.store.id}, which is not in cluster.bootstrap.stores, so it joins an existing cluster`
+    findings.push({ name: 'store.id', message })
   }
   return findings
 }
 
 /** Returns the warnings about an embedded broker on a non-loopback address. */
-function embeddedWarnings(transport: Config['transport'], founders: number): Finding[] {
+function embeddedWarnings(transport: Config['transport'], initialMembers: number): Finding[] {
   const { embedded, servers, user, token } = transport
   if (isLoopbackHost(brokerAddresses(transport)[0]?.host ?? '')) return []
   const first = withoutCredentials(servers[0] ?? '')
   if (embedded === 'auto' && servers.length === 1) {
-    const sentence = `is auto, and ${first} is not loopback: no store hosts a broker there; run a nats-server, or set transport.embedded: true on the one store that has this address`
-    return founders > 1 ? [{ name: 'transport.embedded', sentence }] : []
+    const message = `is auto, and ${first} is not loopback: no store hosts a broker there; run a nats-server, or set transport.embedded: true on the one store that has this address`
+    return initialMembers > 1 ? [{ name: 'transport.embedded', message }] : []
   }
   if (embedded !== true) return []
   const findings: Finding[] = []
   if (user === undefined && token === undefined) {
-    const sentence = `is true at ${first} without transport.user or transport.token, so any client on the network has full access`
-    findings.push({ name: 'transport.embedded', sentence })
+    const message = `is true at ${first} without transport.user or transport.token, so any client on the network has full access`
+    findings.push({ name: 'transport.embedded', message })
   }
-  if (founders > 1) {
-    const sentence = `is true, so this process is the broker of ${founders} stores and a single point of failure; set it on one store only, and use a nats-server in production`
-    findings.push({ name: 'transport.embedded', sentence })
+  if (initialMembers > 1) {
+    const message = `is true, so this process is the broker of ${initialMembers} stores and a single point of failure; set it on one store only, and use a nats-server in production`
+    findings.push({ name: 'transport.embedded', message })
   }
   return findings
 }

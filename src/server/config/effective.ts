@@ -38,8 +38,8 @@ export function effectiveConfig(started: StartedWith, cluster: ClusterSettings):
   const tree: Tree = {}
   const sources = new Map<string, SettingSource | 'cluster'>()
   for (const [name, setting] of SETTINGS) {
-    const said = setting.dynamic ? cluster.get(name) : undefined
-    const parsed = said === undefined ? undefined : parseSetting(setting, said)
+    const clusterValue = setting.dynamic ? cluster.get(name) : undefined
+    const parsed = clusterValue === undefined ? undefined : parseSetting(setting, clusterValue)
     const isClusters = parsed?.ok === true
     setAt(tree, name, isClusters ? parsed.value : getAt(started.config, name))
     sources.set(name, isClusters ? 'cluster' : (started.sources.get(name) ?? 'default'))

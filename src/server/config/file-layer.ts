@@ -19,22 +19,25 @@ export function readFileLayer(text: string, fileName: string): Layer {
     const { line, col } = lines.linePos(offset)
     return { text: `${fileName}:${line}:${col}`, line }
   }
-  for (const { form, why } of FOREIGN_FORMS) {
+  for (const { form, reason } of FOREIGN_FORMS) {
     const found = form.exec(text)
     if (found === null) continue
-    const place = at(found.index + (found[1] ?? '').length)
+    const location = at(found.index + (found[1] ?? '').length)
     // The parser's own errors would be misleading here.
-    return { assignments: [], errors: [`${place.text}: line ${place.line} ${why}`] }
+    return { assignments: [], errors: [`${location.text}: line ${location.line} ${reason}`] }
   }
   if (document.errors.length > 0) {
     // One mistake can cause several errors, so keep only the first on each line.
-    const complaints = new Map<number | undefined, string>()
+    const errorsByLine = new Map<number | undefined, string>()
     for (const { pos, message } of document.errors) {
-      const place = at(pos[0])
-      if (complaints.has(place.line)) continue
-      complaints.set(place.line, `${place.text}: line ${place.line} is not valid YAML: ${withoutQuotes(message)}`)
+      const location = at(pos[0])
+      if (errorsByLine.has(location.line)) continue
+      errorsByLine.set(
+        location.line,
+        `${location.text}: line ${location.line} is not valid YAML: ${withoutQuotes(message)}`,
+      )
     }
-    return { assignments: [], errors: [...complaints.values()] }
+    return { assignments: [], errors: [...errorsByLine.values()] }
   }
   const reader = new FileReader(document, at)
   reader.readSection(configSchema, document.contents, '')
@@ -42,15 +45,15 @@ export function readFileLayer(text: string, fileName: string): Layer {
 }
 
 /** Artefacts of copying from a web page. The error is located after the first capture group. */
-const FOREIGN_FORMS: readonly { readonly form: RegExp; readonly why: string }[] = [
+const FOREIGN_FORMS: readonly { readonly form: RegExp; readonly reason: string }[] = [
   {
     form: /^(\s*)(?:`{3,}|~{3,})/m,
-    why: 'is a Markdown code fence; remove it',
+    reason: 'is a Markdown code fence; remove it',
   },
   {
     // Matches in indentation or directly after a key.
     form: /^( *(?:- )?(?:[A-Za-z]+:)?)[\u00a0\u2000-\u200b\u202f\u205f\u3000]/m,
-    why: 'has a no-break space; replace it with a plain space',
+    reason: 'has a no-break space; replace it with a plain space',
   },
 ]
 
@@ -76,9 +79,9 @@ class FileReader implements Layer {
     if (node === null || (isScalar(node) && node.value === null)) return
     const keys = Object.keys(section.shape)
     if (!isMap(node)) {
-      const place = this.#placeOf(node)
-      const what = name === '' ? 'the file' : `${name} on line ${place.line}`
-      this.errors.push(`${place.text}: ${what} must be a map with keys from ${keys.join(', ')}`)
+      const location = this.#locationOf(node)
+      const description = name === '' ? 'the file' : `${name} on line ${location.line}`
+      this.errors.push(`${location.text}: ${description} must be a map with keys from ${keys.join(', ')}`)
       return
     }
     for (const { key, value } of node.items) {
@@ -87,28 +90,28 @@ class FileReader implements Layer {
       const child = Object.hasOwn(section.shape, word) ? section.shape[word] : undefined
       const childName = name === '' ? word : `${name}.${word}`
       const content = isNode(value) ? value : null
-      if (child === undefined) this.errors.push(unknownKey(this.#placeOf(keyNode ?? node), name, word, keys))
+      if (child === undefined) this.errors.push(unknownKey(this.#locationOf(keyNode ?? node), name, word, keys))
       else if (child instanceof z.ZodObject) this.readSection(child, content, childName)
       else this.#assign(childName, content, keyNode ?? node)
     }
   }
 
   #assign(name: string, content: Node | null, key: Node): void {
-    const place = this.#placeOf(content ?? key)
+    const location = this.#locationOf(content ?? key)
     try {
       const value: unknown = content === null ? null : content.toJS(this.#document)
-      const placeOf = (path: readonly PropertyKey[]): SourceLocation =>
-        this.#placeOf(this.#descend(content, path) ?? key)
-      const placeOfKey = (path: readonly PropertyKey[], word: string): SourceLocation => {
+      const locationOf = (path: readonly PropertyKey[]): SourceLocation =>
+        this.#locationOf(this.#descend(content, path) ?? key)
+      const locationOfKey = (path: readonly PropertyKey[], word: string): SourceLocation => {
         const map = this.#descend(content, path)
         const pair = isMap(map) ? map.items.find((item) => isScalar(item.key) && item.key.value === word) : undefined
-        return isNode(pair?.key) ? this.#placeOf(pair.key) : placeOf(path)
+        return isNode(pair?.key) ? this.#locationOf(pair.key) : locationOf(path)
       }
-      this.assignments.push({ name, value, source: 'file', place, placeOf, placeOfKey })
+      this.assignments.push({ name, value, source: 'file', location, locationOf, locationOfKey })
     } catch (error) {
       // The parser throws ReferenceError if alias expansion exceeds its limit.
       if (!(error instanceof ReferenceError)) throw error
-      this.errors.push(`${place.text}: ${name} on line ${place.line} has too many aliases`)
+      this.errors.push(`${location.text}: ${name} on line ${location.line} has too many aliases`)
     }
   }
 
@@ -128,7 +131,7 @@ class FileReader implements Layer {
     return isAlias(node) ? (node.resolve(this.#document) ?? null) : node
   }
 
-  #placeOf(node: Node): SourceLocation {
+  #locationOf(node: Node): SourceLocation {
     return this.#at(node.range?.[0] ?? 0)
   }
 }

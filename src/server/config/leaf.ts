@@ -134,21 +134,21 @@ function isOrigin(text: string): boolean {
 
 const WRITTEN_OUT = 'without ~ or $NAME, which are not expanded (use ./~ for a directory of that name)'
 
-/** `what` describes the file or directory in error messages. */
-export function path(what: string): Leaf<string> {
-  return { schema: writtenPath(), form: 'text', expected: `the path of ${what}, ${WRITTEN_OUT}` }
+/** `description` describes the file or directory in error messages. */
+export function path(description: string): Leaf<string> {
+  return { schema: writtenPath(), form: 'text', expected: `the path of ${description}, ${WRITTEN_OUT}` }
 }
 
-export function paths(what: string): Leaf<string[]> {
-  return { schema: z.array(writtenPath()), form: 'list', expected: `a list of paths of ${what}, ${WRITTEN_OUT}` }
+export function paths(description: string): Leaf<string[]> {
+  return { schema: z.array(writtenPath()), form: 'list', expected: `a list of paths of ${description}, ${WRITTEN_OUT}` }
 }
 
 /** Null is equivalent to an absent setting. */
-export function optionalPath(what: string): Leaf<string | undefined> {
+export function optionalPath(description: string): Leaf<string | undefined> {
   return {
     schema: z.union([writtenPath(), z.null().transform(() => undefined)]).optional(),
     form: 'text',
-    expected: `the path of ${what}, ${WRITTEN_OUT}`,
+    expected: `the path of ${description}, ${WRITTEN_OUT}`,
   }
 }
 

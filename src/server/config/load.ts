@@ -70,7 +70,7 @@ function isEmptyLayer({ assignments, errors }: Layer): boolean {
 }
 
 /** Later layers take precedence. */
-function mergeLayers(layers: readonly Layer[], adviceOn: (config: Config) => readonly Finding[]): LoadResult {
+function mergeLayers(layers: readonly Layer[], warningsFor: (config: Config) => readonly Finding[]): LoadResult {
   const errors = layers.flatMap((layer) => layer.errors)
   // Overridden values are validated too.
   const assignments = layers.flatMap((layer) => layer.assignments)
@@ -83,7 +83,7 @@ function mergeLayers(layers: readonly Layer[], adviceOn: (config: Config) => rea
   const sources = new Map(
     [...SETTINGS.keys()].map((name): [string, SettingSource] => [name, effective.get(name)?.source ?? 'default']),
   )
-  const warnings = adviceOn(config).map((finding) => located(finding, effective))
+  const warnings = warningsFor(config).map((finding) => located(finding, effective))
   return { ok: true, config, sources, warnings }
 }
 
@@ -107,14 +107,14 @@ function errorsOf(assignment: Assignment): string[] {
 function formatIssue(assignment: Assignment, setting: Setting, issue: z.core.$ZodIssue): string[] {
   if (issue.code === 'unrecognized_keys') {
     return issue.keys.map((key) =>
-      unknownKey(assignment.placeOfKey(issue.path, key), setting.name, key, setting.leaf.keys ?? []),
+      unknownKey(assignment.locationOfKey(issue.path, key), setting.name, key, setting.leaf.keys ?? []),
     )
   }
-  const place = assignment.placeOf(issue.path)
+  const location = assignment.locationOf(issue.path)
   const name = [setting.name, ...issue.path.map(String)].join('.')
   const value = shownValue(setting, valueAt(assignment.value, issue.path))
   return [
-    `${place.text}: ${name}${onLine(place)} is ${value}; it must be ${expectedOf(issue) ?? setting.leaf.expected}`,
+    `${location.text}: ${name}${onLine(location)} is ${value}; it must be ${expectedOf(issue) ?? setting.leaf.expected}`,
   ]
 }
 
@@ -133,7 +133,7 @@ function valueAt(value: unknown, path: readonly PropertyKey[]): unknown {
 }
 
 /** Formats a finding with its source location. */
-function located({ name, sentence }: Finding, assignments: ReadonlyMap<string, Assignment>): string {
-  const place = assignments.get(name)?.place
-  return place === undefined ? `${name} ${sentence}` : `${place.text}: ${name}${onLine(place)} ${sentence}`
+function located({ name, message }: Finding, assignments: ReadonlyMap<string, Assignment>): string {
+  const location = assignments.get(name)?.location
+  return location === undefined ? `${name} ${message}` : `${location.text}: ${name}${onLine(location)} ${message}`
 }

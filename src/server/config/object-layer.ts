@@ -8,7 +8,7 @@ import { unknownKey } from './unknown-key.ts'
 export function readObjectLayer(settings: unknown, origin: string): Layer {
   const assignments: Assignment[] = []
   const errors: string[] = []
-  const place = { text: origin }
+  const location = { text: origin }
   const readSection = (schema: z.ZodObject, section: unknown, path: string): void => {
     if (typeof section !== 'object' || section === null || Array.isArray(section)) {
       errors.push(`${origin}: ${path || 'the options'} must be an object`)
@@ -18,9 +18,17 @@ export function readObjectLayer(settings: unknown, origin: string): Layer {
       if (value === undefined) continue
       const name = path === '' ? key : `${path}.${key}`
       const child: unknown = schema.shape[key]
-      if (!Object.hasOwn(schema.shape, key)) errors.push(unknownKey(place, path, key, Object.keys(schema.shape)))
+      if (!Object.hasOwn(schema.shape, key)) errors.push(unknownKey(location, path, key, Object.keys(schema.shape)))
       else if (child instanceof z.ZodObject) readSection(child, value, name)
-      else assignments.push({ name, value, source: 'file', place, placeOf: () => place, placeOfKey: () => place })
+      else
+        assignments.push({
+          name,
+          value,
+          source: 'file',
+          location,
+          locationOf: () => location,
+          locationOfKey: () => location,
+        })
     }
   }
   readSection(configSchema, settings, '')

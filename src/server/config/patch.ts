@@ -40,7 +40,7 @@ export function planPatch(started: StartedWith, cluster: ClusterSettings, patch:
   // Ignore existing conflicts, because the patch may be a step towards resolving them.
   const before = conflicts(effectiveConfig(started, cluster).config).map(({ name }) => name)
   const wrong = conflicts(effective.config).filter(({ name }) => !before.includes(name))
-  if (wrong.length > 0) return { ok: false, errors: wrong.map(({ name, sentence }) => `${name} ${sentence}`) }
+  if (wrong.length > 0) return { ok: false, errors: wrong.map(({ name, message }) => `${name} ${message}`) }
   const changes = [...reader.changes]
   return { ok: true, changes, shown: shownSettings(effective, new Set(reader.changes.keys())) }
 }
@@ -53,8 +53,8 @@ class PatchReader {
   read(section: z.ZodObject, patch: unknown, name: string): void {
     const keys = Object.keys(section.shape)
     if (typeof patch !== 'object' || patch === null || Array.isArray(patch)) {
-      const what = name === '' ? 'the patch' : name
-      this.errors.push(`${what} must be an object with keys from ${keys.join(', ')}`)
+      const description = name === '' ? 'the patch' : name
+      this.errors.push(`${description} must be an object with keys from ${keys.join(', ')}`)
       return
     }
     for (const [word, value] of Object.entries(patch)) {
@@ -69,8 +69,8 @@ class PatchReader {
 
   #refuseUnknown(section: string, word: string, keys: readonly string[]): void {
     const name = section === '' ? word : `${section}.${word}`
-    const cure = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : hintForUnknown(section, word, keys)
-    this.errors.push(`unknown setting ${JSON.stringify(name)}; ${cure}`)
+    const hint = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : hintForUnknown(section, word, keys)
+    this.errors.push(`unknown setting ${JSON.stringify(name)}; ${hint}`)
   }
 
   #take(name: string, value: unknown): void {

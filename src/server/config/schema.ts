@@ -62,11 +62,11 @@ const metas = new Map<z.ZodType, SettingMeta>()
 function setting<T>(
   leaf: Leaf<T>,
   meaning: string,
-  nature: Partial<Pick<SettingMeta, 'dynamic' | 'secret'>> & { readonly default?: NoInfer<T> } = {},
+  traits: Partial<Pick<SettingMeta, 'dynamic' | 'secret'>> & { readonly default?: NoInfer<T> } = {},
 ): z.ZodType<T> {
   const schema =
-    nature.default === undefined ? leaf.schema : z._default<z.ZodType<T>>(leaf.schema, nature.default as never)
-  metas.set(schema, { dynamic: false, ...nature, meaning, leaf: leaf as Leaf<unknown>, default: nature.default })
+    traits.default === undefined ? leaf.schema : z._default<z.ZodType<T>>(leaf.schema, traits.default as never)
+  metas.set(schema, { dynamic: false, ...traits, meaning, leaf: leaf as Leaf<unknown>, default: traits.default })
   return schema
 }
 
@@ -92,9 +92,9 @@ const transportTls = z.strictObject({
 
 const gatewayTls = z.strictObject({ certFile: writtenPath(), keyFile: writtenPath(), caFile: pemFile })
 
-function nullableMap<Map extends z.ZodObject>(map: Map, nullMeans: string): Leaf<z.output<Map> | null> {
+function nullableMap<Map extends z.ZodObject>(map: Map, nullMeaning: string): Leaf<z.output<Map> | null> {
   const keys = Object.keys(map.shape)
-  return document(map.nullable(), `null ${nullMeans}, or a map with keys from ${keys.join(', ')}`, keys)
+  return document(map.nullable(), `null ${nullMeaning}, or a map with keys from ${keys.join(', ')}`, keys)
 }
 
 const cluster = z.strictObject({

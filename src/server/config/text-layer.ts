@@ -53,16 +53,16 @@ class Collector implements Layer {
     return [...this.#assignments.values()]
   }
 
-  add(placeText: string, name: string, text: string): void {
+  add(locationText: string, name: string, text: string): void {
     // Node replaces invalid UTF-8 with U+FFFD, so the original bytes are lost.
     if (text.includes('\ufffd')) {
-      this.errors.push(`${placeText}: is not UTF-8; encode it as UTF-8, or set it in a file`)
+      this.errors.push(`${locationText}: is not UTF-8; encode it as UTF-8, or set it in a file`)
       return
     }
-    const place: SourceLocation = { text: placeText }
+    const location: SourceLocation = { text: locationText }
     const whole = SETTINGS.get(name)
     if (whole !== undefined) {
-      this.#assign(name, readText(whole, text), place)
+      this.#assign(name, readText(whole, text), location)
       return
     }
     const parent = SETTINGS.get(name.slice(0, name.lastIndexOf('.')))
@@ -70,23 +70,23 @@ class Collector implements Layer {
       const known = this.#assignments.get(parent.name)?.value
       const part = name.slice(parent.name.length + 1)
       const value = parent.leaf.form === 'map' ? text : readScalar(text)
-      this.#assign(parent.name, { ...(known as Tree | undefined), [part]: value }, place)
+      this.#assign(parent.name, { ...(known as Tree | undefined), [part]: value }, location)
       return
     }
     const near = suggest(name, SETTINGS.keys())
-    const cure =
+    const hint =
       near === undefined ? 'flotilla start --help lists the sections' : `did you mean ${this.#display(near)}?`
-    this.errors.push(`${placeText}: unknown setting ${name}; ${cure}`)
+    this.errors.push(`${locationText}: unknown setting ${name}; ${hint}`)
   }
 
-  #assign(name: string, value: unknown, place: SourceLocation): void {
+  #assign(name: string, value: unknown, location: SourceLocation): void {
     this.#assignments.set(name, {
       name,
       value,
       source: this.#source,
-      place,
-      placeOf: () => place,
-      placeOfKey: () => place,
+      location,
+      locationOf: () => location,
+      locationOfKey: () => location,
     })
   }
 }

@@ -35,19 +35,19 @@ export function tokens(): Leaf<TokenSetting[]> {
 
 /** Returns a message for each duplicate name, duplicate hash, and admin token with prefixes. */
 export function tokenContradictions(entries: readonly Readonly<AsRead>[]): string[] {
-  const sentences: string[] = []
+  const messages: string[] = []
   const names = new Set<string>()
   const hashes = new Set<string>()
   for (const { name, hash, role, prefixes } of entries) {
-    if (names.has(name)) sentences.push(`must have unique names, but has ${name} twice`)
-    if (hashes.has(hash)) sentences.push(`must have unique hashes, but has the hash of ${name} twice`)
+    if (names.has(name)) messages.push(`must have unique names, but has ${name} twice`)
+    if (hashes.has(hash)) messages.push(`must have unique hashes, but has the hash of ${name} twice`)
     if (role === 'admin' && prefixes !== undefined) {
-      sentences.push(`must not restrict ${name} to prefixes, because the admin role has full access; use read or write`)
+      messages.push(`must not restrict ${name} to prefixes, because the admin role has full access; use read or write`)
     }
     names.add(name)
     hashes.add(hash)
   }
-  return sentences
+  return messages
 }
 
 /** Decodes a validated `sha256:...` hash. */

@@ -5,9 +5,9 @@ import { SETTINGS } from './settings.ts'
 import { samePrefix, similarSpelling, wordsOf } from './suggest.ts'
 
 /** `section` is empty for the root. `keys` lists the section's valid keys. */
-export function unknownKey(place: SourceLocation, section: string, word: string, keys: readonly string[]): string {
+export function unknownKey(location: SourceLocation, section: string, word: string, keys: readonly string[]): string {
   const where = section === '' ? 'at the top level' : `in ${section}`
-  return `${place.text}: unknown key ${JSON.stringify(word)} ${where}${onLine(place)}; ${hintForUnknown(section, word, keys)}`
+  return `${location.text}: unknown key ${JSON.stringify(word)} ${where}${onLine(location)}; ${hintForUnknown(section, word, keys)}`
 }
 
 /** Suggests a key, or lists the valid ones. */
@@ -22,8 +22,8 @@ export function hintForUnknown(section: string, word: string, keys: readonly str
   )
   const near = similarSpelling(word, keys)
   // A match of several words is stronger evidence than similar spelling.
-  const meant = words.length > 1 ? (elsewhere ?? near) : (near ?? elsewhere)
-  const guess = meant ?? samePrefix(word, keys)
+  const suggestion = words.length > 1 ? (elsewhere ?? near) : (near ?? elsewhere)
+  const guess = suggestion ?? samePrefix(word, keys)
   if (guess !== undefined) return `did you mean ${JSON.stringify(guess)}?`
   return `${section === '' ? 'the sections' : 'the valid keys'} are ${keys.join(', ')}`
 }

@@ -13,12 +13,12 @@ export const SETTINGS_WITHOUT_STORE: ReadonlySet<string> = new Set(
 
 /** Lists the explicitly configured sections that have no effect without a store. */
 export function unusedWithoutStore(config: Config, sources: ReadonlyMap<string, SettingSource>): string[] {
-  const isSaid = (name: string): boolean => (sources.get(name) ?? 'default') !== 'default'
-  const said = [...SETTINGS.values()].filter(
+  const isSet = (name: string): boolean => (sources.get(name) ?? 'default') !== 'default'
+  const explicit = [...SETTINGS.values()].filter(
     // A disabled feature, such as `transport.embedded: false`, needs no notice.
-    (setting) => isOfStores(setting) && isSaid(setting.name) && getAt(config, setting.name) !== false,
+    (setting) => isOfStores(setting) && isSet(setting.name) && getAt(config, setting.name) !== false,
   )
-  return [...new Set(said.map(({ name }) => OF_STORES.exec(name)?.[0].replace(/\.$/, '') ?? name))]
+  return [...new Set(explicit.map(({ name }) => OF_STORES.exec(name)?.[0].replace(/\.$/, '') ?? name))]
 }
 
 function isOfStores({ name }: Setting): boolean {

@@ -28,7 +28,7 @@ const querySchema = z.union([
 /** Subscribers across all gateways. Each open console counts as one. */
 const FEEDS_MAX = 500
 const WAITING_MAX = 2_000
-const PAST_MAX = 1_000
+const HISTORY_MAX = 1_000
 /** A subscriber that has not polled for this long is removed. */
 const FORGOTTEN_AFTER_MS = 30_000
 
@@ -37,7 +37,7 @@ interface Feed {
   readonly stop: () => void
   /** Completes the pending long-poll request. */
   wake: () => void
-  askedMs: number
+  polledMs: number
 }
 
 export class EventFeeds {
@@ -51,17 +51,17 @@ export class EventFeeds {
     this.#clock = clock
   }
 
-  readonly recall: Recall = async (_what, query) => {
-    const asked = querySchema.safeParse(query)
-    if (!asked.success) return undefined
-    const { filter } = asked.data
-    if ('limit' in asked.data) return { events: await this.#port.query(filter, asked.data.limit) }
-    const { feed: name, waitMs, sinceMs } = asked.data
+  readonly query: Recall = async (_topic, query) => {
+    const parsed = querySchema.safeParse(query)
+    if (!parsed.success) return undefined
+    const { filter } = parsed.data
+    if ('limit' in parsed.data) return { events: await this.#port.query(filter, parsed.data.limit) }
+    const { feed: name, waitMs, sinceMs } = parsed.data
     const known = this.#feeds.get(name)
     if (known !== undefined) return { events: await this.#next(known, waitMs) }
     this.#open(name, filter)
     if (sinceMs === undefined) return { events: [] }
-    return { events: [...(await this.#port.query({ ...filter, sinceMs }, PAST_MAX))].reverse() }
+    return { events: [...(await this.#port.query({ ...filter, sinceMs }, HISTORY_MAX))].reverse() }
   }
 
   close(): void {
@@ -73,7 +73,7 @@ export class EventFeeds {
     if (this.#feeds.size >= FEEDS_MAX) throw new Error(`the limit of ${FEEDS_MAX} event subscribers has been reached`)
     const feed: Feed = {
       events: [],
-      askedMs: this.#clock.nowMs(),
+      polledMs: this.#clock.nowMs(),
       wake: () => {},
       stop: this.#port.follow(filter, (events) => {
         feed.events.push(...events)
@@ -87,7 +87,7 @@ export class EventFeeds {
   }
 
   async #next(feed: Feed, waitMs: number): Promise<readonly EventView[]> {
-    feed.askedMs = this.#clock.nowMs() + waitMs
+    feed.polledMs = this.#clock.nowMs() + waitMs
     // A new request supersedes any pending one.
     feed.wake()
     if (feed.events.length === 0) {
@@ -106,7 +106,7 @@ export class EventFeeds {
   #forget(): void {
     this.#sweep = undefined
     const nowMs = this.#clock.nowMs()
-    for (const [name, { askedMs }] of this.#feeds) if (nowMs - askedMs > FORGOTTEN_AFTER_MS) this.#end(name)
+    for (const [name, { polledMs }] of this.#feeds) if (nowMs - polledMs > FORGOTTEN_AFTER_MS) this.#end(name)
     if (this.#feeds.size > 0) this.#sweep = this.#clock.after(FORGOTTEN_AFTER_MS, () => this.#forget())
   }
 

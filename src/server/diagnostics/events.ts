@@ -55,18 +55,18 @@ export function openProcessEvents(
   host?: { readonly logger: Logger | undefined; readonly events: EventBus | undefined },
 ): ProcessEvents {
   let lines = linesOf(format, host?.logger)
-  const told: EventOutput = { name: 'console', write: (events) => lines.write(events) }
+  const output: EventOutput = { name: 'console', write: (events) => lines.write(events) }
   const parent = host?.events?.of(store)
-  const bus = new EventBus({ store, clock: systemClock, outputs: [{ output: told, level }], parent })
+  const bus = new EventBus({ store, clock: systemClock, outputs: [{ output, level }], parent })
   let history: EventHistory | undefined
   let settle: () => void = () => {}
-  const begun = new Promise<void>((resolve) => {
+  const started = new Promise<void>((resolve) => {
     settle = resolve
   })
   const memory: EventOutput = {
     name: 'history',
     write: (events: readonly Event[]) =>
-      history === undefined ? begun.then(() => history?.write(events)) : history.write(events),
+      history === undefined ? started.then(() => history?.write(events)) : history.write(events),
     close: () => history?.close(),
   }
   bus.add({ level: 'debug', output: memory })
@@ -80,7 +80,7 @@ export function openProcessEvents(
     },
     adjust(level, format, historyLevel) {
       lines = linesOf(format, host?.logger)
-      bus.setLevel(told, level)
+      bus.setLevel(output, level)
       bus.setLevel(memory, historyLevel)
     },
     async close() {

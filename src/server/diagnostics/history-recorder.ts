@@ -101,11 +101,11 @@ export class HistoryRecorder {
     })
   }
 
-  readonly recall: Recall = async (_what, query) => {
-    const asked = querySchema.safeParse(query)
-    if (!asked.success) return undefined
-    const { fromMs, stepMs, steps, untilMs } = asked.data
-    const names = FIGURE_NAMES.filter((name) => asked.data.names.includes(name))
+  readonly query: Recall = async (_topic, query) => {
+    const parsed = querySchema.safeParse(query)
+    if (!parsed.success) return undefined
+    const { fromMs, stepMs, steps, untilMs } = parsed.data
+    const names = FIGURE_NAMES.filter((name) => parsed.data.names.includes(name))
     const marks = await this.#marks.query({ sinceMs: fromMs }, MARKS_MAX)
     return {
       figures: await this.#figures.read({ fromMs, stepMs, steps, names }),

@@ -34,25 +34,25 @@ export async function openDiagnostics(parts: {
     events.emit({ type: 'history_failed', data: { error: String(error) } })
     return openSlow(undefined)
   })
-  diagnostics.add('slow', slow.recall, () => slow.close())
+  diagnostics.add('slow', slow.query, () => slow.close())
   settings.follow((now) => {
     slow.adjust(now)
     node.store.loop.slow.afterMs = now.observability.slow.after / PART_OF_SLOW
   })
   const feeds = new EventFeeds(history, clock)
-  diagnostics.add('events', feeds.recall, () => feeds.close())
+  diagnostics.add('events', feeds.query, () => feeds.close())
   const watch = new ProcessSampler(clock)
   const reader = new MetricSampler()
-  const kept = await HistoryRecorder.open({
+  const recorder = await HistoryRecorder.open({
     dir,
     clock,
     bus: events,
     events,
     read: (passedMs) => ({ ...reader.read(read(), metrics.requests(), passedMs), ...watch.take() }),
   })
-  diagnostics.add('history', kept.recall, async () => {
+  diagnostics.add('history', recorder.query, async () => {
     watch.close()
-    await kept.close()
+    await recorder.close()
   })
   return slow
 }

@@ -8,12 +8,12 @@ export class DiagnosticsRegistry {
   readonly #handlers = new Map<DiagnosticsTopic, Recall>()
   readonly #closers: (() => void | Promise<void>)[] = []
 
-  add(what: DiagnosticsTopic, handler: Recall, close?: () => void | Promise<void>): void {
-    this.#handlers.set(what, handler)
+  add(topic: DiagnosticsTopic, handler: Recall, close?: () => void | Promise<void>): void {
+    this.#handlers.set(topic, handler)
     if (close !== undefined) this.#closers.push(close)
   }
 
-  readonly recall: Recall = async (what, query) => this.#handlers.get(what)?.(what, query)
+  readonly query: Recall = async (topic, query) => this.#handlers.get(topic)?.(topic, query)
 
   /** Completes pending requests and flushes all handlers. Idempotent. */
   async close(): Promise<void> {

@@ -47,8 +47,8 @@ export class SwitchedRpcLog implements RpcRecorder {
     this.#recorder?.record(kind, peer, group, term, index, entries, bytes, failed)
   }
 
-  stamp(): void {
-    this.#recorder?.stamp()
+  assignTimestamps(): void {
+    this.#recorder?.assignTimestamps()
   }
 
   async end(): Promise<CallPosition> {

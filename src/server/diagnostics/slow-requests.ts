@@ -13,9 +13,9 @@ import type { Config } from '../config/index.ts'
 const FOLDER = 'slow'
 /** Segments of 1 MiB, enough for tens of thousands of requests. */
 const SEGMENTS_MAX = 16
-const KEPT_PER_SECOND_MAX = 20
+const RECORDED_PER_SECOND_MAX = 20
 /** A short timeout suffices, because the leader has just responded to the write. */
-const ASK_MS = 1_000
+const QUERY_TIMEOUT_MS = 1_000
 
 const querySchema = z.object({
   limit: z.int().min(1),
@@ -34,8 +34,8 @@ export class SlowRequests implements SlowPort {
   readonly #history: EventHistory
   readonly #idPrefix: string
   #count = 0
-  #secondBeganMs = Number.NEGATIVE_INFINITY
-  #keptInSecond = 0
+  #windowStartMs = Number.NEGATIVE_INFINITY
+  #recordedInWindow = 0
   #dropped = 0
   #writing: Promise<void> = Promise.resolve()
 
@@ -62,30 +62,30 @@ export class SlowRequests implements SlowPort {
 
   take(request: SlowRequest): void {
     const nowMs = this.#clock.nowMs()
-    if (nowMs - this.#secondBeganMs >= 1_000) {
-      this.#secondBeganMs = nowMs
-      this.#keptInSecond = 0
+    if (nowMs - this.#windowStartMs >= 1_000) {
+      this.#windowStartMs = nowMs
+      this.#recordedInWindow = 0
     }
-    if (this.#keptInSecond >= KEPT_PER_SECOND_MAX) {
+    if (this.#recordedInWindow >= RECORDED_PER_SECOND_MAX) {
       this.#dropped++
       return
     }
-    this.#keptInSecond++
+    this.#recordedInWindow++
     const untold = this.#dropped
     this.#dropped = 0
     const ts = new Date(this.#clock.wallMs()).toISOString()
     const id = `${this.#idPrefix}-${++this.#count}`
     // History writes must be serialised. Disk errors are ignored here, because the storage layer reports them.
-    const told = this.#explained(request)
+    const explained = this.#explained(request)
     this.#writing = this.#writing
-      .then(async () => this.#history.write([this.#asEvent(id, ts, await told, untold)]))
+      .then(async () => this.#history.write([this.#asEvent(id, ts, await explained, untold)]))
       .catch(() => {})
   }
 
-  readonly recall: Recall = async (_what, query) => {
-    const asked = querySchema.safeParse(query)
-    if (!asked.success) return undefined
-    const { limit, shard: group, sinceMs } = asked.data
+  readonly query: Recall = async (_topic, query) => {
+    const parsed = querySchema.safeParse(query)
+    if (!parsed.success) return undefined
+    const { limit, shard: group, sinceMs } = parsed.data
     await this.#writing
     const filter = { ...(group === undefined ? {} : { group }), ...(sinceMs === undefined ? {} : { sinceMs }) }
     const events = await this.#history.query(filter, limit)
@@ -104,7 +104,7 @@ export class SlowRequests implements SlowPort {
     const query = { shard, ...written }
     const { admin } = this.#router
     const answer = await admin
-      .queryDiagnostics(servedBy, 'write-parts', query, { timeoutMs: ASK_MS })
+      .queryDiagnostics(servedBy, 'write-parts', query, { timeoutMs: QUERY_TIMEOUT_MS })
       .catch(() => undefined)
     const known = partsSchema.safeParse(answer)
     if (!known.success) return request

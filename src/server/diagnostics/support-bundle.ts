@@ -28,7 +28,7 @@ export interface BundleSources {
 const EVENTS_MAX = 2_000
 const REPLICAS_MAX = 500
 const FILES_MAX = 5_000
-const ASK_MS = 3_000
+const QUERY_TIMEOUT_MS = 3_000
 
 /** Returns a gzipped tar archive, even if some files could not be collected. */
 export async function makeBundle(sources: BundleSources): Promise<Buffer> {
@@ -55,7 +55,7 @@ type Part = readonly [name: string, make: () => Promise<string> | string]
 
 function parts({ node, config, metrics, events, clock }: BundleSources): Part[] {
   const { admin } = node.router
-  const ask = { timeoutMs: ASK_MS }
+  const callOptions = { timeoutMs: QUERY_TIMEOUT_MS }
   return [
     ['README.txt', () => ('store' in node ? README : README_WITHOUT_STORE)],
     ['process.json', () => json(describeProcess(clock))],
@@ -65,7 +65,7 @@ function parts({ node, config, metrics, events, clock }: BundleSources): Part[] 
     [
       'map.json',
       async () => {
-        const map = await admin.map(ask)
+        const map = await admin.map(callOptions)
         return json({ ...map, placement: withoutKeys(map.placement), shards: map.shards.map(withoutKeys) })
       },
     ],
@@ -76,7 +76,7 @@ function parts({ node, config, metrics, events, clock }: BundleSources): Part[] 
 
 function partsOfStore(node: Node, { store }: Config): Part[] {
   return [
-    ['store.json', async () => json(await node.router.admin.describeStore(node.id, { timeoutMs: ASK_MS }))],
+    ['store.json', async () => json(await node.router.admin.describeStore(node.id, { timeoutMs: QUERY_TIMEOUT_MS }))],
     ['replicas.ndjson', async () => lines(await describeReplicas(node))],
     ['files.ndjson', async () => lines(await listFiles(store.dir))],
   ]
@@ -139,7 +139,7 @@ async function describeReplicas(node: Node): Promise<unknown[]> {
   const groups = [...node.store.replicas.keys()].sort((left, right) => left - right).slice(0, REPLICAS_MAX)
   return Promise.all(
     groups.map(async (group) => {
-      const replica = await node.router.admin.describeReplica(node.id, group, { timeoutMs: ASK_MS })
+      const replica = await node.router.admin.describeReplica(node.id, group, { timeoutMs: QUERY_TIMEOUT_MS })
       return { ...(replica as object), shard: withoutKeys((replica as { readonly shard: Shard }).shard) }
     }),
   )

@@ -250,7 +250,7 @@ export class Feed {
     })
   }
 
-  #log(level: 'warn' | 'error', what: string, { code, message }: FlotillaError | DeliveryError): void {
-    this.#options.logger.log(level, `the feed ${this.#setting.name} ${what}`, { error: `${code}: ${message}` })
+  #log(level: 'warn' | 'error', description: string, { code, message }: FlotillaError | DeliveryError): void {
+    this.#options.logger.log(level, `the feed ${this.#setting.name} ${description}`, { error: `${code}: ${message}` })
   }
 }

@@ -31,9 +31,9 @@ export function decideBootstrap(options: {
   readonly id: StoreId
   readonly incarnation: string
   /** The initial members of the placement group. */
-  readonly founders: readonly StoreId[]
+  readonly initialMembers: readonly StoreId[]
 }): Promise<BootstrapVerdict> {
-  const { clock, transport, id, incarnation, founders } = options
+  const { clock, transport, id, incarnation, initialMembers } = options
   const newOnes = new Set<StoreId>([id])
   return new Promise((resolve) => {
     let isOver = false
@@ -42,29 +42,29 @@ export function decideBootstrap(options: {
       resolve(verdict)
     }
     const count = (): void => {
-      if (newOnes.size * 2 > founders.length) end({ kind: 'found' })
+      if (newOnes.size * 2 > initialMembers.length) end({ kind: 'found' })
     }
-    const request = (founder: StoreId, what: Request, answered: (reply: Reply | undefined) => void): void => {
-      callStore(transport, founder, what, ATTEMPT_TIMEOUT_MS, (reply, failure) => {
+    const request = (member: StoreId, message: Request, answered: (reply: Reply | undefined) => void): void => {
+      callStore(transport, member, message, ATTEMPT_TIMEOUT_MS, (reply, failure) => {
         if (!isOver && failure !== 'closed') answered(reply)
       })
     }
-    const ask = (founder: StoreId, pauseMs: number): void => {
+    const query = (member: StoreId, pauseMs: number): void => {
       if (isOver) return
       const later = (): void => {
-        clock.after(pauseMs, () => ask(founder, Math.min(PAUSE_MS_MAX, pauseMs * 2)))
+        clock.after(pauseMs, () => query(member, Math.min(PAUSE_MS_MAX, pauseMs * 2)))
       }
-      request(founder, { kind: 'map', since: 0 }, (map) => {
+      request(member, { kind: 'map', since: 0 }, (map) => {
         if (map?.kind !== 'map') {
-          newOnes.delete(founder)
+          newOnes.delete(member)
           later()
         } else if (map.map !== undefined) {
           end(checkRegistration(map.map, id, incarnation))
         } else {
           // A member without a map is either new or has just restarted.
-          request(founder, { kind: 'describe-replica', shard: PLACEMENT_SHARD }, (replica) => {
-            if (isNewMember(replica)) newOnes.add(founder)
-            else newOnes.delete(founder)
+          request(member, { kind: 'describe-replica', shard: PLACEMENT_SHARD }, (replica) => {
+            if (isNewMember(replica)) newOnes.add(member)
+            else newOnes.delete(member)
             count()
             if (!isOver) later()
           })
@@ -72,7 +72,7 @@ export function decideBootstrap(options: {
       })
     }
     count()
-    for (const founder of founders) if (founder !== id) ask(founder, PAUSE_MS_MIN)
+    for (const member of initialMembers) if (member !== id) query(member, PAUSE_MS_MIN)
   })
 }
 

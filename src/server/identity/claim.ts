@@ -14,7 +14,7 @@ import { isFenced } from './instance-registry.ts'
 export interface ClaimOptions {
   readonly clock: Clock
   /** A transport with a unique temporary address. */
-  readonly asker: Transport
+  readonly probeTransport: Transport
   readonly cluster: string
   /** This instance, with its directory's next generation, which has not been announced yet. */
   readonly self: StoreInstance
@@ -44,13 +44,14 @@ const UNRESPONSIVE_HOLDER_MS = 10_000
 
 /** Waits for as long as no broker is available. Resolves to `granted` if the transport is closed meanwhile. */
 export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
-  const { clock, asker, self, others } = options
-  if (asker.state !== 'open') {
-    while (asker.state === 'connecting' || asker.state === 'reconnecting') await pause(clock, PAUSE_MS)
+  const { clock, probeTransport, self, others } = options
+  if (probeTransport.state !== 'open') {
+    while (probeTransport.state === 'connecting' || probeTransport.state === 'reconnecting')
+      await pause(clock, PAUSE_MS)
     await pause(clock, RECONNECT_GRACE_MS)
   }
-  const holder = askHolder(options)
-  const rest = others.filter((id) => id !== self.store).map((id) => askOther(options, id))
+  const holder = checkHolder(options)
+  const rest = others.filter((id) => id !== self.store).map((id) => checkWithPeer(options, id))
   const refused = new Promise<ClaimVerdict>((resolve) => {
     for (const each of rest) void each.then((verdict) => verdict.kind === 'refused' && resolve(verdict))
   })
@@ -70,7 +71,7 @@ function mostSevere(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
   return worst
 }
 
-async function askHolder(options: ClaimOptions): Promise<ClaimVerdict> {
+async function checkHolder(options: ClaimOptions): Promise<ClaimVerdict> {
   const { self, cluster } = options
   const replies = await queryStore(options, self.store, UNRESPONSIVE_HOLDER_MS, [
     { kind: 'identify', store: self.store },
@@ -85,7 +86,7 @@ async function askHolder(options: ClaimOptions): Promise<ClaimVerdict> {
 }
 
 /** Checks this directory against the generation and incarnation that a peer has recorded. */
-async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVerdict> {
+async function checkWithPeer(options: ClaimOptions, store: StoreId): Promise<ClaimVerdict> {
   const { self } = options
   const replies = await queryStore(options, store, SILENCE_MS, [
     { kind: 'identify', store: self.store },
@@ -93,17 +94,17 @@ async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVer
   ])
   if (replies === undefined) return GRANTED
   const [identity, map] = replies
-  const life = identity?.kind === 'identity' ? identity.life : undefined
-  if (life?.incarnation === self.incarnation && isFenced(life))
-    return { kind: 'refused', refusal: fencedError(self, life) }
+  const instance = identity?.kind === 'identity' ? identity.life : undefined
+  if (instance?.incarnation === self.incarnation && isFenced(instance))
+    return { kind: 'refused', refusal: fencedError(self, instance) }
   if (map?.kind === 'map' && map.map !== undefined) {
     const verdict = checkRegistration(map.map, self.store, self.incarnation)
     if (verdict.kind === 'refuse')
       return { kind: 'refused', refusal: new IdentityError('STORE_MISMATCH', verdict.reason) }
   }
   // Generations are announced only once durable, so a peer that has seen this one or a higher one saw newer data.
-  const isSetBack = life?.incarnation === self.incarnation && life.stamp >= self.stamp
-  return isSetBack ? { kind: 'set-back', furthest: life } : GRANTED
+  const isRolledBack = instance?.incarnation === self.incarnation && instance.stamp >= self.stamp
+  return isRolledBack ? { kind: 'set-back', furthest: instance } : GRANTED
 }
 
 /**
@@ -111,36 +112,40 @@ async function askOther(options: ClaimOptions, store: StoreId): Promise<ClaimVer
  * unresponsive for `timeoutMs`, or the transport closes. An unreadable response becomes an undefined element.
  */
 async function queryStore(
-  { clock, asker }: ClaimOptions,
+  { clock, probeTransport }: ClaimOptions,
   store: StoreId,
   timeoutMs: number,
   requests: readonly Request[],
 ): Promise<readonly (Reply | undefined)[] | undefined> {
   for (let sinceMs = clock.nowMs(); ; await pause(clock, PAUSE_MS)) {
-    if (asker.state === 'closed') return undefined
-    if (asker.state !== 'open') {
+    if (probeTransport.state === 'closed') return undefined
+    if (probeTransport.state !== 'open') {
       // Time without a broker does not count towards the timeout.
       sinceMs = clock.nowMs()
       continue
     }
-    const looked = asker.isTaken(store)
-    const unclaimed = looked.then((isTaken) => (isTaken === false ? 'unclaimed' : new Promise<never>(() => {})))
-    const replies = await Promise.race([Promise.all(requests.map((request) => ask(asker, store, request))), unclaimed])
+    const lookup = probeTransport.isTaken(store)
+    const unclaimed = lookup.then((isTaken) => (isTaken === false ? 'unclaimed' : new Promise<never>(() => {})))
+    const replies = await Promise.race([
+      Promise.all(requests.map((request) => send(probeTransport, store, request))),
+      unclaimed,
+    ])
     if (replies === 'unclaimed') return undefined
     if (replies.every((reply) => reply !== 'silent')) {
       return replies.map((reply) => (typeof reply === 'string' ? undefined : reply))
     }
     const waitedMs = clock.nowMs() - sinceMs
-    if (asker.state === 'open' && waitedMs >= ((await looked) === true ? timeoutMs : SILENCE_MS)) return undefined
+    if (probeTransport.state === 'open' && waitedMs >= ((await lookup) === true ? timeoutMs : SILENCE_MS))
+      return undefined
   }
 }
 
-function ask(asker: Transport, to: StoreId, request: Request): Promise<Reply | 'unreadable' | 'silent'> {
+function send(probeTransport: Transport, to: StoreId, request: Request): Promise<Reply | 'unreadable' | 'silent'> {
   return new Promise((resolve) => {
-    callStore(asker, to, request, ATTEMPT_MS, (reply, failure) => {
+    callStore(probeTransport, to, request, ATTEMPT_MS, (reply, failure) => {
       resolve(reply ?? (failure === undefined ? 'unreadable' : 'silent'))
     })
-    asker.flush()
+    probeTransport.flush()
   })
 }
 

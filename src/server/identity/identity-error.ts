@@ -23,8 +23,8 @@ export function alreadyRunningError(
   cluster: string,
   other: StoreInstance | undefined,
 ): IdentityError {
-  const who = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
-  const message = `store ${self.store} of cluster ${cluster} runs already: ${who}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
+  const holder = other === undefined ? 'a process of an older release' : describe(other.whereabouts)
+  const message = `store ${self.store} of cluster ${cluster} runs already: ${holder}. This instance (${describe(self.whereabouts)}) is exiting without joining the cluster. ${ONE_ID_EACH}`
   return new IdentityError('STORE_LOCKED', message)
 }
 

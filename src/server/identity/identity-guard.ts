@@ -13,7 +13,7 @@ import { type Admission, sessionForGeneration, type Transport } from '../../tran
 import { claim } from './claim.ts'
 import { fencedError, type IdentityError, rollbackReason, rolledBackError, supersededError } from './identity-error.ts'
 import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
-import { readStamps, writeStamps } from './stamps.ts'
+import { readGenerations, writeGenerations } from './stamps.ts'
 
 /**
  * Ensures that only one process acts under a store id, and stops this process if it loses:
@@ -48,7 +48,7 @@ export interface IdentityGuardOptions {
   /** A counter that increases whenever the store persists votes or log entries. */
   readonly promises: () => number
   /** Called if another instance wins. This process must then send nothing more. */
-  readonly onDefeat: (reason: IdentityError) => void
+  readonly onSuperseded: (reason: IdentityError) => void
 }
 
 const ANNOUNCE_INTERVAL_MS = 3_000
@@ -66,17 +66,17 @@ export class IdentityGuard {
   readonly #registry: InstanceRegistry
   #session: number
   #generation: number
-  #setBack: DirectoryRollback | undefined
+  #rollback: DirectoryRollback | undefined
   #timer: Timer | undefined
   #isOver = false
-  #defeat: IdentityError | undefined
+  #supersededBy: IdentityError | undefined
   #promisesSeen = 0
   #hasPeerContact = false
   #nextPeer = 0
   #changesWritten = 0
   /** Settles when the last queued write completes. */
   #writing: Promise<unknown> = Promise.resolve()
-  #stampWritten = 0
+  #generationWritten = 0
   #writtenMs: number
   #onEcho: (() => void) | undefined
   readonly #notifiedMs = new Map<StoreId, number>()
@@ -85,13 +85,13 @@ export class IdentityGuard {
     const { record, random, clock } = options
     this.#options = options
     this.#registry = new InstanceRegistry(options.registeredAs)
-    const written = readStamps(record?.read())
-    for (const life of written?.stores ?? []) this.#registry.record(life)
+    const written = readGenerations(record?.read())
+    for (const instance of written?.stores ?? []) this.#registry.record(instance)
     this.#changesWritten = this.#registry.changes
     this.#writtenMs = clock.nowMs()
     this.#generation = (written?.stamp ?? 0) + 1
     this.#session = sessionForGeneration(this.#generation, random)
-    this.#setBack = written?.setBack
+    this.#rollback = written?.setBack
   }
 
   /** Identifies this process's frames. Constant after `begin`. */
@@ -101,7 +101,7 @@ export class IdentityGuard {
 
   /** The directory's recorded rollback, if it has ever had one. */
   get setBack(): DirectoryRollback | undefined {
-    return this.#setBack
+    return this.#rollback
   }
 
   /** This instance as announced to peers. */
@@ -130,12 +130,12 @@ export class IdentityGuard {
   }
 
   /** See `claim.ts`. Rejects with IdentityError. */
-  async claim(asker: Transport): Promise<void> {
+  async claim(probeTransport: Transport): Promise<void> {
     const { clock, cluster, random, stores, whereabouts } = this.#options
-    const verdict = await claim({ clock, asker, cluster, self: this.self, others: stores() })
+    const verdict = await claim({ clock, probeTransport, cluster, self: this.self, others: stores() })
     if (verdict.kind === 'refused') throw verdict.refusal
     if (verdict.kind === 'granted') return
-    this.#setBack = { reason: rollbackReason(whereabouts, verdict.furthest), upTo: undefined }
+    this.#rollback = { reason: rollbackReason(whereabouts, verdict.furthest), upTo: undefined }
     this.#generation = verdict.furthest.stamp + 1
     this.#session = sessionForGeneration(this.#generation, random)
   }
@@ -147,7 +147,7 @@ export class IdentityGuard {
 
   /** Saves the extent of a rollback in the background. A crash before that only causes extra replicas to be rebuilt. */
   recordRollback(setBack: DirectoryRollback): void {
-    this.#setBack = setBack
+    this.#rollback = setBack
     void this.#write(this.#generation).catch((error: unknown) => this.#logWriteError(error))
   }
 
@@ -158,7 +158,7 @@ export class IdentityGuard {
   async settle(): Promise<void> {
     for (let round = 0; round < 2; round++) {
       await this.#echo()
-      if (this.#defeat !== undefined) throw this.#defeat
+      if (this.#supersededBy !== undefined) throw this.#supersededBy
     }
   }
 
@@ -202,27 +202,29 @@ export class IdentityGuard {
     return admission
   }
 
-  onAnnouncement(word: Uint8Array): void {
-    const life = decodeAnnouncement(word)
-    if (life === undefined || this.#isOver) return
-    if (life.store === this.#options.id) {
-      this.#heardOfSelf(life)
+  onAnnouncement(announcement: Uint8Array): void {
+    const instance = decodeAnnouncement(announcement)
+    if (instance === undefined || this.#isOver) return
+    if (instance.store === this.#options.id) {
+      this.#onOwnIdAnnounced(instance)
     } else {
       this.#hasPeerContact = true
-      if (!this.#registry.record(life)) this.#notifySuperseded(life.store)
+      if (!this.#registry.record(instance)) this.#notifySuperseded(instance.store)
     }
   }
 
-  #heardOfSelf(life: StoreInstance): void {
-    const { cluster, onDefeat } = this.#options
+  #onOwnIdAnnounced(instance: StoreInstance): void {
+    const { cluster, onSuperseded } = this.#options
     const { self } = this
-    if (isAhead(life, self)) {
+    if (isAhead(instance, self)) {
       // The same session with a higher generation means that this machine was rolled back while running.
-      if (isFenced(life)) this.#defeat = fencedError(self, life)
-      else this.#defeat = life.session === self.session ? rolledBackError(self) : supersededError(self, cluster, life)
+      if (isFenced(instance)) this.#supersededBy = fencedError(self, instance)
+      else
+        this.#supersededBy =
+          instance.session === self.session ? rolledBackError(self) : supersededError(self, cluster, instance)
       this.close()
-      onDefeat(this.#defeat)
-    } else if (life.session === self.session) {
+      onSuperseded(this.#supersededBy)
+    } else if (instance.session === self.session) {
       this.#onEcho?.()
     } else {
       // The other instance exits when it receives this announcement.
@@ -237,41 +239,44 @@ export class IdentityGuard {
   #announceToPeers(): void {
     const { id, stores, transport } = this.#options
     const others = stores().filter((store) => store !== id)
-    const word = encodeAnnouncement(this.self)
+    const announcement = encodeAnnouncement(this.self)
     for (let i = 0; i < Math.min(PEERS_PER_INTERVAL, others.length); i++) {
       const to = others[this.#nextPeer++ % others.length]
-      if (to !== undefined) transport.announce(to, word)
+      if (to !== undefined) transport.announce(to, announcement)
     }
   }
 
   /** Sends the legitimate instance's record to a superseded instance. */
   #notifySuperseded(store: StoreId): void {
     const { clock, transport } = this.#options
-    const life = this.#registry.of(store)
+    const instance = this.#registry.of(store)
     const nowMs = clock.nowMs()
-    if (life === undefined || nowMs < (this.#notifiedMs.get(store) ?? Number.NEGATIVE_INFINITY) + NOTICE_INTERVAL_MS)
+    if (
+      instance === undefined ||
+      nowMs < (this.#notifiedMs.get(store) ?? Number.NEGATIVE_INFINITY) + NOTICE_INTERVAL_MS
+    )
       return
     this.#notifiedMs.set(store, nowMs)
-    transport.announce(store, encodeAnnouncement(life))
+    transport.announce(store, encodeAnnouncement(instance))
   }
 
   /** Increments the generation if the log has been written since the last increment, and saves pending changes. */
   async #raise(): Promise<void> {
     const { id, clock, stores, promises } = this.#options
-    const isAlone = stores().every((store) => store === id)
+    const isOnlyStore = stores().every((store) => store === id)
     const promised = promises()
-    const mayRaise = promised !== this.#promisesSeen && (isAlone || this.#hasPeerContact)
+    const mayRaise = promised !== this.#promisesSeen && (isOnlyStore || this.#hasPeerContact)
     const isSaveDue =
       this.#registry.changes !== this.#changesWritten && clock.nowMs() - this.#writtenMs >= SAVE_INTERVAL_MS
     if (!mayRaise && !isSaveDue) return
-    const stamp = mayRaise ? this.#generation + 1 : this.#generation
+    const generation = mayRaise ? this.#generation + 1 : this.#generation
     try {
-      await this.#write(stamp)
+      await this.#write(generation)
     } catch (error) {
       this.#logWriteError(error)
       return
     }
-    this.#generation = stamp
+    this.#generation = generation
     if (!mayRaise) return
     this.#promisesSeen = promised
     this.#hasPeerContact = false
@@ -283,13 +288,13 @@ export class IdentityGuard {
   }
 
   /** Writes are serialised, and each saves the state as of when it runs. */
-  #write(stamp: number): Promise<void> {
+  #write(generation: number): Promise<void> {
     const write = async (): Promise<void> => {
       const { record, clock } = this.#options
       const { changes } = this.#registry
-      this.#stampWritten = Math.max(this.#stampWritten, stamp)
-      const stamps = { stamp: this.#stampWritten, stores: [...this.#registry.all()], setBack: this.#setBack }
-      await record?.write(writeStamps(stamps))
+      this.#generationWritten = Math.max(this.#generationWritten, generation)
+      const generations = { stamp: this.#generationWritten, stores: [...this.#registry.all()], setBack: this.#rollback }
+      await record?.write(writeGenerations(generations))
       this.#changesWritten = changes
       this.#writtenMs = clock.nowMs()
     }

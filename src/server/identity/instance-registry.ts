@@ -40,16 +40,17 @@ export class InstanceRegistry {
   }
 
   of(store: StoreId): StoreInstance | undefined {
-    const life = this.#known.get(store)
-    return life === undefined || this.#isForeign(store, life.incarnation) ? undefined : life
+    const instance = this.#known.get(store)
+    return instance === undefined || this.#isForeign(store, instance.incarnation) ? undefined : instance
   }
 
   /** Records an announcement. Returns false if a known instance with the same id supersedes it. */
-  record(life: StoreInstance): boolean {
-    if (this.#isForeign(life.store, life.incarnation)) return true
-    const known = this.of(life.store)
-    if (known === undefined || known.incarnation !== life.incarnation || isAhead(life, known)) this.#keep(life)
-    else if (known.session !== life.session || known.stamp !== life.stamp) return false
+  record(instance: StoreInstance): boolean {
+    if (this.#isForeign(instance.store, instance.incarnation)) return true
+    const known = this.of(instance.store)
+    if (known === undefined || known.incarnation !== instance.incarnation || isAhead(instance, known))
+      this.#keep(instance)
+    else if (known.session !== instance.session || known.stamp !== instance.stamp) return false
     return true
   }
 
@@ -82,8 +83,8 @@ export class InstanceRegistry {
     return registered !== '' && registered !== incarnation
   }
 
-  #keep(life: StoreInstance): void {
-    this.#known.set(life.store, life)
+  #keep(instance: StoreInstance): void {
+    this.#known.set(instance.store, instance)
     this.changes++
   }
 }

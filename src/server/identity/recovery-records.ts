@@ -33,11 +33,11 @@ export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
     return this.#presence()?.others.map(({ store, incarnation }) => ({ store, incarnation })) ?? []
   }
 
-  async giveUp(stores: readonly FencedStore[], atMs: number): Promise<void> {
+  async fence(stores: readonly FencedStore[], atMs: number): Promise<void> {
     await this.#presence()?.fence(stores, atMs)
   }
 
-  async note(report: string): Promise<void> {
+  async addReport(report: string): Promise<void> {
     this.reports = [...this.reports, report].slice(-REPORTS_MAX)
     await this.#record?.write(JSON.stringify({ format: FORMAT, reports: this.reports }))
   }

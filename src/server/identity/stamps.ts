@@ -8,7 +8,7 @@
 import { FieldReader, instanceToPlain, readInstance, type StoreInstance } from '../../protocol/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 
-export interface Stamps {
+export interface GenerationRecord {
   readonly stamp: number
   readonly stores: readonly StoreInstance[]
   readonly setBack: DirectoryRollback | undefined
@@ -16,25 +16,25 @@ export interface Stamps {
 
 const FORMAT = 1
 
-export function writeStamps({ stamp, stores, setBack }: Stamps): string {
+export function writeGenerations({ stamp, stores, setBack }: GenerationRecord): string {
   const plain = setBack === undefined ? null : [setBack.reason, setBack.upTo ?? null]
   return JSON.stringify({ format: FORMAT, stamp, stores: stores.map(instanceToPlain), setBack: plain })
 }
 
 /** Returns undefined if the record is absent or has an unknown format. */
-export function readStamps(text: string | undefined): Stamps | undefined {
+export function readGenerations(text: string | undefined): GenerationRecord | undefined {
   if (text === undefined) return undefined
   const { format, stamp, stores, setBack } = JSON.parse(text) as Readonly<Record<string, unknown>>
   if (format !== FORMAT) return undefined
   const fields = new FieldReader([stamp, stores, setBack])
-  const stamps = {
+  const record = {
     stamp: fields.count(),
     stores: fields.list(readInstance),
-    setBack: fields.optional(() => fields.nested(readSetBack)),
+    setBack: fields.optional(() => fields.nested(readRollback)),
   }
-  return fields.failed ? undefined : stamps
+  return fields.failed ? undefined : record
 }
 
-function readSetBack(fields: FieldReader): DirectoryRollback {
+function readRollback(fields: FieldReader): DirectoryRollback {
   return { reason: fields.text(), upTo: fields.optional(() => fields.count()) }
 }

@@ -33,7 +33,7 @@ interface RunningGroup {
 export class MachineThread {
   /** Resolves with the names of the machines, or with the reason why they were not loaded. */
   readonly loaded: Promise<readonly string[] | Error>
-  hasEnded = false
+  hasExited = false
   /** Whether several groups filled the heap, so that none of them could be blamed. */
   wasOvercommitted = false
   readonly #worker: Worker
@@ -71,14 +71,14 @@ export class MachineThread {
   }
 
   evaluate(task: GroupTask, reads: GroupReads): Promise<Evaluation | Interruption> {
-    if (this.hasEnded) return Promise.resolve({ kind: 'interrupted', culprit: undefined })
+    if (this.hasExited) return Promise.resolve({ kind: 'interrupted', culprit: undefined })
     this.#lastGroup = (this.#lastGroup % 2 ** 30) + 1
     this.#send({ kind: 'evaluate', group: this.#lastGroup, task })
     return new Promise((resolve) => this.#groups.set(this.#lastGroup, { reads, resolve }))
   }
 
   terminate(): void {
-    this.hasEnded = true
+    this.hasExited = true
     this.#timer.cancel()
     this.#settleLoad(new Error('the thread was terminated'))
     // Not awaited, because a blocking system call delays it indefinitely.
@@ -92,7 +92,7 @@ export class MachineThread {
   }
 
   #receive(message: FromThread): void {
-    if (this.hasEnded) return
+    if (this.hasExited) return
     // A module can post anything to its parent port.
     switch (message?.kind) {
       case 'ready':
@@ -143,7 +143,7 @@ export class MachineThread {
   }
 
   #fail(message: string, { group, position, machine } = this.#sample()): void {
-    if (this.hasEnded) return
+    if (this.hasExited) return
     const running = this.#groups.get(group)
     if (this.#names === undefined) this.#settleLoad(new Error(message))
     else if (running === undefined) this.#onStrayFault(group === 0 ? undefined : this.#names[machine], message)

@@ -60,7 +60,7 @@ export class ModuleHost implements IsolatedHost {
 
   async #evaluate(task: GroupTask, reads: GroupReads): ReturnType<IsolatedHost['evaluate']> {
     if (this.#isClosed) throw new FlotillaError(errorValue('DRAINING', 'the store is stopping'))
-    if (this.#thread.hasEnded && this.#clock.nowMs() >= this.#reloadAtMs) this.#thread = this.#spawn()
+    if (this.#thread.hasExited && this.#clock.nowMs() >= this.#reloadAtMs) this.#thread = this.#spawn()
     const thread = this.#thread
     const loaded = await thread.loaded
     // The files may have changed since the store started.
@@ -68,7 +68,7 @@ export class ModuleHost implements IsolatedHost {
     if (missing === undefined) return await thread.evaluate(task, reads)
     const { machine } = missing.request
     const nowMs = this.#clock.nowMs()
-    if (thread.hasEnded && nowMs >= this.#reloadAtMs) this.#reloadAtMs = nowMs + RELOAD_DELAY_MS
+    if (thread.hasExited && nowMs >= this.#reloadAtMs) this.#reloadAtMs = nowMs + RELOAD_DELAY_MS
     if (!this.#isClosed)
       this.onStrayFault(machine, loaded instanceof Error ? loaded.message : 'it is no longer exported')
     throw new FlotillaError(errorValue('NOT_READY', `the store cannot reload the machine ${machine}; see its log`))

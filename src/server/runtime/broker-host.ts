@@ -48,6 +48,6 @@ export async function hostBroker(options: {
 }
 
 /** Describes why none of these NATS servers accepts a connection, or returns undefined if one does. */
-export async function brokerTrouble(servers: readonly string[]): Promise<string | undefined> {
+export async function brokerFailure(servers: readonly string[]): Promise<string | undefined> {
   return await findBrokerFailure({ servers, clock: systemClock })
 }

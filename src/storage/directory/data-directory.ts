@@ -3,7 +3,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { FORMAT_FIRST, FORMAT_READ } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
-import { makeDirectory, replaceFile, replaceFileMeanwhile, syncDirectory } from '../files/index.ts'
+import { makeDirectory, replaceFile, replaceFileAsync, syncDirectory } from '../files/index.ts'
 import { LogStoreError } from '../log-store.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
 import type { FormatMark } from './format-mark.ts'
@@ -113,7 +113,7 @@ class HeldDirectory implements DataDirectory {
     if (format <= this.#identity.format) return
     const raised = { ...this.#identity, format }
     try {
-      await replaceFileMeanwhile(this.path, IDENTITY_FILE, identityText(raised))
+      await replaceFileAsync(this.path, IDENTITY_FILE, identityText(raised))
     } catch (error) {
       throw asDirectoryError(this.path, error)
     }
@@ -129,7 +129,8 @@ class HeldDirectory implements DataDirectory {
 function createDirectory(root: string): void {
   const first = makeDirectory(root)
   if (first === undefined) return
-  for (let made = root; made.length >= first.length; made = path.dirname(made)) syncDirectory(path.dirname(made))
+  for (let created = root; created.length >= first.length; created = path.dirname(created))
+    syncDirectory(path.dirname(created))
 }
 
 function readIdentity(root: string): Identity | undefined {
@@ -203,8 +204,8 @@ function asDirectoryError(root: string, error: unknown): unknown {
   const { code } = error as NodeJS.ErrnoException
   if (code === undefined) return error
   const full = code === 'ENOSPC' || code === 'EDQUOT'
-  const cure = full ? 'free disk space' : `check that ${userName()} may write there`
-  const message = `cannot use the data directory ${root} (${code}): ${cure}`
+  const hint = full ? 'free disk space' : `check that ${userName()} may write there`
+  const message = `cannot use the data directory ${root} (${code}): ${hint}`
   return new LogStoreError(full ? 'DISK_FULL' : 'IO_ERROR', message, { cause: error })
 }
 

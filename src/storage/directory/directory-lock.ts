@@ -83,16 +83,16 @@ async function takeGeneration(root: string): Promise<number> {
   for (let race = 0; race < RACES_MAX; race++) {
     const newest = newestGeneration(root)
     const holder = readHolder(root, newest)
-    if (holder !== undefined && (await isInTheWay(root, holder))) throw inUse(root, holder)
+    if (holder !== undefined && (await isInUse(root, holder))) throw inUse(root, holder)
     const generation = newest + 1
     if (!createLock(root, generation)) continue
     const generations = lockGenerations(root)
     if (generations.at(-1) === generation) {
-      for (const older of generations) if (older < generation) removeIfThere(path.join(root, lockName(older)))
+      for (const older of generations) if (older < generation) removeIfPresent(path.join(root, lockName(older)))
       syncDirectory(root)
       return generation
     }
-    removeIfThere(path.join(root, lockName(generation)))
+    removeIfPresent(path.join(root, lockName(generation)))
   }
   throw new LogStoreError('STORE_LOCKED', `${root} is being taken by other processes: try again`)
 }
@@ -118,7 +118,7 @@ function readHolder(root: string, generation: number): Held | undefined {
 }
 
 /** Whether the directory is in use although this process holds the kernel lock. */
-async function isInTheWay(root: string, { holder }: Held): Promise<boolean> {
+async function isInUse(root: string, { holder }: Held): Promise<boolean> {
   if (holder !== undefined && isThisProcess(holder)) return true
   if (holder?.kernelLock === true) return false
   if (holder !== undefined && isSeenRunning(holder)) return true
@@ -131,10 +131,10 @@ function inUse(root: string, held: Held | undefined): LogStoreError {
     return new LogStoreError('STORE_LOCKED', `${root} is in use by another process, which does not say its name`)
   }
   const { holder, since } = held
-  const who = `process ${holder.pid} on ${holder.host} started ${holder.started ?? since.toISOString()}`
+  const holderText = `process ${holder.pid} on ${holder.host} started ${holder.started ?? since.toISOString()}`
   return new LogStoreError(
     'STORE_LOCKED',
-    `${root} is in use by ${who}, which holds it since ${since.toISOString()}: stop it first`,
+    `${root} is in use by ${holderText}, which holds it since ${since.toISOString()}: stop it first`,
   )
 }
 
@@ -149,11 +149,11 @@ function createLock(root: string, generation: number): boolean {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
     throw error
   } finally {
-    removeIfThere(draft)
+    removeIfPresent(draft)
   }
 }
 
-function removeIfThere(file: string): void {
+function removeIfPresent(file: string): void {
   fs.rmSync(file, { force: true })
 }
 

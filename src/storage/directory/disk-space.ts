@@ -34,13 +34,13 @@ const RESERVE_SHARE = 0.1
 
 export const DISK_LIMITS_DEFAULT: DiskLimits = { reserve: undefined, warnAt: [0.8, 0.9, 0.95] }
 
-export interface DiskJudgement {
+export interface DiskAssessment {
   readonly state: DiskState
   /** The highest warning threshold reached, or 0. */
   readonly mark: number
 }
 
-export const UNKNOWN_DISK: DiskJudgement = { state: 'ample', mark: 0 }
+export const UNKNOWN_DISK: DiskAssessment = { state: 'ample', mark: 0 }
 
 /** Hysteresis, because compactions and flushes make the free space fluctuate. */
 const RELIEF = 1.1
@@ -52,7 +52,7 @@ export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number): nu
 }
 
 /** `before` is the previous result, which persists until the disk has clearly improved. */
-export function judgeDisk(space: DiskSpace, limits: DiskLimits, before: DiskJudgement): DiskJudgement {
+export function assessDisk(space: DiskSpace, limits: DiskLimits, before: DiskAssessment): DiskAssessment {
   const { capacityBytes, availableBytes } = space
   const reserve = reserveBytes(limits, capacityBytes)
   const isBelow = (line: number, was: boolean): boolean => availableBytes < line * (was ? RELIEF : 1)

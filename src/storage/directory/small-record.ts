@@ -23,7 +23,7 @@ export interface SmallRecord {
 
 const FIRST_LINE = /^(\d{1,15}) ([0-9a-f]{8}) (\d{1,9})$/
 /** The space preallocated for a new file. */
-const ROOM_BYTES = 4096
+const PREALLOCATED_BYTES = 4096
 
 interface Slot {
   readonly order: number
@@ -68,7 +68,7 @@ export class FileRecord implements SmallRecord {
     const isNew = !fs.existsSync(file)
     const handle = await fs.promises.open(file, isNew ? 'w' : 'r+')
     try {
-      if (isNew) await handle.write(Buffer.alloc(ROOM_BYTES), 0, ROOM_BYTES, 0)
+      if (isNew) await handle.write(Buffer.alloc(PREALLOCATED_BYTES), 0, PREALLOCATED_BYTES, 0)
       await handle.write(bytes, 0, bytes.length, 0)
       await handle.datasync()
     } finally {

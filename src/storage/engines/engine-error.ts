@@ -3,8 +3,8 @@
  */
 import { DataStoreError } from '../data-store.ts'
 
-/** `doing` completes the sentence "the data store could not ...". */
-export function engineError(error: unknown, doing: string): DataStoreError {
+/** `action` completes the sentence "the data store could not ...". */
+export function engineError(error: unknown, action: string): DataStoreError {
   if (error instanceof DataStoreError) return error
   const message = error instanceof Error ? error.message : String(error)
   const code = error instanceof Error && 'code' in error ? error.code : undefined
@@ -13,13 +13,13 @@ export function engineError(error: unknown, doing: string): DataStoreError {
     return new DataStoreError('STORE_LOCKED', text, { cause: error })
   }
   if (code === 'ENOSPC' || code === 'EDQUOT' || /no space left|disk quota/i.test(message)) {
-    const text = `the data store could not ${doing}: the disk is full; free space, then start again (${message})`
+    const text = `the data store could not ${action}: the disk is full; free space, then start again (${message})`
     return new DataStoreError('DISK_FULL', text, { cause: error })
   }
   // An unreadable sector is treated as corruption.
   if (code === 'LEVEL_CORRUPTION' || /^Corruption|input\/output error/i.test(message)) {
-    const text = `the data store could not ${doing}: the engine's files are damaged (${message})`
+    const text = `the data store could not ${action}: the engine's files are damaged (${message})`
     return new DataStoreError('DAMAGED', text, { cause: error })
   }
-  return new DataStoreError('IO_ERROR', `the data store could not ${doing}: ${message}`, { cause: error })
+  return new DataStoreError('IO_ERROR', `the data store could not ${action}: ${message}`, { cause: error })
 }

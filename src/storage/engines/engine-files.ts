@@ -5,17 +5,17 @@
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { replaceFile, syncDirectory } from '../files/index.ts'
-import { DamageNotes } from '../integrity/damage-notes.ts'
+import { CorruptionRecord } from '../integrity/damage-notes.ts'
 import { engineError } from './engine-error.ts'
 
 /** The directory of each engine within the data directory. */
 export const ENGINE_DIRECTORIES = { 'classic-level': 'level', rocksdb: 'rocks' } as const
 
-const NOTES_FILE = 'damage.json'
+const CORRUPTION_FILE = 'damage.json'
 
 export class EngineFiles {
   readonly snapshots: string
-  readonly notes: DamageNotes
+  readonly corruption: CorruptionRecord
   readonly #root: string
   readonly #engine: string
 
@@ -24,7 +24,7 @@ export class EngineFiles {
     this.#root = path.resolve(root)
     this.#engine = engine
     this.snapshots = path.join(this.#root, 'snapshots')
-    this.notes = new DamageNotes(this.#readNotes(), (text) => this.#writeNotes(text))
+    this.corruption = new CorruptionRecord(this.#readCorruption(), (text) => this.#writeCorruption(text))
   }
 
   /**
@@ -41,7 +41,7 @@ export class EngineFiles {
     }
   }
 
-  async planAside(): Promise<{ readonly where: string; readonly move: () => Promise<void> }> {
+  async planQuarantine(): Promise<{ readonly where: string; readonly move: () => Promise<void> }> {
     let number = 1
     while (existsSync(`${this.#engine}.damaged-${number}`)) number++
     const where = `${this.#engine}.damaged-${number}`
@@ -56,22 +56,22 @@ export class EngineFiles {
     return { where, move }
   }
 
-  #readNotes(): string | undefined {
+  #readCorruption(): string | undefined {
     try {
-      return readFileSync(path.join(this.#root, NOTES_FILE), 'utf8')
+      return readFileSync(path.join(this.#root, CORRUPTION_FILE), 'utf8')
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
       throw engineError(error, 'read the corruption record')
     }
   }
 
-  #writeNotes(text: string | undefined): void {
+  #writeCorruption(text: string | undefined): void {
     try {
       if (text !== undefined) {
-        replaceFile(this.#root, NOTES_FILE, text)
+        replaceFile(this.#root, CORRUPTION_FILE, text)
         return
       }
-      rmSync(path.join(this.#root, NOTES_FILE), { force: true })
+      rmSync(path.join(this.#root, CORRUPTION_FILE), { force: true })
       syncDirectory(this.#root)
     } catch (error) {
       throw engineError(error, 'write the corruption record')

@@ -4,9 +4,9 @@
  */
 
 import { DataStoreError } from '../data-store.ts'
-import { Chain } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/chain.ts'
 import { ChecksummedBatch, ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
-import { unseal } from '../integrity/envelope.ts'
+import { verifyChecksum } from '../integrity/envelope.ts'
 import type { KvStore } from '../kv-store.ts'
 import {
   DESTROY_RANGE,
@@ -19,7 +19,7 @@ import {
   FORMAT_VERSION,
   groupOfKey,
   INSTALL_RANGE,
-  LINK_RANGE,
+  SEQUENCE_RANGE,
   STATE_RANGE,
   WHOLE_ENGINE,
 } from '../layout.ts'
@@ -28,8 +28,8 @@ import { readAll } from './read-all.ts'
 
 /** Returns the checksummed engine. Rejects with UNSUPPORTED_VERSION for data of a newer release or another program. */
 export async function openFormat(raw: KvStore): Promise<ChecksummedKvStore> {
-  const [format, sealed] = await raw.getMany([FORMAT_KEY, ENGINE_KEY])
-  const content = sealed && unseal(ENGINE_KEY, sealed, false)
+  const [format, checksummed] = await raw.getMany([FORMAT_KEY, ENGINE_KEY])
+  const content = checksummed && verifyChecksum(ENGINE_KEY, checksummed, false)
   const engine = content && decodeEngineRecord(content)
   // The checksummed copy of the version takes precedence.
   const version = engine?.version ?? (format === undefined ? undefined : decodeFormatVersion(format))
@@ -40,7 +40,7 @@ export async function openFormat(raw: KvStore): Promise<ChecksummedKvStore> {
 }
 
 async function begin(raw: KvStore): Promise<ChecksummedKvStore> {
-  for (const range of [STATE_RANGE, LINK_RANGE]) {
+  for (const range of [STATE_RANGE, SEQUENCE_RANGE]) {
     if ((await readAll(raw, range, 1)).length > 0)
       throw new DataStoreError('DAMAGED', 'the data directory has data and has lost its format version')
   }
@@ -68,14 +68,14 @@ async function raise(raw: KvStore): Promise<ChecksummedKvStore> {
 async function writeFormat(raw: KvStore, firstVersion: number, groups: ReadonlyMap<GroupId, boolean>): Promise<void> {
   const plain = raw.batch()
   const batch = new ChecksummedBatch(plain, Buffer.alloc(0))
-  for (const [group, inPieces] of groups) new Chain(group, []).add(batch, inPieces)
+  for (const [group, incomplete] of groups) new BatchSequence(group, []).add(batch, incomplete)
   batch.put(ENGINE_KEY, encodeEngineRecord({ version: FORMAT_VERSION, firstVersion }))
   // Older releases read this key and reject the unknown version.
   plain.put(FORMAT_KEY, encodeFormatVersion(FORMAT_VERSION))
   await plain.write()
 }
 
-function unsupported(what: string): DataStoreError {
-  const text = `the data directory ${what}, this program reads versions up to ${FORMAT_VERSION}; run the version that wrote it`
+function unsupported(description: string): DataStoreError {
+  const text = `the data directory ${description}, this program reads versions up to ${FORMAT_VERSION}; run the version that wrote it`
   return new DataStoreError('UNSUPPORTED_VERSION', text)
 }

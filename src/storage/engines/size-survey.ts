@@ -9,11 +9,11 @@ import { dataKeyOf, engineRange } from '../layout.ts'
 
 /** Limits per read and per call, small enough not to delay requests. */
 const STEP_ITEMS = 256
-const LOOK_BYTES_MAX = 1024 * 1024
+const SCAN_BYTES_MAX = 1024 * 1024
 /** Larger ranges use the engine's estimate, where the memtables (16 MiB each) matter less. */
 const COUNTED_BYTES_MAX = 64 * 1024 * 1024
 /** They are still scanned slowly, to detect garbage. */
-const LARGE_LOOK_BYTES_MAX = 64 * 1024
+const LARGE_SCAN_BYTES_MAX = 64 * 1024
 /** The least recently used ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 
@@ -22,7 +22,7 @@ export interface Count {
   readonly keys: number
 }
 
-export interface Survey {
+export interface SizeScan {
   /** The last complete count, or the partial count before the first completes. */
   readonly count: Count
   readonly isWhole: boolean
@@ -52,7 +52,7 @@ interface Pass {
   last: (Count & { readonly asOf: number | undefined }) | undefined
 }
 
-export class SizeSurvey {
+export class SizeScanner {
   readonly #kv: KvStore
   readonly #scanner: Pick<KvStore, 'iterate'>
   readonly #passes = new Map<DataKey, Pass>()
@@ -66,10 +66,10 @@ export class SizeSurvey {
    * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
    * overlap.
    */
-  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<Survey> {
+  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<SizeScan> {
     const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
     const pass = this.#passOf(range, asOf)
-    const isThrough = await this.#walk(pass, range, itemsMax, isLarge ? LARGE_LOOK_BYTES_MAX : LOOK_BYTES_MAX)
+    const isThrough = await this.#walk(pass, range, itemsMax, isLarge ? LARGE_SCAN_BYTES_MAX : SCAN_BYTES_MAX)
     if (isThrough) {
       pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf }
       this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last })

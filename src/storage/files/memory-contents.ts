@@ -29,7 +29,7 @@ export class Contents {
   }
 
   /** Models a failed writeback, after which the kernel marks the unsynced pages as clean. */
-  giveUp(): void {
+  failWriteback(): void {
     if (this.length > this.syncedLength) this.missing = [...this.missing, { from: this.syncedLength, to: this.length }]
     this.syncedLength = this.length
   }

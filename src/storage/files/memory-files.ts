@@ -103,7 +103,7 @@ export class MemoryFiles implements FileSystem {
     this.#changes.push({ kind: 'link', path, contents })
     const error = this.#write(contents, path, [bytes]) ?? this.#syncError(path)
     if (error !== undefined) {
-      contents.giveUp()
+      contents.failWriteback()
       throw error
     }
     contents.syncedLength = contents.length
@@ -129,7 +129,7 @@ export class MemoryFiles implements FileSystem {
   kill(): void {
     this.#epoch++
     const isFailing = this.#faults.some(({ operation }) => operation === 'write' || operation === 'sync')
-    if (isFailing) for (const contents of this.#names.values()) contents.giveUp()
+    if (isFailing) for (const contents of this.#names.values()) contents.failWriteback()
     this.#faults = []
   }
 
@@ -213,7 +213,7 @@ export class MemoryFiles implements FileSystem {
       if (epoch !== this.#epoch) return
       const failure = error ?? this.#syncError(path)
       if (failure !== undefined) {
-        contents.giveUp()
+        contents.failWriteback()
         done(failure)
         return
       }
@@ -226,14 +226,14 @@ export class MemoryFiles implements FileSystem {
 
   #write(contents: Contents, path: string, buffers: readonly Uint8Array[]): NodeJS.ErrnoException | undefined {
     const total = buffers.reduce((bytes, buffer) => bytes + buffer.length, 0)
-    const isEndless = this.capacityBytes === Number.POSITIVE_INFINITY
-    const free = isEndless ? total : this.capacityBytes - this.usedBytes
+    const isUnbounded = this.capacityBytes === Number.POSITIVE_INFINITY
+    const free = isUnbounded ? total : this.capacityBytes - this.usedBytes
     const code = this.#fault('write') ?? (total > free ? 'ENOSPC' : undefined)
     // A failed write may be partial.
-    let room = code === undefined ? total : Math.min(total, Math.max(0, free), this.#random.below(total + 1))
+    let writable = code === undefined ? total : Math.min(total, Math.max(0, free), this.#random.below(total + 1))
     for (const buffer of buffers) {
-      contents.append(buffer.subarray(0, room))
-      room -= Math.min(room, buffer.length)
+      contents.append(buffer.subarray(0, writable))
+      writable -= Math.min(writable, buffer.length)
     }
     return code === undefined ? undefined : fileError(code, 'write', path)
   }

@@ -23,7 +23,7 @@ const { O_CREAT, O_DSYNC, O_RDWR } = fs.constants
 const WRITES_ARE_DURABLE = process.platform === 'linux'
 const APPEND_FLAGS = O_RDWR | O_CREAT | (WRITES_ARE_DURABLE ? O_DSYNC : 0)
 /** The preallocation step. It takes about 2 ms, and a larger one would cause noticeable pauses. */
-const ROOM_BYTES = 1024 * 1024
+const PREALLOCATED_BYTES = 1024 * 1024
 
 export class NodeFiles implements FileSystem {
   readonly root: string
@@ -89,8 +89,8 @@ class NodeFile implements File {
   readonly #mode: 'append' | 'read'
   #size: number
   /** The end of the preallocated zeros. */
-  #roomEnd: number
-  #makesRoom = true
+  #preallocatedEnd: number
+  #preallocates = true
   #open = true
   #buffers: readonly Uint8Array[] = []
   #remaining = 0
@@ -100,7 +100,7 @@ class NodeFile implements File {
     this.#fd = fd
     this.#mode = mode
     this.#size = fs.fstatSync(fd).size
-    this.#roomEnd = this.#size
+    this.#preallocatedEnd = this.#size
   }
 
   get size(): number {
@@ -126,9 +126,9 @@ class NodeFile implements File {
     this.#buffers = buffers
     this.#remaining = 0
     for (const buffer of buffers) this.#remaining += buffer.length
-    const needsRoom = this.#size + this.#remaining > this.#roomEnd
+    const needsPreallocation = this.#size + this.#remaining > this.#preallocatedEnd
     // A large append amortises its own metadata update, so preallocation would only double its cost.
-    if (needsRoom && this.#makesRoom && this.#remaining * 4 < ROOM_BYTES) this.#makeRoom()
+    if (needsPreallocation && this.#preallocates && this.#remaining * 4 < PREALLOCATED_BYTES) this.#preallocate()
     else this.#write()
   }
 
@@ -136,22 +136,29 @@ class NodeFile implements File {
     if (!this.#open) return
     this.#open = false
     assert(this.#done === undefined, 'an append is running')
-    if (this.#roomEnd > this.#size) fs.ftruncateSync(this.#fd, this.#size)
+    if (this.#preallocatedEnd > this.#size) fs.ftruncateSync(this.#fd, this.#size)
     fs.closeSync(this.#fd)
   }
 
-  #makeRoom(): void {
-    fs.write(this.#fd, Buffer.alloc(ROOM_BYTES), 0, ROOM_BYTES, this.#roomEnd, this.#onRoom)
+  #preallocate(): void {
+    fs.write(
+      this.#fd,
+      Buffer.alloc(PREALLOCATED_BYTES),
+      0,
+      PREALLOCATED_BYTES,
+      this.#preallocatedEnd,
+      this.#onPreallocated,
+    )
   }
 
-  readonly #onRoom = (error: NodeJS.ErrnoException | null, written: number): void => {
+  readonly #onPreallocated = (error: NodeJS.ErrnoException | null, written: number): void => {
     // A disk too full to preallocate may still have space for the append.
     if (error !== null && error.code !== 'ENOSPC' && error.code !== 'EDQUOT') {
       this.#finish(error)
       return
     }
-    if (error === null) this.#roomEnd += written
-    else this.#makesRoom = false
+    if (error === null) this.#preallocatedEnd += written
+    else this.#preallocates = false
     this.#write()
   }
 
@@ -168,7 +175,7 @@ class NodeFile implements File {
       return
     }
     this.#size += written
-    this.#roomEnd = Math.max(this.#roomEnd, this.#size)
+    this.#preallocatedEnd = Math.max(this.#preallocatedEnd, this.#size)
     this.#remaining -= written
     if (this.#remaining > 0) {
       this.#buffers = skipBytes(this.#buffers, written)

@@ -11,7 +11,7 @@ export function replaceFile(directory: string, name: string, text: string): void
 }
 
 /** The asynchronous form of `replaceFile`. Only one may run per directory. */
-export async function replaceFileMeanwhile(directory: string, name: string, text: string): Promise<void> {
+export async function replaceFileAsync(directory: string, name: string, text: string): Promise<void> {
   // A separate temporary name, because `replaceFile` may run concurrently.
   const draft = path.join(directory, `.draft-${process.pid}-${threadId}-slow`)
   await fs.promises.writeFile(draft, text, { flush: true })

@@ -14,21 +14,21 @@
  */
 import { EMPTY_BYTES } from '../../base/index.ts'
 import type { EngineBatch } from '../kv-store.ts'
-import { linkKey } from '../layout.ts'
+import { sequenceKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 
 /** The value of a marker written while the group's range is incomplete. Other markers are empty. */
-const IN_PIECES = Uint8Array.of(1)
+const INCOMPLETE = Uint8Array.of(1)
 
 /** A group's markers as found in the engine. */
-export interface Links {
+export interface SequenceMarkers {
   /** Ascending. */
   readonly numbers: readonly number[]
   /** Whether the newest marker was written during an installation or deletion. */
-  readonly isInPieces: boolean
+  readonly isIncomplete: boolean
 }
 
-export class Chain {
+export class BatchSequence {
   readonly #group: GroupId
   #numbers: readonly number[]
 
@@ -42,23 +42,25 @@ export class Chain {
     return this.#numbers
   }
 
-  /** Advances the sequence in `batch`. `inPieces` means that more batches are needed to complete the group's range. */
-  add(batch: EngineBatch, inPieces = false): void {
-    for (const number of this.#numbers) if (number !== 0) batch.delete(linkKey(this.#group, number))
+  /**
+   * Advances the sequence in `batch`. `isIncomplete` means that more batches are needed to complete the group's range.
+   */
+  add(batch: EngineBatch, isIncomplete = false): void {
+    for (const number of this.#numbers) if (number !== 0) batch.delete(sequenceKey(this.#group, number))
     // This also restarts a sequence that was found broken.
-    if (this.#numbers[0] !== 0) batch.put(linkKey(this.#group, 0), EMPTY_BYTES)
+    if (this.#numbers[0] !== 0) batch.put(sequenceKey(this.#group, 0), EMPTY_BYTES)
     const next = (this.#numbers.at(-1) ?? 0) + 1
-    batch.put(linkKey(this.#group, next), inPieces ? IN_PIECES : EMPTY_BYTES)
+    batch.put(sequenceKey(this.#group, next), isIncomplete ? INCOMPLETE : EMPTY_BYTES)
     this.#numbers = [0, next]
   }
 
   /** Deletes all markers of a destroyed group. */
   end(batch: EngineBatch): void {
-    for (const number of this.#numbers) batch.delete(linkKey(this.#group, number))
+    for (const number of this.#numbers) batch.delete(sequenceKey(this.#group, number))
     this.#numbers = []
   }
 }
 
-export function isWhole({ numbers }: Links): boolean {
+export function isWhole({ numbers }: SequenceMarkers): boolean {
   return numbers.length === 2 && numbers[0] === 0
 }

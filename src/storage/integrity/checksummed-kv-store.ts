@@ -13,7 +13,7 @@ import type {
   IterateOptions,
   KvStore,
 } from '../kv-store.ts'
-import { ENVELOPE_BYTES, seal, unseal } from './envelope.ts'
+import { addChecksum, ENVELOPE_BYTES, verifyChecksum } from './envelope.ts'
 
 /** Larger values use a temporary buffer. */
 const SCRATCH_BYTES = 64 * 1024
@@ -95,8 +95,8 @@ export class ChecksummedKvStore implements KvStore {
    * Verifies an entry read from the raw engine; undefined if it is corrupt. Recovery uses it to continue past
    * corruption.
    */
-  contentOf([key, sealed]: EngineEntry): Uint8Array | undefined {
-    return unseal(key, sealed, this.#mayBeOld)
+  contentOf([key, checksummed]: EngineEntry): Uint8Array | undefined {
+    return verifyChecksum(key, checksummed, this.#mayBeOld)
   }
 
   #openAll(keys: readonly EngineKey[], values: (Uint8Array | undefined)[]): (Uint8Array | undefined)[] {
@@ -104,10 +104,10 @@ export class ChecksummedKvStore implements KvStore {
     return values
   }
 
-  #open(key: EngineKey, sealed: Uint8Array | undefined): Uint8Array | undefined {
-    if (sealed === undefined) return undefined
-    const content = unseal(key, sealed, this.#mayBeOld)
-    if (content === undefined) throw damagedRecord(sealed.length)
+  #open(key: EngineKey, checksummed: Uint8Array | undefined): Uint8Array | undefined {
+    if (checksummed === undefined) return undefined
+    const content = verifyChecksum(key, checksummed, this.#mayBeOld)
+    if (content === undefined) throw damagedRecord(checksummed.length)
     return content
   }
 }
@@ -126,7 +126,7 @@ export class ChecksummedBatch implements EngineBatch {
   put(key: EngineKey, value: Uint8Array): void {
     const bytes = value.length + ENVELOPE_BYTES
     const target = bytes <= this.#scratch.length ? this.#scratch : Buffer.allocUnsafeSlow(bytes)
-    this.#batch.put(key, target.subarray(0, seal(key, value, target)))
+    this.#batch.put(key, target.subarray(0, addChecksum(key, value, target)))
   }
 
   delete(key: EngineKey): void {

@@ -23,24 +23,24 @@ interface Content {
 
 const NOTHING: Content = { lostEngine: undefined, losses: [], isDistrusted: false, ended: [] }
 /** If the record itself is unreadable, everything is assumed lost. */
-const ANYTHING: Content = {
+const ALL_LOST: Content = {
   lostEngine: 'the corruption record is itself damaged',
   losses: [{ range: { start: '', end: undefined }, reason: 'the corruption record is itself damaged' }],
   isDistrusted: true,
   ended: [],
 }
 
-export class DamageNotes {
+export class CorruptionRecord {
   readonly #save: (text: string | undefined) => void
   #content: Content
-  readonly #ended: Set<GroupId>
+  readonly #quarantined: Set<GroupId>
   #isCurrent = true
 
   /** `save` must durably replace or remove the text before it returns. */
   constructor(text: string | undefined, save: (text: string | undefined) => void) {
     this.#save = save
-    this.#content = text === undefined ? NOTHING : (parse(text) ?? ANYTHING)
-    this.#ended = new Set(this.#content.ended)
+    this.#content = text === undefined ? NOTHING : (parse(text) ?? ALL_LOST)
+    this.#quarantined = new Set(this.#content.ended)
   }
 
   get lostEngine(): string | undefined {
@@ -51,17 +51,17 @@ export class DamageNotes {
     return this.#content.losses
   }
 
-  get isDistrusted(): boolean {
+  get isSuspect(): boolean {
     return this.#content.isDistrusted
   }
 
-  get ended(): Iterable<GroupId> {
-    return this.#ended
+  get quarantined(): Iterable<GroupId> {
+    return this.#quarantined
   }
 
   /** Records that the engine is being replaced by an empty one, which supersedes all other entries. */
   loseEngine(reason: string): void {
-    this.#ended.clear()
+    this.#quarantined.clear()
     this.#write({ ...NOTHING, lostEngine: reason })
   }
 
@@ -77,31 +77,31 @@ export class DamageNotes {
     this.#write({ ...this.#content, losses: this.losses.filter((each) => each !== loss) })
   }
 
-  distrust(isDistrusted: boolean): void {
-    if (this.isDistrusted !== isDistrusted) this.#write({ ...this.#content, isDistrusted })
+  setSuspect(isSuspect: boolean): void {
+    if (this.isSuspect !== isSuspect) this.#write({ ...this.#content, isDistrusted: isSuspect })
   }
 
   /** Records a quarantined group. Durable after the next `persist`. */
-  end(group: GroupId): void {
-    if (this.#ended.has(group)) return
-    this.#ended.add(group)
+  quarantine(group: GroupId): void {
+    if (this.#quarantined.has(group)) return
+    this.#quarantined.add(group)
     this.#isCurrent = false
   }
 
   /** Removes a group whose replica was deleted. Durable after the next `persist`, or immediately if it was the last. */
   forget(group: GroupId): void {
-    if (!this.#ended.delete(group)) return
+    if (!this.#quarantined.delete(group)) return
     this.#isCurrent = false
-    if (this.#ended.size === 0) this.keep()
+    if (this.#quarantined.size === 0) this.persist()
   }
 
   /** Saves batched changes. Must precede every engine write, since new replicas may take over quarantined ranges. */
-  keep(): void {
+  persist(): void {
     if (!this.#isCurrent) this.#write(this.#content)
   }
 
   #write(changed: Content): void {
-    const content = { ...changed, ended: [...this.#ended] }
+    const content = { ...changed, ended: [...this.#quarantined] }
     const isEmpty =
       content.lostEngine === undefined &&
       content.losses.length === 0 &&

@@ -28,7 +28,7 @@ const FIRST = 0xd7
 const SECOND = 0xa9
 
 /** Writes the envelope and content to `target`, which must be large enough, and returns their length. */
-export function seal(key: EngineKey, content: Uint8Array, target: Buffer): number {
+export function addChecksum(key: EngineKey, content: Uint8Array, target: Buffer): number {
   const checksum = checksumOf(key, content)
   target[0] = FIRST
   target[1] = SECOND
@@ -41,15 +41,16 @@ export function seal(key: EngineKey, content: Uint8Array, target: Buffer): numbe
 }
 
 /** Returns a view of the content, or undefined if the checksum fails. `mayBeOld` also accepts format 1 values. */
-export function unseal(key: EngineKey, sealed: Uint8Array, mayBeOld: boolean): Uint8Array | undefined {
-  if (sealed[0] !== FIRST || sealed[1] !== SECOND) return mayBeOld && isOld(key, sealed) ? sealed : undefined
-  if (sealed.length < ENVELOPE_BYTES) return undefined
-  const content = sealed.subarray(ENVELOPE_BYTES)
+export function verifyChecksum(key: EngineKey, checksummed: Uint8Array, mayBeOld: boolean): Uint8Array | undefined {
+  if (checksummed[0] !== FIRST || checksummed[1] !== SECOND)
+    return mayBeOld && isOld(key, checksummed) ? checksummed : undefined
+  if (checksummed.length < ENVELOPE_BYTES) return undefined
+  const content = checksummed.subarray(ENVELOPE_BYTES)
   const checksum =
-    (((sealed[2] as number) << 24) |
-      ((sealed[3] as number) << 16) |
-      ((sealed[4] as number) << 8) |
-      (sealed[5] as number)) >>>
+    (((checksummed[2] as number) << 24) |
+      ((checksummed[3] as number) << 16) |
+      ((checksummed[4] as number) << 8) |
+      (checksummed[5] as number)) >>>
     0
   return checksumOf(key, content) === checksum ? content : undefined
 }

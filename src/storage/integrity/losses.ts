@@ -3,7 +3,7 @@ import type { Clock } from '../../base/index.ts'
 import { DataStoreError, type LossListener } from '../data-store.ts'
 import type { EngineRange } from '../kv-store.ts'
 import type { ChecksummedKvStore } from './checksummed-kv-store.ts'
-import type { DamageNotes } from './damage-notes.ts'
+import type { CorruptionRecord } from './damage-notes.ts'
 import type { Loss, Scrubber, ScrubberHooks } from './scrubber.ts'
 
 /** A replica cannot stop while it is being created or installed. */
@@ -12,8 +12,8 @@ const PAGE_ITEMS = 1000
 const PAGE_BYTES = 64 * 1024
 
 export interface LossesOptions {
-  readonly keeper: Scrubber
-  readonly notes: DamageNotes
+  readonly scrubber: Scrubber
+  readonly corruption: CorruptionRecord
   readonly kv: ChecksummedKvStore
   readonly clock: Clock
   readonly flush: () => Promise<void>
@@ -41,11 +41,11 @@ export class Losses implements ScrubberHooks {
   /** Synchronously reports the losses recorded by earlier processes. */
   start(listener: LossListener): void {
     this.#listener = listener
-    const { notes, keeper } = this.#options
-    for (const loss of notes.losses) {
+    const { corruption, scrubber } = this.#options
+    for (const loss of corruption.losses) {
       listener.found(loss.reason)
       const work = this.settle(loss)
-        .then(() => notes.remove(loss))
+        .then(() => corruption.remove(loss))
         .catch((error: unknown) => {
           // The store is closing or its disk has failed. The loss stays recorded.
           if (!(error instanceof DataStoreError)) throw error
@@ -53,13 +53,13 @@ export class Losses implements ScrubberHooks {
         .finally(() => this.#work.delete(work))
       this.#work.add(work)
     }
-    keeper.start(this)
+    scrubber.start(this)
   }
 
   async close(): Promise<void> {
     this.#isClosing = true
     this.#close()
-    await Promise.all([...this.#work, this.#options.keeper.stop()])
+    await Promise.all([...this.#work, this.#options.scrubber.stop()])
   }
 
   found(reason: string): void {

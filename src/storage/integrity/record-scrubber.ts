@@ -6,8 +6,8 @@ import type { Clock, Timer } from '../../base/index.ts'
 import { DataStoreError, type ScrubStats } from '../data-store.ts'
 import type { EngineKey, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, userPart } from '../layout.ts'
-import { unseal } from './envelope.ts'
-import { SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from './scrubber.ts'
+import { verifyChecksum } from './envelope.ts'
+import { SCRUB_INTERVAL_MS, type Scrubber, type ScrubberHooks } from './scrubber.ts'
 import { readUntilCorrupt } from './unreadable-range.ts'
 
 const PAGE_ITEMS = 256
@@ -19,9 +19,9 @@ export class RecordScrubber implements Scrubber {
   readonly #kv: () => KvStore
   readonly #clock: Clock
   /** Corrupt keys that have already been reported. */
-  readonly #told = new Set<EngineKey>()
+  readonly #reported = new Set<EngineKey>()
   #next: EngineKey = DATA_RANGE.start
-  #restUntilMs = 0
+  #pausedUntilMs = 0
   #timer: Timer | undefined
   #work: Promise<void> = Promise.resolve()
   #stopped = false
@@ -64,7 +64,7 @@ export class RecordScrubber implements Scrubber {
   }
 
   #step(hooks: ScrubberHooks): void {
-    if (this.#bytesPerSecond === 0 || this.#clock.nowMs() < this.#restUntilMs) {
+    if (this.#bytesPerSecond === 0 || this.#clock.nowMs() < this.#pausedUntilMs) {
       this.#after(IDLE_MS, hooks)
       return
     }
@@ -75,7 +75,7 @@ export class RecordScrubber implements Scrubber {
         (error: unknown) => {
           if (!(error instanceof DataStoreError)) throw error
           // The store is closing, or the disk has failed, which the next write detects.
-          this.#beginAgainLater()
+          this.#scheduleNextPass()
           this.#after(IDLE_MS, hooks)
         },
       )
@@ -88,9 +88,9 @@ export class RecordScrubber implements Scrubber {
     let bytes = 0
     for (const [key, value] of entries) {
       bytes += key.length + value.length
-      if (unseal(key, value, hooks.mayBeOld) !== undefined) this.#told.delete(key)
-      else if (!this.#told.has(key)) {
-        this.#told.add(key)
+      if (verifyChecksum(key, value, hooks.mayBeOld) !== undefined) this.#reported.delete(key)
+      else if (!this.#reported.has(key)) {
+        this.#reported.add(key)
         this.#findings++
         const reason = 'a stored record fails its checksum'
         hooks.found(reason)
@@ -102,7 +102,7 @@ export class RecordScrubber implements Scrubber {
     const last = entries.at(-1)
     this.#next = last === undefined ? DATA_RANGE.start : `${last[0]}\0`
     if (last === undefined) {
-      this.#beginAgainLater()
+      this.#scheduleNextPass()
       hooks.finished()
     }
     return bytes
@@ -120,8 +120,8 @@ export class RecordScrubber implements Scrubber {
     throw error
   }
 
-  #beginAgainLater(): void {
+  #scheduleNextPass(): void {
     this.#next = DATA_RANGE.start
-    this.#restUntilMs = this.#clock.nowMs() + SCRUB_AGAIN_MS
+    this.#pausedUntilMs = this.#clock.nowMs() + SCRUB_INTERVAL_MS
   }
 }

@@ -47,7 +47,7 @@ export interface Scrubber {
 }
 
 /** The interval between checks of the same data. */
-export const SCRUB_AGAIN_MS = 24 * 60 * 60 * 1000
+export const SCRUB_INTERVAL_MS = 24 * 60 * 60 * 1000
 
 /** About one terabyte in three days, at 1 to 2% of a core. */
 export const SCRUB_BYTES_PER_SECOND_DEFAULT = 4 * 1024 * 1024

@@ -2,8 +2,8 @@
  * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
-import { assert, type Clock, EMPTY_BYTES, extended, isSideRow, type KeyMap } from '../../base/index.ts'
-import { ALL_DUE_ROWS, dueOf, dueRowKey, sideRowsOf, USER_KEYS_END } from '../data-keys.ts'
+import { assert, type Clock, EMPTY_BYTES, extended, isMetadataRow, type KeyMap } from '../../base/index.ts'
+import { EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
   type DamagedGroup,
@@ -26,11 +26,11 @@ import {
 } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
-import { SizeSurvey } from '../engines/size-survey.ts'
+import { SizeScanner } from '../engines/size-survey.ts'
 import { TombstoneDetector } from '../engines/tombstone-detector.ts'
-import { Chain } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/chain.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
-import type { DamageNotes } from '../integrity/damage-notes.ts'
+import type { CorruptionRecord } from '../integrity/damage-notes.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
 import type { EngineBatch } from '../kv-store.ts'
@@ -41,7 +41,7 @@ import {
   engineKey,
   engineRange,
   installKey,
-  SIDE_RANGE,
+  METADATA_RANGE,
   stateKey,
 } from '../layout.ts'
 import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
@@ -52,7 +52,7 @@ import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
 import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { ReadCache } from './read-cache.ts'
-import { SideRowFilter } from './side-row-filter.ts'
+import { MetadataFilter } from './side-row-filter.ts'
 import { getInSlices } from './sliced-read.ts'
 
 /** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
@@ -63,12 +63,12 @@ const SLICE_BYTES_MAX = 1024 * 1024
 export interface OverlayDataStoreParts {
   /** The engine, with checksum verification. */
   readonly kv: ChecksummedKvStore
-  readonly keeper: Scrubber
-  readonly notes: DamageNotes
+  readonly scrubber: Scrubber
+  readonly corruption: CorruptionRecord
   readonly staging: Staging
   readonly runner: SnapshotRunner
   readonly states: ReadonlyMap<GroupId, Uint8Array>
-  readonly chains: ReadonlyMap<GroupId, Chain>
+  readonly sequences: ReadonlyMap<GroupId, BatchSequence>
   readonly damaged: readonly DamagedGroup[]
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
@@ -83,13 +83,13 @@ export class OverlayDataStore implements DataStore {
   readonly #kv: ChecksummedKvStore
   readonly #overlay = new Overlay((row) => this.#lacks(row))
   readonly #readCache = new ReadCache()
-  readonly #sideRows: SideRowFilter
-  readonly #survey: SizeSurvey
+  readonly #metadataFilter: MetadataFilter
+  readonly #sizeScanner: SizeScanner
   readonly #compactor: RangeCompactor
   readonly #tombstones: TombstoneDetector
   readonly #states: Map<GroupId, GroupState>
   readonly #durableStates: Map<GroupId, Uint8Array>
-  readonly #chains: Map<GroupId, Chain>
+  readonly #sequences: Map<GroupId, BatchSequence>
   readonly #damaged: Map<GroupId, DamagedGroup>
   /** Groups being installed or destroyed, which must not be accessed. */
   readonly #busy = new Set<GroupId>()
@@ -102,24 +102,24 @@ export class OverlayDataStore implements DataStore {
   #failure: DataStoreError | undefined
   /** The next flush includes records that have changed group. */
   #passesOn = false
-  /** The earliest expiry time written since `takeEarliestDue`. */
-  #earliestDueMs = Number.POSITIVE_INFINITY
+  /** The earliest expiry time written since `takeEarliestExpiry`. */
+  #earliestExpiryMs = Number.POSITIVE_INFINITY
   readonly #losses: Losses
 
   constructor(parts: OverlayDataStoreParts) {
     this.#parts = parts
     this.#kv = parts.kv
-    this.#sideRows = new SideRowFilter(parts.kv, SIDE_RANGE)
+    this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'))
     this.#tombstones = new TombstoneDetector({
       ...parts,
       compact: (range) => this.#compactor.compact(range),
       track: (work) => this.#track(work),
     })
-    this.#survey = new SizeSurvey(parts.kv, this.#tombstones)
+    this.#sizeScanner = new SizeScanner(parts.kv, this.#tombstones)
     this.#states = new Map(parts.states)
     this.#durableStates = new Map(parts.states)
-    this.#chains = new Map(parts.chains)
+    this.#sequences = new Map(parts.sequences)
     this.#damaged = new Map(parts.damaged.map((entry) => [entry.group, entry]))
     this.#stagingNumber = parts.nextStagingNumber
     this.#losses = new Losses({ ...parts, flush: () => this.flush() })
@@ -128,16 +128,16 @@ export class OverlayDataStore implements DataStore {
   peek(key: DataKey): Uint8Array | null | undefined {
     const pending = this.#overlay.pending(key)
     if (pending !== undefined) return pending
-    if (isSideRow(key) && this.#lacks(key)) return null
+    if (isMetadataRow(key) && this.#lacks(key)) return null
     return this.#readCache.get(key) ?? this.#overlay.flushed(key)
   }
 
   /** Whether the Bloom filter proves that the engine lacks this metadata row. */
   #lacks(row: DataKey): boolean {
-    if (this.#sideRows.isBegun) return this.#sideRows.lacks(row)
+    if (this.#metadataFilter.isStarted) return this.#metadataFilter.lacks(row)
     // Do not build the filter during an installation, which it would see only partly.
     if (this.#busy.size === 0 && this.#failure === undefined)
-      this.#track(this.#sideRows.fill(this.#overlay.frozen?.keys() ?? []))
+      this.#track(this.#metadataFilter.fill(this.#overlay.frozen?.keys() ?? []))
     return false
   }
 
@@ -184,7 +184,7 @@ export class OverlayDataStore implements DataStore {
   scan(options: ScanOptions): Promise<ScanPage> {
     // Values are read even for a keys-only scan, because their checksums cover the keys. Expiry index entries are
     // exempt: readers verify them against the record.
-    const keysOnly = options.keysOnly && options.start >= ALL_DUE_ROWS.start
+    const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
     // Capture the overlay and open the iterator synchronously, for a consistent view.
     return scanMerged(captureOverlay(this.#overlay.generations(options), options), options, (iterated) =>
       this.#tombstones.iterate(engineRange(options), extended(iterated, { keysOnly })),
@@ -205,19 +205,19 @@ export class OverlayDataStore implements DataStore {
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
     if (this.#busy.size !== 0) this.#refuseBusy(group)
     this.#overlay.put(group, key, value)
-    const dueMs = dueOf(key, value)
+    const dueMs = expiryOf(key, value)
     if (dueMs === undefined) return
-    this.#overlay.put(group, dueRowKey(dueMs, key), EMPTY_BYTES)
-    if (dueMs < this.#earliestDueMs) this.#earliestDueMs = dueMs
+    this.#overlay.put(group, expiryRowKey(dueMs, key), EMPTY_BYTES)
+    if (dueMs < this.#earliestExpiryMs) this.#earliestExpiryMs = dueMs
   }
 
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void {
-    this.delete(group, dueRowKey(dueMs, key))
+    this.delete(group, expiryRowKey(dueMs, key))
   }
 
-  takeEarliestDue(): number {
-    const earliest = this.#earliestDueMs
-    this.#earliestDueMs = Number.POSITIVE_INFINITY
+  takeEarliestExpiry(): number {
+    const earliest = this.#earliestExpiryMs
+    this.#earliestExpiryMs = Number.POSITIVE_INFINITY
     return earliest
   }
 
@@ -245,7 +245,7 @@ export class OverlayDataStore implements DataStore {
 
   setLastState(group: GroupId, state: Uint8Array): void {
     this.setState(group, state)
-    this.#parts.notes.end(group)
+    this.#parts.corruption.quarantine(group)
   }
 
   passOn(): void {
@@ -274,19 +274,19 @@ export class OverlayDataStore implements DataStore {
   }
 
   examine(range: KeyRange): void {
-    this.#parts.keeper.examine(range)
+    this.#parts.scrubber.examine(range)
   }
 
   forgetLostEngine(): void {
-    if (this.#damaged.delete(UNKNOWN_GROUP)) this.#parts.notes.forgetLostEngine()
+    if (this.#damaged.delete(UNKNOWN_GROUP)) this.#parts.corruption.forgetLostEngine()
   }
 
   get scrub(): ScrubStats {
-    return this.#parts.keeper.stats
+    return this.#parts.scrubber.stats
   }
 
   setScrubRate(bytesPerSecond: number): void {
-    this.#parts.keeper.setRate(bytesPerSecond)
+    this.#parts.scrubber.setRate(bytesPerSecond)
   }
 
   get overlayBytes(): number {
@@ -322,13 +322,13 @@ export class OverlayDataStore implements DataStore {
     const passesOn = this.#passesOn
     this.#passesOn = false
     try {
-      this.#parts.notes.keep()
+      this.#parts.corruption.persist()
       if (passesOn) await this.#kv.settle()
       const batch = this.#kv.batch()
       for (const part of frozen.parts()) await this.#fill(batch, part)
       for (const [group, state] of states) {
         batch.put(stateKey(group), state)
-        this.#chainOf(group).add(batch)
+        this.#sequenceOf(group).add(batch)
       }
       await batch.write()
     } catch (error) {
@@ -353,10 +353,10 @@ export class OverlayDataStore implements DataStore {
       const key = keys[i] as DataKey
       const value = values[i] as Uint8Array | null
       if (value !== null) {
-        if (isSideRow(key)) this.#sideRows.add(key)
+        if (isMetadataRow(key)) this.#metadataFilter.add(key)
         batch.put(engineKey(key), value)
         bytes += value.length
-      } else if (!isSideRow(key) || !this.#sideRows.lacks(key)) {
+      } else if (!isMetadataRow(key) || !this.#metadataFilter.lacks(key)) {
         // Most metadata rows are deleted before they are ever flushed.
         batch.delete(engineKey(key))
       }
@@ -367,36 +367,35 @@ export class OverlayDataStore implements DataStore {
     }
   }
 
-  #chainOf(group: GroupId): Chain {
-    const known = this.#chains.get(group)
+  #sequenceOf(group: GroupId): BatchSequence {
+    const known = this.#sequences.get(group)
     if (known !== undefined) return known
-    const chain = new Chain(group, [])
-    this.#chains.set(group, chain)
-    return chain
+    const sequence = new BatchSequence(group, [])
+    this.#sequences.set(group, sequence)
+    return sequence
   }
 
   approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }> {
     return estimateSize(this.#kv, this.#overlay, range)
   }
 
-  async surveySize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
+  async scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(this.#overlay, range)
     // Unflushed writes could land behind the scan position, so the count is final only without them.
     const asOf = pending.keys === 0 ? version : undefined
-    const survey = await this.#survey.advance(range, itemsMax, asOf)
-    const compaction = this.#compactor.consider(survey.walked)
+    const scan = await this.#sizeScanner.advance(range, itemsMax, asOf)
+    const compaction = this.#compactor.consider(scan.walked)
     if (compaction !== undefined) this.#track(compaction)
-    if (survey.isWhole && !survey.isLarge) {
-      const { bytes, keys } = survey.count
-      const isSettled = survey.asOf === version && !this.#compactor.isDue(survey.walked)
+    if (scan.isWhole && !scan.isLarge) {
+      const { bytes, keys } = scan.count
+      const isSettled = scan.asOf === version && !this.#compactor.isDue(scan.walked)
       return { bytes: Math.round(bytes + pending.bytes), keys: Math.round(keys + pending.keys), isSettled }
     }
     const size = await estimateSize(this.#kv, this.#overlay, range)
-    if (survey.isLarge)
-      return { ...size, isSettled: pending.keys === 0 && !this.#compactor.isSuspicious(survey.walked) }
-    const bytes = Math.max(size.bytes, Math.round(survey.count.bytes + pending.bytes))
-    const keys = Math.max(size.keys, Math.round(survey.count.keys + pending.keys))
+    if (scan.isLarge) return { ...size, isSettled: pending.keys === 0 && !this.#compactor.isSuspicious(scan.walked) }
+    const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))
+    const keys = Math.max(size.keys, Math.round(scan.count.keys + pending.keys))
     return { bytes, keys, isSettled: false }
   }
 
@@ -406,7 +405,9 @@ export class OverlayDataStore implements DataStore {
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
     this.#refuseBusy(group)
-    const ready = this.flush().then(() => this.#parts.keeper.verify?.([range, sideRowsOf(range)].map(engineRange)))
+    const ready = this.flush().then(() =>
+      this.#parts.scrubber.verify?.([range, metadataRowsOf(range)].map(engineRange)),
+    )
     return this.#parts.runner.startExport(group, range, ready)
   }
 
@@ -429,18 +430,21 @@ export class OverlayDataStore implements DataStore {
 
   async #install(group: GroupId, range: KeyRange, state: Uint8Array, file: string): Promise<void> {
     this.#overlay.drop(group, range)
-    this.#sideRows.forget()
+    this.#metadataFilter.forget()
     await this.#flushing
     const marker = { range, file, state }
     try {
-      this.#parts.notes.keep()
+      this.#parts.corruption.persist()
       const batch = this.#kv.batch()
-      const chain = this.#chainOf(group)
+      const sequence = this.#sequenceOf(group)
       batch.put(installKey(group), encodeInstallMarker(marker))
       batch.delete(destroyKey(group))
-      chain.add(batch, true)
+      sequence.add(batch, true)
       await batch.write()
-      this.#chains.set(group, new Chain(group, await this.#parts.runner.install(group, chain.numbers, marker)))
+      this.#sequences.set(
+        group,
+        new BatchSequence(group, await this.#parts.runner.install(group, sequence.numbers, marker)),
+      )
       this.#forgetDamage(group)
     } catch (error) {
       // The range is inconsistent until the next open completes the operation.
@@ -466,13 +470,13 @@ export class OverlayDataStore implements DataStore {
       if (tombstone === undefined) batch.delete(stateKey(group))
       else batch.put(stateKey(group), tombstone)
       batch.delete(installKey(group))
-      const chain = this.#chainOf(group)
-      chain.add(batch, true)
+      const sequence = this.#sequenceOf(group)
+      sequence.add(batch, true)
       await batch.write()
       const destruction = { range, keepsState: tombstone !== undefined }
-      const links = await this.#parts.runner.destroy(group, chain.numbers, destruction)
-      if (links.length === 0) this.#chains.delete(group)
-      else this.#chains.set(group, new Chain(group, links))
+      const links = await this.#parts.runner.destroy(group, sequence.numbers, destruction)
+      if (links.length === 0) this.#sequences.delete(group)
+      else this.#sequences.set(group, new BatchSequence(group, links))
       this.#forgetDamage(group)
     } catch (error) {
       // The range is inconsistent until the next open completes the operation.
@@ -489,7 +493,7 @@ export class OverlayDataStore implements DataStore {
 
   #forgetDamage(group: GroupId): void {
     this.#damaged.delete(group)
-    this.#parts.notes.forget(group)
+    this.#parts.corruption.forget(group)
   }
 
   async close(): Promise<void> {
@@ -497,7 +501,7 @@ export class OverlayDataStore implements DataStore {
     try {
       if (this.#failure === undefined) await this.flush()
     } finally {
-      this.#sideRows.forget()
+      this.#metadataFilter.forget()
       // A flush that failed must not keep the directory locked.
       await this.#losses.close()
       await Promise.allSettled([...this.#imports].map((receiver) => receiver.cancel()))
@@ -505,7 +509,7 @@ export class OverlayDataStore implements DataStore {
       await Promise.allSettled(this.#work)
       await this.#parts.runner.close()
       await this.#kv.close()
-      await this.#parts.keeper.engineClosed?.()
+      await this.#parts.scrubber.engineClosed?.()
     }
   }
 
@@ -537,13 +541,13 @@ export class OverlayDataStore implements DataStore {
     if (this.#busy.has(group)) assert(false, `group ${group} is being installed or destroyed`)
   }
 
-  #fail(error: unknown, doing: string): DataStoreError {
+  #fail(error: unknown, action: string): DataStoreError {
     if (this.#failure !== undefined) return this.#failure
-    this.#failure = engineError(error, doing)
+    this.#failure = engineError(error, action)
     this.#tombstones.stop()
     // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') {
-      this.#parts.notes.distrust(true)
+      this.#parts.corruption.setSuspect(true)
       this.#failure.message += '; restart the store, which then repairs its data'
     }
     this.#parts.onFatal(this.#failure)

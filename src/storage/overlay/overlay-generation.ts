@@ -3,7 +3,7 @@
  * unordered map, because most live for milliseconds and would slow down other lookups.
  */
 import { isIntentRow, KeyMap } from '../../base/index.ts'
-import { belongsTo, reachesSideRows } from '../data-keys.ts'
+import { belongsTo, reachesMetadataRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
@@ -62,7 +62,7 @@ export class OverlayGeneration {
 
   /** Sorted runs that include all keys in the range, and possibly removed keys. Valid until the next write. */
   runs(range: KeyRange): readonly (readonly DataKey[])[] {
-    return reachesSideRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
+    return reachesMetadataRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
   }
 
   /** Records a write and returns the previous entry, if any. */

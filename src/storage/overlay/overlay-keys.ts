@@ -20,15 +20,15 @@ export class OverlayKeys {
   #fresh: DataKey[] = []
   readonly #runs: DataKey[][] = []
   #eager: boolean
-  #asked = false
+  #wasScanned = false
 
   constructor(eager: boolean) {
     this.#eager = eager
   }
 
   /** Whether a scan has used the order. If so, the next generation sorts eagerly. */
-  get asked(): boolean {
-    return this.#asked
+  get wasScanned(): boolean {
+    return this.#wasScanned
   }
 
   /** Adds a key that is new to the generation. */
@@ -39,7 +39,7 @@ export class OverlayKeys {
 
   /** A key that was removed and added again may be in two runs. Valid until the next `add`. */
   runs(): readonly (readonly DataKey[])[] {
-    this.#asked = true
+    this.#wasScanned = true
     this.#eager = true
     this.#settle()
     return this.#runs

@@ -123,7 +123,7 @@ async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options:
   try {
     for (;;) {
       // One extra entry determines `more`. Entries hidden by the overlay require another iteration.
-      const entries = await iterator.next(page.room + 1)
+      const entries = await iterator.next(page.remaining + 1)
       if (entries.length === 0) break
       for (const entry of entries) {
         position = mergeEntry(slice, position, entry, page, options.reverse)
@@ -180,7 +180,7 @@ class PageBuilder {
     this.#options = options
   }
 
-  get room(): number {
+  get remaining(): number {
     return this.#options.itemsMax - this.#items.length
   }
 

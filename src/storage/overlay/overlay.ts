@@ -6,7 +6,7 @@
  * undo log to move uncovered writes to the new active generation.
  */
 import { assert, isIntentRow, shorten } from '../../base/index.ts'
-import { belongsTo, reachesSideRows } from '../data-keys.ts'
+import { belongsTo, reachesMetadataRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 import { LazyRows } from './lazy-rows.ts'
@@ -32,7 +32,7 @@ export class Overlay {
   /** Newest first. Invariant: they match the engine, except where a newer generation overrides them. */
   #flushed: OverlayGeneration[] = []
   /** Lookups since the last flush. */
-  #asked = 0
+  #lookups = 0
   /** A range was dropped after freezing, so the frozen generation must not be cached. */
   #isFrozenStale = false
   /** The undo log of uncovered writes, oldest first: group, key and previous entry. */
@@ -71,7 +71,7 @@ export class Overlay {
 
   /** The generations for reading `range`, newest first. */
   generations(range: KeyRange): readonly OverlayGeneration[] {
-    if (reachesSideRows(range)) this.#writeLazyRows()
+    if (reachesMetadataRows(range)) this.#writeLazyRows()
     return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
   }
 
@@ -83,7 +83,7 @@ export class Overlay {
 
   /** Returns the unflushed value, null for a tombstone, or undefined. */
   pending(key: DataKey): Uint8Array | null | undefined {
-    this.#asked++
+    this.#lookups++
     if (isIntentRow(key)) this.#writeLazyRows()
     const value = this.#active.get(key)
     return value === undefined && this.#frozen !== undefined ? this.#frozen.get(key) : value
@@ -162,7 +162,7 @@ export class Overlay {
     this.#writeLazyRows()
     this.#isFrozenStale = false
     const frozen = this.#active
-    const active = new OverlayGeneration(frozen.order.asked)
+    const active = new OverlayGeneration(frozen.order.wasScanned)
     const keys = this.#uncoveredKeys
     for (let i = keys.length - 1; i >= 0; i--) {
       const key = keys[i] as DataKey
@@ -183,10 +183,10 @@ export class Overlay {
     const frozen = this.#frozen
     this.#frozen = undefined
     this.#copies = undefined
-    const isWorthIt = this.#asked * READ_OF_WRITTEN >= (frozen?.size ?? 0)
-    this.#asked = 0
-    if (!isWorthIt) this.#flushed = []
-    if (frozen === undefined || this.#isFrozenStale || !isWorthIt) return false
+    const shouldRetain = this.#lookups * READ_OF_WRITTEN >= (frozen?.size ?? 0)
+    this.#lookups = 0
+    if (!shouldRetain) this.#flushed = []
+    if (frozen === undefined || this.#isFrozenStale || !shouldRetain) return false
     const kept: OverlayGeneration[] = []
     let bytes = 0
     for (const generation of [frozen, ...this.#flushed]) {

@@ -4,7 +4,7 @@
  *
  * It is built on first use and updated by flushes. Any other writer of metadata rows must call `forget`.
  */
-import { fnv1a, isSideRow } from '../../base/index.ts'
+import { fnv1a, isMetadataRow } from '../../base/index.ts'
 import type { DataKey } from '../data-store.ts'
 import type { EngineIterator, EngineKey, EngineRange, IterateOptions } from '../kv-store.ts'
 
@@ -21,7 +21,7 @@ interface Engine {
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
 }
 
-export class SideRowFilter {
+export class MetadataFilter {
   readonly #engine: Engine
   readonly #range: EngineRange
   /** Undefined until first use. */
@@ -37,7 +37,7 @@ export class SideRowFilter {
   }
 
   /** Whether building has started. */
-  get isBegun(): boolean {
+  get isStarted(): boolean {
     return this.#bits !== undefined
   }
 
@@ -80,7 +80,7 @@ export class SideRowFilter {
     this.#bits = bits
     this.#added = 0
     this.#addedMax = Number.POSITIVE_INFINITY
-    for (const row of pending) if (isSideRow(row)) this.add(row)
+    for (const row of pending) if (isMetadataRow(row)) this.add(row)
     // Later flushes add their own rows.
     const rows = this.#engine.iterate(this.#range, { reverse: false, keysOnly: true, pageBytes: PAGE_BYTES })
     try {

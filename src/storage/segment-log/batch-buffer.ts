@@ -1,6 +1,6 @@
 import { assert, shorten } from '../../base/index.ts'
 import type { Entry, HardState } from '../../raft/index.ts'
-import { BATCH_HEADER_BYTES, footerBytes, type Stamp, sealBatch, viewOf } from './layout.ts'
+import { BATCH_HEADER_BYTES, type BatchHeader, footerBytes, sealBatch, viewOf } from './layout.ts'
 import {
   encodeRun,
   encodeState,
@@ -73,8 +73,8 @@ export class BatchBuffer {
     const records = this.records
     const batchBytes = this.#length + footerBytes(records)
     this.#reserve(batchBytes)
-    const stamp: Stamp = { sequence, oldestSegment, batchBytes, records }
-    sealBatch(this.#bytes, this.#view, this.#logId, stamp, this.#offsets, this.#groups)
+    const header: BatchHeader = { sequence, oldestSegment, batchBytes, records }
+    sealBatch(this.#bytes, this.#view, this.#logId, header, this.#offsets, this.#groups)
     return this.#bytes.subarray(0, batchBytes)
   }
 

@@ -63,7 +63,7 @@ export interface SegmentHeader {
   readonly sequence: number
 }
 
-export interface Stamp {
+export interface BatchHeader {
   readonly sequence: number
   readonly oldestSegment: number
   readonly batchBytes: number
@@ -129,32 +129,32 @@ export function footerBytes(records: number): number {
   return BATCH_HEADER_BYTES + records * DIRECTORY_ENTRY_BYTES + END_MARK_BYTES
 }
 
-function putStamp(view: DataView, at: number, magic: number, stamp: Stamp): void {
+function putBatchHeader(view: DataView, at: number, magic: number, header: BatchHeader): void {
   view.setUint32(at, magic, true)
-  putUint64(view, at + 8, stamp.sequence)
-  putUint64(view, at + 16, stamp.oldestSegment)
-  view.setUint32(at + 24, stamp.batchBytes, true)
-  view.setUint32(at + 28, stamp.records, true)
+  putUint64(view, at + 8, header.sequence)
+  putUint64(view, at + 16, header.oldestSegment)
+  view.setUint32(at + 24, header.batchBytes, true)
+  view.setUint32(at + 28, header.records, true)
 }
 
 /**
- * Writes header and footer of the batch that fills `bytes` from 0 to `stamp.batchBytes`. `offsets` and `groups` hold
+ * Writes header and footer of the batch that fills `bytes` from 0 to `header.batchBytes`. `offsets` and `groups` hold
  * one item per record.
  */
 export function sealBatch(
   bytes: Uint8Array,
   view: DataView,
   logId: number,
-  stamp: Stamp,
+  header: BatchHeader,
   offsets: readonly number[],
   groups: readonly number[],
 ): void {
-  if (stamp.records !== offsets.length) assert(false, `${stamp.records} records, ${offsets.length} in the directory`)
-  putStamp(view, 0, BATCH_MAGIC, stamp)
+  if (header.records !== offsets.length) assert(false, `${header.records} records, ${offsets.length} in the directory`)
+  putBatchHeader(view, 0, BATCH_MAGIC, header)
   view.setUint32(4, crc32(bytes.subarray(8, BATCH_HEADER_BYTES), logId), true)
 
-  const footer = stamp.batchBytes - footerBytes(stamp.records)
-  putStamp(view, footer, FOOTER_MAGIC, stamp)
+  const footer = header.batchBytes - footerBytes(header.records)
+  putBatchHeader(view, footer, FOOTER_MAGIC, header)
   let at = footer + BATCH_HEADER_BYTES
   for (let i = 0; i < offsets.length; i++) {
     view.setUint32(at, offsets[i] as number, true)
@@ -162,10 +162,10 @@ export function sealBatch(
     at += DIRECTORY_ENTRY_BYTES
   }
   view.setUint32(at, END_MARK, true)
-  view.setUint32(footer + 4, crc32(bytes.subarray(footer + 8, stamp.batchBytes), logId), true)
+  view.setUint32(footer + 4, crc32(bytes.subarray(footer + 8, header.batchBytes), logId), true)
 }
 
-function getStamp(view: DataView, at: number): Stamp | undefined {
+function getBatchHeader(view: DataView, at: number): BatchHeader | undefined {
   const sequence = getUint64(view, at + 8)
   const oldestSegment = getUint64(view, at + 16)
   if (!Number.isSafeInteger(sequence) || !Number.isSafeInteger(oldestSegment)) return undefined
@@ -178,14 +178,19 @@ function getStamp(view: DataView, at: number): Stamp | undefined {
 /**
  * The batch header at `at`, undefined when the bytes there are not one. The batch itself may reach past the file's end.
  */
-export function decodeBatchHeader(bytes: Uint8Array, view: DataView, at: number, logId: number): Stamp | undefined {
+export function decodeBatchHeader(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  logId: number,
+): BatchHeader | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at, true) !== BATCH_MAGIC) return undefined
   if (crc32(bytes.subarray(at + 8, at + BATCH_HEADER_BYTES), logId) !== view.getUint32(at + 4, true)) return undefined
-  return getStamp(view, at)
+  return getBatchHeader(view, at)
 }
 
 export interface Footer {
-  readonly stamp: Stamp
+  readonly header: BatchHeader
   readonly directory: readonly DirectoryEntry[]
 }
 
@@ -198,15 +203,15 @@ export function decodeFooter(
   logId: number,
 ): Footer | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at, true) !== FOOTER_MAGIC) return undefined
-  const stamp = getStamp(view, at)
-  if (stamp === undefined) return undefined
-  const end = at + footerBytes(stamp.records)
-  if (end > bytes.length || end !== batch + stamp.batchBytes) return undefined
+  const header = getBatchHeader(view, at)
+  if (header === undefined) return undefined
+  const end = at + footerBytes(header.records)
+  if (end > bytes.length || end !== batch + header.batchBytes) return undefined
   if (crc32(bytes.subarray(at + 8, end), logId) !== view.getUint32(at + 4, true)) return undefined
   const directory: DirectoryEntry[] = []
-  for (let i = 0; i < stamp.records; i++) {
+  for (let i = 0; i < header.records; i++) {
     const entry = at + BATCH_HEADER_BYTES + i * DIRECTORY_ENTRY_BYTES
     directory.push({ offset: view.getUint32(entry, true), group: getUint64(view, entry + 4) })
   }
-  return { stamp, directory }
+  return { header, directory }
 }

@@ -103,7 +103,7 @@ function putHeader(view: DataView, at: number, length: number, group: number, ty
   view.setUint32(at + 20, 0, true)
 }
 
-function seal(bytes: Uint8Array, view: DataView, at: number, end: number, logId: number): void {
+function writeChecksum(bytes: Uint8Array, view: DataView, at: number, end: number, logId: number): void {
   view.setUint32(at, crc32(bytes.subarray(at + 4, end), logId), true)
 }
 
@@ -151,7 +151,7 @@ export function encodeRun(
     cursor += ENTRY_HEADER_BYTES + data.length
   }
   view.setUint32(at + 4, cursor - at, true)
-  seal(bytes, view, at, cursor, logId)
+  writeChecksum(bytes, view, at, cursor, logId)
   return cursor
 }
 
@@ -163,7 +163,7 @@ export function encodeState(bytes: Uint8Array, view: DataView, at: number, logId
   putUint64(view, at + 40, record.start.term)
   putHardState(view, at + 48, record.hardState)
   const end = at + STATE_RECORD_BYTES
-  seal(bytes, view, at, end, logId)
+  writeChecksum(bytes, view, at, end, logId)
   return end
 }
 
@@ -179,7 +179,7 @@ export function encodeTombstone(
   putHeader(view, at, TOMBSTONE_RECORD_BYTES, group, TYPE_TOMBSTONE)
   putUint64(view, at + 24, replica)
   const end = at + TOMBSTONE_RECORD_BYTES
-  seal(bytes, view, at, end, logId)
+  writeChecksum(bytes, view, at, end, logId)
   return end
 }
 

@@ -69,19 +69,19 @@ interface Tail {
 export function recover(files: FileSystem, random: Random, logger: Logger): Recovered {
   files.makeDirectory(LOG_DIRECTORY)
   const found = readHeaders(files)
-  const unborn = unbornSegment(files, found)
-  if (unborn !== undefined) found.pop()
+  const torn = tornNewSegment(files, found)
+  if (torn !== undefined) found.pop()
   const newest = found.at(-1)
   const logId = found.find((file) => file.header !== undefined)?.header?.logId ?? random.below(2 ** 32)
   if (newest === undefined) {
-    if (unborn !== undefined) removeSegment(files, unborn)
+    if (torn !== undefined) removeSegment(files, torn)
     const segments = new Segments(files, 1)
     return { logId, segments, appendable: false, newestBatchCounts: false, nextBatch: 1, logs: [], damaged: [] }
   }
 
   // The existence of a later segment proves that this one is durable.
   const newestBytes = readSegment(files, newest, newest.bytes)
-  const tail = findTail(newest, newestBytes, logId, unborn !== undefined)
+  const tail = findTail(newest, newestBytes, logId, torn !== undefined)
   const oldest = oldestNeeded(files, found, logId, tail)
   if (newest.sequence - oldest > SEGMENT_SPAN_MAX) {
     throw new LogStoreError(
@@ -118,7 +118,7 @@ export function recover(files: FileSystem, random: Random, logger: Logger): Reco
   }
   if (tail.isProven) files.truncate(newest.path, tail.end)
   else replaceSegment(files, newest, newestBytes.subarray(0, tail.end))
-  if (unborn !== undefined) removeSegment(files, unborn)
+  if (torn !== undefined) removeSegment(files, torn)
   for (const file of found) if (file.sequence < oldest) removeSegment(files, file)
   if (files.list(LOG_DIRECTORY).includes(COPY_NAME)) files.remove(COPY_PATH)
   files.syncDirectory(LOG_DIRECTORY)
@@ -160,7 +160,7 @@ function readHeaders(files: FileSystem): SegmentFile[] {
 }
 
 /** Returns the newest segment if its first write was torn, leaving no valid header. */
-function unbornSegment(files: FileSystem, found: readonly SegmentFile[]): SegmentFile | undefined {
+function tornNewSegment(files: FileSystem, found: readonly SegmentFile[]): SegmentFile | undefined {
   const newest = found.at(-1)
   if (newest === undefined) return undefined
   if (newest.bytes < SEGMENT_HEADER_BYTES) return newest
@@ -186,7 +186,7 @@ function findTail(newest: SegmentFile, bytes: Buffer, logId: number, knownDurabl
   for (;;) {
     const item = scanner.next()
     if (item.kind === 'end') {
-      if (!damaged && !knownDurable && wholeBefore !== undefined && isMereProof(newestBatch, wholeBefore)) {
+      if (!damaged && !knownDurable && wholeBefore !== undefined && isDroppable(newestBatch, wholeBefore)) {
         return { end: wholeBefore.end, interrupted: false, damaged, newestBatch: wholeBefore, isProven: true }
       }
       return { end: item.offset, interrupted: false, damaged, newestBatch, isProven: knownDurable }
@@ -204,8 +204,8 @@ function findTail(newest: SegmentFile, bytes: Buffer, logId: number, knownDurabl
 }
 
 /** Whether the batch can be dropped: it has no records and releases no segment. */
-function isMereProof(batch: ScannedBatch | undefined, before: ScannedBatch): boolean {
-  return batch?.records.length === 0 && batch.stamp.oldestSegment === before.stamp.oldestSegment
+function isDroppable(batch: ScannedBatch | undefined, before: ScannedBatch): boolean {
+  return batch?.records.length === 0 && batch.header.oldestSegment === before.header.oldestSegment
 }
 
 /** The oldest segment that the newest batch still needs. */
@@ -218,7 +218,7 @@ function oldestNeeded(files: FileSystem, found: readonly SegmentFile[], logId: n
   }
   const lowest = found[0]?.sequence ?? 1
   const newest = found.at(-1)?.sequence ?? 1
-  return Math.min(newest, batch?.stamp.oldestSegment ?? lowest)
+  return Math.min(newest, batch?.header.oldestSegment ?? lowest)
 }
 
 /** Checks that no batch is missing or out of place. */
@@ -236,7 +236,7 @@ class BatchOrder {
 
   /** Whether the batch may be replayed. */
   accept(batch: ScannedBatch, { sequence: segment, path }: SegmentFile): boolean {
-    const { sequence } = batch.stamp
+    const { sequence } = batch.header
     const next = this.#next ?? sequence
     if (sequence < next) {
       this.#replay.suspectAll(segment, path, batch.offset, `batch ${sequence} stands where batch ${next} belongs`)

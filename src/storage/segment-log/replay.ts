@@ -10,7 +10,7 @@ import { RunIndex } from './run-index.ts'
  * state or restart record for the log's start, and moved records for its entries. Anything still missing at the end is
  * corruption.
  */
-export interface Place {
+export interface RecordLocation {
   readonly segment: number
   readonly file: string
   readonly offset: number
@@ -44,45 +44,45 @@ export class Replay {
   /** Each group's first corruption that no later record has superseded. */
   readonly #suspicions = new Map<GroupId, SuspectedLog>()
 
-  apply(record: LogRecord, place: Place): void {
+  apply(record: LogRecord, location: RecordLocation): void {
     switch (record.type) {
       case 'entries': {
-        const log = this.#log(record.group, place)
+        const log = this.#log(record.group, location)
         // The size of a truncated run is recomputed after replay.
         if (log.runs.cutFrom(record.first, ignoreDead)) log.runs.setDataBytes(log.runs.length - 1, Number.NaN)
         log.runs.push(
           record.first,
           record.last,
           record.term,
-          place.segment,
-          place.offset,
-          place.length,
+          location.segment,
+          location.offset,
+          location.length,
           record.dataBytes,
         )
         if (record.hardState !== undefined) {
           log.hardState = record.hardState
-          log.hardStateSegment = place.segment
+          log.hardStateSegment = location.segment
         }
         return
       }
       case 'moved':
-        this.#log(record.group, place).runs.overlay({
+        this.#log(record.group, location).runs.overlay({
           first: record.first,
           last: record.last,
           term: record.term,
-          segment: place.segment,
-          offset: place.offset,
-          recordBytes: place.length,
+          segment: location.segment,
+          offset: location.offset,
+          recordBytes: location.length,
           dataBytes: record.dataBytes,
         })
         return
       case 'restart':
         this.#forget(record.group)
-        this.#anchor(this.#log(record.group, place), record.replica, record.start, record.hardState, place)
+        this.#anchor(this.#log(record.group, location), record.replica, record.start, record.hardState, location)
         return
       case 'state': {
-        const log = this.#log(record.group, place)
-        this.#anchor(log, record.replica, record.start, record.hardState, place)
+        const log = this.#log(record.group, location)
+        this.#anchor(log, record.replica, record.start, record.hardState, location)
         if (log.runs.cutThrough(record.start.index, ignoreDead)) log.runs.setDataBytes(0, Number.NaN)
         return
       }
@@ -108,7 +108,7 @@ export class Replay {
   /** Returns the recovered and the corrupt logs. `file` is reported for losses without a known location. */
   finish(file: string): { readonly logs: readonly RecoveredLog[]; readonly damaged: readonly SuspectedLog[] } {
     for (const log of this.#logs.values()) {
-      const reason = whatIsMissing(log)
+      const reason = describeMissing(log)
       if (reason !== undefined) this.suspect(log.group, this.#firstSegmentOf(log.group), file, 0, reason)
     }
     const logs = [...this.#logs.values()].filter((log) => !this.#suspicions.has(log.group))
@@ -122,7 +122,7 @@ export class Replay {
     return this.#firstSegments.get(group) ?? Number.POSITIVE_INFINITY
   }
 
-  #log(group: GroupId, { segment }: Place): RecoveredLog {
+  #log(group: GroupId, { segment }: RecordLocation): RecoveredLog {
     let log = this.#logs.get(group)
     if (log === undefined) {
       log = {
@@ -140,12 +140,12 @@ export class Replay {
     return log
   }
 
-  #anchor(log: RecoveredLog, replica: number, start: LogStart, hardState: HardState, place: Place): void {
+  #anchor(log: RecoveredLog, replica: number, start: LogStart, hardState: HardState, location: RecordLocation): void {
     log.replica = replica
     log.start = start
     log.hardState = hardState
-    log.anchorSegment = place.segment
-    log.hardStateSegment = place.segment
+    log.anchorSegment = location.segment
+    log.hardStateSegment = location.segment
   }
 
   #forget(group: GroupId): void {
@@ -155,7 +155,7 @@ export class Replay {
   }
 }
 
-function whatIsMissing(log: RecoveredLog): string | undefined {
+function describeMissing(log: RecoveredLog): string | undefined {
   if (log.anchorSegment === 0) return `the beginning of group ${log.group} is missing`
   let next = log.start.index + 1
   for (let i = 0; i < log.runs.length; i++) {

@@ -87,7 +87,7 @@ export class RunIndex {
     recordBytes: number,
     dataBytes: number,
   ): void {
-    if ((this.#tail + 1) * STRIDE > this.#rows.length) this.#makeRoom()
+    if ((this.#tail + 1) * STRIDE > this.#rows.length) this.#ensureCapacity()
     const at = this.#tail * STRIDE
     const rows = this.#rows
     rows[at + FIRST] = first
@@ -150,23 +150,23 @@ export class RunIndex {
     const from = this.find(run.first)
     let to = from
     while (to < this.length && this.#firstAt(to) <= run.last) to++
-    const pieces: Run[] = []
+    const fragments: Run[] = []
     if (to > from) {
       const before = this.at(from)
       const after = this.at(to - 1)
-      if (before.first < run.first) pieces.push({ ...before, last: run.first - 1, dataBytes: Number.NaN })
-      pieces.push(run)
-      if (after.last > run.last) pieces.push({ ...after, first: run.last + 1, dataBytes: Number.NaN })
-    } else pieces.push(run)
-    this.#resize(from, to, pieces.length)
-    for (const [i, piece] of pieces.entries()) this.#write(this.#head + from + i, piece)
+      if (before.first < run.first) fragments.push({ ...before, last: run.first - 1, dataBytes: Number.NaN })
+      fragments.push(run)
+      if (after.last > run.last) fragments.push({ ...after, first: run.last + 1, dataBytes: Number.NaN })
+    } else fragments.push(run)
+    this.#resize(from, to, fragments.length)
+    for (const [i, fragment] of fragments.entries()) this.#write(this.#head + from + i, fragment)
   }
 
   /** Replaces rows [from, to) with `count` uninitialised rows. */
   #resize(from: number, to: number, count: number): void {
     const growth = count - (to - from)
     if (growth === 0) return
-    while ((this.#tail + growth) * STRIDE > this.#rows.length) this.#makeRoom()
+    while ((this.#tail + growth) * STRIDE > this.#rows.length) this.#ensureCapacity()
     const behind = this.#head + to
     this.#rows.copyWithin((behind + growth) * STRIDE, behind * STRIDE, this.#tail * STRIDE)
     this.#tail += growth
@@ -202,7 +202,7 @@ export class RunIndex {
     )
   }
 
-  #makeRoom(): void {
+  #ensureCapacity(): void {
     const used = this.length
     const rows =
       used * 2 * STRIDE > this.#rows.length ? new Float64Array(Math.max(ROWS_MIN, used * 2) * STRIDE) : this.#rows

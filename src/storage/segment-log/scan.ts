@@ -2,13 +2,13 @@ import type { Buffer } from 'node:buffer'
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC_BYTES,
+  type BatchHeader,
   type DirectoryEntry,
   decodeBatchHeader,
   decodeFooter,
   END_MARK_BYTES,
   type Footer,
   footerBytes,
-  type Stamp,
 } from './layout.ts'
 import { intactRecordBytes } from './records.ts'
 
@@ -38,7 +38,7 @@ export interface ScannedBatch {
   readonly kind: 'batch'
   readonly offset: number
   readonly end: number
-  readonly stamp: Stamp
+  readonly header: BatchHeader
   /** In the order in which they were appended. */
   readonly records: readonly RecordSpan[]
 }
@@ -74,7 +74,7 @@ export class SegmentScanner {
 
   next(): Scanned {
     const item = this.#scan(this.#offset)
-    if (item.kind === 'batch') this.#sequence = Math.max(this.#sequence, item.stamp.sequence)
+    if (item.kind === 'batch') this.#sequence = Math.max(this.#sequence, item.header.sequence)
     if (item.kind !== 'end') this.#offset = item.end
     return item
   }
@@ -99,11 +99,11 @@ export class SegmentScanner {
   #scan(offset: number): Scanned {
     if (offset >= this.#contentEnd) return { kind: 'end', offset }
     const bytes = this.#bytes
-    const stamp = decodeBatchHeader(bytes, this.#view, offset, this.#logId)
-    if (stamp !== undefined) {
-      const end = offset + stamp.batchBytes
+    const header = decodeBatchHeader(bytes, this.#view, offset, this.#logId)
+    if (header !== undefined) {
+      const end = offset + header.batchBytes
       if (end > bytes.length) return { kind: 'gap', offset, end: bytes.length, reason: 'short' }
-      return { kind: 'batch', offset, end, stamp, records: this.#records(offset, stamp) }
+      return { kind: 'batch', offset, end, header, records: this.#records(offset, header) }
     }
     const headless = this.#headlessBatch(offset)
     if (headless !== undefined) return headless
@@ -111,17 +111,17 @@ export class SegmentScanner {
   }
 
   /** The records of a batch with a valid header: by directory, or one after the other when the footer is broken. */
-  #records(offset: number, stamp: Stamp): RecordSpan[] {
-    const footerAt = offset + stamp.batchBytes - footerBytes(stamp.records)
+  #records(offset: number, header: BatchHeader): RecordSpan[] {
+    const footerAt = offset + header.batchBytes - footerBytes(header.records)
     const footer = decodeFooter(this.#bytes, this.#view, footerAt, offset, this.#logId)
     if (footer !== undefined) return this.#recordsByDirectory(offset, footerAt, footer.directory)
 
     const records: RecordSpan[] = []
     let at = offset + BATCH_HEADER_BYTES
-    while (records.length < stamp.records) {
+    while (records.length < header.records) {
       const length = intactRecordBytes(this.#bytes, this.#view, at, footerAt, this.#logId)
       if (length === 0) {
-        records.push({ offset: at, length: offset + stamp.batchBytes - at, group: undefined, intact: false })
+        records.push({ offset: at, length: offset + header.batchBytes - at, group: undefined, intact: false })
         break
       }
       records.push({ offset: at, length, group: undefined, intact: true })
@@ -154,16 +154,16 @@ export class SegmentScanner {
       records.push({ offset: at, length, group: undefined, intact: true })
       at += length
     }
-    if (footer === undefined || footer.stamp.records !== records.length) return undefined
-    return { kind: 'batch', offset, end: offset + footer.stamp.batchBytes, stamp: footer.stamp, records }
+    if (footer === undefined || footer.header.records !== records.length) return undefined
+    return { kind: 'batch', offset, end: offset + footer.header.batchBytes, header: footer.header, records }
   }
 
   /** The offset of the next valid batch header, or the end of the data. */
   #nextBatch(from: number): number {
     const bytes = this.#bytes as Buffer
     for (let at = bytes.indexOf(BATCH_MAGIC_BYTES, from); at >= 0; at = bytes.indexOf(BATCH_MAGIC_BYTES, at + 1)) {
-      const stamp = decodeBatchHeader(bytes, this.#view, at, this.#logId)
-      if (stamp !== undefined && stamp.sequence > this.#sequence) return at
+      const header = decodeBatchHeader(bytes, this.#view, at, this.#logId)
+      if (header !== undefined && header.sequence > this.#sequence) return at
     }
     return bytes.length
   }

@@ -36,13 +36,13 @@ export interface SegmentLogSettings {
   readonly cacheBytes: number
 }
 
-interface DoomedSegment {
+interface ObsoleteSegment {
   readonly segment: Segment
   /** The first batch whose header releases the segment. */
   readonly batch: number
 }
 
-type Life = 'open' | 'closing' | 'closed'
+type Status = 'open' | 'closing' | 'closed'
 
 export class SegmentLog implements LogStore, LogHost {
   readonly #settings: SegmentLogSettings
@@ -64,17 +64,17 @@ export class SegmentLog implements LogStore, LogHost {
   #newestFile: number
   #nextBatch: number
   /** Write a batch even if it is empty, to release segments or to prove its predecessor durable. */
-  #stampDue = false
+  #isBatchRequired = false
   /** The newest batch has records, and no later batch proves it durable. */
   #newestBatchCounts = false
   #batchAtLastCollection = 0
   #hasMoreGarbage = false
   #moves: PendingMove[] = []
   #movesWriting: PendingMove[] = []
-  #doomed: DoomedSegment[] = []
+  #obsolete: ObsoleteSegment[] = []
   #done: ((error: LogStoreError | undefined) => void) | undefined
   #error: LogStoreError | undefined
-  #life: Life = 'open'
+  #status: Status = 'open'
   #closed: Promise<void> | undefined
   #whenIdle: (() => void) | undefined
   #syncs = 0
@@ -106,7 +106,7 @@ export class SegmentLog implements LogStore, LogHost {
   }
 
   get dirty(): boolean {
-    return this.#filling.records > 0 || this.#stampDue
+    return this.#filling.records > 0 || this.#isBatchRequired
   }
 
   create(group: GroupId, replica: number, start: LogStart): GroupLog {
@@ -135,12 +135,12 @@ export class SegmentLog implements LogStore, LogHost {
     log?.detach()
     this.#groups.delete(group)
     this.#damaged.remove(group)
-    this.#place()
+    this.#assignOffset()
     this.#filling.addTombstone(group, log?.replica ?? 0)
   }
 
   sync(done: (error: LogStoreError | undefined) => void): void {
-    if (this.#life === 'open') this.#startSync(done)
+    if (this.#status === 'open') this.#startSync(done)
     else queueMicrotask(() => done(closedError()))
   }
 
@@ -160,13 +160,14 @@ export class SegmentLog implements LogStore, LogHost {
 
   collectGarbage(): void {
     // The originals count as live until their copies are durable.
-    if (this.#life !== 'open' || this.#error !== undefined) return
+    if (this.#status !== 'open' || this.#error !== undefined) return
     if (this.#moves.length > 0 || this.#movesWriting.length > 0) return
     const end = this.#damaged.evidenceFrom
     this.#hasMoreGarbage = false
     this.#rewrite(end)
     this.#dropDead(end)
-    if (this.#newestBatchCounts && !this.dirty && this.#batchAtLastCollection === this.#nextBatch) this.#stampDue = true
+    if (this.#newestBatchCounts && !this.dirty && this.#batchAtLastCollection === this.#nextBatch)
+      this.#isBatchRequired = true
     this.#batchAtLastCollection = this.#nextBatch
   }
 
@@ -191,7 +192,7 @@ export class SegmentLog implements LogStore, LogHost {
     hardState: HardState | undefined,
   ): number {
     this.#checkOpen()
-    this.#place()
+    this.#assignOffset()
     const offset = this.#batchOffset + this.#filling.offset
     this.#filling.addRun(type, group, entries, from, to, dataBytes, hardState)
     if (type === 'entries') this.#entriesAppended += to - from
@@ -200,7 +201,7 @@ export class SegmentLog implements LogStore, LogHost {
 
   writeState(type: StateType, log: SegmentGroupLog): void {
     this.#checkOpen()
-    this.#place()
+    this.#assignOffset()
     const { group, replica, start, hardState } = log
     this.#filling.addState({ type, group, replica, start, hardState })
   }
@@ -238,11 +239,11 @@ export class SegmentLog implements LogStore, LogHost {
   }
 
   #checkOpen(): void {
-    if (this.#life !== 'open') throw closedError()
+    if (this.#status !== 'open') throw closedError()
   }
 
   /** Assigns the current batch its segment and offset, so that records can be indexed before the write. */
-  #place(): void {
+  #assignOffset(): void {
     if (this.#segment !== 0) return
     const newest = this.#segments.newest
     const full = newest < this.#segments.oldest || this.#segments.get(newest).bytes >= this.#settings.segmentBytes
@@ -260,13 +261,13 @@ export class SegmentLog implements LogStore, LogHost {
   }
 
   #writeBatch(): void {
-    this.#place()
+    this.#assignOffset()
     const segment = this.#segments.get(this.#segment)
     const batch = this.#filling
     this.#newestBatchCounts = batch.records > 0
     const bytes = batch.seal(this.#nextBatch, this.#segments.oldest)
     this.#nextBatch++
-    this.#stampDue = false
+    this.#isBatchRequired = false
     this.#filling = this.#writing
     this.#writing = batch
     this.#segmentWriting = this.#segment
@@ -302,7 +303,7 @@ export class SegmentLog implements LogStore, LogHost {
       for (const move of this.#movesWriting) move.log.relocate(move)
       this.#movesWriting = []
       this.#cache.written()
-      this.#removeDoomed()
+      this.#removeObsolete()
     }
     this.#finish(this.#error)
   }
@@ -342,15 +343,15 @@ export class SegmentLog implements LogStore, LogHost {
     while (this.#segments.oldest < Math.min(this.#segments.newest, end)) {
       const oldest = this.#segments.get(this.#segments.oldest)
       if (oldest.liveBytes > 0) return
-      this.#doomed.push({ segment: this.#segments.dropOldest(), batch: this.#nextBatch })
-      this.#stampDue = true
+      this.#obsolete.push({ segment: this.#segments.dropOldest(), batch: this.#nextBatch })
+      this.#isBatchRequired = true
     }
   }
 
-  #removeDoomed(): void {
-    if (this.#doomed.length === 0) return
+  #removeObsolete(): void {
+    if (this.#obsolete.length === 0) return
     const durableBatch = this.#nextBatch - 1
-    for (const { segment, batch } of this.#doomed) {
+    for (const { segment, batch } of this.#obsolete) {
       if (batch > durableBatch) continue
       try {
         this.#segments.removeFile(segment)
@@ -359,23 +360,23 @@ export class SegmentLog implements LogStore, LogHost {
         this.#logger.log('warn', 'could not remove a segment of the log', { file: segment.path, error: String(error) })
       }
     }
-    this.#doomed = this.#doomed.filter((doomed) => doomed.batch > durableBatch)
+    this.#obsolete = this.#obsolete.filter((obsolete) => obsolete.batch > durableBatch)
   }
 
   async #close(): Promise<void> {
-    this.#life = 'closing'
+    this.#status = 'closing'
     if (this.#done !== undefined) await new Promise<void>((resolve) => (this.#whenIdle = resolve))
     this.#whenIdle = undefined
     if (this.#error === undefined && (this.dirty || this.#newestBatchCounts)) {
-      this.#stampDue = true
+      this.#isBatchRequired = true
       await this.#syncToClose()
       // Append an empty batch to prove the last one durable.
       if (this.#error === undefined && this.#newestBatchCounts) {
-        this.#stampDue = true
+        this.#isBatchRequired = true
         await this.#syncToClose()
       }
     }
-    this.#life = 'closed'
+    this.#status = 'closed'
     this.#segments.close()
   }
 

@@ -111,9 +111,9 @@ export class Segments {
    */
   readAhead(sequence: number, offset: number, length: number): Uint8Array {
     let ahead = this.#ahead
-    const isThere =
+    const isBuffered =
       ahead.sequence === sequence && ahead.offset <= offset && offset + length <= ahead.offset + ahead.bytes.length
-    if (!isThere) {
+    if (!isBuffered) {
       ahead = { sequence, offset, bytes: this.read(sequence, offset, Math.max(length, READ_AHEAD_BYTES)) }
       this.#ahead = ahead
     }

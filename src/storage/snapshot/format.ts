@@ -24,7 +24,8 @@
  * - Side: metadata rows, encoded like records but without the key's first character (see `data-keys.ts`). These chunks
  *   are omitted if there are no such rows, so older releases can read the snapshot. The expiry index is not sent; the
  *   installation rebuilds it.
- * - Trailer: CRC-32 of the checksums of all earlier chunks (4), zero (4), number of records and metadata rows (8), their
+ * - Trailer: CRC-32 of the checksums of all earlier chunks (4), zero (4), number of records and metadata rows (8),
+ * their
  *   uncompressed size (8).
  *
  * Brotli at quality 1 compressed JSON at 570 MB/s (ratio 0.17) and skipped random bytes at 3,300 MB/s. Deflate at
@@ -178,12 +179,12 @@ export function runChecksum(running: number, chunkChecksum: number): number {
   return crc32(bytes, running)
 }
 
-export function damaged(what: string): DataStoreError {
-  return new DataStoreError('SNAPSHOT_DAMAGED', `the snapshot is damaged: ${what}; ask for a new one`)
+export function damaged(description: string): DataStoreError {
+  return new DataStoreError('SNAPSHOT_DAMAGED', `the snapshot is damaged: ${description}; ask for a new one`)
 }
 
-function unsupported(what: string): DataStoreError {
-  const text = `the snapshot has ${what}, this program knows version ${SNAPSHOT_FORMAT_VERSION}; upgrade this store`
+function unsupported(description: string): DataStoreError {
+  const text = `the snapshot has ${description}, this program knows version ${SNAPSHOT_FORMAT_VERSION}; upgrade this store`
   return new DataStoreError('UNSUPPORTED_VERSION', text)
 }
 

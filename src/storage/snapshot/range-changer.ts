@@ -8,9 +8,9 @@
  * detected.
  */
 import { EMPTY_BYTES } from '../../base/index.ts'
-import { ALL_DUE_ROWS, belongsTo, dueOf, dueRowKey, sideRowKey, sideRowsOf } from '../data-keys.ts'
+import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
-import type { Chain } from '../integrity/chain.ts'
+import type { BatchSequence } from '../integrity/chain.ts'
 import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { dataKeyOf, destroyKey, engineKey, engineRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
@@ -37,15 +37,15 @@ export interface Destruction {
 export async function destroyRange(
   kv: KvStore,
   group: GroupId,
-  chain: Chain,
+  sequence: BatchSequence,
   { range, keepsState }: Destruction,
   pause: Pause,
 ): Promise<void> {
-  await deleteRange(kv, range, chain, pause)
+  await deleteRange(kv, range, sequence, pause)
   const last = kv.batch()
   last.delete(destroyKey(group))
-  if (keepsState) chain.add(last)
-  else chain.end(last)
+  if (keepsState) sequence.add(last)
+  else sequence.end(last)
   await last.write()
 }
 
@@ -54,14 +54,14 @@ export async function installRange(
   kv: KvStore,
   staging: Staging,
   group: GroupId,
-  chain: Chain,
+  sequence: BatchSequence,
   marker: InstallMarker,
   pause: Pause,
 ): Promise<void> {
-  await deleteRange(kv, marker.range, chain, pause)
+  await deleteRange(kv, marker.range, sequence, pause)
   const file = await staging.open(marker.file)
   const verifier = new SnapshotVerifier(group)
-  const writer = new BatchWriter(kv, chain, pause)
+  const writer = new BatchWriter(kv, sequence, pause)
   const parsers = { records: new RecordParser(), side: new RecordParser() }
   let records = 0
   try {
@@ -74,7 +74,7 @@ export async function installRange(
       parser.push(rawPayload(chunk))
       for (let record = parser.next(); record !== undefined; record = parser.next()) {
         records++
-        const key = chunk.kind === 'side' ? sideRowKey(record.key) : record.key
+        const key = chunk.kind === 'side' ? metadataRowKey(record.key) : record.key
         if (belongsTo(key, marker.range) && writer.put(key, record.value)) await writer.flush()
       }
     }
@@ -93,24 +93,24 @@ export async function installRange(
   const last = kv.batch()
   last.put(stateKey(group), marker.state)
   last.delete(installKey(group))
-  chain.add(last)
+  sequence.add(last)
   await last.write()
 }
 
-async function deleteRange(kv: KvStore, range: KeyRange, chain: Chain, pause: Pause): Promise<void> {
+async function deleteRange(kv: KvStore, range: KeyRange, sequence: BatchSequence, pause: Pause): Promise<void> {
   if (range.end !== undefined && range.end <= range.start) return
-  await deleteRows(kv, engineRange(range), () => true, chain, pause)
-  await deleteRows(kv, engineRange(sideRowsOf(range)), () => true, chain, pause)
+  await deleteRows(kv, engineRange(range), () => true, sequence, pause)
+  await deleteRows(kv, engineRange(metadataRowsOf(range)), () => true, sequence, pause)
   // The expiry index is ordered by time, so all of it must be scanned.
   const isOfRange = (row: EngineKey): boolean => belongsTo(dataKeyOf(row), range)
-  await deleteRows(kv, engineRange(ALL_DUE_ROWS), isOfRange, chain, pause)
+  await deleteRows(kv, engineRange(EXPIRY_INDEX), isOfRange, sequence, pause)
 }
 
 async function deleteRows(
   kv: KvStore,
   range: EngineRange,
   isWanted: (key: EngineKey) => boolean,
-  chain: Chain,
+  sequence: BatchSequence,
   pause: Pause,
 ): Promise<void> {
   const iterator = kv.iterate(range, { reverse: false, keysOnly: true, pageBytes: DELETE_PAGE_BYTES })
@@ -122,7 +122,7 @@ async function deleteRows(
       if (keys.length > 0) {
         const batch = kv.batch()
         for (const key of keys) batch.delete(key)
-        chain.add(batch, true)
+        sequence.add(batch, true)
         await batch.write()
       }
       await pause()
@@ -134,15 +134,15 @@ async function deleteRows(
 
 class BatchWriter {
   readonly #kv: KvStore
-  readonly #chain: Chain
+  readonly #sequence: BatchSequence
   readonly #pause: Pause
   #batch: EngineBatch | undefined
   #ops = 0
   #bytes = 0
 
-  constructor(kv: KvStore, chain: Chain, pause: Pause) {
+  constructor(kv: KvStore, sequence: BatchSequence, pause: Pause) {
     this.#kv = kv
-    this.#chain = chain
+    this.#sequence = sequence
     this.#pause = pause
   }
 
@@ -150,8 +150,8 @@ class BatchWriter {
   put(key: DataKey, value: Uint8Array): boolean {
     this.#batch ??= this.#kv.batch()
     this.#batch.put(engineKey(key), value)
-    const dueMs = dueOf(key, value)
-    if (dueMs !== undefined) this.#batch.put(engineKey(dueRowKey(dueMs, key)), EMPTY_BYTES)
+    const dueMs = expiryOf(key, value)
+    if (dueMs !== undefined) this.#batch.put(engineKey(expiryRowKey(dueMs, key)), EMPTY_BYTES)
     this.#ops++
     this.#bytes += key.length + value.length
     return this.#ops >= BATCH_OPS_MAX || this.#bytes >= BATCH_BYTES_MAX
@@ -163,7 +163,7 @@ class BatchWriter {
     this.#batch = undefined
     this.#ops = 0
     this.#bytes = 0
-    this.#chain.add(batch, true)
+    this.#sequence.add(batch, true)
     await batch.write()
     await this.#pause()
   }

@@ -1,6 +1,6 @@
 /** Reads a group's state record and range from one engine snapshot, and encodes chunks on demand. */
 import { assert } from '../../base/index.ts'
-import { sideRowsOf } from '../data-keys.ts'
+import { metadataRowsOf } from '../data-keys.ts'
 import { DataStoreError, type KeyRange } from '../data-store.ts'
 import type { EngineEntry, EngineIterator, EngineSnapshot, KvStore } from '../kv-store.ts'
 import { engineRange, stateKey } from '../layout.ts'
@@ -90,7 +90,7 @@ export class RangeExporter {
         if (records !== undefined) return records
         this.#step = 'side'
         await this.#iterator?.close()
-        this.#iterator = this.#snapshot.iterate(engineRange(sideRowsOf(this.#source.range)), FORWARD)
+        this.#iterator = this.#snapshot.iterate(engineRange(metadataRowsOf(this.#source.range)), FORWARD)
         return await this.next()
       }
       case 'side': {

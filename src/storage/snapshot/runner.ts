@@ -5,7 +5,7 @@
 
 import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import type { BulkWork, KeyRange, SnapshotExport } from '../data-store.ts'
-import { Chain } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/chain.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
@@ -47,15 +47,15 @@ export class InlineRunner implements SnapshotRunner {
   }
 
   async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]> {
-    const chain = new Chain(group, links)
-    await installRange(this.#kv, this.#staging, group, chain, marker, this.#pause)
-    return chain.numbers
+    const sequence = new BatchSequence(group, links)
+    await installRange(this.#kv, this.#staging, group, sequence, marker, this.#pause)
+    return sequence.numbers
   }
 
   async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
-    const chain = new Chain(group, links)
-    await destroyRange(this.#kv, group, chain, destruction, this.#pause)
-    return chain.numbers
+    const sequence = new BatchSequence(group, links)
+    await destroyRange(this.#kv, group, sequence, destruction, this.#pause)
+    return sequence.numbers
   }
 
   async encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {

@@ -113,11 +113,11 @@ async function readUpTo(file: FileHandle, offset: number, length: number): Promi
   return bytes.subarray(0, filled)
 }
 
-async function translated<T>(doing: string, run: () => Promise<T>): Promise<T> {
+async function translated<T>(action: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run()
   } catch (error) {
-    throw engineError(error, doing)
+    throw engineError(error, action)
   }
 }
 

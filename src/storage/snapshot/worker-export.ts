@@ -20,7 +20,7 @@ interface Waiter<T> {
 export class WorkerExport implements SnapshotExport {
   readonly state: Promise<Uint8Array>
   /** Resolves when the worker has released the export. Never rejects. */
-  readonly ended: Promise<void>
+  readonly released: Promise<void>
   #stateWaiter: Waiter<Uint8Array> | undefined
   #chunkWaiter: Waiter<Uint8Array | undefined> | undefined
   readonly #chunks: Uint8Array[] = []
@@ -34,7 +34,7 @@ export class WorkerExport implements SnapshotExport {
     })
     // The caller may observe only `next`, so prevent an unhandled rejection.
     this.state.catch(() => {})
-    this.ended = this.#run(group, range, ready, run)
+    this.released = this.#run(group, range, ready, run)
   }
 
   next(): Promise<Uint8Array | undefined> {
@@ -42,7 +42,7 @@ export class WorkerExport implements SnapshotExport {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     const chunk = this.#chunks.shift()
     if (chunk !== undefined) {
-      this.#say({ kind: 'credit' })
+      this.#post({ kind: 'credit' })
       return Promise.resolve(chunk)
     }
     if (this.#complete) return Promise.resolve(undefined)
@@ -54,7 +54,7 @@ export class WorkerExport implements SnapshotExport {
   cancel(): void {
     if (this.#complete && this.#chunks.length === 0) return
     this.#fail(new DataStoreError('CANCELLED', 'the export of the snapshot was cancelled'))
-    this.#say({ kind: 'cancel' })
+    this.#post({ kind: 'cancel' })
   }
 
   async #run(group: GroupId, range: KeyRange, ready: Promise<void>, run: RunExport): Promise<void> {
@@ -63,7 +63,7 @@ export class WorkerExport implements SnapshotExport {
       if (this.#failure !== undefined) return
       const { port1, port2 } = new MessageChannel()
       this.#port = port1
-      const ended = new Promise<void>((resolve) => {
+      const released = new Promise<void>((resolve) => {
         port1.on('message', (message: ToMain) => {
           this.#receive(message)
           if (message.kind === 'end') resolve()
@@ -71,7 +71,7 @@ export class WorkerExport implements SnapshotExport {
       })
       // Wait for the port's final message. The task matters only if the worker dies before sending it.
       const task = run({ group, range, port: port2 })
-      await Promise.race([ended, task.then(() => ended)])
+      await Promise.race([released, task.then(() => released)])
       await task
     } catch (error) {
       // Report a failed flush or a dead worker through `next`.
@@ -95,7 +95,7 @@ export class WorkerExport implements SnapshotExport {
           break
         }
         this.#chunkWaiter = undefined
-        this.#say({ kind: 'credit' })
+        this.#post({ kind: 'credit' })
         waiter.resolve(message.chunk)
         break
       }
@@ -126,7 +126,7 @@ export class WorkerExport implements SnapshotExport {
     this.#chunkWaiter = undefined
   }
 
-  #say(message: ToWorker): void {
+  #post(message: ToWorker): void {
     this.#port?.postMessage(message)
   }
 }

@@ -61,8 +61,8 @@ export type ToWorker = { readonly kind: 'credit' } | { readonly kind: 'cancel' }
 /** The initial credit, large enough to hide the latency between threads. */
 export const READ_AHEAD_CHUNKS = 8
 
-export function failed(error: unknown, doing: string): TaskOutcome {
-  const { code, message } = engineError(error, doing)
+export function failed(error: unknown, action: string): TaskOutcome {
+  const { code, message } = engineError(error, action)
   return { ok: false, code, message }
 }
 

@@ -36,7 +36,7 @@ export class WorkerRunner implements SnapshotRunner {
       return this.#tasks.run('exportRange', task, [port])
     })
     this.#exports.add(run)
-    this.#tasks.track(run.ended.finally(() => this.#exports.delete(run)))
+    this.#tasks.track(run.released.finally(() => this.#exports.delete(run)))
     return run
   }
 

@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
 import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import { LevelKvStore } from '../engines/level/index.ts'
-import { Chain } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/chain.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
 import { destroyRange, installRange, type Pause } from './range-changer.ts'
@@ -83,26 +83,26 @@ async function sendChunks(task: ExportTask, kv: KvStore): Promise<boolean> {
 export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   const staging = new FileStaging(task.stagingDirectory)
   return await attempt('install a snapshot', task.database, async (kv) => {
-    const chain = new Chain(task.group, task.links)
+    const sequence = new BatchSequence(task.group, task.links)
     const pause = proportionalPause(() => Atomics.load(task.pauseRatio, 0))
-    await installRange(kv, staging, task.group, chain, task.marker, pause)
-    return chain.numbers
+    await installRange(kv, staging, task.group, sequence, task.marker, pause)
+    return sequence.numbers
   })
 }
 
 export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
   return await attempt('delete the data of a group', task.database, async (kv) => {
-    const chain = new Chain(task.group, task.links)
+    const sequence = new BatchSequence(task.group, task.links)
     // Deleting a replica is never urgent.
     const pause = proportionalPause(() => 1)
-    await destroyRange(kv, task.group, chain, task.destruction, pause)
-    return chain.numbers
+    await destroyRange(kv, task.group, sequence, task.destruction, pause)
+    return sequence.numbers
   })
 }
 
 /** `run` returns the group's new batch sequence numbers. */
 async function attempt(
-  doing: string,
+  action: string,
   { level, mayBeOld }: WorkerDatabase,
   run: (kv: KvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
@@ -114,7 +114,7 @@ async function attempt(
       await kv.close()
     }
   } catch (error) {
-    return failed(error, doing)
+    return failed(error, action)
   }
 }
 

@@ -52,7 +52,7 @@ export class Inbox {
     liveness.recordTraffic(from)
     if (lane === 'raft') {
       for (const item of items) this.#onRaftItem(from, item)
-      this.#options.rpc?.stamp()
+      this.#options.rpc?.assignTimestamps()
     } else if (lane === 'bulk') {
       for (const item of items) this.#onSnapshotItem(from, item)
     }
@@ -72,7 +72,7 @@ export class Inbox {
     if (isTraceNote(item)) {
       const note = decodeTraceNote(item)
       const traced = note === undefined ? undefined : replicas.get(note.group)
-      if (note !== undefined && traced !== undefined) traces.noted(traced, note)
+      if (note !== undefined && traced !== undefined) traces.onTraceNote(traced, note)
       return
     }
     const decoded = decodeRaftMessage(item)

@@ -1,7 +1,7 @@
 import type { ShardId } from '../../../shard-map/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
 import type { FencedStore, InventoryEntry, StoreInventory } from '../../protocol/index.ts'
-import type { RecoveryNotes } from '../replica/recovery-notes.ts'
+import type { RecoveryJournal } from '../replica/recovery-notes.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
@@ -12,7 +12,7 @@ const REPLICAS_MAX = 10_000
 
 export function inventoryOf(
   store: StoreContext,
-  journal: RecoveryNotes,
+  journal: RecoveryJournal,
   after: ShardId,
   config: ClusterConfig,
 ): StoreInventory {
@@ -34,7 +34,7 @@ export function inventoryOf(
   }
 }
 
-function knownStores({ map, replicas }: StoreContext, journal: RecoveryNotes): FencedStore[] {
+function knownStores({ map, replicas }: StoreContext, journal: RecoveryJournal): FencedStore[] {
   const known = new Map<string, string>()
   for (const { shard } of replicas.values()) for (const { store } of shard.replicas) known.set(store, '')
   for (const { store, incarnation } of journal.known) known.set(store, incarnation)

@@ -19,7 +19,7 @@ export interface QuarantineOptions {
   readonly events: EventSink
   readonly table: ReplicaTable
   /** Persists a detected directory rollback for later starts. */
-  readonly onSetBack?: (rollback: DirectoryRollback) => void
+  readonly onRollback?: (rollback: DirectoryRollback) => void
   /** Fails all pending work of a replica that has stopped. */
   readonly onRemoved: (replica: Replica, reason: string) => void
 }
@@ -87,7 +87,7 @@ export class Quarantine {
     const { data, table } = this.#options
     const rollback = { reason: `the data directory was rolled back to an earlier state: ${reason}`, upTo: undefined }
     this.#keep(rollback)
-    table.distrustTombstones()
+    table.markTombstonesStale()
     for (const replica of [...table.replicas.values()]) this.retire(replica, rollback.reason)
     // Children of a split in progress may already have existed here, and voted, before the rollback.
     for (const group of table.arriving) {
@@ -106,6 +106,6 @@ export class Quarantine {
 
   #keep(rollback: DirectoryRollback): void {
     this.#rollback = rollback
-    this.#options.onSetBack?.(rollback)
+    this.#options.onRollback?.(rollback)
   }
 }

@@ -6,7 +6,7 @@ import { EMPTY_MEMBERSHIP, type ReplicaId } from '../../raft/index.ts'
 import { answerError, type Call } from '../replica/call.ts'
 import { invalidChange, notReady } from '../replica/errors.ts'
 import { dataRange, INITIAL_INDEX, initialRecord } from '../replica/initial-state.ts'
-import { MemoryNotes, type RecoveryNotes } from '../replica/recovery-notes.ts'
+import { MemoryJournal, type RecoveryJournal } from '../replica/recovery-notes.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ReplicaTable } from '../replica/replica-table.ts'
 import type { StateRecord } from '../replica/state-record.ts'
@@ -33,13 +33,13 @@ const DONE: Reply = { kind: 'done' }
 export class StoreRecovery {
   readonly #store: StoreContext
   readonly #parts: RecoveryParts
-  readonly #journal: RecoveryNotes
+  readonly #journal: RecoveryJournal
   #hasStarted = false
 
   constructor(store: StoreContext, parts: RecoveryParts) {
     this.#store = store
     this.#parts = parts
-    this.#journal = store.options.recovery ?? new MemoryNotes()
+    this.#journal = store.options.recovery ?? new MemoryJournal()
   }
 
   /**
@@ -62,7 +62,7 @@ export class StoreRecovery {
         this.#fence(call, step)
         return
       case 'note':
-        this.#answer(call, 0, this.#journal.note(step.report))
+        this.#answer(call, 0, this.#journal.addReport(step.report))
         return
       case 'settle': {
         const replica = this.#replica(call, step)
@@ -93,7 +93,7 @@ export class StoreRecovery {
       return
     }
     this.#hasStarted = true
-    this.#answer(call, 0, this.#journal.giveUp(stores, atMs))
+    this.#answer(call, 0, this.#journal.fence(stores, atMs))
   }
 
   /** Responds when `work` is durable, or with NOT_READY if the write fails. */

@@ -117,11 +117,11 @@ export class StoreLiveness {
   }
 
   /** Handles the removal of a replica: peers must stop relying on it, and a successor must honour its promises. */
-  gone(replica: Replica): void {
+  replicaRemoved(replica: Replica): void {
     const { raft, group } = replica
     if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + INHERITED_PROMISE_MS)
-    if (raft.isFortifying && replica.pledge !== undefined)
-      this.#notify(replica.pledge.store, { group, replica: replica.id, term: replica.pledge.term })
+    if (raft.isFortifying && replica.fortification !== undefined)
+      this.#notify(replica.fortification.store, { group, replica: replica.id, term: replica.fortification.term })
     // The Raft core may have changed role before the loop has observed it.
     if (replica.isLeader || raft.isLeader) this.leadershipLost(replica, raft.term)
   }
@@ -141,7 +141,7 @@ export class StoreLiveness {
   // Ticks
 
   /** Returns the time until a tick is needed: the next request is due, or support expires. */
-  restMs(nowMs: number): number {
+  idleMs(nowMs: number): number {
     if (this.#hasNewNotice || this.#bound.size > 0) return 0
     return Math.max(0, Math.min(this.#requestedMs + this.#requestIntervalMs - nowMs, this.#table.idleMs()))
   }
@@ -170,16 +170,19 @@ export class StoreLiveness {
     if (nowMs - this.#expiryCheckedMs > REQUEST_INTERVAL_MS + 2 * tickMs) this.#table.onLocalStall()
     this.#expiryCheckedMs = nowMs
     for (const store of this.#table.takeExpired())
-      this.#release(({ pledge }) => pledge?.store === store, this.#absent.has(store) ? 0 : this.#table.graceMs(store))
+      this.#release(
+        ({ fortification }) => fortification?.store === store,
+        this.#absent.has(store) ? 0 : this.#table.graceMs(store),
+      )
   }
 
   /** Runs before the Raft core receives a vote request from `member`. */
-  askedToVote(replica: Replica, member: ReplicaId): void {
+  beforeVoteRequest(replica: Replica, member: ReplicaId): void {
     // The member no longer follows this leader, so resume its heartbeats.
     this.dropSupporter(replica, member)
     // Support for a dead store expires on all stores at about the same time. Check now, or the first candidate would be
     // rejected until the next tick.
-    if (replica.pledge !== undefined) this.#expire()
+    if (replica.fortification !== undefined) this.#expire()
   }
 
   /** Releases groups whose inherited promises have expired. */
@@ -189,10 +192,10 @@ export class StoreLiveness {
     for (const [group, untilMs] of this.#bound) if (nowMs >= untilMs) free.add(group)
     if (free.size === 0) return
     for (const group of free) this.#bound.delete(group)
-    this.#release(({ group, pledge }) => pledge === undefined && free.has(group))
+    this.#release(({ group, fortification }) => fortification === undefined && free.has(group))
     for (const group of free) {
-      const { raft, pledge } = this.#options.replicas.get(group) ?? {}
-      if (pledge !== undefined) raft?.narrowFortification(pledge.term)
+      const { raft, fortification } = this.#options.replicas.get(group) ?? {}
+      if (fortification !== undefined) raft?.narrowFortification(fortification.term)
     }
   }
 
@@ -203,7 +206,7 @@ export class StoreLiveness {
   }
 
   #releaseOne(replica: Replica, laterTicks: number): void {
-    replica.pledge = undefined
+    replica.fortification = undefined
     // An inherited promise ends only by expiry.
     if (this.#bound.has(replica.group)) return
     replica.raft.defortify(this.#delayTicks(replica) + laterTicks)
@@ -318,9 +321,10 @@ export class StoreLiveness {
   #onNotice(from: StoreId, { group, replica: other, term }: DefortificationNotice): void {
     const replica = this.#options.replicas.get(group)
     if (replica === undefined) return
-    const { pledge } = replica
+    const { fortification } = replica
     this.dropSupporter(replica, other)
-    if (pledge?.store === from && pledge.leader === other && pledge.term <= term) this.#releaseOne(replica, 0)
+    if (fortification?.store === from && fortification.leader === other && fortification.term <= term)
+      this.#releaseOne(replica, 0)
   }
 
   /** Resumes heartbeats to a member that may no longer fortify this leader. */
@@ -393,7 +397,7 @@ export class StoreLiveness {
       contain(replica, error)
       return false
     }
-    replica.pledge = { store: from, leader, term }
+    replica.fortification = { store: from, leader, term }
     if (replica.raft.hasReady()) wake(replica)
     return true
   }

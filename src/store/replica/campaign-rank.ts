@@ -13,9 +13,9 @@ const GOLDEN = 0x9e3779b9
  * round-robin; rotating by the plain id would cancel that out and rank the same store first everywhere.
  */
 export function campaignRank(group: number, voters: readonly ReplicaId[], own: ReplicaId, leader: ReplicaId): number {
-  const standing = voters.filter((voter) => voter === own || voter !== leader)
-  const place = standing.indexOf(own)
-  if (place < 0) return standing.length
-  const shift = Math.floor(((Math.imul(group, GOLDEN) >>> 0) / 2 ** 32) * standing.length)
-  return (place + shift) % standing.length
+  const candidates = voters.filter((voter) => voter === own || voter !== leader)
+  const index = candidates.indexOf(own)
+  if (index < 0) return candidates.length
+  const shift = Math.floor(((Math.imul(group, GOLDEN) >>> 0) / 2 ** 32) * candidates.length)
+  return (index + shift) % candidates.length
 }

@@ -23,8 +23,8 @@ export function quorumLost(shard: number, outcome: 'none' | 'unknown', leaderles
 }
 
 /** A diagnostics query failed. The caller continues without this store's contribution. */
-export function diagnosticsUnavailable(store: StoreId, why: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', `store ${store} cannot serve the diagnostics query: ${why}`, {})
+export function diagnosticsUnavailable(store: StoreId, reason: string): ErrorValue {
+  return errorValue('INVALID_ARGUMENT', `store ${store} cannot serve the diagnostics query: ${reason}`, {})
 }
 
 /** `shards` is this store's best knowledge of where the keys are. */
@@ -57,22 +57,22 @@ export function replicaReplaced(shard: number): ErrorValue {
   })
 }
 
-/** A temporary condition, described by `what`, prevents the request. */
-export function notReady(shard: number, what: string): ErrorValue {
-  return errorValue('NOT_READY', what, { shard, hint: 'retry shortly' })
+/** A temporary condition, described by `description`, prevents the request. */
+export function notReady(shard: number, description: string): ErrorValue {
+  return errorValue('NOT_READY', description, { shard, hint: 'retry shortly' })
 }
 
 /** The command needs a cluster format upgrade. Naming `leader` keeps the router from trying other replicas. */
-export function formatNotInUse(shard: number, leader: StoreId, why: string, format: number): ErrorValue {
-  const error = { ...notReady(shard, why), leader }
+export function formatNotInUse(shard: number, leader: StoreId, reason: string, format: number): ErrorValue {
+  const error = { ...notReady(shard, reason), leader }
   // A reason makes routers stop waiting early. Requests for earlier formats keep waiting until their deadline.
   if (format < FORMAT_EXTENDED) return error
-  return { ...error, reason: needsUpgrade(why) ? 'upgrade-required' : 'format-pending' }
+  return { ...error, reason: needsUpgrade(reason) ? 'upgrade-required' : 'format-pending' }
 }
 
 /** The placement driver may run an older release, which describes the obstacle to a format only in text. */
-export function needsUpgrade(why: string): boolean {
-  return why.endsWith('; upgrade that store')
+export function needsUpgrade(reason: string): boolean {
+  return reason.endsWith('; upgrade that store')
 }
 
 /** The store cannot timestamp a TTL or a deduplication record. */
@@ -116,16 +116,16 @@ export function leavingStore(shard: number, store: StoreId): ErrorValue {
 }
 
 /** A shard change that is invalid, and for which a retry cannot help. */
-export function invalidChange(shard: number, what: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', what, {
+export function invalidChange(shard: number, description: string): ErrorValue {
+  return errorValue('INVALID_ARGUMENT', description, {
     shard,
     hint: 'check the current state of the shard: flotilla shard show',
   })
 }
 
 /** The pinned view does not exist on this store, or has been released. */
-export function snapshotLost(store: StoreId, why: string): ErrorValue {
-  return errorValue('SNAPSHOT_LOST', `store ${store} does not have its part of the snapshot: ${why}`)
+export function snapshotLost(store: StoreId, reason: string): ErrorValue {
+  return errorValue('SNAPSHOT_LOST', `store ${store} does not have its part of the snapshot: ${reason}`)
 }
 
 /** The shard depends on `stores`, whose free space is below their reserve. */
@@ -135,9 +135,9 @@ export function diskFull(shard: number, stores: readonly StoreId[]): ErrorValue 
   return errorValue('DISK_FULL', `shard ${shard} rejects writes that add data: ${disks} nearly full`, { shard })
 }
 
-/** The command comes from a newer release; `what` names its format. */
-export function unknownCommand(shard: number, what: string): ErrorValue {
-  return errorValue('INVALID_ARGUMENT', what, {
+/** The command comes from a newer release; `description` names its format. */
+export function unknownCommand(shard: number, description: string): ErrorValue {
+  return errorValue('INVALID_ARGUMENT', description, {
     shard,
     reason: 'upgrade-required',
     hint: 'upgrade stores before gateways and clients',

@@ -16,11 +16,11 @@ const AGE_UNKNOWN_MS = Number.MAX_SAFE_INTEGER
 
 export class Freshness {
   #asOfMs = Number.NEGATIVE_INFINITY
-  #begunMs = Number.NEGATIVE_INFINITY
+  #startedMs = Number.NEGATIVE_INFINITY
   /** The id of the round in progress, if any. */
   #readId: number | undefined
   /** A confirmed round whose index has not been applied yet. */
-  #confirmed: { readonly index: number; readonly begunMs: number } | undefined
+  #confirmed: { readonly index: number; readonly startedMs: number } | undefined
 
   /** Everything committed by this local time is applied here. Negative infinity if unknown. */
   get asOfMs(): number {
@@ -29,19 +29,19 @@ export class Freshness {
 
   wantsRound(nowMs: number): boolean {
     if (this.#confirmed !== undefined) return false
-    return nowMs - this.#begunMs >= (this.#readId === undefined ? ROUND_INTERVAL_MS : ROUND_LOST_MS)
+    return nowMs - this.#startedMs >= (this.#readId === undefined ? ROUND_INTERVAL_MS : ROUND_LOST_MS)
   }
 
-  roundBegun(readId: number, nowMs: number): void {
+  roundStarted(readId: number, nowMs: number): void {
     this.#readId = readId
-    this.#begunMs = nowMs
+    this.#startedMs = nowMs
   }
 
   /** Returns false if `readId` belongs to a different round. */
   roundConfirmed(readId: number, index: number): boolean {
     if (readId !== this.#readId) return false
     this.#readId = undefined
-    this.#confirmed = { index, begunMs: this.#begunMs }
+    this.#confirmed = { index, startedMs: this.#startedMs }
     return true
   }
 
@@ -50,7 +50,7 @@ export class Freshness {
     const confirmed = this.#confirmed
     if (confirmed === undefined || confirmed.index > appliedIndex) return false
     this.#confirmed = undefined
-    this.#asOfMs = confirmed.begunMs
+    this.#asOfMs = confirmed.startedMs
     return true
   }
 }

@@ -85,8 +85,8 @@ export class KeySampler {
 
   /** Partitions the samples at the ascending split keys, and returns one sampler per resulting shard. */
   divided(cuts: readonly Key[]): KeySampler[] {
-    return [...cuts, undefined].map((end, place) => {
-      const start = cuts[place - 1] ?? ''
+    return [...cuts, undefined].map((end, index) => {
+      const start = cuts[index - 1] ?? ''
       const own = this.#slots.filter(({ key }) => key >= start && (end === undefined || key < end))
       return new KeySampler(this.#random, own)
     })
@@ -118,12 +118,12 @@ export class KeySampler {
     const spans = this.#slots.flatMap(({ span }) => span ?? [])
     const firsts = spans.map(({ first }) => first).sort()
     const lasts = spans.map(({ last }) => last).sort()
-    let begun = 0
-    let ended = 0
+    let opened = 0
+    let closed = 0
     return (key, left) => {
-      while (begun < firsts.length && (firsts[begun] as Key) < key) begun++
-      while (ended < lasts.length && (lasts[ended] as Key) < key) ended++
-      return begun - ended <= CUT_SHARE_MAX * Math.min(left, this.#slots.length - left)
+      while (opened < firsts.length && (firsts[opened] as Key) < key) opened++
+      while (closed < lasts.length && (lasts[closed] as Key) < key) closed++
+      return opened - closed <= CUT_SHARE_MAX * Math.min(left, this.#slots.length - left)
     }
   }
 
@@ -134,17 +134,17 @@ export class KeySampler {
     const writes = this.#slots.filter(({ kind }) => kind === 'write')
     const scans = this.#slots.length - reads.length - writes.length
     const hot = new Map<Key, { readsPerSecond: number; writesPerSecond: number }>()
-    const note = (slots: readonly Slot[], all: number, what: 'readsPerSecond' | 'writesPerSecond'): void => {
+    const accumulate = (slots: readonly Slot[], all: number, field: 'readsPerSecond' | 'writesPerSecond'): void => {
       for (const { key, hits } of countKeys(slots)) {
         if (hits < HOT_SAMPLES_MIN || hits < all * HOT_SHARE_MIN) continue
         const known = hot.get(key) ?? { readsPerSecond: 0, writesPerSecond: 0 }
-        known[what] = Math.round((hits / all) * load[what])
+        known[field] = Math.round((hits / all) * load[field])
         hot.set(key, known)
       }
     }
     // Scans count as reads in the shard's load.
-    note(reads, reads.length + scans, 'readsPerSecond')
-    note(writes, writes.length, 'writesPerSecond')
+    accumulate(reads, reads.length + scans, 'readsPerSecond')
+    accumulate(writes, writes.length, 'writesPerSecond')
     const keys = [...hot].map(([key, rates]): HotKey => ({ key, ...rates }))
     const busy = ({ readsPerSecond, writesPerSecond }: HotKey): number => readsPerSecond + writesPerSecond
     return keys.sort((a, b) => busy(b) - busy(a) || (a.key < b.key ? -1 : 1)).slice(0, HOT_KEYS_MAX)

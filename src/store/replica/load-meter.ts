@@ -62,7 +62,7 @@ export class LoadMeter {
   }
 
   /** Starts the warm-up period. As a follower, the replica saw few or none of the shard's requests. */
-  beginsToLead(): void {
+  startWarmUp(): void {
     this.#warmUpMs = SMOOTHING_MS
   }
 
@@ -140,8 +140,8 @@ export class LoadMeter {
   divide(cuts: readonly Key[]): LoadMeter[] {
     const samplers = this.#sampler?.divided(cuts)
     const samples = this.#sampler?.size ?? 0
-    const share = (place: number): number =>
-      samples === 0 ? 1 / (cuts.length + 1) : (samplers?.[place]?.size ?? 0) / samples
+    const share = (index: number): number =>
+      samples === 0 ? 1 / (cuts.length + 1) : (samplers?.[index]?.size ?? 0) / samples
     const others = cuts.map((_, i) => this.#part(share(i + 1), samplers?.[i + 1]))
     const { readsPerSecond, writesPerSecond } = this.#scaled(share(0))
     this.#readsPerSecond = readsPerSecond

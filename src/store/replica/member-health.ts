@@ -44,8 +44,8 @@ export class MemberHealth {
     const silent: SilentMember[] = []
     const behind: StoreId[] = []
     // In a quiescent group where all followers fortify the leader, all are reachable and up to date.
-    const isCalm = !replica.isTicking && replica.supporters.size === replica.shard.replicas.length - 1
-    if (!replica.isLeader || isCalm) this.#active.clear()
+    const isQuiescent = !replica.isTicking && replica.supporters.size === replica.shard.replicas.length - 1
+    if (!replica.isLeader || isQuiescent) this.#active.clear()
     else {
       const { progress, lastIndex } = replica.raft.status()
       for (const { id, store } of replica.shard.replicas) {
@@ -54,8 +54,8 @@ export class MemberHealth {
         // `recentlyActive` is unsuitable: CheckQuorum clears it periodically, so this periodic sample could always fall
         // between a reset and the next response.
         const known = this.#active.get(store)
-        const isHeard = replica.isTicking ? seen.heardLately : replica.supporters.has(id)
-        const isActive = known === undefined || isHeard || seen.heardOrder !== known.heardOrder
+        const isResponsive = replica.isTicking ? seen.heardLately : replica.supporters.has(id)
+        const isActive = known === undefined || isResponsive || seen.heardOrder !== known.heardOrder
         const activeMs = isActive ? nowMs : known.ms
         if (isActive) this.#active.set(store, { ms: nowMs, heardOrder: seen.heardOrder })
         const silentMs = nowMs - activeMs

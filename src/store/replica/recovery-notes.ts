@@ -1,7 +1,7 @@
 import type { FencedStore } from '../../protocol/index.ts'
 
 /** The port for persistent records of unsafe recoveries. The composition root supplies the file-based adapter. */
-export interface RecoveryNotes {
+export interface RecoveryJournal {
   /** The incarnations that this store has permanently fenced. */
   readonly givenUp: readonly string[]
   /** The stores known to this one, with their incarnations. */
@@ -9,21 +9,21 @@ export interface RecoveryNotes {
   /** The most recent recovery reports, oldest first. */
   readonly reports: readonly string[]
   /** Fences the stores permanently. Once this resolves, their messages are rejected. */
-  giveUp(stores: readonly FencedStore[], atMs: number): Promise<void>
-  note(report: string): Promise<void>
+  fence(stores: readonly FencedStore[], atMs: number): Promise<void>
+  addReport(report: string): Promise<void>
 }
 
 /** An in-memory adapter for stores without a persistent identity. */
-export class MemoryNotes implements RecoveryNotes {
+export class MemoryJournal implements RecoveryJournal {
   givenUp: readonly string[] = []
   readonly known: readonly FencedStore[] = []
   reports: readonly string[] = []
 
-  async giveUp(stores: readonly FencedStore[]): Promise<void> {
+  async fence(stores: readonly FencedStore[]): Promise<void> {
     this.givenUp = [...this.givenUp, ...stores.map(({ incarnation }) => incarnation)]
   }
 
-  async note(report: string): Promise<void> {
+  async addReport(report: string): Promise<void> {
     this.reports = [...this.reports, report]
   }
 }

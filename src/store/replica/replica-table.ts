@@ -125,7 +125,7 @@ export class ReplicaTable {
   }
 
   /** After a rollback of the running process, even its own tombstones may predate replicas that it has forgotten. */
-  distrustTombstones(): void {
+  markTombstonesStale(): void {
     this.#fresh.clear()
   }
 

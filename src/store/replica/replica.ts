@@ -95,7 +95,7 @@ export class Replica {
   /** True exactly while it is in the loop's ticking set. Other replicas are quiescent or queued for an election. */
   isTicking = false
   /** The last leader it fortified since the process started. The Raft core knows whether the promise still holds. */
-  pledge: Fortification | undefined
+  fortification: Fortification | undefined
   /** The followers that fortify this leader (see `StoreLiveness`). Empty on a follower. */
   readonly supporters = new Map<ReplicaId, Supporter>()
   /** True exactly while it is in the loop's list of replicas whose writes wait for the running log write. */
@@ -154,7 +154,7 @@ export class Replica {
     random: Random,
     nowMs: number,
     events: EventSink,
-    mayHavePledged = false,
+    mayHaveFortified = false,
   ) {
     assert(
       record.replica === log.replica,
@@ -186,7 +186,7 @@ export class Replica {
       hardState: log.hardState,
       membership: record.membership,
       appliedIndex: record.appliedIndex,
-      isFortifying: mayHavePledged,
+      isFortifying: mayHaveFortified,
     }
     this.raft = new RaftNode(
       {

@@ -30,7 +30,7 @@ export function shardWithMembership(shard: Shard, membership: MembershipState, c
 }
 
 /** Emits an event for each member that was added, removed or given another role. */
-export function noteMembers(events: EventSink, before: Shard, after: Shard): void {
+export function emitMemberChanges(events: EventSink, before: Shard, after: Shard): void {
   const group = after.id
   const known = new Map(before.replicas.map((replica) => [replica.id, replica]))
   for (const { id, store, role } of after.replicas) {

@@ -22,29 +22,29 @@ export interface Dispositions {
 
 export class WriteBarrier {
   readonly #holders = new Set<BarrierHolder>()
-  #beganMs: number | undefined
+  #blockingSinceMs: number | undefined
   /** Writes queued before the barrier was raised pass first, so that consecutive barriers cannot starve them. */
-  #letsThrough = false
+  #admitsQueued = false
   /** Whether the barrier has rejected a prepare. */
   hasRefused = false
 
   hold(holder: BarrierHolder, nowMs: number, hasQueued: boolean): void {
     this.#holders.add(holder)
-    if (holder.isDraining || this.#beganMs !== undefined) return
-    this.#beganMs = nowMs
-    this.#letsThrough = hasQueued
+    if (holder.isDraining || this.#blockingSinceMs !== undefined) return
+    this.#blockingSinceMs = nowMs
+    this.#admitsQueued = hasQueued
   }
 
   /** Returns whether any holders remain. */
   release(holder: BarrierHolder): boolean {
     this.#holders.delete(holder)
-    if (this.#isDraining) this.#beganMs = undefined
+    if (this.#isDraining) this.#blockingSinceMs = undefined
     return this.#holders.size > 0
   }
 
   /** When the barrier started blocking writes; undefined while it only drains. */
-  get beganMs(): number | undefined {
-    return this.#beganMs
+  get blockingSinceMs(): number | undefined {
+    return this.#blockingSinceMs
   }
 
   get #isDraining(): boolean {
@@ -53,8 +53,8 @@ export class WriteBarrier {
   }
 
   /** Whether the writes queued before the barrier have passed. */
-  get hasBegun(): boolean {
-    return !this.#letsThrough
+  get isBlocking(): boolean {
+    return !this.#admitsQueued
   }
 
   /** Notifies the holders that the replica has had a turn. */
@@ -64,8 +64,8 @@ export class WriteBarrier {
 
   /** Decides which queued writes are proposed, kept waiting or rejected. */
   partition(machine: StateMachine, calls: readonly Call[]): Dispositions {
-    const isFirst = this.#letsThrough
-    this.#letsThrough = false
+    const isFirst = this.#admitsQueued
+    this.#admitsQueued = false
     if (isFirst) return { proposed: calls, waiting: [], refused: [] }
     const isDraining = this.#isDraining
     const dispositions = { proposed: [] as Call[], waiting: [] as Call[], refused: [] as Call[] }

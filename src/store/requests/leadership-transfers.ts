@@ -80,7 +80,7 @@ export class LeadershipTransfers {
     })
   }
 
-  replicaGone(replica: Replica, reason: string): void {
+  replicaRemoved(replica: Replica, reason: string): void {
     // This store will not learn whether the transfer succeeded.
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.replica !== replica) return true

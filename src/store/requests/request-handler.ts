@@ -67,13 +67,13 @@ type ClusterRequest = Extract<
 
 export class RequestHandler {
   readonly #store: RequestContext
-  readonly #maintenance: Pick<Maintenance, 'upkeep'>
+  readonly #maintenance: Pick<Maintenance, 'flushAndCompact'>
   readonly #shardRequests: ShardRequests
   readonly #transfers: LeadershipTransfers
   #splitKeySearches = 0
   #closed = false
 
-  constructor(store: RequestContext, maintenance: Pick<Maintenance, 'upkeep'>) {
+  constructor(store: RequestContext, maintenance: Pick<Maintenance, 'flushAndCompact'>) {
     this.#store = store
     this.#maintenance = maintenance
     this.#transfers = new LeadershipTransfers(store)
@@ -143,7 +143,7 @@ export class RequestHandler {
         this.#findMiddle(call, request)
         return
       case 'upkeep':
-        this.#upkeep(call, request.compact)
+        this.#runMaintenance(call, request.compact)
         return
       default:
         this.#clusterRequest(call, request)
@@ -263,12 +263,12 @@ export class RequestHandler {
   }
 
   /** Fails all pending requests of a replica that was taken out of service. */
-  replicaGone(replica: Replica, reason: string): void {
+  replicaRemoved(replica: Replica, reason: string): void {
     for (const { call, proposed } of replica.writes.remove(() => true)) {
       answerError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
     }
     for (const call of replica.reads.remove(() => true)) answerError(call, replicaDamaged(replica.group, reason))
-    this.#transfers.replicaGone(replica, reason)
+    this.#transfers.replicaRemoved(replica, reason)
   }
 
   /** Fails all pending requests and rejects new ones. */
@@ -358,8 +358,8 @@ export class RequestHandler {
     if (unknown !== undefined) return unknownCommand(group, unknown)
     const format = machine.format?.(command) ?? FORMAT_FIRST
     if (format === FORMAT_FIRST) return undefined
-    const why = this.#store.formats.whyNotYet(format)
-    return why === undefined ? undefined : formatNotInUse(group, this.#store.id, why, format)
+    const reason = this.#store.formats.unavailableReason(format)
+    return reason === undefined ? undefined : formatNotInUse(group, this.#store.id, reason, format)
   }
 
   #readShard(call: Call, shard: number): void {
@@ -402,14 +402,14 @@ export class RequestHandler {
   }
 
   #diagnostics(call: Call, { what, query }: Extract<Call['request'], { kind: 'recall' }>): void {
-    const { recall } = this.#store.options
-    const remembered = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : recall?.(what, query)
-    const refuse = (why: string): void => answerError(call, diagnosticsUnavailable(this.#store.id, why))
-    if (remembered === undefined) {
+    const { queryDiagnostics } = this.#store.options
+    const result = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : queryDiagnostics?.(what, query)
+    const refuse = (reason: string): void => answerError(call, diagnosticsUnavailable(this.#store.id, reason))
+    if (result === undefined) {
       refuse('it records no diagnostics')
       return
     }
-    remembered.then(
+    result.then(
       (document) =>
         document === undefined ? refuse('the query is invalid') : call.answer({ kind: 'recall', document }),
       // A failed diagnostics query must not stop the store.
@@ -424,10 +424,10 @@ export class RequestHandler {
     return this.#store.loop.slow.find(shard, { raftMs, applyMs }) ?? null
   }
 
-  #upkeep(call: Call, compact: number | undefined): void {
-    const refuse = (why: string): void => answerError(call, notReady(compact ?? PLACEMENT_SHARD, why))
-    this.#maintenance.upkeep(compact).then(
-      (hindrance) => (hindrance === undefined ? call.answer({ kind: 'done' }) : refuse(hindrance)),
+  #runMaintenance(call: Call, compact: number | undefined): void {
+    const refuse = (reason: string): void => answerError(call, notReady(compact ?? PLACEMENT_SHARD, reason))
+    this.#maintenance.flushAndCompact(compact).then(
+      (reason) => (reason === undefined ? call.answer({ kind: 'done' }) : refuse(reason)),
       (error: unknown) => {
         refuse(`applied writes could not be flushed: ${String(error)}`)
         // A disk failure already stops the store. Any other error is a bug and must crash the process.

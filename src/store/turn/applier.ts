@@ -115,13 +115,13 @@ export class Applier {
         const staysInMemory: boolean =
           isInMemory && this.#areInMemory(needs.keys, keysBefore) && this.#areInMemory(needs.heads, 0)
         const fitsRead = staysInMemory || needs.keys.length + needs.heads.length <= this.#reads.windowKeys
-        const isAlone = needs.ranges.length > 0 || !fitsRead
-        if ((isAlone || needs.isOfState) && count > 0) {
+        const isExclusive = needs.ranges.length > 0 || !fitsRead
+        if ((isExclusive || needs.isOfState) && count > 0) {
           // Earlier entries are applied first.
           needs.keys.length = keysBefore
           break
         }
-        if (isAlone) {
+        if (isExclusive) {
           this.#fetchForCommand(replica, needs)
           return false
         }

@@ -72,7 +72,7 @@ export class ChangePolls {
   /** Completes a poll whose ReadIndex round has been confirmed. Called by `ReadServer`. */
   serve(replica: Replica, call: Call, request: ChangesRequest): void {
     const poll: WaitingPoll = { call, request, dueMs: 0, after: request.after }
-    if (!this.#tryComplete(replica, poll, true)) answerError(call, notReady(replica.group, NOT_KEPT))
+    if (!this.#tryComplete(replica, poll, true)) answerError(call, notReady(replica.group, NOT_RETAINED))
   }
 
   /** Completes polls whose wait time has elapsed. */
@@ -82,7 +82,7 @@ export class ChangePolls {
         if (poll.dueMs > nowMs) return false
         if (replica.changes !== undefined) return this.#confirm(replica, poll)
         if (poll.call.deadlineMs > nowMs) return false
-        answerError(poll.call, notReady(replica.group, NOT_KEPT))
+        answerError(poll.call, notReady(replica.group, NOT_RETAINED))
         return true
       })
     }
@@ -95,7 +95,7 @@ export class ChangePolls {
   }
 
   /** Fails the polls and discards the history of a replica that has left the store. */
-  gone(replica: Replica): void {
+  replicaRemoved(replica: Replica): void {
     this.#proposing.delete(replica)
     this.#rejectAll(replica, replicaReplaced(replica.group))
     this.#options.retention.end(replica)
@@ -141,16 +141,16 @@ export class ChangePolls {
       answerError(call, refusal)
       return true
     }
-    const isKept = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
+    const isRetained = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
     // Wait for the `watched` entry that the leader has proposed.
-    if (!isKept && replica.isLeader) return false
-    if (!isKept && after.length === 0) {
+    if (!isRetained && replica.isLeader) return false
+    if (!isRetained && after.length === 0) {
       answerError(call, notLeader(group, replica.leaderStore))
       return true
     }
     const { spans, bytesMax, withPrevious } = request
-    const asked = { after, spans, bytesMax, withPrevious }
-    if (!isKept || (after.length > 0 && !changes.reaches(asked))) {
+    const query = { after, spans, bytesMax, withPrevious }
+    if (!isRetained || (after.length > 0 && !changes.reaches(query))) {
       answerError(
         call,
         errorValue(
@@ -162,7 +162,7 @@ export class ChangePolls {
     }
     const present = machine.revision ?? 0
     if (after.length > 0) {
-      const answer = changes.read(asked, present)
+      const answer = changes.read(query, present)
       if (!answer.isEmpty || answer.more || isConfirmed) {
         call.answer({ kind: 'changes', more: answer.more, sections: answer.sections })
         return true
@@ -195,23 +195,23 @@ export class ChangePolls {
         `the state machine of shard ${group} has no revisions and cannot be watched`,
       )
     if (retention.sinceRenewalMs(replica, withPrevious) < RENEW_MS || this.#proposing.has(replica)) return undefined
-    const hindrance = formats.whyNotYet(FORMAT_WATCH)
-    if (hindrance !== undefined) return notReady(group, hindrance)
+    const reason = formats.unavailableReason(FORMAT_WATCH)
+    if (reason !== undefined) return notReady(group, reason)
     this.#proposing.add(replica)
     const command = encodeKvCommand({ kind: 'watched', rangeEpoch: shard.epoch.range, withPrevious })
     const request = { kind: 'write', shard: group, rangeEpoch: shard.epoch.range, command } as const
-    const ended = (reply: Reply): void => {
+    const onReply = (reply: Reply): void => {
       this.#proposing.delete(replica)
       // Fail polls only if no history exists. A failed renewal is retried by later polls before retention lapses.
       if (reply.kind === 'error' && replica.changes === undefined) this.#rejectAll(replica, reply.error)
     }
-    submitWrite(replica, new LocalCall(request, clock.nowMs(), PROPOSAL_MS, ended))
+    submitWrite(replica, new LocalCall(request, clock.nowMs(), PROPOSAL_MS, onReply))
     return undefined
   }
 }
 
 const NOTHING = new Uint8Array(0)
-const NOT_KEPT = 'this shard does not retain a change history yet'
+const NOT_RETAINED = 'this shard does not retain a change history yet'
 
 function validatePoll(replica: Replica, { rangeEpoch }: ChangesRequest): ErrorValue | undefined {
   const { group, shard, merging, successors, leaderStore } = replica

@@ -52,7 +52,7 @@ export class ChangeRetention {
     const previousMs = withPrevious ? nowMs : (this.#renewals.get(replica)?.previousMs ?? Number.NEGATIVE_INFINITY)
     replica.changes ??= new ChangeBuffer(this.history, replica.shard, revision)
     if (withPrevious) replica.changes.keepPrevious(revision)
-    this.#note(replica, { changesMs: nowMs, previousMs })
+    this.#record(replica, { changesMs: nowMs, previousMs })
   }
 
   /** Resumes retention with an empty history after a restart, split or snapshot, if the state is marked as watched. */
@@ -92,7 +92,7 @@ export class ChangeRetention {
     const other = this.#renewals.get(right) ?? NEVER_RENEWED
     // One side may not have retained previous values until now.
     if (left.changes.keepsPrevious) left.changes.keepPrevious(Math.max(revisions[0], revisions[1] ?? 0))
-    this.#note(left, {
+    this.#record(left, {
       changesMs: Math.max(one.changesMs, other.changesMs),
       previousMs: Math.max(one.previousMs, other.previousMs),
     })
@@ -109,7 +109,7 @@ export class ChangeRetention {
     this.#timer?.cancel()
   }
 
-  #note(replica: Replica, renewal: Renewal): void {
+  #record(replica: Replica, renewal: Renewal): void {
     this.#renewals.set(replica, renewal)
     replica.watched = renewal.previousMs === Number.NEGATIVE_INFINITY ? 'changes' : 'previous'
     this.#timer ??= this.#clock.after(SWEEP_MS, () => this.#sweep())
@@ -124,7 +124,7 @@ export class ChangeRetention {
         replica.watched = undefined
       } else if (renewal.previousMs !== Number.NEGATIVE_INFINITY && renewal.previousMs < oldestMs) {
         replica.changes?.forgetPrevious()
-        this.#note(replica, { ...renewal, previousMs: Number.NEGATIVE_INFINITY })
+        this.#record(replica, { ...renewal, previousMs: Number.NEGATIVE_INFINITY })
       }
     }
     if (this.#renewals.size > 0) this.#timer ??= this.#clock.after(SWEEP_MS, () => this.#sweep())

@@ -2,7 +2,7 @@
  * Fetches the inputs of a command that reads ranges, or more keys than fit in one read. The shard's data cannot change
  * meanwhile. Only one such command per store may hold many bytes; another one discards what it has read and waits.
  */
-import { isSideRow, LIMITS } from '../../base/index.ts'
+import { isMetadataRow, LIMITS } from '../../base/index.ts'
 import { type FoundKey, limitedBytesOf, type NeededRange, type Needs, RECORD_HEAD_BYTES } from '../../machine/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
 import type { ApplyReads } from './apply-reads.ts'
@@ -96,7 +96,7 @@ export class CommandInputFetcher {
       if (!(await this.#read(job, slice, keep))) return 'done'
       from += slice.length
       if (isLimited && limitedBytes > LIMITS.commandReadBytesMax)
-        all = all.filter((key, i) => i < from || isSideRow(key))
+        all = all.filter((key, i) => i < from || isMetadataRow(key))
     }
     return undefined
   }

@@ -62,7 +62,7 @@ export class Fetcher {
         const own = keys.slice(waiter.offset, waiters[position + 1]?.offset)
         this.#data.getMany(own).then(
           (values) => waiter.run(values, 0),
-          (again: unknown) => this.#failed([waiter], own, again),
+          (retryError: unknown) => this.#failed([waiter], own, retryError),
         )
       }
     }

@@ -43,7 +43,7 @@ import { StaleReads } from './stale-reads.ts'
 import { beginReads, confirmVouched, proposeWrites, rejectReads } from './submission.ts'
 import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
-import { noteLeadership, noteLogWork, noteSync } from './turn-events.ts'
+import { emitLogEvents, recordLeadership, recordSync } from './turn-events.ts'
 import { ValueWindow } from './value-window.ts'
 
 /**
@@ -208,7 +208,7 @@ export class Loop {
     return new TickScheduler({
       clock: this.#clock,
       isAwake: () => this.#ticking.size > 0 || this.#elections.hasWaiting || !this.traces.isIdle,
-      restMs: (nowMs) => this.liveness.restMs(nowMs),
+      idleMs: (nowMs) => this.liveness.idleMs(nowMs),
       due: () => this.#schedule(),
     })
   }
@@ -284,7 +284,7 @@ export class Loop {
 
   #proposeSoon(replica: Replica): void {
     if (!this.#syncing) this.wake(replica)
-    else if (!replica.held) this.#hold(replica)
+    else if (!replica.held) this.#postponeWrites(replica)
   }
 
   submitRead(replica: Replica, call: Call): void {
@@ -303,9 +303,9 @@ export class Loop {
 
   /** Releases all loop state of a replica that has left the store. */
   forget(replica: Replica): void {
-    this.liveness.gone(replica)
+    this.liveness.replicaRemoved(replica)
     this.#ticker.resume()
-    this.polls.gone(replica)
+    this.polls.replicaRemoved(replica)
     this.contention.replicaRemoved(replica)
     this.#snapshots.drop(replica)
   }
@@ -334,7 +334,7 @@ export class Loop {
     this.#lateTimer = undefined
     if (this.#stopped) return
     this.stats.turns++
-    this.#rpc?.stamp()
+    this.#rpc?.assignTimestamps()
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
     if (this.#ticker.isDue) this.#tick()
@@ -356,7 +356,7 @@ export class Loop {
     this.#transport.flush()
     // Completion of the log write triggers another turn, which flushes the transport.
     if (this.#syncing) this.#transport.holdUntilFlush()
-    this.#rpc?.stamp()
+    this.#rpc?.assignTimestamps()
     this.stats.busyMs += this.#clock.nowMs() - this.#nowMs
   }
 
@@ -372,7 +372,8 @@ export class Loop {
   }
 
   #step(replica: Replica, message: Message): void {
-    if (message.type === 'PreVote' || message.type === 'RequestVote') this.liveness.askedToVote(replica, message.from)
+    if (message.type === 'PreVote' || message.type === 'RequestVote')
+      this.liveness.beforeVoteRequest(replica, message.from)
     try {
       replica.raft.step(message)
     } catch (error) {
@@ -413,8 +414,8 @@ export class Loop {
       this.contain(replica, error)
     }
     if (raft.hasReady()) this.wake(replica)
-    const rests = this.liveness.tryQuiesce(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
-    return !rests || hasWork(replica)
+    const isQuiescent = this.liveness.tryQuiesce(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
+    return !isQuiescent || hasWork(replica)
   }
 
   #process(replica: Replica): void {
@@ -438,7 +439,7 @@ export class Loop {
     this.#apply(replica)
     this.#serveWaiters(replica)
     if (replica.raft.hasReady() || (!readsWait && replica.reads.wantsRound)) this.wake(replica)
-    if (replica.writes.hasQueued && !replica.held) this.#hold(replica)
+    if (replica.writes.hasQueued && !replica.held) this.#postponeWrites(replica)
   }
 
   #apply(replica: Replica): void {
@@ -467,7 +468,7 @@ export class Loop {
   }
 
   /** Postpones the replica's queued writes until the running log write completes. */
-  #hold(replica: Replica): void {
+  #postponeWrites(replica: Replica): void {
     this.#keepTicking(replica)
     replica.held = true
     this.#held.push(replica)
@@ -476,7 +477,7 @@ export class Loop {
   #perform(replica: Replica, ready: Ready): void {
     if (ready.mode !== 'async') assert(false, `group ${replica.group}: the Raft core must use asynchronous storage`)
     if (ready.softState !== undefined) this.#leadershipChanged(replica)
-    noteLogWork(this.#events, replica, ready)
+    emitLogEvents(this.#events, replica, ready)
     for (const message of ready.messages) this.#outgoing.send(replica, message)
     const append = ready.append
     if (append !== undefined) {
@@ -504,7 +505,7 @@ export class Loop {
   }
 
   #leadershipChanged(replica: Replica): void {
-    const change = noteLeadership(replica, this.#nowMs, this.#events)
+    const change = recordLeadership(replica, this.#nowMs, this.#events)
     if (change.won) this.stats.elections++
     if (change.lost) {
       this.liveness.leadershipLost(replica, replica.raft.term)
@@ -542,7 +543,7 @@ export class Loop {
       this.#syncing = false
       if (this.#stopped) return
       logWrite.durableMs = this.#clock.nowMs()
-      noteSync(this.#events, this.stats, logWrite.durableMs - startedMs)
+      recordSync(this.#events, this.stats, logWrite.durableMs - startedMs)
       if (error !== undefined) {
         // Drop the responses in `pending`: nothing may be acknowledged after a failed write.
         this.#stopped = true

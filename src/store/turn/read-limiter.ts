@@ -24,9 +24,9 @@ export class ReadLimiter {
   limit(command: Uint8Array, valueReads = 0): Uint8Array | undefined {
     const limited = withReadLimit(command, valueReads)
     if (limited === undefined) return command
-    const why = this.#formats.whyNotYet(FORMAT_READ_LIMIT)
-    if (why === undefined) return limited
-    if (needsUpgrade(why)) return command
+    const reason = this.#formats.unavailableReason(FORMAT_READ_LIMIT)
+    if (reason === undefined) return limited
+    if (needsUpgrade(reason)) return command
     const nowMs = this.#clock.nowMs()
     if (nowMs - this.#waitStartedMs >= WAIT_INTERVAL_MS) this.#waitStartedMs = nowMs
     return nowMs - this.#waitStartedMs < WAIT_MS ? undefined : command

@@ -129,10 +129,10 @@ export class ReadServer {
     const [key] = keys
     if (precedence !== undefined && key !== undefined && replica.isLeader)
       if (!this.#contention.admitRead(replica, call, key, precedence)) return
-    const met = replica.machine.locks?.againstAny(keys, 'read')
-    if (met !== undefined) {
+    const conflict = replica.machine.locks?.againstAny(keys, 'read')
+    if (conflict !== undefined) {
       if (request.consistency === 'linearizable') {
-        this.#locked(replica, call, met)
+        this.#locked(replica, call, conflict)
         return
       }
       asOfMs = Number.NEGATIVE_INFINITY
@@ -208,8 +208,8 @@ export class ReadServer {
   ): void {
     const { request } = call
     if (request.kind === 'get' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
-    const isAsked = request.kind === 'get' && request.withLifetimes === true
-    const values = isAsked ? this.#withTtls(replica, records) : records
+    const wantsTtls = request.kind === 'get' && request.withLifetimes === true
+    const values = wantsTtls ? this.#withTtls(replica, records) : records
     call.answer({
       kind: 'get',
       values,
@@ -245,10 +245,10 @@ export class ReadServer {
     confirmedMs: number,
     asOfMs: number,
   ): void {
-    this.#scanPage(replica, call, request, request.voucher?.unseen, (page, met) => {
+    this.#scanPage(replica, call, request, request.voucher?.unseen, (page, conflict) => {
       const isStale = request.consistency === 'stale'
-      if (met !== undefined && !isStale) {
-        this.#locked(replica, call, met)
+      if (conflict !== undefined && !isStale) {
+        this.#locked(replica, call, conflict)
         return
       }
       const returned = request.countOnly === true ? page.items.slice(-1) : page.items
@@ -265,7 +265,7 @@ export class ReadServer {
         more: page.more,
         timing: { raftMs: confirmedMs - call.arrivedMs, applyMs: this.#clock.nowMs() - confirmedMs },
         epoch: replica.shard.epoch,
-        stalenessMs: this.#staleness(call, met === undefined ? asOfMs : Number.NEGATIVE_INFINITY),
+        stalenessMs: this.#staleness(call, conflict === undefined ? asOfMs : Number.NEGATIVE_INFINITY),
         ...(request.countOnly && { omitted: page.items.length - items.length }),
       })
     })
@@ -274,9 +274,9 @@ export class ReadServer {
   #list(replica: Replica, call: Call, request: ListRequest): void {
     // Captured as the scan starts, so that the page contains no later revision.
     const revision = replica.machine.revision ?? 0
-    this.#scanPage(replica, call, { ...request, reverse: false }, undefined, (page, met) => {
-      if (met !== undefined) {
-        this.#locked(replica, call, met)
+    this.#scanPage(replica, call, { ...request, reverse: false }, undefined, (page, conflict) => {
+      if (conflict !== undefined) {
+        this.#locked(replica, call, conflict)
         return
       }
       const items = page.items.map(({ key, value }): Item => ({ key, ...readRecord(value) }))
@@ -302,8 +302,8 @@ export class ReadServer {
   }
 
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
-  #locked(replica: Replica, call: Call, met: LockConflict): void {
-    if (replica.isLeader) this.#contention.waitForLock(replica, call, met)
+  #locked(replica: Replica, call: Call, conflict: LockConflict): void {
+    if (replica.isLeader) this.#contention.waitForLock(replica, call, conflict)
     else answerError(call, notLeader(replica.group, replica.leaderStore))
   }
 
@@ -316,7 +316,7 @@ export class ReadServer {
     call: Call,
     request: PageRequest,
     unseen: number | undefined,
-    answer: (page: ScanPage, met: LockConflict | undefined) => void,
+    answer: (page: ScanPage, conflict: LockConflict | undefined) => void,
   ): void {
     const cost = scanCost(request.bytesMax)
     if (!this.#scheduler.admits(call, cost)) {
@@ -335,8 +335,8 @@ export class ReadServer {
     this.#data.scan({ start, end, reverse, keysOnly: false, itemsMax, bytesMax }).then(
       (page) => {
         this.#scheduler.finish(cost, bytesOfItems(page.items))
-        const met = locked.find(({ key }) => isOnPage(key, page, reverse))
-        if (replica.dataGeneration === dataGeneration) answer(page, met)
+        const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
+        if (replica.dataGeneration === dataGeneration) answer(page, conflict)
         else answerError(call, replicaReplaced(replica.group))
       },
       (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),

@@ -5,7 +5,7 @@
 import type { Replica } from '../replica/replica.ts'
 
 /** In one-second rounds; long enough for tasks that run every five seconds to see the replica. */
-const KEPT_ROUNDS = 10
+const RETAINED_ROUNDS = 10
 const FULL_SCAN_ROUNDS = 10
 /** The interval between full scans grows by `FULL_SCAN_ROUNDS` for each this many replicas. */
 const FULL_SCAN_REPLICAS = 1_000
@@ -16,7 +16,7 @@ export class RecentlyActive {
   readonly #left = new Map<Replica, number>()
 
   add(replica: Replica): void {
-    this.#left.set(replica, KEPT_ROUNDS)
+    this.#left.set(replica, RETAINED_ROUNDS)
   }
 
   /** Excludes retired replicas. */
@@ -28,7 +28,7 @@ export class RecentlyActive {
   age(): void {
     for (const [replica, left] of this.#left) {
       if (replica.isRetired) this.#left.delete(replica)
-      else if (isBusy(replica)) this.#left.set(replica, KEPT_ROUNDS)
+      else if (isBusy(replica)) this.#left.set(replica, RETAINED_ROUNDS)
       else if (left > 1) this.#left.set(replica, left - 1)
       else this.#left.delete(replica)
     }

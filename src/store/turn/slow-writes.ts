@@ -17,7 +17,7 @@ export interface WriteParts {
 }
 
 /** One slot for every request that can be in flight. */
-const KEPT_MAX = LIMITS.inflightRequestsMax
+const RETAINED_MAX = LIMITS.inflightRequestsMax
 const WIDTH = 6
 
 export class SlowWrites {
@@ -28,20 +28,20 @@ export class SlowWrites {
   #next = 0
 
   keep(shard: number, { arrivedMs, logWrite }: Call, committedMs: number, { raftMs, applyMs }: RequestTiming): void {
-    this.#rows ??= new Float64Array(KEPT_MAX * WIDTH)
+    this.#rows ??= new Float64Array(RETAINED_MAX * WIDTH)
     const startedMs = Math.min(committedMs, logWrite?.startedMs ?? arrivedMs)
     // A quorum of followers can commit the entry before the local write completes.
     const durableMs = Math.min(committedMs, logWrite?.durableMs ?? committedMs)
     const row = [shard, raftMs, applyMs, startedMs - arrivedMs, durableMs - startedMs, committedMs - durableMs]
-    this.#rows.set(row, (this.#next++ % KEPT_MAX) * WIDTH)
+    this.#rows.set(row, (this.#next++ % RETAINED_MAX) * WIDTH)
   }
 
   /** Looks a write up by its timings. Writes to one shard with equal timings have the same breakdown. */
   find(shard: number, { raftMs, applyMs }: RequestTiming): WriteParts | undefined {
     const rows = this.#rows
     if (rows === undefined) return undefined
-    for (let age = 1; age <= Math.min(this.#next, KEPT_MAX); age++) {
-      const at = ((this.#next - age) % KEPT_MAX) * WIDTH
+    for (let age = 1; age <= Math.min(this.#next, RETAINED_MAX); age++) {
+      const at = ((this.#next - age) % RETAINED_MAX) * WIDTH
       if (rows[at] !== shard || rows[at + 1] !== raftMs || rows[at + 2] !== applyMs) continue
       const [waitMs = 0, logMs = 0, replicateMs = 0] = rows.subarray(at + 3, at + WIDTH)
       return { waitMs, logMs, replicateMs }

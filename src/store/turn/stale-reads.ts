@@ -45,8 +45,9 @@ export class StaleReads {
       this.#answer(replica, [call])
       return
     }
-    const isAsking = this.refresh(replica)
-    if (!isAsking || this.#passed.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS) this.#answer(replica, [call])
+    const isRefreshing = this.refresh(replica)
+    if (!isRefreshing || this.#passed.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS)
+      this.#answer(replica, [call])
     else this.#wait(replica, call, nowMs)
   }
 
@@ -75,7 +76,7 @@ export class StaleReads {
     if (!freshness.wantsRound(nowMs)) return true
     const round = replica.raft.readIndex()
     if (!round.ok) return false
-    freshness.roundBegun(round.readId, nowMs)
+    freshness.roundStarted(round.readId, nowMs)
     this.#wake(replica)
     return true
   }

@@ -19,7 +19,7 @@ import type { DataStore, DiskLimits, DiskRole, DiskSpace, FormatMark, LogStore }
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { DirectoryRollback } from '../replica/corruption.ts'
-import type { RecoveryNotes } from '../replica/recovery-notes.ts'
+import type { RecoveryJournal } from '../replica/recovery-notes.ts'
 import type { RaftSettings, Replica } from '../replica/replica.ts'
 import type { SnapshotBudgets } from '../snapshots/byte-budget.ts'
 import type { Loop } from './loop.ts'
@@ -52,11 +52,11 @@ export interface StoreOptions {
   /** Returns the known instance of a store, which may be this one. */
   readonly identify?: (store: StoreId) => StoreInstance | undefined
   /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
-  readonly recall?: ((what: DiagnosticsTopic, query: unknown) => Promise<unknown>) | undefined
+  readonly queryDiagnostics?: ((topic: DiagnosticsTopic, query: unknown) => Promise<unknown>) | undefined
   /** Persists a detected directory rollback for later starts. */
-  readonly onSetBack?: (rollback: DirectoryRollback) => void
+  readonly onRollback?: (rollback: DirectoryRollback) => void
   /** Persists fenced stores and recovery reports. */
-  readonly recovery?: RecoveryNotes
+  readonly recovery?: RecoveryJournal
   /** Measures disk usage. Resolves with undefined if it is unknown. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   /** Makes a small durable write, and never rejects. */

@@ -9,7 +9,7 @@ export interface TickSchedulerOptions {
   /** Whether anything needs regular ticks. */
   readonly isAwake: () => boolean
   /** How long ticks can be skipped if nothing becomes active. */
-  readonly restMs: (nowMs: number) => number
+  readonly idleMs: (nowMs: number) => number
   /** Signals a due tick. The owner must soon call `take`, process the tick, and call `handled`. */
   readonly due: () => void
 }
@@ -62,8 +62,8 @@ export class TickScheduler {
   }
 
   #arm(): void {
-    const { clock, isAwake, restMs } = this.#options
-    const quietMs = isAwake() ? 0 : restMs(clock.nowMs())
+    const { clock, isAwake, idleMs } = this.#options
+    const quietMs = isAwake() ? 0 : idleMs(clock.nowMs())
     this.#isSkipping = quietMs > this.#tickMs
     const delayMs = Math.max(this.#tickMs, Math.ceil(quietMs))
     const dueMs = clock.nowMs() + delayMs
@@ -72,10 +72,10 @@ export class TickScheduler {
 
   #onTimer(dueMs: number): void {
     if (this.#stopped) return
-    const { clock, isAwake, restMs, due } = this.#options
+    const { clock, isAwake, idleMs, due } = this.#options
     this.#timer = undefined
     const isAnyAwake = isAwake()
-    const isNeeded = isAnyAwake || restMs(clock.nowMs()) === 0
+    const isNeeded = isAnyAwake || idleMs(clock.nowMs()) === 0
     if (isNeeded) {
       if (!this.#isDue) this.#dueMs = dueMs
       this.#isDue = true

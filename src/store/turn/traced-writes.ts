@@ -54,7 +54,7 @@ export class TracedWrites {
   }
 
   /** Starts tracking, on a follower, the entry that a trace note announces. */
-  noted(replica: Replica, { index, term, context }: TraceNote): void {
+  onTraceNote(replica: Replica, { index, term, context }: TraceNote): void {
     if (this.#tracer.isOn) this.#add(replica, index, term, context, this.#clock.nowMs(), true)
   }
 
@@ -92,7 +92,7 @@ export class TracedWrites {
         attributes: { 'flotilla.shard': replica.group, 'flotilla.follower': store },
       })
     }
-    this.#dropEnded()
+    this.#dropFinished()
   }
 
   /** Ends the `append` spans covered by a local log write. */
@@ -105,7 +105,7 @@ export class TracedWrites {
       write.isDurable = true
       this.#record('append', write.isFollowed ? 'server' : 'internal', write.context, write.sinceMs, nowMs, replica)
     }
-    this.#dropEnded()
+    this.#dropFinished()
   }
 
   /** Records the `apply` span on the store that proposed the write. */
@@ -141,7 +141,7 @@ export class TracedWrites {
     this.#writes.push({ ...write, isApplied: isFollowed })
   }
 
-  #dropEnded(): void {
+  #dropFinished(): void {
     this.#writes = this.#writes.filter(({ isDurable, isApplied, sent }) => !(isDurable && isApplied && sent.size === 0))
   }
 

@@ -8,12 +8,12 @@ import type { LoopStats } from './loop-stats.ts'
 const SLOW_SYNC_MS = 500
 
 /** Records the duration of a completed log write. */
-export function noteSync(events: EventSink, stats: LoopStats, durationMs: number): void {
+export function recordSync(events: EventSink, stats: LoopStats, durationMs: number): void {
   stats.syncSeconds.observe(durationMs / 1000)
   if (durationMs > SLOW_SYNC_MS) events.emit({ type: 'log_sync_slow', data: { durationMs: Math.round(durationMs) } })
 }
 
-export function noteLogWork(events: EventSink, replica: Replica, ready: AsyncReady): void {
+export function emitLogEvents(events: EventSink, replica: Replica, ready: AsyncReady): void {
   const appended = ready.append?.entries
   const last = appended?.at(-1)
   if (appended !== undefined && last !== undefined && events.wants('log_appended')) {
@@ -28,7 +28,7 @@ export function noteLogWork(events: EventSink, replica: Replica, ready: AsyncRea
   }
 }
 
-/** The result of `noteLeadership`, which copies a Ready's new role and leader to the replica and emits the events. */
+/** The result of `recordLeadership`, which copies a Ready's new role and leader to the replica and emits the events. */
 export interface LeadershipChange {
   /** This replica became leader. */
   readonly won: boolean
@@ -37,7 +37,7 @@ export interface LeadershipChange {
   readonly hasChanged: boolean
 }
 
-export function noteLeadership(replica: Replica, nowMs: number, events: EventSink): LeadershipChange {
+export function recordLeadership(replica: Replica, nowMs: number, events: EventSink): LeadershipChange {
   const { role, leader, term } = replica.raft
   const previousRole = replica.role
   const previousLeader = replica.leader
@@ -45,7 +45,7 @@ export function noteLeadership(replica: Replica, nowMs: number, events: EventSin
   replica.leader = leader
   replica.leaderlessSinceMs = leader === 0 ? (replica.leaderlessSinceMs ?? nowMs) : undefined
   const won = role === 'leader' && previousRole !== 'leader'
-  if (won) replica.load.beginsToLead()
+  if (won) replica.load.startWarmUp()
   if (previousRole !== role) {
     const data = { from: previousRole, to: role }
     events.emit({ type: 'state_changed', group: replica.group, term, data })

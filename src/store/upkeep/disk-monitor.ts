@@ -4,10 +4,10 @@
  */
 import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Timer } from '../../base/index.ts'
 import {
-  type DiskJudgement,
+  assessDisk,
+  type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
-  judgeDisk,
   reserveBytes,
   UNKNOWN_DISK,
 } from '../../storage/index.ts'
@@ -27,7 +27,7 @@ export class DiskMonitor {
   readonly #onMeasured: () => void
   readonly #stalls: StallDetector
   #figures: DiskStats | undefined
-  #assessment: DiskJudgement = UNKNOWN_DISK
+  #assessment: DiskAssessment = UNKNOWN_DISK
   #timer: Timer | undefined
   #stopped = false
 
@@ -77,7 +77,7 @@ export class DiskMonitor {
   #take(space: DiskSpace): void {
     const { diskLimits } = this.#options
     const before = this.#assessment
-    const now = judgeDisk(space, diskLimits, before)
+    const now = assessDisk(space, diskLimits, before)
     this.#assessment = now
     this.#figures = {
       ...space,
@@ -90,8 +90,8 @@ export class DiskMonitor {
 
   #emitEvents(
     { capacityBytes, availableBytes, reserveBytes }: DiskStats,
-    before: DiskJudgement,
-    now: DiskJudgement,
+    before: DiskAssessment,
+    now: DiskAssessment,
   ): void {
     const { events } = this.#options
     if (now.mark > before.mark) {

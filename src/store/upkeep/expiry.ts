@@ -7,9 +7,9 @@
  * a stale entry that its leader, initialised from a snapshot, never had. It is removed once that follower leads.
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { FORMAT_LIFETIMES, LIMITS, ownerOfRow, type Timer } from '../../base/index.ts'
-import { encodeKvCommand, type KvDue } from '../../machine/index.ts'
-import { DataStoreError, dueRowsFrom, readDueRowKey } from '../../storage/index.ts'
+import { FORMAT_TTL, LIMITS, ownerOfRow, type Timer } from '../../base/index.ts'
+import { encodeKvCommand, type KvExpiry } from '../../machine/index.ts'
+import { DataStoreError, expiryRowsFrom, readExpiryRowKey } from '../../storage/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { OrphanSweeper } from './orphan-sweeper.ts'
@@ -36,14 +36,14 @@ const PROPOSAL_TIMEOUT_MS = 1_000
 const FAILED_MS = 10_000
 const ALL_KEYS = { start: '', end: undefined }
 
-type Entry = readonly [replica: Replica, due: readonly KvDue[]]
+type Entry = readonly [replica: Replica, due: readonly KvExpiry[]]
 
 interface Host extends StoreContext {
   readonly unfinished: Pick<OrphanSweeper, 'deletable'>
 }
 
 interface Round {
-  readonly rows: readonly KvDue[]
+  readonly rows: readonly KvExpiry[]
   /** The cluster time by which all `rows` have expired. */
   readonly clockMs: number
   /** The start key of the next round, or undefined if nothing else has expired. */
@@ -73,10 +73,10 @@ export class Expiry {
   /** Called several times a second. */
   sweep(nowMs: number): void {
     const { formats, time, options } = this.#store
-    if (formats.inUse < FORMAT_LIFETIMES || nowMs - this.#sweptMs < INTERVAL_MS) return
+    if (formats.inUse < FORMAT_TTL || nowMs - this.#sweptMs < INTERVAL_MS) return
     if (this.#running !== undefined || this.#stopped) return
     this.#sweptMs = nowMs
-    this.#lower(options.data.takeEarliestDue())
+    this.#lower(options.data.takeEarliestExpiry())
     // Reading cluster time makes the driver persist it more often, so avoid that while no key has a TTL.
     if (this.#nextMs === Number.POSITIVE_INFINITY) return
     const lowMs = time.low()
@@ -104,7 +104,7 @@ export class Expiry {
     this.#nextMs = Number.POSITIVE_INFINITY
     const silent = new Set<Replica>()
     try {
-      let round = await this.#read(dueRowsFrom(fromMs).start)
+      let round = await this.#read(expiryRowsFrom(fromMs).start)
       while (round.next !== undefined) {
         // Read the next round while this one is being committed.
         const [next, sent] = await Promise.allSettled([this.#read(round.next), this.#sendAll(round, silent)])
@@ -143,11 +143,11 @@ export class Expiry {
 
   /** Reads one round of expired index entries, in expiry order. */
   async #read(from: string): Promise<Round> {
-    const rows: KvDue[] = []
+    const rows: KvExpiry[] = []
     const clockMs = this.#store.time.low()
     if (clockMs === undefined || this.#stopped)
-      return { rows, clockMs: 0, next: undefined, laterMs: readDueRowKey(from).dueMs }
-    let range = { ...dueRowsFrom(0), start: from }
+      return { rows, clockMs: 0, next: undefined, laterMs: readExpiryRowKey(from).dueMs }
+    let range = { ...expiryRowsFrom(0), start: from }
     while (rows.length < ROUND_ROWS) {
       const page = await this.#store.options.data.scan({
         ...range,
@@ -157,7 +157,7 @@ export class Expiry {
         keysOnly: true,
       })
       for (const { key } of page.items) {
-        const row = readDueRowKey(key)
+        const row = readExpiryRowKey(key)
         if (row.dueMs > clockMs) return { rows, clockMs, next: undefined, laterMs: row.dueMs }
         rows.push(row)
       }
@@ -169,7 +169,7 @@ export class Expiry {
   }
 
   /** Groups the rows of locally led shards into waves of at most `WAVE_KEYS` keys. */
-  #wavesOf(rows: readonly KvDue[]): Entry[][] {
+  #wavesOf(rows: readonly KvExpiry[]): Entry[][] {
     const waves: Entry[][] = []
     let capacity = 0
     for (const [replica, due] of this.#byLeader(rows)) {
@@ -187,12 +187,12 @@ export class Expiry {
     return waves
   }
 
-  #byLeader(rows: readonly KvDue[]): ReadonlyMap<Replica, KvDue[]> {
+  #byLeader(rows: readonly KvExpiry[]): ReadonlyMap<Replica, KvExpiry[]> {
     if (rows.length === 0) return new Map()
     const led = [...this.#store.replicas.values()]
       .filter(({ group, isLeader, isInitialised }) => isLeader && isInitialised && group !== PLACEMENT_SHARD)
       .sort((one, other) => (one.shard.start < other.shard.start ? -1 : 1))
-    const due = new Map<Replica, KvDue[]>()
+    const due = new Map<Replica, KvExpiry[]>()
     for (const row of rows) {
       const replica = ownerOf(ownerOfRow(row.key), led)
       if (replica === undefined) continue
@@ -207,7 +207,7 @@ export class Expiry {
    * Proposes one deletion and waits for its result. A replica that fails is added to `silent`, skipped for the rest of
    * this run, and retried in the next.
    */
-  async #send(replica: Replica, due: readonly KvDue[], clockMs: number, silent: Set<Replica>): Promise<void> {
+  async #send(replica: Replica, due: readonly KvExpiry[], clockMs: number, silent: Set<Replica>): Promise<void> {
     const rows = await this.#store.unfinished.deletable(due)
     const firstMs = due[0]?.dueMs ?? 0
     if (silent.has(replica) || rows.length < due.length) this.#lower(firstMs)

@@ -46,7 +46,7 @@ export class Formats implements FormatsInUse {
     return this.#inUse
   }
 
-  whyNotYet(format: number): string | undefined {
+  unavailableReason(format: number): string | undefined {
     if (format <= this.#inUse) return undefined
     const nowMs = this.#host.options.clock.nowMs()
     const isNewRequest = (this.#wanted.get(format) ?? Number.NEGATIVE_INFINITY) <= nowMs

@@ -10,9 +10,9 @@ import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
-const IN_TURN_MAX = 64
+const SIZED_PER_ROUND_MAX = 64
 /** A shard that has received this many bytes since its last estimate may need a split. */
-const URGENT_BYTES = 1024 * 1024
+const SIZING_URGENT_BYTES = 1024 * 1024
 
 /**
  * Periodic maintenance: flushes the overlay, compacts Raft logs up to the flushed index, estimates shard sizes and
@@ -166,7 +166,7 @@ export class Maintenance {
    * Flushes on demand, and then compacts the log of group `compact` as far as its responsive followers allow. Resolves
    * with a reason if compaction was skipped. Rejects if the flush fails.
    */
-  async upkeep(compact: number | undefined): Promise<string | undefined> {
+  async flushAndCompact(compact: number | undefined): Promise<string | undefined> {
     await this.#flushing
     if (this.#stopped) return 'the store is stopping'
     const flush = this.#flush()
@@ -296,7 +296,7 @@ export class Maintenance {
   /** Returns undefined if the scan, which may touch rarely read data, finds the replica corrupt. */
   async #scanSize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
     try {
-      return await this.#store.options.data.surveySize(replica.shard, replica.changedIndex, itemsMax)
+      return await this.#store.options.data.scanSize(replica.shard, replica.changedIndex, itemsMax)
     } catch (error) {
       if (corruptionIn(error) === undefined) throw error
       this.#store.loop.contain(replica, error)
@@ -327,8 +327,8 @@ interface Measurable {
  * Returns all shards whose size is unknown or may have grown substantially, plus those with the oldest estimates.
  */
 export function dueForSizing<Shard extends Measurable>(changed: readonly Shard[]): readonly Shard[] {
-  if (changed.length <= IN_TURN_MAX) return changed
-  const isUrgent = ({ isSized, unsizedBytes }: Shard): boolean => !isSized || unsizedBytes >= URGENT_BYTES
+  if (changed.length <= SIZED_PER_ROUND_MAX) return changed
+  const isUrgent = ({ isSized, unsizedBytes }: Shard): boolean => !isSized || unsizedBytes >= SIZING_URGENT_BYTES
   const others = changed.filter((shard) => !isUrgent(shard)).sort((one, other) => one.sizedMs - other.sizedMs)
-  return [...changed.filter(isUrgent), ...others.slice(0, IN_TURN_MAX)]
+  return [...changed.filter(isUrgent), ...others.slice(0, SIZED_PER_ROUND_MAX)]
 }

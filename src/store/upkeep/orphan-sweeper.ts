@@ -3,8 +3,8 @@
  * crashes or is unreachable, this class finds the old locks in locally led shards and passes them to the local router's
  * lock resolver, which contacts the other shards.
  */
-import { FORMAT_LOCKS, isSideRow, METADATA_TXN_RECORD, metadataKindOf } from '../../base/index.ts'
-import { attemptOfRow, decodeTransactionRecord, type KvDue } from '../../machine/index.ts'
+import { FORMAT_LOCKS, isMetadataRow, METADATA_TXN_RECORD, metadataKindOf } from '../../base/index.ts'
+import { attemptOfRow, decodeTransactionRecord, type KvExpiry } from '../../machine/index.ts'
 import type { CommittedParticipant, LockResolver } from '../../protocol/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
@@ -64,7 +64,7 @@ export class OrphanSweeper {
    * Filters expired rows down to those that may be deleted. A committed transaction record is needed to resolve
    * intents, so it is kept until all its participants are resolved, however long that takes.
    */
-  async deletable(rows: readonly KvDue[]): Promise<readonly KvDue[]> {
+  async deletable(rows: readonly KvExpiry[]): Promise<readonly KvExpiry[]> {
     const names = rows.flatMap(({ key }) => (isTransactionRecord(key) ? [key] : []))
     if (names.length === 0) return rows
     const nowMs = this.#store.options.clock.nowMs()
@@ -86,7 +86,7 @@ export class OrphanSweeper {
 const NOTHING: ReadonlySet<CommittedParticipant> = new Set()
 
 function isTransactionRecord(row: string): boolean {
-  return isSideRow(row) && metadataKindOf(row) === METADATA_TXN_RECORD
+  return isMetadataRow(row) && metadataKindOf(row) === METADATA_TXN_RECORD
 }
 
 function committedParticipants(row: string, stored: Uint8Array | undefined): readonly CommittedParticipant[] {

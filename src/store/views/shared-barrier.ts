@@ -102,13 +102,13 @@ export function showsAllWrites(replica: Replica): boolean {
 /** Additionally requires that no proposal is in flight. */
 function isApplied(replica: Replica): boolean {
   const { raft, appliedIndex, barrier, writes } = replica
-  const isBlocking = barrier === undefined || barrier.hasBegun || !writes.hasQueued
+  const isBlocking = barrier === undefined || barrier.isBlocking || !writes.hasQueued
   return isBlocking && appliedIndex === raft.lastIndex && showsAllWrites(replica)
 }
 
 /** Whether any replica's barrier is too old to join. */
 export function isBarrierTooOld(replicas: readonly Replica[], nowMs: number): boolean {
-  return replicas.some(({ barrier }) => nowMs - (barrier?.beganMs ?? nowMs) > JOINED_MS_MAX)
+  return replicas.some(({ barrier }) => nowMs - (barrier?.blockingSinceMs ?? nowMs) > JOINED_MS_MAX)
 }
 
 /** A shard's log position at the pin. */

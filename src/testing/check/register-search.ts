@@ -125,8 +125,8 @@ class Search {
       const { operation, isOptional, revision } = this.#step(candidate)
       const state = applyOperation(operation, frame.state, revision)
       if (state === undefined) continue
-      const isOnlyCandidate = this.#step(candidate).previous === NO_STEP && this.#step(candidate).next === NO_STEP
-      const isUnseen = isOptional && isOnlyCandidate && revision === undefined
+      const isUnlinked = this.#step(candidate).previous === NO_STEP && this.#step(candidate).next === NO_STEP
+      const isUnseen = isOptional && isUnlinked && revision === undefined
       this.#put(candidate)
       if (this.#wasTried(state, isUnseen)) {
         this.#undo()
@@ -316,7 +316,7 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision = seen.get(action.value)
     const happenedByMs = outcome.kind === 'unknown' ? outcome.happenedByMs : undefined
     const isOptional = isUnknown && revision === undefined && happenedByMs === undefined
-    const isOnlyCandidate = previous[index] === NO_STEP && next[index] === NO_STEP
+    const isUnlinked = previous[index] === NO_STEP && next[index] === NO_STEP
     return {
       position,
       operation,
@@ -325,8 +325,8 @@ function stepsOf(operations: readonly Operation[]): readonly Step[] {
       revision,
       previous: previous[index] ?? NO_STEP,
       next: next[index] ?? NO_STEP,
-      equivalenceKey: isOptional && isOnlyCandidate ? equivalenceKeyOf(operation, seen, isCounter) : undefined,
-      bit: isOptional && isOnlyCandidate ? 1n << BigInt(bits++) : 0n,
+      equivalenceKey: isOptional && isUnlinked ? equivalenceKeyOf(operation, seen, isCounter) : undefined,
+      bit: isOptional && isUnlinked ? 1n << BigInt(bits++) : 0n,
     }
   })
 }

@@ -1,7 +1,7 @@
 /** The final check that replicas hold identical records and no write intents. */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { isSideRow, METADATA_INTENT, metadataKindOf } from '../../base/index.ts'
-import { DataStoreError, sideRowsOf } from '../../storage/index.ts'
+import { isMetadataRow, METADATA_INTENT, metadataKindOf } from '../../base/index.ts'
+import { DataStoreError, metadataRowsOf } from '../../storage/index.ts'
 import { decodeStateRecord } from '../../store/index.ts'
 import type { SimulatedStore } from '../sim/simulated-store.ts'
 import type { World } from '../sim/world.ts'
@@ -38,7 +38,7 @@ export async function compareReplicas(world: World): Promise<{ message: string; 
     const [first, ...others] = copies
     // Clients have stopped and all locks are released, so no intent may remain.
     const staged = [...(first?.records.keys() ?? [])].find(
-      (row) => isSideRow(row) && metadataKindOf(row) === METADATA_INTENT,
+      (row) => isMetadataRow(row) && metadataKindOf(row) === METADATA_INTENT,
     )
     if (staged !== undefined)
       return { message: `group ${group} has a write of a transaction that has ended: ${JSON.stringify(staged)}`, group }
@@ -79,7 +79,7 @@ async function readCopy(store: SimulatedStore, group: number): Promise<Copy> {
   const machine = typeof state === 'string' ? state : Buffer.from(state.machine).toString('latin1')
   if (group !== PLACEMENT_SHARD) {
     const { start, end } = replica.shard
-    for (const range of [{ start, end }, sideRowsOf({ start, end })]) {
+    for (const range of [{ start, end }, metadataRowsOf({ start, end })]) {
       const options = { reverse: false, itemsMax: PAGE_ITEMS, bytesMax: PAGE_BYTES, keysOnly: false }
       const page = await data.scan({ ...range, ...options })
       for (const { key, value } of page.items) records.set(key, Buffer.from(value).toString('latin1'))

@@ -4,7 +4,7 @@
  * A copy is used only after every other store has recorded a later directory generation. Until then, a rollback is
  * undetectable; see docs/operations/failures.md.
  */
-import { readStamps } from '../../server/index.ts'
+import { readGenerations } from '../../server/index.ts'
 import type { DiskCopy } from '../sim/disk.ts'
 import type { SimulatedStore } from '../sim/simulated-store.ts'
 import type { World } from '../sim/world.ts'
@@ -65,10 +65,10 @@ function isRegistered({ stores }: World, { id, disk }: SimulatedStore): boolean 
 function whenOld(world: World, store: SimulatedStore, use: (copy: DiskCopy) => void): void {
   const copy = store.disk.copy()
   const { hasFaults } = world
-  const generation = readStamps(copy.generations)?.stamp ?? 0
+  const generation = readGenerations(copy.generations)?.stamp ?? 0
   const isKnown = (other: SimulatedStore): boolean =>
     other === store ||
-    readStamps(other.disk.generations)?.stores.some(
+    readGenerations(other.disk.generations)?.stores.some(
       (instance) =>
         instance.store === store.id && instance.incarnation === copy.incarnation && instance.stamp > generation + 1,
     ) === true

@@ -134,7 +134,7 @@ export class SimulatedStore {
         shared: {
           cluster: CLUSTER_ID,
           whereabouts: { host: id, directory: `the disk of ${id}`, pid: process.number, sinceMs: clock.wallMs() },
-          openAsker: async () => {
+          openProbeTransport: async () => {
             const address = `asks-${process.number}`
             const wires = this.#connect(process, address, CONNECTIONS.client)
             return new FrameTransport(
@@ -150,7 +150,7 @@ export class SimulatedStore {
         openLog: () => openSegmentLog({ files, segmentBytes, random, logger: silentLogger }),
         engine: { kind: 'memory', disk: disk.data },
         formatMark: disk.markOf(process),
-        stamps: disk.generationsOf(process),
+        generations: disk.generationsOf(process),
         release: async () => {},
       },
     ).then(

@@ -4,13 +4,13 @@ import { describe, type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { ownerOfRow } from '../../../src/base/index.ts'
 import {
-  ALL_DUE_ROWS,
   belongsTo,
-  dueRowKey,
-  dueRowsFrom,
-  readDueRowKey,
-  sideRowKey,
-  sideRowsOf,
+  EXPIRY_INDEX,
+  expiryRowKey,
+  expiryRowsFrom,
+  metadataRowKey,
+  metadataRowsOf,
+  readExpiryRowKey,
 } from '../../../src/storage/data-keys.ts'
 import type { DataEngine, DataKey, DataStore, KeyRange } from '../../../src/storage/index.ts'
 import { DATA_RANGE, dataKeyOf, engineKey, engineRange, userPart } from '../../../src/storage/layout.ts'
@@ -24,7 +24,7 @@ const kind = fc.integer({ min: 1, max: 254 })
 
 /** The key of a metadata row. */
 function sideRow(owner: DataKey, kind = 1, id = ''): DataKey {
-  return sideRowKey(`${owner.replaceAll('\0', '\0\u00ff')}\0${String.fromCharCode(kind)}${id}`)
+  return metadataRowKey(`${owner.replaceAll('\0', '\0\u00ff')}\0${String.fromCharCode(kind)}${id}`)
 }
 
 const has = (row: DataKey, { start, end }: KeyRange): boolean => row >= start && (end === undefined || row < end)
@@ -33,10 +33,10 @@ test('a metadata row is in a range exactly if its key is', () => {
   fc.assert(
     fc.property(key, kind, bound, range, (owner, kind, id, range) => {
       const row = sideRow(owner, kind, id)
-      assert.equal(has(row, sideRowsOf(range)), has(owner, range))
+      assert.equal(has(row, metadataRowsOf(range)), has(owner, range))
       assert.equal(belongsTo(row, range), has(owner, range))
-      assert.equal(has(engineKey(row), engineRange(sideRowsOf(range))), has(owner, range))
-      assert.equal(has(row, ALL_DUE_ROWS), false)
+      assert.equal(has(engineKey(row), engineRange(metadataRowsOf(range))), has(owner, range))
+      assert.equal(has(row, EXPIRY_INDEX), false)
     }),
     { numRuns: 5_000 },
   )
@@ -47,12 +47,12 @@ test('expiry index entries are ordered by time and belong to their key’s range
   fc.assert(
     fc.property(key, fc.boolean(), moment, moment, range, (owner, isBeside, dueMs, otherMs, range) => {
       const key = isBeside ? sideRow(owner, 2, owner) : owner
-      const row = dueRowKey(dueMs, key)
-      assert.deepEqual(readDueRowKey(row), { dueMs, key })
-      assert.deepEqual(readDueRowKey(dataKeyOf(engineKey(row))), { dueMs, key })
-      assert.equal(has(row, dueRowsFrom(otherMs)), dueMs >= otherMs)
+      const row = expiryRowKey(dueMs, key)
+      assert.deepEqual(readExpiryRowKey(row), { dueMs, key })
+      assert.deepEqual(readExpiryRowKey(dataKeyOf(engineKey(row))), { dueMs, key })
+      assert.equal(has(row, expiryRowsFrom(otherMs)), dueMs >= otherMs)
       assert.equal(belongsTo(row, range), has(owner, range))
-      assert.equal(has(row, sideRowsOf(range)), false)
+      assert.equal(has(row, metadataRowsOf(range)), false)
     }),
     { numRuns: 2_000 },
   )
@@ -62,11 +62,11 @@ test('a lost engine range maps to at least the affected user keys', () => {
   const row = fc.oneof(
     key,
     key.map((owner) => sideRow(owner)),
-    fc.tuple(key, fc.nat()).map(([owner, dueMs]) => dueRowKey(dueMs, owner)),
-    fc.tuple(key, fc.nat()).map(([owner, dueMs]) => dueRowKey(dueMs, sideRow(owner))),
+    fc.tuple(key, fc.nat()).map(([owner, dueMs]) => expiryRowKey(dueMs, owner)),
+    fc.tuple(key, fc.nat()).map(([owner, dueMs]) => expiryRowKey(dueMs, sideRow(owner))),
   )
   const ownerOf = (row: DataKey): DataKey | undefined =>
-    row < '\u0100' ? row : row >= '\u0101' ? ownerOfRow(readDueRowKey(row).key) : undefined
+    row < '\u0100' ? row : row >= '\u0101' ? ownerOfRow(readExpiryRowKey(row).key) : undefined
   fc.assert(
     fc.property(row, row, row, (a, b, c) => {
       const [first, middle, last] = [a, b, c].sort() as [DataKey, DataKey, DataKey]
@@ -136,8 +136,8 @@ for (const engine of engines) {
         const last = await store.scan(options)
         assert.deepEqual([last.items.map((item) => item.key), last.more], [['b\u00ff'], true], where)
         assert.equal((await store.approximateSize(EVERYTHING)).keys, 3, where)
-        assert.equal((await store.surveySize(EVERYTHING, 1, 1000)).keys, 3, where)
-        assert.deepEqual((await rowsIn(store, ALL_DUE_ROWS)).map(readDueRowKey), [
+        assert.equal((await store.scanSize(EVERYTHING, 1, 1000)).keys, 3, where)
+        assert.deepEqual((await rowsIn(store, EXPIRY_INDEX)).map(readExpiryRowKey), [
           { dueMs: 1097, key: 'a' },
           { dueMs: 1098, key: 'b\0' },
           { dueMs: 1098, key: 'b\u00ff' },
@@ -160,10 +160,10 @@ for (const engine of engines) {
       const check = async (store: DataStore): Promise<void> => {
         assert.deepEqual(await rowsIn(store, EVERYTHING), left)
         assert.deepEqual(
-          await rowsIn(store, sideRowsOf(EVERYTHING)),
+          await rowsIn(store, metadataRowsOf(EVERYTHING)),
           left.map((owner) => sideRow(owner)),
         )
-        const due = (await rowsIn(store, ALL_DUE_ROWS)).map((row) => readDueRowKey(row).key)
+        const due = (await rowsIn(store, EXPIRY_INDEX)).map((row) => readExpiryRowKey(row).key)
         assert.deepEqual(due.sort(), left)
       }
       await check(store)
@@ -209,7 +209,7 @@ for (const engine of engines) {
       await isThere(rows)
       const known = rows.filter((_, i) => store.peek(absent(i)) === null)
       assert.ok(known.length > 0.9 * rows.length, `${known.length} of ${rows.length} are known to be absent`)
-      assert.equal((await rowsIn(store, sideRowsOf(EVERYTHING))).length, 1000)
+      assert.equal((await rowsIn(store, metadataRowsOf(EVERYTHING))).length, 1000)
 
       // A snapshot brings others, which no flush has written.
       const from = await open(t)
@@ -242,10 +242,10 @@ for (const engine of engines) {
         const there = ['a', 'k', 'k\0', 'l', 'z']
         assert.deepEqual(await rowsIn(store, EVERYTHING), there)
         assert.deepEqual(
-          await rowsIn(store, sideRowsOf(EVERYTHING)),
+          await rowsIn(store, metadataRowsOf(EVERYTHING)),
           there.flatMap((owner) => (owner === 'l' ? [sideRow(owner), outcome] : [sideRow(owner)])),
         )
-        assert.deepEqual((await rowsIn(store, ALL_DUE_ROWS)).map(readDueRowKey), [
+        assert.deepEqual((await rowsIn(store, EXPIRY_INDEX)).map(readExpiryRowKey), [
           { dueMs: 1097, key: 'a' },
           { dueMs: 1107, key: 'k\0' },
           { dueMs: 1108, key: 'l' },
@@ -284,12 +284,12 @@ for (const engine of engines) {
     test('reports the earliest expiry time once', async (t) => {
       const store = await open(t)
       store.put(7, 'a', bytes('stays'))
-      assert.equal(store.takeEarliestDue(), Number.POSITIVE_INFINITY)
+      assert.equal(store.takeEarliestExpiry(), Number.POSITIVE_INFINITY)
       store.put(7, 'b', limited(3000, ''))
       store.put(7, 'c', limited(2000, ''))
       store.put(7, 'd', limited(4000, ''))
-      assert.equal(store.takeEarliestDue(), 2000)
-      assert.equal(store.takeEarliestDue(), Number.POSITIVE_INFINITY)
+      assert.equal(store.takeEarliestExpiry(), 2000)
+      assert.equal(store.takeEarliestExpiry(), Number.POSITIVE_INFINITY)
     })
   })
 }

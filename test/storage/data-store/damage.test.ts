@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { dueRowKey, dueRowsFrom } from '../../../src/storage/data-keys.ts'
+import { expiryRowKey, expiryRowsFrom } from '../../../src/storage/data-keys.ts'
 import { type DataStore, DataStoreError, MemoryDisk } from '../../../src/storage/index.ts'
 import { ENGINE_KEY, encodeFormatVersion, engineKey, FORMAT_KEY, stateKey } from '../../../src/storage/layout.ts'
 import { bytes, openStore, text, withCode } from './support.ts'
@@ -41,7 +41,7 @@ test('a flipped bit in a value is never served, counted or exported', async () =
     await assert.rejects(store.scan({ ...PAGE, keysOnly: false }), withCode('DAMAGED'))
   }
   await assert.rejects(store.scan({ ...PAGE, keysOnly: true }), withCode('DAMAGED'))
-  await assert.rejects(store.surveySize(ALL, 1, 100), withCode('DAMAGED'))
+  await assert.rejects(store.scanSize(ALL, 1, 100), withCode('DAMAGED'))
   await assert.rejects(exported(store), withCode('DAMAGED'))
   assert.deepEqual((await store.getMany(['a', 'c', 'x'])).map(text), ['value of a', 'value of c', 'stays'])
   disk.corrupt(key, sound)
@@ -103,7 +103,7 @@ test('a quarantined group stays quarantined until rebuilt, even if the engine lo
   await store.close()
   assert.deepEqual(await damaged(), [9])
   await store.destroyGroup(9, { start: 'x', end: 'y' })
-  assert.equal(disk.notes, undefined)
+  assert.equal(disk.corruption, undefined)
   await store.close()
   assert.deepEqual(await damaged(), [])
   await store.close()
@@ -337,12 +337,12 @@ test('after any lost batch, a group has its transferred records or is reported a
 test('corruption in the expiry index does not prevent reading it', async () => {
   const disk = new MemoryDisk()
   const store = await openStore({ kind: 'memory', disk })
-  const rows = [dueRowKey(5, 'a'), dueRowKey(6, 'b')]
+  const rows = [expiryRowKey(5, 'a'), expiryRowKey(6, 'b')]
   for (const row of rows) store.put(7, row, new Uint8Array())
   store.setState(7, bytes('seven'))
   await store.flush()
   disk.corrupt(engineKey(rows[0] ?? ''), bytes('not what was written'))
-  const page = await store.scan({ ...PAGE, ...dueRowsFrom(0), keysOnly: true })
+  const page = await store.scan({ ...PAGE, ...expiryRowsFrom(0), keysOnly: true })
   assert.deepEqual(
     page.items.map(({ key }) => key),
     rows,

@@ -295,37 +295,37 @@ for (const engine of engines) {
         await store.flush()
       }
       await fill(0, 3000)
-      let size = await store.surveySize(range, 1, 500)
+      let size = await store.scanSize(range, 1, 500)
       for (let looks = 1; !size.isSettled; looks++) {
         assert.ok(looks < 10, 'it is walked through at last')
         assert.ok(size.keys >= looks * 500, `${size.keys} keys after ${looks} looks`)
-        size = await store.surveySize(range, 1, 500)
+        size = await store.scanSize(range, 1, 500)
       }
       // The engine prefixes each key with a byte of its own.
       assert.deepEqual(size, { bytes: 300_000, keys: 3000, isSettled: true })
 
       // Writes behind the place where it is being counted are in the next count.
       await fill(3000, 4000)
-      for (let i = 0; i < 3; i++) size = await store.surveySize(range, 2, 500)
+      for (let i = 0; i < 3; i++) size = await store.scanSize(range, 2, 500)
       assert.equal(size.isSettled, false)
       store.put(7, 'k00000-a', bytes('1'))
       store.setState(7, bytes('two'))
-      size = await store.surveySize(range, 3, 500)
+      size = await store.scanSize(range, 3, 500)
       assert.equal(size.isSettled, false)
       await store.flush()
-      for (let i = 0; i < 20 && !size.isSettled; i++) size = await store.surveySize(range, 3, 500)
+      for (let i = 0; i < 20 && !size.isSettled; i++) size = await store.scanSize(range, 3, 500)
       assert.deepEqual(size, { bytes: 400_010, keys: 4001, isSettled: true })
 
       // A range that was cut is another one.
       const left = { start: 'k', end: 'k01000' }
-      for (let i = 0; i < 20; i++) size = await store.surveySize(left, 4, 500)
+      for (let i = 0; i < 20; i++) size = await store.scanSize(left, 4, 500)
       assert.deepEqual(size, { bytes: 100_010, keys: 1001, isSettled: true })
       for (let i = 0; i < 500; i++) store.delete(7, `k${String(i).padStart(5, '0')}`)
       store.setState(7, bytes('three'))
       await store.flush()
-      for (let i = 0; i < 20; i++) size = await store.surveySize(left, 5, 500)
+      for (let i = 0; i < 20; i++) size = await store.scanSize(left, 5, 500)
       assert.deepEqual(size, { bytes: 50_010, keys: 501, isSettled: true })
-      assert.deepEqual(await store.surveySize({ start: 'x', end: 'a' }, 6, 500), { bytes: 0, keys: 0, isSettled: true })
+      assert.deepEqual(await store.scanSize({ start: 'x', end: 'a' }, 6, 500), { bytes: 0, keys: 0, isSettled: true })
     })
 
     test('the size of a mostly deleted range converges to its live data', async (t) => {
@@ -348,7 +348,7 @@ for (const engine of engines) {
       })
       let looks = 0
       for (;;) {
-        const { bytes: size, keys, isSettled } = await store.surveySize(range, 1, 8000)
+        const { bytes: size, keys, isSettled } = await store.scanSize(range, 1, 8000)
         const engineBytes = (await store.approximateSize(range)).bytes
         if (isSettled && keys === 16 && engineBytes < 2 * size) break
         assert.ok(

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { METADATA_INTENT, sideRowOf } from '../../../src/base/index.ts'
+import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { wantsEarlyFlush } from '../../../src/storage/overlay/early-flush.ts'
 import { Overlay } from '../../../src/storage/overlay/overlay.ts'
 
@@ -37,7 +37,7 @@ test('a small counter or staged rows beside new keys delay no flush', () => {
   const overlay = new Overlay(() => true)
   const count = (): void => overlay.put(7, 'counter', new Uint8Array(8))
   const stage = (key: string): void => {
-    const row = sideRowOf(key, METADATA_INTENT, 'id')
+    const row = metadataRowOf(key, METADATA_INTENT, 'id')
     overlay.put(7, row, VALUE)
     overlay.delete(7, row)
   }

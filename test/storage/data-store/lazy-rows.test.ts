@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { METADATA_INTENT, sideRowOf } from '../../../src/base/index.ts'
-import { ALL_DUE_ROWS, sideRowsOf } from '../../../src/storage/data-keys.ts'
+import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
+import { EXPIRY_INDEX, metadataRowsOf } from '../../../src/storage/data-keys.ts'
 import { type DataStore, type KeyRange, type LazyPut, MemoryDisk, openDataStore } from '../../../src/storage/index.ts'
 import { testClock } from './clock.ts'
 import { bytes, text } from './support.ts'
@@ -65,7 +65,7 @@ class Subject {
 }
 
 function rowOf(group: number, id: number): string {
-  return sideRowOf(String(group), METADATA_INTENT, `id${id}`)
+  return metadataRowOf(String(group), METADATA_INTENT, `id${id}`)
 }
 
 function valueOfRow(name: string): Uint8Array {
@@ -99,7 +99,7 @@ async function play(isLazy: boolean, steps: readonly { kind: string; group: numb
   const crash = async (): Promise<void> => {
     await Promise.all(flushes)
     await subject.restart()
-    seen.push(await subject.keys(sideRowsOf(EVERYTHING)))
+    seen.push(await subject.keys(metadataRowsOf(EVERYTHING)))
   }
   for (const [id, { kind, group, choice }] of steps.entries()) {
     const rows = live.get(group) ?? []
@@ -110,7 +110,7 @@ async function play(isLazy: boolean, steps: readonly { kind: string; group: numb
       for (const row of rows.splice(choice % rows.length, 1)) subject.delete(group, row, kind !== 'delete')
     } else if (kind === 'cover') subject.cover(group)
     else if (kind === 'get') seen.push((await subject.store.getMany(steps.map((_, i) => rowOf(group, i)))).map(text))
-    else if (kind === 'scan') seen.push(await subject.keys(sideRowsOf(EVERYTHING)))
+    else if (kind === 'scan') seen.push(await subject.keys(metadataRowsOf(EVERYTHING)))
     else if (kind === 'crash') await crash()
     else {
       // One at a time, so that both stores freeze at the same step.
@@ -143,7 +143,7 @@ test('a flush between the delete of a lazy row and its state record writes the r
   subject.cover(2)
   await subject.store.flush()
   await subject.restart()
-  assert.deepEqual(await subject.keys(sideRowsOf(EVERYTHING)), [rowOf(1, 0)])
+  assert.deepEqual(await subject.keys(metadataRowsOf(EVERYTHING)), [rowOf(1, 0)])
 })
 
 test('a lazy row counts as memory until its delete is covered, and other reads do not build it', async () => {
@@ -154,7 +154,7 @@ test('a lazy row counts as memory until its delete is covered, and other reads d
   subject.put(1, rowOf(1, 0))
   subject.cover(1)
   assert.equal(store.overlayBytes, before + 100)
-  await Promise.all([subject.keys(EVERYTHING), subject.keys(ALL_DUE_ROWS), store.getMany(['1'])])
+  await Promise.all([subject.keys(EVERYTHING), subject.keys(EXPIRY_INDEX), store.getMany(['1'])])
   await store.approximateSize(EVERYTHING)
   subject.delete(1, rowOf(1, 0))
   subject.cover(1)

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { METADATA_INTENT, sideRowOf } from '../../../src/base/index.ts'
-import { belongsTo, sideRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
+import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
+import { belongsTo, metadataRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'
 import { OverlayKeys } from '../../../src/storage/overlay/overlay-keys.ts'
 import { testClock } from './clock.ts'
@@ -14,7 +14,7 @@ import { bytes, text } from './support.ts'
 
 const key = fc.string({ unit: fc.constantFrom('a', 'b', '\x00', '\xff'), maxLength: 3 })
 /** Few, so that each is put and deleted often, before, during and after flushes. */
-const STAGED_ROWS = ['a', 'b\x00'].map((owner) => sideRowOf(owner, METADATA_INTENT, 'id'))
+const STAGED_ROWS = ['a', 'b\x00'].map((owner) => metadataRowOf(owner, METADATA_INTENT, 'id'))
 const row = fc.oneof(key, fc.constantFrom(...STAGED_ROWS))
 const end = fc.option(key, { nil: undefined })
 
@@ -215,7 +215,7 @@ test('every read agrees with a sorted map, across flushes, crashes and destructi
       }
       for (const current of steps) {
         await pair.apply(current)
-        for (const options of [everything, { ...everything, ...sideRowsOf(everything) }]) {
+        for (const options of [everything, { ...everything, ...metadataRowsOf(everything) }]) {
           const page = await pair.store.scan(options)
           assert.deepEqual(
             page.items.map((item) => `${item.key}=${text(item.value)}`),

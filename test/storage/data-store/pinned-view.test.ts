@@ -109,7 +109,7 @@ test('LevelDB gives back the space of what was overwritten when a view has close
     store.setState(GROUP, bytes(`${round}`))
     await store.flush()
     // Counting the records is what notices that much of what it passes is dead, and has it compacted.
-    await store.surveySize({ start: '', end: undefined }, round, 10_000)
+    await store.scanSize({ start: '', end: undefined }, round, 10_000)
     return usedBytes(path.join(directory, 'level'))
   }
   await rewrite(0)

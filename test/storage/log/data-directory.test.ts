@@ -6,7 +6,7 @@ import os from 'node:os'
 import path from 'node:path'
 import type { Readable } from 'node:stream'
 import test from 'node:test'
-import { FORMAT_FIRST, FORMAT_LIFETIMES, FORMAT_READ } from '../../../src/base/index.ts'
+import { FORMAT_FIRST, FORMAT_READ, FORMAT_TTL } from '../../../src/base/index.ts'
 import { describeThisProcess } from '../../../src/storage/directory/lock-holder.ts'
 import { acquireDataDirectory, LogStoreError, type LogStoreErrorCode } from '../../../src/storage/index.ts'
 import { program } from '../../support/places.ts'
@@ -81,14 +81,14 @@ test('a directory is marked with the format that it may hold, once its cluster u
   const held = await acquireDataDirectory(directory, owner, () => 'x')
   assert.equal(held.format, FORMAT_FIRST)
   held.join()
-  await held.raiseFormat(FORMAT_LIFETIMES)
+  await held.raiseFormat(FORMAT_TTL)
   await held.raiseFormat(FORMAT_FIRST)
-  assert.equal(held.format, FORMAT_LIFETIMES)
+  assert.equal(held.format, FORMAT_TTL)
   await held.release()
   const identity = JSON.parse(fs.readFileSync(path.join(directory, 'flotilla.json'), 'utf8')) as unknown
-  assert.deepEqual(identity, { format: FORMAT_LIFETIMES, storeId: 's1', incarnation: 'x', cluster: 'one' })
+  assert.deepEqual(identity, { format: FORMAT_TTL, storeId: 's1', incarnation: 'x', cluster: 'one' })
   const again = await acquireDataDirectory(directory, owner, () => assert.fail('not new'))
-  assert.equal(again.format, FORMAT_LIFETIMES)
+  assert.equal(again.format, FORMAT_TTL)
   await again.release()
 })
 

@@ -1,7 +1,7 @@
 /** `flotilla recover plan|apply`: unsafe recovery after permanent quorum loss. See docs/operations/recovery.md. */
 import type { Command } from 'commander'
 import type { RecoveryDocument } from '../../../src/gateway/documents/index.ts'
-import type { DirectorySurvey } from '../../../src/server/index.ts'
+import type { DirectoryInventory } from '../../../src/server/index.ts'
 import {
   CliError,
   type Column,
@@ -81,11 +81,11 @@ const LOST_HELP = 'permanently lost stores, separated by commas'
 
 /** Describes the data that an offline directory has beyond the best reachable replicas. */
 async function describeDirectory(path: string, { lost }: RecoveryDocument): Promise<string> {
-  let found: DirectorySurvey
+  let found: DirectoryInventory
   try {
     // Imported lazily to keep other commands fast.
-    const { surveyDirectory } = await import('../../../src/server/index.ts')
-    found = await surveyDirectory(path)
+    const { inspectDirectory } = await import('../../../src/server/index.ts')
+    found = await inspectDirectory(path)
   } catch (error) {
     throw new CliError(
       EXIT.failed,

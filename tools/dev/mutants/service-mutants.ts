@@ -331,8 +331,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'take an older copy of a directory for the newest',
     area: 'store',
     file: 'src/server/identity/claim.ts',
-    before: 'life.stamp >= self.stamp',
-    after: 'life.stamp >= 2 * self.stamp + 1000',
+    before: 'instance.stamp >= self.stamp',
+    after: 'instance.stamp >= 2 * self.stamp + 1000',
     breaks: 'replicas of a rolled-back directory do not vote',
   },
   {
@@ -347,8 +347,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'go on beside a process that prevails',
     area: 'store',
     file: 'src/server/identity/identity-guard.ts',
-    before: 'if (isAhead(life, self)) {',
-    after: 'if (isAhead(life, self) && life.session === self.session) {',
+    before: 'if (isAhead(instance, self)) {',
+    after: 'if (isAhead(instance, self) && instance.session === self.session) {',
     breaks: 'at most one process uses a store id',
   },
   {

@@ -92,7 +92,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     id: 'propose to keep changes before every store can read that',
     area: 'watches',
     file: 'src/store/turn/change-polls.ts',
-    before: '    if (hindrance !== undefined) return notReady(group, hindrance)\n',
+    before: '    if (reason !== undefined) return notReady(group, reason)\n',
     after: '',
     breaks: 'a log never holds what a store of the cluster cannot read',
   },

@@ -71,7 +71,7 @@ async function newestSettings(exchange: Exchange, port: SettingsPort): Promise<C
   } catch (error) {
     // If the placement driver is unreachable, show the last known settings.
     if (!(error instanceof FlotillaError)) throw error
-    return port.heard
+    return port.cache
   }
 }
 
@@ -113,7 +113,7 @@ async function change(
   exchange.mayHaveWritten = true
   const after = kept(await ask(exchange, { what: 'configure', settings: changes, expectedVersion: before.version, by }))
   // The driver notifies stores, but a standalone gateway first learns of the change here.
-  port.hear(after.version, after.settings)
+  port.update(after.version, after.settings)
   if (after.version === before.version) return
   const sentence = (name: string, value: unknown): string =>
     `${name}: ${shown(port, name, before.settings.get(name))} -> ${shown(port, name, value)}`

@@ -9,7 +9,7 @@
  */
 import type { MachineData } from '../../machine.ts'
 import { isWrite } from '../operation-table.ts'
-import type { KvCommand, KvOperation, KvOperationResult, KvRepeatable, KvResult } from '../types.ts'
+import type { KvCommand, KvIdempotentWrite, KvOperation, KvOperationResult, KvResult } from '../types.ts'
 import { decodeDedupRecord, dedupRow, encodeDedupRecord, type StoredResult } from './dedup-record.ts'
 
 /**
@@ -26,7 +26,7 @@ type IdempotentCommand = KvCommand & { readonly kind: 'once' }
 
 /** Executes commands and operations that are not duplicates. */
 export interface WriteExecutor {
-  whole(command: KvRepeatable, data: MachineData): KvResult
+  whole(command: KvIdempotentWrite, data: MachineData): KvResult
   single(operation: KvOperation, data: MachineData): KvOperationResult
   /** Returns the lock conflict that blocks these operations, if any, without changing state. */
   refusal(operations: readonly KvOperation[]): KvResult | undefined
@@ -42,8 +42,8 @@ export function dedupRowsOf({ command, once }: IdempotentCommand): readonly (str
   const { operations } = command
   if (command.kind === 'transaction' || command.atomic) {
     // A command without writes only looks up the result stored at its first key.
-    const home = operations.find(isWrite) ?? operations[0]
-    return home === undefined ? [] : [dedupRow(home.key, 0, once.key)]
+    const primary = operations.find(isWrite) ?? operations[0]
+    return primary === undefined ? [] : [dedupRow(primary.key, 0, once.key)]
   }
   let writes = 0
   return operations.map((operation) =>
@@ -58,23 +58,23 @@ export function isInRetryWindow(askedMs: number, clockMs: number): boolean {
 }
 
 export function applyIdempotent(
-  repeatable: IdempotentCommand,
+  idempotent: IdempotentCommand,
   clockMs: number,
   data: MachineData,
   executor: WriteExecutor,
 ): KvResult {
-  const { command, once } = repeatable
+  const { command, once } = idempotent
   const { askedMs, fingerprint } = once
   if (!isInRetryWindow(askedMs, clockMs)) return { kind: 'late', clockMs }
-  const rows = dedupRowsOf(repeatable)
+  const rows = dedupRowsOf(idempotent)
   const outcomes: (StoredResult | undefined)[] = []
   for (const row of rows) {
     const stored = row === undefined ? undefined : data.get(row)
-    const remembered = stored && decodeDedupRecord(stored)
-    if (remembered !== undefined && remembered.fingerprint !== fingerprint) return KEY_REUSED
-    outcomes.push(remembered?.outcome)
+    const record = stored && decodeDedupRecord(stored)
+    if (record !== undefined && record.fingerprint !== fingerprint) return KEY_REUSED
+    outcomes.push(record?.outcome)
   }
-  const remember = (row: string | undefined, outcome: StoredResult): void => {
+  const storeResult = (row: string | undefined, outcome: StoredResult): void => {
     if (row !== undefined) data.putMetadata(row, encodeDedupRecord(fingerprint, outcome, clockMs + RETENTION_MS))
   }
   if (command.kind === 'operations' && !command.atomic) {
@@ -84,7 +84,7 @@ export function applyIdempotent(
       const known = outcomes[i]
       if (known?.kind === 'operations' && known.results[0] !== undefined) return known.results[0]
       const result = executor.single(operation, data)
-      if (result.kind !== 'condition-failed') remember(rows[i], { kind: 'operations', results: [result] })
+      if (result.kind !== 'condition-failed') storeResult(rows[i], { kind: 'operations', results: [result] })
       return result
     })
     return { kind: 'operations', results }
@@ -93,7 +93,7 @@ export function applyIdempotent(
   if (known !== undefined) return replayResult(command, known, data, executor)
   const result = resultOf(command, executor.whole(command, data))
   const hasEffect = command.kind === 'delete-range' || command.operations.some(isWrite)
-  if (hasEffect && (result.kind === 'operations' || result.kind === 'range-deleted')) remember(rows[0], result)
+  if (hasEffect && (result.kind === 'operations' || result.kind === 'range-deleted')) storeResult(rows[0], result)
   return result
 }
 
@@ -102,7 +102,7 @@ export function applyIdempotent(
  * operations from the original, and receives the stored result unchanged.
  */
 function replayResult(
-  command: KvRepeatable,
+  command: KvIdempotentWrite,
   known: StoredResult,
   data: MachineData,
   executor: WriteExecutor,
@@ -121,7 +121,7 @@ function replayResult(
 }
 
 /** Records where a range delete stopped, so that a retry resumes there and spares keys written since. */
-function resultOf(command: KvRepeatable, result: KvResult): KvResult {
+function resultOf(command: KvIdempotentWrite, result: KvResult): KvResult {
   if (command.kind !== 'delete-range' || result.kind !== 'delete-range') return result
   const { deleted, next = command.end } = result
   return { kind: 'range-deleted', deleted, next }

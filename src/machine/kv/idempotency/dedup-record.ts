@@ -11,7 +11,7 @@
  *               0 operations:    2 count, results in the stored form of `result-codec.ts`
  *               1 range delete:  4 deleted, 1 has more, 2 length of the resume key, resume key
  */
-import { present, SIDE_ROW_OUTCOME, sideRowOf } from '../../../base/index.ts'
+import { METADATA_DEDUP, metadataRowOf, present } from '../../../base/index.ts'
 import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
 import { decodeRecord, encodeExpiringRecord } from '../record.ts'
@@ -33,7 +33,7 @@ const RANGE = 1
 
 export function dedupRow(key: string, position: number, idempotencyKey: string): string {
   const id = String.fromCharCode(position >>> 8, position & 0xff) + idempotencyKey
-  return sideRowOf(key, SIDE_ROW_OUTCOME, id)
+  return metadataRowOf(key, METADATA_DEDUP, id)
 }
 
 export function encodeDedupRecord(fingerprint: number, outcome: StoredResult, dueMs: number): Uint8Array {

@@ -9,7 +9,7 @@
  *   14  6  cluster time of the first attempt; 0 if unknown, which only returns the shard's time
  *   20  8  fingerprint of the whole request, never 0
  *   28  2  length of the idempotency key, followed by the key
- *          positions, 2 bytes each, ascending; see `KvOnce.positions`
+ *          positions, 2 bytes each, ascending; see `KvIdempotency.positions`
  *          the inner command, of format 1, 2, 3 or 10, with the same range epoch
  */
 
@@ -18,14 +18,19 @@ import { ByteReader } from '../../byte-reader.ts'
 import { ByteWriter } from '../../byte-writer.ts'
 import { flagsOf } from '../extended-commands.ts'
 import { FORMAT_TRANSACTION } from '../txn/transaction-command.ts'
-import type { KvOnce } from '../types.ts'
+import type { KvIdempotency } from '../types.ts'
 
 export const FORMAT_IDEMPOTENT = 9
 export const FLAG_TRANSACTION = 1
 const HEADER_BYTES = 30
 
 /** `inner` is the encoded command to wrap. */
-export function encodeIdempotent(rangeEpoch: number, once: KvOnce, proposedMs: number, inner: Uint8Array): Uint8Array {
+export function encodeIdempotent(
+  rangeEpoch: number,
+  once: KvIdempotency,
+  proposedMs: number,
+  inner: Uint8Array,
+): Uint8Array {
   const { key, positions, askedMs, fingerprint } = once
   assert(key.length >= 1 && key.length <= LIMITS.idempotencyKeyCharsMax, `invalid idempotency key length ${key.length}`)
   const writer = new ByteWriter(HEADER_BYTES + key.length + 2 * positions.length + inner.length)
@@ -44,7 +49,7 @@ export function encodeIdempotent(rangeEpoch: number, once: KvOnce, proposedMs: n
 
 export interface IdempotentEnvelope {
   readonly rangeEpoch: number
-  readonly once: KvOnce
+  readonly once: KvIdempotency
   readonly proposedMs: number
   readonly inner: Uint8Array
 }

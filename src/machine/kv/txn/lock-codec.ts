@@ -18,7 +18,7 @@ import { ATTEMPT_ID_CHARS, type KvAttempt, type KvHolder, type LockMode } from '
 export const TABLE_BYTES = 2
 const ATTEMPT_BYTES = ATTEMPT_ID_CHARS + 2 + 6
 const HOLDER_BYTES = 2 + 8
-const HOLD_BYTES = 4 + 2
+const LOCK_SET_BYTES = 4 + 2
 const KEY_BYTES = 3
 const SPAN_BYTES = 5
 const READ = 1
@@ -28,17 +28,17 @@ const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
 /** The encoded size of a lock set. */
 export function lockSetBytes({ holder, keys, ranges }: LockSet): number {
-  let bytes = holderBytes(holder) + HOLD_BYTES
+  let bytes = holderBytes(holder) + LOCK_SET_BYTES
   for (const key of keys.keys) bytes += KEY_BYTES + key.length
   for (const range of ranges) bytes += spanBytes(range)
   return bytes
 }
 
-export function encodeLockSets(holds: readonly LockSet[]): Uint8Array {
+export function encodeLockSets(lockSets: readonly LockSet[]): Uint8Array {
   let bytes = TABLE_BYTES
-  for (const hold of holds) bytes += lockSetBytes(hold)
-  const writer = new ByteWriter(bytes).u16(holds.length)
-  for (const hold of holds) writeLockSet(writer, hold)
+  for (const lockSet of lockSets) bytes += lockSetBytes(lockSet)
+  const writer = new ByteWriter(bytes).u16(lockSets.length)
+  for (const lockSet of lockSets) writeLockSet(writer, lockSet)
   return writer.finish()
 }
 
@@ -56,10 +56,10 @@ function writeLockSet(writer: ByteWriter, { holder, keys, ranges }: LockSet): vo
 /** Like the other readers in this file, fails `reader` on invalid input. */
 export function readLockSets(reader: ByteReader): readonly LockSet[] {
   const count = reader.u16()
-  const holds: LockSet[] = []
+  const lockSets: LockSet[] = []
   for (let i = 0; i < count && !reader.failed; i++)
-    holds.push(newLockSet(readHolder(reader), readKeys(reader), readRanges(reader)))
-  return holds
+    lockSets.push(newLockSet(readHolder(reader), readKeys(reader), readRanges(reader)))
+  return lockSets
 }
 
 function readKeys(reader: ByteReader): KeyMap<LockMode> {
@@ -102,9 +102,9 @@ export function writeAttempt(writer: ByteWriter, { id, home, deadlineMs }: KvAtt
 
 export function readAttempt(reader: ByteReader): KvAttempt {
   const id = reader.latin1(ATTEMPT_ID_CHARS)
-  const homeBytes = reader.u16()
-  if (homeBytes < 1 || homeBytes > LIMITS.keyBytesMax) reader.fail()
-  return { id, home: reader.latin1(homeBytes), deadlineMs: reader.u48() }
+  const primaryKeyBytes = reader.u16()
+  if (primaryKeyBytes < 1 || primaryKeyBytes > LIMITS.keyBytesMax) reader.fail()
+  return { id, home: reader.latin1(primaryKeyBytes), deadlineMs: reader.u48() }
 }
 
 export function spanBytes({ start, end = '' }: KeyRange): number {

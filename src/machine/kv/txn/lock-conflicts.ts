@@ -14,21 +14,21 @@ export function modesOf({ checks, operations }: KvTransaction): KeyMap<LockMode>
   return modes
 }
 
-/** Returns a lock that conflicts with the transaction's reads or writes, ignoring locks of the attempt `but`. */
+/** Returns a lock that conflicts with the transaction's reads or writes, ignoring locks of the attempt `except`. */
 export function transactionConflict(
   transaction: KvTransaction,
   locks: LockTable,
-  but?: string,
+  except?: string,
 ): LockConflict | undefined {
   // Conflicts are rare, so filter before building the mode map.
   if (locks.hasAny(transaction.checks) || locks.hasAny(transaction.operations)) {
     for (const [key, mode] of modesOf(transaction)) {
-      const holder = locks.against(key, mode, but)
+      const holder = locks.against(key, mode, except)
       if (holder !== undefined) return { key, holder }
     }
   }
   for (const range of transaction.ranges) {
-    const [conflict] = locks.within(range, 'read', but)
+    const [conflict] = locks.within(range, 'read', except)
     if (conflict !== undefined) return conflict
   }
   return undefined

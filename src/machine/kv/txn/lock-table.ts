@@ -91,15 +91,15 @@ export class LockTable {
     this.#remove(present(this.get(part), 'the lock set to release'))
   }
 
-  /** Returns a holder that blocks this access to the key, ignoring locks of the attempt `but`. */
-  against(key: Key, mode: LockMode, but?: string): KvHolder | undefined {
+  /** Returns a holder that blocks this access to the key, ignoring locks of the attempt `except`. */
+  against(key: Key, mode: LockMode, except?: string): KvHolder | undefined {
     const holds = this.#byKey.get(key)
     if (holds !== undefined)
       for (const { holder, keys } of holds)
-        if (holder.id !== but && (mode === 'write' || keys.get(key) === 'write')) return holder
+        if (holder.id !== except && (mode === 'write' || keys.get(key) === 'write')) return holder
     if (mode === 'read' || this.#ranged.size === 0) return undefined
     for (const { holder, ranges } of this.#ranged)
-      if (holder.id !== but && ranges.some((range) => contains(range, key))) return holder
+      if (holder.id !== except && ranges.some((range) => contains(range, key))) return holder
     return undefined
   }
 
@@ -118,10 +118,10 @@ export class LockTable {
   }
 
   /** Returns all conflicts in a range in key order, including locks on keys that do not exist. */
-  within(range: KeyRange, mode: LockMode, but?: string): readonly LockConflict[] {
+  within(range: KeyRange, mode: LockMode, except?: string): readonly LockConflict[] {
     const conflicts: LockConflict[] = []
     for (const { holder, keys, ranges } of this.#lockSets) {
-      if (holder.id === but) continue
+      if (holder.id === except) continue
       for (const [key, held] of keys)
         if ((mode === 'write' || held === 'write') && contains(range, key)) conflicts.push({ key, holder })
       if (mode === 'read') continue
@@ -135,9 +135,9 @@ export class LockTable {
 
   #remove(lockSet: LockSet): void {
     if (lockSet.ranges.length > 0) this.#ranged.delete(lockSet)
-    const place = this.#lockSets.indexOf(lockSet)
-    assert(place >= 0, 'the lock set is not in the table')
-    removeAt(this.#lockSets, place)
+    const index = this.#lockSets.indexOf(lockSet)
+    assert(index >= 0, 'the lock set is not in the table')
+    removeAt(this.#lockSets, index)
     this.#bytes -= lockSetBytes(lockSet)
     if (isLarge(lockSet)) this.#largeBytes -= lockSetBytes(lockSet)
     leave(this.#byAttempt, lockSet.holder.id, lockSet)
@@ -146,7 +146,7 @@ export class LockTable {
 }
 
 /** Whether the lock set fits in the budget for its size class. */
-export function hasRoomFor(lockSet: LockSet, table: LockTable | undefined): boolean {
+export function fitsBudget(lockSet: LockSet, table: LockTable | undefined): boolean {
   const largeBytes = table?.largeBytes ?? 0
   if (isLarge(lockSet)) return largeBytes + lockSetBytes(lockSet) <= LIMITS.largeLockBytesMax
   return (table?.bytes ?? 0) - largeBytes + lockSetBytes(lockSet) <= LIMITS.lockBytesMax

@@ -32,7 +32,7 @@ import type {
 import { CachedIntent } from './cached-intent.ts'
 import { modesOf, transactionConflict } from './lock-conflicts.ts'
 import { type LockSet, newLockSet } from './lock-set.ts'
-import { hasRoomFor, LockTable } from './lock-table.ts'
+import { fitsBudget, LockTable } from './lock-table.ts'
 import type { KvAttempt, KvHolder, ParticipantId } from './lock-types.ts'
 import { firstInvalidRead } from './read-set.ts'
 import { decodeStaged, encodeReceiptsIntent } from './receipts-intent.ts'
@@ -83,7 +83,7 @@ export class Participant {
     const { id, home, deadlineMs } = attempt
     const holder: KvHolder = { id, home, deadlineMs, part, number: before + 1 }
     const lockSet = lockSetFor(holder, transaction, receipts?.instance)
-    if (!hasRoomFor(lockSet, this.locks)) return { kind: 'locks-full' }
+    if (!fitsBudget(lockSet, this.locks)) return { kind: 'locks-full' }
     this.#writer.nextRevision()
     this.locks ??= new LockTable()
     this.locks.add(lockSet)

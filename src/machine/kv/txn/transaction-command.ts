@@ -29,7 +29,7 @@ export function encodeTransaction(command: Transaction): Uint8Array {
     .u8(hasTtl ? FLAG_TTL : 0)
     .u32(command.rangeEpoch)
     .u16(0)
-    .u48(hasTtl ? (command.lifetimesFromMs ?? 0) : 0)
+    .u48(hasTtl ? (command.ttlStartMs ?? 0) : 0)
   writeTransaction(writer, command)
   return writer.finish()
 }
@@ -41,15 +41,15 @@ export function decodeTransaction(bytes: Uint8Array): Transaction | string {
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const isPadded = reader.u16() === 0
-  const lifetimesFromMs = reader.u48()
+  const ttlStartMs = reader.u48()
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
   if (!isPadded || !reader.isComplete) return 'the length does not match the contents'
   const { checks, ranges, operations } = transaction
   const hasTtl = flags === FLAG_TTL
   if (setsTtl(operations) !== hasTtl) return 'the TTL flag does not match the operations'
-  if (hasTtl) return { kind: 'transaction', rangeEpoch, lifetimesFromMs, checks, ranges, operations }
-  if (lifetimesFromMs !== 0) return 'a start time requires a TTL'
+  if (hasTtl) return { kind: 'transaction', rangeEpoch, ttlStartMs, checks, ranges, operations }
+  if (ttlStartMs !== 0) return 'a start time requires a TTL'
   return { kind: 'transaction', rangeEpoch, checks, ranges, operations }
 }
 

@@ -44,14 +44,14 @@ export const FORMAT_PREPARE = 5
 export const FORMAT_DECIDE = 6
 export const FORMAT_FINISH = 7
 export const FLAG_COMMIT = 1
-export const FLAG_ONCE = 2
+export const FLAG_IDEMPOTENT = 2
 export const FLAG_RECEIPTS = 4
 export const FLAG_STAGED_RECEIPTS = 1
 const HEADER_BYTES = 14
-const PART_BYTES = 10
+const PARTICIPANT_BYTES = 10
 const FINISH_BYTES = 32
 
-const ONCE_BYTES = 6 + 8 + 2 + 2
+const IDEMPOTENCY_BYTES = 6 + 8 + 2 + 2
 
 type Prepare = KvCommand & { kind: 'prepare' }
 type Decide = KvCommand & { kind: 'decide' }
@@ -92,16 +92,16 @@ export function decodePrepare(bytes: Uint8Array): Prepare | string {
 
 export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide): Uint8Array {
   const once = commit?.once
-  const onceBytes = once === undefined ? 0 : ONCE_BYTES + once.key.length + summariesBytes(once.results)
+  const idempotencyBytes = once === undefined ? 0 : IDEMPOTENCY_BYTES + once.key.length + summariesBytes(once.results)
   const receipts = commit?.receipts
-  const dedupBytes = onceBytes + (receipts === undefined ? 0 : receiptsBytes(receipts))
+  const dedupBytes = idempotencyBytes + (receipts === undefined ? 0 : receiptsBytes(receipts))
   const committed =
-    commit === undefined ? 0 : partsBytes(commit.parts) + dedupBytes + transactionBytes(commit.transaction)
+    commit === undefined ? 0 : participantsBytes(commit.parts) + dedupBytes + transactionBytes(commit.transaction)
   const writer = new ByteWriter(HEADER_BYTES + attemptBytes(attempt) + committed)
     .u8(FORMAT_DECIDE)
     .u8(
       (commit === undefined ? 0 : FLAG_COMMIT) |
-        (once === undefined ? 0 : FLAG_ONCE) |
+        (once === undefined ? 0 : FLAG_IDEMPOTENT) |
         (receipts === undefined ? 0 : FLAG_RECEIPTS),
     )
     .u32(rangeEpoch)
@@ -109,8 +109,8 @@ export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide
     .u48(commit === undefined ? 0 : proposedMs)
   writeAttempt(writer, attempt)
   if (commit === undefined) return writer.finish()
-  writeParts(writer, commit.parts)
-  if (once !== undefined) writeOnce(writer, once)
+  writeParticipants(writer, commit.parts)
+  if (once !== undefined) writeIdempotency(writer, once)
   if (receipts !== undefined) writeReceipts(writer, receipts)
   writeTransaction(writer, commit.transaction)
   return writer.finish()
@@ -118,7 +118,7 @@ export function encodeDecide({ rangeEpoch, proposedMs, attempt, commit }: Decide
 
 export function decodeDecide(bytes: Uint8Array): Decide | string {
   const flags = flagsOf(bytes)
-  if (flags > (FLAG_COMMIT | FLAG_RECEIPTS) || flags === FLAG_ONCE || flags === FLAG_RECEIPTS)
+  if (flags > (FLAG_COMMIT | FLAG_RECEIPTS) || flags === FLAG_IDEMPOTENT || flags === FLAG_RECEIPTS)
     return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
@@ -129,8 +129,8 @@ export function decodeDecide(bytes: Uint8Array): Decide | string {
     if (count > 0 || proposedMs > 0 || !reader.isComplete) return 'the length does not match the contents'
     return { kind: 'decide', rangeEpoch, proposedMs, attempt, commit: undefined }
   }
-  const parts = readParts(reader, count)
-  const once = (flags & FLAG_ONCE) === 0 ? undefined : readOnce(reader)
+  const parts = readParticipants(reader, count)
+  const once = (flags & FLAG_IDEMPOTENT) === 0 ? undefined : readIdempotency(reader)
   const receipts = (flags & FLAG_RECEIPTS) === 0 ? undefined : readReceipts(reader)
   const transaction = readTransaction(reader)
   if (typeof transaction === 'string') return transaction
@@ -164,14 +164,14 @@ export function decodeFinish(bytes: Uint8Array): Finish | string {
   return { kind: 'finish', rangeEpoch, isCommitted: flags === FLAG_COMMIT, id, part, number }
 }
 
-type Once = NonNullable<KvCommit['once']>
+type Idempotency = NonNullable<KvCommit['once']>
 
-function writeOnce(writer: ByteWriter, { askedMs, fingerprint, key, results }: Once): void {
+function writeIdempotency(writer: ByteWriter, { askedMs, fingerprint, key, results }: Idempotency): void {
   writer.u48(askedMs).u53(fingerprint).u16(key.length).latin1(key).u16(results.length)
   for (const result of results) writeSummary(writer, result)
 }
 
-function readOnce(reader: ByteReader): Once {
+function readIdempotency(reader: ByteReader): Idempotency {
   const askedMs = reader.u48()
   const fingerprint = reader.u53()
   const keyChars = reader.u16()
@@ -184,15 +184,15 @@ function readOnce(reader: ByteReader): Once {
 }
 
 /** The encoded size of a participant list. */
-export function partsBytes(parts: readonly PreparedParticipant[]): number {
-  return parts.reduce((bytes, { span }) => bytes + PART_BYTES + spanBytes(span), 0)
+export function participantsBytes(parts: readonly PreparedParticipant[]): number {
+  return parts.reduce((bytes, { span }) => bytes + PARTICIPANT_BYTES + spanBytes(span), 0)
 }
 
-export function writeParts(writer: ByteWriter, parts: readonly PreparedParticipant[]): void {
+export function writeParticipants(writer: ByteWriter, parts: readonly PreparedParticipant[]): void {
   for (const { part, number, span } of parts) writeSpan(writer.u16(part).u53(number), span)
 }
 
-export function readParts(reader: ByteReader, count: number): readonly PreparedParticipant[] {
+export function readParticipants(reader: ByteReader, count: number): readonly PreparedParticipant[] {
   const parts: PreparedParticipant[] = []
   for (let i = 0; i < count && !reader.failed; i++)
     parts.push({ part: reader.u16(), number: reader.u53(), span: readSpan(reader) })

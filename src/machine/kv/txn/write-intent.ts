@@ -6,7 +6,7 @@
  *   value   1 kind (16 put with the next revision, 17 touch with the same revision, 18 delete), record
  *           For kind 19, see `receipts-intent.ts`.
  */
-import { AssertionFailure, METADATA_INTENT, sideRowOf } from '../../../base/index.ts'
+import { AssertionFailure, METADATA_INTENT, metadataRowOf } from '../../../base/index.ts'
 import type { ParticipantId } from './lock-types.ts'
 
 /** These must differ from the record formats. The data store treats any value that starts with 2 as having a TTL. */
@@ -24,7 +24,7 @@ export function intentRow(key: string, { id, part, number }: ParticipantId): str
     high >>> 16, (high >>> 8) & 0xff, high & 0xff,
     number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff,
   )
-  return sideRowOf(key, METADATA_INTENT, id + name)
+  return metadataRowOf(key, METADATA_INTENT, id + name)
 }
 
 export function encodeIntent(write: WriteIntent): Uint8Array {

@@ -5,22 +5,23 @@
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
-import { encodeFooter, FOOTER_BYTES, sealBlock } from './block.ts'
+import { encodeFooter, FOOTER_BYTES, withTrailer } from './block.ts'
 import type { LiveTable } from './manifest.ts'
-import type { Flaw } from './table-check.ts'
+import type { Defect } from './table-check.ts'
 
 /** The smallest block: a restart count of zero. */
 const EMPTY_BLOCK = Buffer.alloc(4)
 const STEP_BYTES = 64 * 1024
 
 /** Durable on return. A missing file is recreated as an empty table. */
-export async function exciseBlocks(path: string, table: LiveTable, flaws: readonly Flaw[]): Promise<void> {
+export async function exciseBlocks(path: string, table: LiveTable, defects: readonly Defect[]): Promise<void> {
   const file = await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT)
   try {
-    for (const flaw of flaws) {
-      if (flaw.kind === 'table') await emptyTable(file, table)
-      else if (flaw.kind === 'block') await write(file, flaw.place.offset, sealBlock(Buffer.alloc(flaw.place.bytes)))
-      else await write(file, flaw.place.offset, sealBlock(openFilter(flaw.place.bytes)))
+    for (const defect of defects) {
+      if (defect.kind === 'table') await emptyTable(file, table)
+      else if (defect.kind === 'block')
+        await write(file, defect.handle.offset, withTrailer(Buffer.alloc(defect.handle.bytes)))
+      else await write(file, defect.handle.offset, withTrailer(openFilter(defect.handle.bytes)))
     }
     await file.sync()
   } finally {
@@ -37,9 +38,9 @@ async function emptyTable(file: FileHandle, { bytes }: LiveTable): Promise<void>
   const zeros = Buffer.alloc(STEP_BYTES)
   const end = bytes - FOOTER_BYTES
   for (let at = 0; at < end; at += STEP_BYTES) await write(file, at, zeros.subarray(0, Math.min(STEP_BYTES, end - at)))
-  const place = { offset: 0, bytes: EMPTY_BLOCK.length }
-  await write(file, 0, sealBlock(EMPTY_BLOCK))
-  await write(file, end, encodeFooter({ meta: place, index: place }))
+  const handle = { offset: 0, bytes: EMPTY_BLOCK.length }
+  await write(file, 0, withTrailer(EMPTY_BLOCK))
+  await write(file, end, encodeFooter({ meta: handle, index: handle }))
 }
 
 /**

@@ -2,7 +2,7 @@
  * The format of LevelDB's table files. Numbers are little-endian.
  *
  * A file is a sequence of blocks and a 48-byte footer: the handles of the metaindex and index blocks (four varints),
- * zero padding, and an 8-byte magic number. A handle (`BlockPlace`) is a block's offset and length. It excludes the
+ * zero padding, and an 8-byte magic number. A handle (`BlockHandle`) is a block's offset and length. It excludes the
  * 5-byte trailer: the compression type (0 for none) and the masked CRC-32C of the block and type.
  *
  * | block     | entries                                                                                      |
@@ -23,23 +23,23 @@ export const TRAILER_BYTES = 5
 export const INTERNAL_BYTES = 8
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
-export interface BlockPlace {
+export interface BlockHandle {
   readonly offset: number
   /** Without its trailer. */
   readonly bytes: number
 }
 
 export interface Footer {
-  readonly meta: BlockPlace
-  readonly index: BlockPlace
+  readonly meta: BlockHandle
+  readonly index: BlockHandle
 }
 
 /** Undefined if the footer is invalid or points outside the file. */
 export function decodeFooter(bytes: Uint8Array, fileBytes: number): Footer | undefined {
   if (bytes.length !== FOOTER_BYTES || !MAGIC.equals(bytes.subarray(FOOTER_BYTES - MAGIC.length))) return undefined
   const reader = new VarintReader(bytes.subarray(0, FOOTER_BYTES - MAGIC.length))
-  const meta = readPlace(reader, fileBytes)
-  const index = readPlace(reader, fileBytes)
+  const meta = readHandle(reader, fileBytes)
+  const index = readHandle(reader, fileBytes)
   return meta === undefined || index === undefined ? undefined : { meta, index }
 }
 
@@ -56,23 +56,23 @@ export function encodeFooter({ meta, index }: Footer): Buffer {
 }
 
 /** Undefined if the handle points outside the file. */
-export function decodePlace(value: Uint8Array, fileBytes: number): BlockPlace | undefined {
-  return readPlace(new VarintReader(value), fileBytes)
+export function decodeHandle(value: Uint8Array, fileBytes: number): BlockHandle | undefined {
+  return readHandle(new VarintReader(value), fileBytes)
 }
 
-function readPlace(reader: VarintReader, fileBytes: number): BlockPlace | undefined {
-  const place = { offset: reader.number(), bytes: reader.number() }
-  const isInside = !reader.isBroken && place.offset + place.bytes + TRAILER_BYTES + FOOTER_BYTES <= fileBytes
-  return isInside ? place : undefined
+function readHandle(reader: VarintReader, fileBytes: number): BlockHandle | undefined {
+  const handle = { offset: reader.number(), bytes: reader.number() }
+  const isInside = !reader.isBroken && handle.offset + handle.bytes + TRAILER_BYTES + FOOTER_BYTES <= fileBytes
+  return isInside ? handle : undefined
 }
 
 /** Verifies the checksum of the block at `at`. */
-export function isSound(bytes: Buffer, at: number, { bytes: length }: BlockPlace): boolean {
+export function isSound(bytes: Buffer, at: number, { bytes: length }: BlockHandle): boolean {
   return bytes.readUInt32LE(at + length + 1) === masked(crc32c(bytes, at, at + length + 1))
 }
 
 /** Returns the content followed by its trailer. */
-export function sealBlock(content: Uint8Array): Buffer {
+export function withTrailer(content: Uint8Array): Buffer {
   const bytes = Buffer.alloc(content.length + TRAILER_BYTES)
   bytes.set(content)
   bytes.writeUInt32LE(masked(crc32c(bytes, 0, content.length + 1)), content.length + 1)

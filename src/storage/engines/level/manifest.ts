@@ -78,7 +78,7 @@ export class Manifest {
 
   /** Returns false for a malformed edit. */
   #apply(edit: VarintReader): boolean {
-    const came: LiveTable[] = []
+    const added: LiveTable[] = []
     while (!edit.isAtEnd) {
       switch (edit.number()) {
         case 1:
@@ -100,14 +100,14 @@ export class Manifest {
           break
         case 7:
           edit.number()
-          came.push({ number: edit.number(), bytes: edit.number(), firstKey: userKey(edit), lastKey: userKey(edit) })
+          added.push({ number: edit.number(), bytes: edit.number(), firstKey: userKey(edit), lastKey: userKey(edit) })
           break
         default:
           return false
       }
     }
     // Add after deleting: a table that changes level is deleted and added in one edit.
-    for (const table of came) this.#tables.set(table.number, table)
+    for (const table of added) this.#tables.set(table.number, table)
     return !edit.isBroken
   }
 }
@@ -117,6 +117,6 @@ function userKey(edit: VarintReader): Uint8Array {
   return key.subarray(0, Math.max(0, key.length - INTERNAL_BYTES))
 }
 
-function damaged(what: string, cause?: unknown): DataStoreError {
-  return new DataStoreError('DAMAGED', what, { cause })
+function damaged(description: string, cause?: unknown): DataStoreError {
+  return new DataStoreError('DAMAGED', description, { cause })
 }

@@ -2,14 +2,14 @@
  * Verifies the blocks that a read depends on, in the tables that existed at startup and have not been scrubbed since.
  * Value checksums cannot reveal a hidden record, which makes a key appear absent or exposes its older version.
  *
- * The first read of a table checks its index and filter, and each data block is checked once. The cost therefore follows
- * the data read, not the size of the store.
+ * The first read of a table checks its index and filter, and each data block is checked once. The cost therefore
+ * follows the data read, not the size of the store.
  */
 import { DataStoreError } from '../../data-store.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { Lanes } from '../lanes.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
-import { checkTable, type Flaw, type IndexEntry, URGENT_STEP_BYTES } from './table-check.ts'
+import { checkTable, type Defect, type IndexEntry, URGENT_STEP_BYTES } from './table-check.ts'
 import type { TableLinks } from './table-links.ts'
 
 const CONCURRENT_CHECKS = 4
@@ -30,7 +30,7 @@ interface Unverified {
   readonly table: LiveTable
   /** One flag per data block. */
   checked: Uint8Array | undefined
-  flaws: readonly Flaw[]
+  defects: readonly Defect[]
   /** A compaction has copied the table, and one misplaced key can disorder all of its output. */
   isCompacted: boolean
   /** The table's position in the order of releases. Reads that start later ignore it. */
@@ -39,7 +39,7 @@ interface Unverified {
 
 export class ReadVerifier {
   readonly #links: TableLinks
-  readonly #onFlaw: (table: LiveTable) => void
+  readonly #onDefect: (table: LiveTable) => void
   readonly #lanes = new Lanes(CONCURRENT_CHECKS)
   readonly #pending = new Map<number, Unverified>()
   /** Sorted runs of disjoint tables, about one per level. */
@@ -49,11 +49,11 @@ export class ReadVerifier {
   #releases = 0
 
   /** Each table must have a link. */
-  constructor(tables: readonly LiveTable[], links: TableLinks, onFlaw: (table: LiveTable) => void) {
+  constructor(tables: readonly LiveTable[], links: TableLinks, onDefect: (table: LiveTable) => void) {
     this.#links = links
-    this.#onFlaw = onFlaw
+    this.#onDefect = onDefect
     for (const table of [...tables].sort((a, b) => Buffer.compare(a.firstKey, b.firstKey))) {
-      const entry = { table, checked: undefined, flaws: [], isCompacted: false, releasedAt: Number.POSITIVE_INFINITY }
+      const entry = { table, checked: undefined, defects: [], isCompacted: false, releasedAt: Number.POSITIVE_INFINITY }
       this.#pending.set(table.number, entry)
       const run = this.#runs.find(
         (each) => Buffer.compare((each.at(-1) as Unverified).table.lastKey, table.firstKey) < 0,
@@ -82,9 +82,9 @@ export class ReadVerifier {
   }
 
   /** Records the result of a full check. The flaws fail reads until `contained` resolves. */
-  async release(table: LiveTable, flaws: readonly Flaw[], contained: Promise<unknown>): Promise<void> {
+  async release(table: LiveTable, defects: readonly Defect[], contained: Promise<unknown>): Promise<void> {
     const entry = this.#pending.get(table.number)
-    if (entry !== undefined) entry.flaws = [...entry.flaws, ...flaws]
+    if (entry !== undefined) entry.defects = [...entry.defects, ...defects]
     await contained
     if (entry === undefined || !this.#pending.delete(table.number)) return
     entry.releasedAt = ++this.#releases
@@ -108,8 +108,8 @@ export class ReadVerifier {
     await Promise.all(
       unchecked.map(([entry, spans]) => this.#lanes.run(() => this.#check(entry, spans), entry.table.number)),
     )
-    for (const [{ table, flaws, isCompacted }, spans] of touched) {
-      if (flaws.some((flaw) => isCompacted || spans.some((span) => affects(flaw, span))))
+    for (const [{ table, defects, isCompacted }, spans] of touched) {
+      if (defects.some((defect) => isCompacted || spans.some((span) => affects(defect, span))))
         throw new DataStoreError('DAMAGED', `the file ${nameOf(table)} has a part that fails its checksum`)
     }
   }
@@ -124,7 +124,7 @@ export class ReadVerifier {
   }
 
   #needsCheck(entry: Unverified, spans: readonly Span[]): boolean {
-    if (!this.#pending.has(entry.table.number) || entry.flaws.some(({ kind }) => kind !== 'block')) return false
+    if (!this.#pending.has(entry.table.number) || entry.defects.some(({ kind }) => kind !== 'block')) return false
     const index = this.#indexes.get(entry)
     return index === undefined || uncheckedBlocks(entry, index, spans).length > 0
   }
@@ -139,11 +139,11 @@ export class ReadVerifier {
       blocks = uncheckedBlocks(entry, all, spans)
       return blocks.map((block) => all[block] as IndexEntry)
     }
-    const flaws = await checkTable(this.#links.fileOf(table), table, { index, select, stepBytes: URGENT_STEP_BYTES })
-    if (flaws === undefined)
+    const defects = await checkTable(this.#links.fileOf(table), table, { index, select, stepBytes: URGENT_STEP_BYTES })
+    if (defects === undefined)
       throw new DataStoreError('IO_ERROR', `${this.#links.fileOf(table)} was deleted while in use`)
-    entry.flaws = [...entry.flaws, ...flaws]
-    if (flaws.length > 0) this.#onFlaw(table)
+    entry.defects = [...entry.defects, ...defects]
+    if (defects.length > 0) this.#onDefect(table)
     if (index === undefined) return
     entry.checked ??= new Uint8Array(index.length)
     for (const block of blocks) entry.checked[block] = 1
@@ -181,9 +181,9 @@ function uncheckedBlocks(
   return [...blocks].filter((block) => checked?.[block] !== 1).sort((a, b) => a - b)
 }
 
-function affects(flaw: Flaw, { start, end }: Span): boolean {
-  if (flaw.kind !== 'block') return true
-  return start.compare(flaw.upTo) <= 0 && (flaw.after === undefined || end.compare(flaw.after) > 0)
+function affects(defect: Defect, { start, end }: Span): boolean {
+  if (defect.kind !== 'block') return true
+  return start.compare(defect.upTo) <= 0 && (defect.after === undefined || end.compare(defect.after) > 0)
 }
 
 function bytesOf(index: readonly IndexEntry[]): number {

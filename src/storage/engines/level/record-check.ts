@@ -3,7 +3,7 @@
  * unverified and computes new block checksums. Findings are only suspects, because the record may have been overwritten
  * or deleted since.
  */
-import { unseal } from '../../integrity/envelope.ts'
+import { verifyChecksum } from '../../integrity/envelope.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import { FORMAT_KEY } from '../../layout.ts'
 import { INTERNAL_BYTES, visitEntries } from './block.ts'
@@ -23,7 +23,7 @@ export class RecordCheck {
   /** Returns false if LevelDB could not search the block correctly. */
   readonly visit = (block: Buffer): boolean => {
     let isUsable = true
-    const makesSense = visitEntries(block, (key, keyBytes, value) => {
+    const isWellFormed = visitEntries(block, (key, keyBytes, value) => {
       const textBytes = keyBytes - INTERNAL_BYTES
       // Invalid UTF-8 decodes to a character above all key characters, which fails the order check.
       const text = key.toString('utf8', 0, Math.max(0, textBytes))
@@ -35,10 +35,10 @@ export class RecordCheck {
         return
       }
       if (text === FORMAT_KEY) return
-      if (unseal(text, value, this.#mayBeOld) !== undefined) return
+      if (verifyChecksum(text, value, this.#mayBeOld) !== undefined) return
       // Versions of one key are adjacent.
       if (this.suspects.at(-1)?.start !== text) this.suspects.push({ start: text, end: `${text}\0` })
     })
-    return makesSense && isUsable
+    return isWellFormed && isUsable
   }
 }

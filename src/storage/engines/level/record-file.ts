@@ -31,7 +31,7 @@ export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Recor
   let parts: Uint8Array[] = []
   let end = start
   let at = 0
-  const damaged = (what: string): Records => ({ records, end, damage: `${what} at byte ${start + at}` })
+  const damaged = (description: string): Records => ({ records, end, damage: `${description} at byte ${start + at}` })
   for (;;) {
     const leftInBlock = BLOCK_BYTES - ((start + at) % BLOCK_BYTES)
     if (leftInBlock < HEAD_BYTES) {
@@ -51,8 +51,8 @@ export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Recor
     if (HEAD_BYTES + length > leftInBlock) return damaged('a record has another length')
     if (masked(crc32c(bytes, at + 6, from + length)) !== bytes.readUInt32LE(at))
       return damaged('a record fails its checksum')
-    const isBeginning = type === WHOLE || type === FIRST
-    if (type < WHOLE || type > LAST || isBeginning !== (parts.length === 0))
+    const startsRecord = type === WHOLE || type === FIRST
+    if (type < WHOLE || type > LAST || startsRecord !== (parts.length === 0))
       return damaged('a part of a record is missing')
     parts.push(bytes.subarray(from, from + length))
     at = from + length

@@ -6,13 +6,13 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
-import type { DamageNotes } from '../../integrity/damage-notes.ts'
+import type { CorruptionRecord } from '../../integrity/damage-notes.ts'
 import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
 import { exciseBlocks } from './block-excision.ts'
 import { type LiveTable, Manifest, nameOf } from './manifest.ts'
 import { RecordCheck } from './record-check.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { checkTable, type Flaw, type IndexEntry, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
+import { checkTable, type Defect, type IndexEntry, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
 import { COMPACTED, describe, limited, whole } from './table-findings.ts'
 import type { TableLinks } from './table-links.ts'
 
@@ -20,7 +20,7 @@ const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
 
 export interface StartupCheckOptions {
   readonly directory: string
-  readonly notes: DamageNotes
+  readonly corruption: CorruptionRecord
   readonly links: TableLinks
   /** Limits the tables that are verified completely, unless corruption has been reported. */
   readonly startupCheckBytes: number
@@ -30,11 +30,11 @@ export interface StartupCheckOptions {
 
 /** Returns the tables that remain unverified, each with a link. Rejects with DAMAGED if own records are lost. */
 export async function checkAtStartup(options: StartupCheckOptions): Promise<LiveTable[]> {
-  const { directory, notes, links, pace } = options
+  const { directory, corruption, links, pace } = options
   const tables = await (await Manifest.find(directory)).readOn()
   for (const orphan of await links.orphans(tables)) {
-    const flaws = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
-    if (flaws?.length !== 0) record(options, orphan, [COMPACTED])
+    const defects = await checkTable(links.fileOf(orphan), orphan, { pace, stepBytes: URGENT_STEP_BYTES })
+    if (defects?.length !== 0) record(options, orphan, [COMPACTED])
   }
   await links.clear()
   const unverified: LiveTable[] = []
@@ -42,46 +42,46 @@ export async function checkAtStartup(options: StartupCheckOptions): Promise<Live
   for (const table of [...tables.values()].sort((a, b) => b.number - a.number)) {
     const file = path.join(directory, nameOf(table))
     bytes += table.bytes
-    const isDeferred = !notes.isDistrusted && bytes > options.startupCheckBytes && (await links.add(table))
+    const isDeferred = !corruption.isSuspect && bytes > options.startupCheckBytes && (await links.add(table))
     if (isDeferred) unverified.push(table)
-    const flaws = limited((await findFlaws(options, file, table, isDeferred)) ?? [whole('is missing')])
-    if (flaws.length === 0) continue
-    record(options, table, flaws)
-    await exciseBlocks(file, table, flaws)
+    const defects = limited((await findDefects(options, file, table, isDeferred)) ?? [whole('is missing')])
+    if (defects.length === 0) continue
+    record(options, table, defects)
+    await exciseBlocks(file, table, defects)
   }
-  notes.distrust(false)
+  corruption.setSuspect(false)
   return unverified
 }
 
-function record({ notes, onFindings }: StartupCheckOptions, table: LiveTable, flaws: readonly Flaw[]): void {
-  const findings = flaws.map((flaw) => describe(table, flaw))
+function record({ corruption, onFindings }: StartupCheckOptions, table: LiveTable, defects: readonly Defect[]): void {
+  const findings = defects.map((defect) => describe(table, defect))
   for (const { isOwn, reason } of findings) if (isOwn) throw new DataStoreError('DAMAGED', reason)
-  notes.add(findings.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))
-  onFindings(flaws.length)
+  corruption.add(findings.flatMap(({ loss }) => (loss === undefined ? [] : [loss])))
+  onFindings(defects.length)
 }
 
 /** Returns undefined if the file is missing. */
-async function findFlaws(
-  { notes, pace }: StartupCheckOptions,
+async function findDefects(
+  { corruption, pace }: StartupCheckOptions,
   file: string,
   table: LiveTable,
   isDeferred: boolean,
-): Promise<readonly Flaw[] | undefined> {
+): Promise<readonly Defect[] | undefined> {
   const stats = await fs.stat(file).catch(() => undefined)
   if (stats === undefined) return undefined
   if (stats.size !== table.bytes) return [whole(`has ${stats.size} bytes instead of ${table.bytes}`)]
   const reading = { pace, stepBytes: URGENT_STEP_BYTES }
-  if (notes.isDistrusted || hasOwnKeys(rangeBetween(table.firstKey, table.lastKey))) {
+  if (corruption.isSuspect || hasOwnKeys(rangeBetween(table.firstKey, table.lastKey))) {
     const { visit, suspects } = new RecordCheck(true)
-    const flaws = await checkTable(file, table, {
+    const defects = await checkTable(file, table, {
       ...reading,
       visit,
-      select: notes.isDistrusted ? undefined : ownBlocks,
+      select: corruption.isSuspect ? undefined : ownBlocks,
     })
     // Compaction may have re-sorted a corrupt key, so the lost record could belong to any group.
     if (suspects.some(hasOwnKeys))
       throw new DataStoreError('DAMAGED', `a record of the data store in ${nameOf(table)} fails its checksum`)
-    if (notes.isDistrusted || isDeferred || flaws?.some((flaw) => describe(table, flaw).isOwn)) return flaws
+    if (corruption.isSuspect || isDeferred || defects?.some((defect) => describe(table, defect).isOwn)) return defects
   }
   return isDeferred ? [] : await checkTable(file, table, reading)
 }

@@ -7,9 +7,9 @@ import type { FileHandle } from 'node:fs/promises'
 import { EMPTY_BYTES } from '../../../base/index.ts'
 import { engineError } from '../engine-error.ts'
 import {
-  type BlockPlace,
+  type BlockHandle,
   decodeFooter,
-  decodePlace,
+  decodeHandle,
   FOOTER_BYTES,
   INTERNAL_BYTES,
   isSound,
@@ -18,15 +18,15 @@ import {
 } from './block.ts'
 import type { LiveTable } from './manifest.ts'
 
-export type Flaw =
+export type Defect =
   /** The whole table is unusable. */
   | { readonly kind: 'table'; readonly reason: string }
   /** A corrupt filter can hide existing keys. */
-  | { readonly kind: 'filter'; readonly place: BlockPlace }
+  | { readonly kind: 'filter'; readonly handle: BlockHandle }
   /** A corrupt data block with keys in (after, upTo]. */
   | {
       readonly kind: 'block'
-      readonly place: BlockPlace
+      readonly handle: BlockHandle
       readonly after: Uint8Array | undefined
       readonly upTo: Uint8Array
     }
@@ -36,7 +36,7 @@ export type Pace = (bytes: number) => Promise<void>
 /** Called in order for each data block with a valid checksum. Returns false if it is still unusable. */
 export type VisitBlock = (block: Buffer) => boolean
 
-export interface LookOptions {
+export interface CheckOptions {
   readonly pace?: Pace
   readonly visit?: VisitBlock | undefined
   /** Chooses the data blocks to check. Defaults to all. */
@@ -55,7 +55,7 @@ export const URGENT_STEP_BYTES: number = 512 * 1024
 /** A data block with keys from `after` to `upTo`. Versions of a boundary key can be on both sides. */
 export interface IndexEntry {
   readonly after: Uint8Array | undefined
-  readonly place: BlockPlace
+  readonly handle: BlockHandle
   readonly upTo: Uint8Array
 }
 
@@ -63,8 +63,8 @@ export interface IndexEntry {
 export async function checkTable(
   path: string,
   table: LiveTable,
-  options: LookOptions,
-): Promise<readonly Flaw[] | undefined> {
+  options: CheckOptions,
+): Promise<readonly Defect[] | undefined> {
   let file: FileHandle
   try {
     file = await fs.open(path, 'r')
@@ -86,23 +86,23 @@ export async function checkTable(
   }
 }
 
-function unusable(reason: string): Flaw {
+function unusable(reason: string): Defect {
   return { kind: 'table', reason }
 }
 
 class TableCheck {
   readonly #file: FileHandle
   readonly #fileBytes: number
-  readonly #options: LookOptions
-  readonly #flaws: Flaw[] = []
+  readonly #options: CheckOptions
+  readonly #defects: Defect[] = []
 
-  constructor(file: FileHandle, fileBytes: number, options: LookOptions) {
+  constructor(file: FileHandle, fileBytes: number, options: CheckOptions) {
     this.#file = file
     this.#fileBytes = fileBytes
     this.#options = options
   }
 
-  async run(): Promise<readonly Flaw[]> {
+  async run(): Promise<readonly Defect[]> {
     if (this.#options.index !== undefined) return await this.#checkData(this.#options.index)
     const footerAt = Math.max(0, this.#fileBytes - FOOTER_BYTES)
     const footer = decodeFooter(await this.#read(footerAt, this.#fileBytes - footerAt), this.#fileBytes)
@@ -113,67 +113,67 @@ class TableCheck {
     return await this.#checkData(index)
   }
 
-  async #readIndex(place: BlockPlace): Promise<IndexEntry[] | undefined> {
-    const block = await this.#readBlock(place)
+  async #readIndex(handle: BlockHandle): Promise<IndexEntry[] | undefined> {
+    const block = await this.#readBlock(handle)
     if (block === undefined) return undefined
     const entries: IndexEntry[] = []
     let isWhole = true
-    const makesSense = visitEntries(block, (key, keyBytes, value) => {
-      const place = decodePlace(value, this.#fileBytes)
+    const isWellFormed = visitEntries(block, (key, keyBytes, value) => {
+      const handle = decodeHandle(value, this.#fileBytes)
       const upTo = Uint8Array.from(key.subarray(0, Math.max(0, keyBytes - INTERNAL_BYTES)))
       // A corrupt key that breaks the order hides the keys after it.
-      if (place === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
-      else entries.push({ place, after: entries.at(-1)?.upTo, upTo })
+      if (handle === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
+      else entries.push({ handle, after: entries.at(-1)?.upTo, upTo })
     })
-    return makesSense && isWhole ? entries : undefined
+    return isWellFormed && isWhole ? entries : undefined
   }
 
-  async #checkFilter(meta: BlockPlace): Promise<void> {
+  async #checkFilter(meta: BlockHandle): Promise<void> {
     const block = await this.#readBlock(meta)
     if (block === undefined) {
-      this.#flaws.push({ kind: 'filter', place: meta })
+      this.#defects.push({ kind: 'filter', handle: meta })
       return
     }
-    const places: BlockPlace[] = []
+    const handles: BlockHandle[] = []
     visitEntries(block, (_key, _keyBytes, value) => {
-      const place = decodePlace(value, this.#fileBytes)
-      if (place !== undefined) places.push(place)
+      const handle = decodeHandle(value, this.#fileBytes)
+      if (handle !== undefined) handles.push(handle)
     })
-    for (const place of places) {
-      if ((await this.#readBlock(place)) === undefined) this.#flaws.push({ kind: 'filter', place })
+    for (const handle of handles) {
+      if ((await this.#readBlock(handle)) === undefined) this.#defects.push({ kind: 'filter', handle })
     }
   }
 
   /** Reads adjacent blocks together. */
-  async #checkData(all: readonly IndexEntry[]): Promise<readonly Flaw[]> {
+  async #checkData(all: readonly IndexEntry[]): Promise<readonly Defect[]> {
     const { visit, select, stepBytes = STEP_BYTES } = this.#options
     const index = select?.(all) ?? all
     for (let first = 0; first < index.length; ) {
-      const start = (index[first] as IndexEntry).place.offset
+      const start = (index[first] as IndexEntry).handle.offset
       let end = start
       let next = first
-      for (let entry = index[next]; entry?.place.offset === end; entry = index[next]) {
-        const entryEnd = end + entry.place.bytes + TRAILER_BYTES
+      for (let entry = index[next]; entry?.handle.offset === end; entry = index[next]) {
+        const entryEnd = end + entry.handle.bytes + TRAILER_BYTES
         if (next > first && entryEnd - start > stepBytes) break
         end = entryEnd
         next++
       }
       const bytes = await this.#read(start, end - start)
       for (let i = first; i < next; i++) {
-        const { place, after, upTo } = index[i] as IndexEntry
-        const at = place.offset - start
-        const isUsable = isSound(bytes, at, place) && visit?.(bytes.subarray(at, at + place.bytes)) !== false
-        if (!isUsable) this.#flaws.push({ kind: 'block', place, after, upTo })
+        const { handle, after, upTo } = index[i] as IndexEntry
+        const at = handle.offset - start
+        const isUsable = isSound(bytes, at, handle) && visit?.(bytes.subarray(at, at + handle.bytes)) !== false
+        if (!isUsable) this.#defects.push({ kind: 'block', handle, after, upTo })
       }
       first = next
     }
-    return this.#flaws
+    return this.#defects
   }
 
   /** Undefined on a checksum mismatch. */
-  async #readBlock(place: BlockPlace): Promise<Buffer | undefined> {
-    const bytes = await this.#read(place.offset, place.bytes + TRAILER_BYTES)
-    return isSound(bytes, 0, place) ? bytes.subarray(0, place.bytes) : undefined
+  async #readBlock(handle: BlockHandle): Promise<Buffer | undefined> {
+    const bytes = await this.#read(handle.offset, handle.bytes + TRAILER_BYTES)
+    return isSound(bytes, 0, handle) ? bytes.subarray(0, handle.bytes) : undefined
   }
 
   async #read(offset: number, length: number): Promise<Buffer> {

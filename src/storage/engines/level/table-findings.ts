@@ -3,20 +3,20 @@ import type { Loss } from '../../integrity/scrubber.ts'
 import { hasOwnKeys, userPart } from '../../layout.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
 import { rangeBetween } from './stored-keys.ts'
-import type { Flaw } from './table-check.ts'
+import type { Defect } from './table-check.ts'
 
 /** A table with more flaws is discarded entirely. */
-const FLAWS_MAX = 32
+const DEFECTS_MAX = 32
 
 /** The corruption may now be anywhere in the table's key range. */
-export const COMPACTED: Flaw = whole('was corrupt when it was compacted')
+export const COMPACTED: Defect = whole('was corrupt when it was compacted')
 
-export function whole(reason: string): Flaw {
+export function whole(reason: string): Defect {
   return { kind: 'table', reason }
 }
 
-export function limited(flaws: readonly Flaw[]): readonly Flaw[] {
-  return flaws.length > FLAWS_MAX ? [whole('is damaged')] : flaws
+export function limited(defects: readonly Defect[]): readonly Defect[] {
+  return defects.length > DEFECTS_MAX ? [whole('is damaged')] : defects
 }
 
 interface Finding {
@@ -26,16 +26,18 @@ interface Finding {
   readonly loss: Loss | undefined
 }
 
-export function describe(table: LiveTable, flaw: Flaw): Finding {
+export function describe(table: LiveTable, defect: Defect): Finding {
   const name = nameOf(table)
   const keys =
-    flaw.kind === 'block'
-      ? rangeBetween(flaw.after ?? table.firstKey, flaw.upTo)
+    defect.kind === 'block'
+      ? rangeBetween(defect.after ?? table.firstKey, defect.upTo)
       : rangeBetween(table.firstKey, table.lastKey)
-  const what = { block: 'has a part that fails its checksum', filter: 'has a damaged filter', table: '' }[flaw.kind]
-  const reason = `the file ${name} ${flaw.kind === 'table' ? flaw.reason : what}`
+  const description = { block: 'has a part that fails its checksum', filter: 'has a damaged filter', table: '' }[
+    defect.kind
+  ]
+  const reason = `the file ${name} ${defect.kind === 'table' ? defect.reason : description}`
   const range = userPart(keys)
   // A corrupt filter may have hidden user keys. The data store's own records are read by scans, which ignore filters.
-  const isOwn = hasOwnKeys(keys) && flaw.kind !== 'filter'
+  const isOwn = hasOwnKeys(keys) && defect.kind !== 'filter'
   return { reason, isOwn, loss: range === undefined ? undefined : { range, reason } }
 }

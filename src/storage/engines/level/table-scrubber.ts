@@ -10,8 +10,8 @@ import { existsSync, type FSWatcher, promises as fs, statSync, truncateSync, wat
 import path from 'node:path'
 import { alignedDelayMs, type Clock } from '../../../base/index.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../../data-store.ts'
-import type { DamageNotes } from '../../integrity/damage-notes.ts'
-import { SCRUB_AGAIN_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
+import type { CorruptionRecord } from '../../integrity/damage-notes.ts'
+import { SCRUB_INTERVAL_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { rangesOf, userPart } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
@@ -21,14 +21,14 @@ import { ReadVerifier } from './read-verifier.ts'
 import { RecordCheck } from './record-check.ts'
 import { checkAtStartup } from './startup-check.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { checkTable, type Flaw, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
+import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
 import { COMPACTED, describe, limited, whole } from './table-findings.ts'
 import { TableLinks } from './table-links.ts'
 
 export interface TableScrubberOptions {
   /** The engine's own directory. */
   readonly directory: string
-  readonly notes: DamageNotes
+  readonly corruption: CorruptionRecord
   readonly clock: Clock
   readonly startupCheckBytes: number
 }
@@ -45,13 +45,13 @@ const IDLE_MS = 1_000
 /**
  * After the first pass, a new table is checked only at this age. Under heavy writes, most are compacted within seconds.
  */
-const YOUNG_MS = 10 * 60_000
+const TABLE_AGE_MS_MIN = 10 * 60_000
 
 export class TableScrubber implements Scrubber {
   readonly #options: TableScrubberOptions
   readonly #work = new Set<Promise<unknown>>()
   /** When each table was first listed and last checked. */
-  readonly #met = new Map<number, number>()
+  readonly #seenMs = new Map<number, number>()
   readonly #seen = new Map<number, number>()
   /** Ranges in which a read found corruption, and their tables. */
   #examined: EngineRange[] = []
@@ -165,24 +165,25 @@ export class TableScrubber implements Scrubber {
       const [compacted] = this.#compacted
       const table = compacted ?? this.#due(tables, turn++, hooks)
       if (table === undefined) {
-        await this.#rest(alignedDelayMs(this.#options.clock, IDLE_MS))
+        await this.#sleep(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
       }
       const scrubbed = table === compacted ? this.#scrubCompacted(table, hooks) : this.#scrubTable(table, hooks)
       await scrubbed.catch((error: unknown) => {
         if (!(error instanceof DataStoreError) || error.code === 'DAMAGED' || this.#stopped) throw error
         // A transient error, such as too many open files. The table stays due.
-        return this.#rest(IDLE_MS)
+        return this.#sleep(IDLE_MS)
       })
     }
   }
 
   #sort(tables: readonly LiveTable[]): void {
-    for (const { number } of tables) if (!this.#met.has(number)) this.#met.set(number, this.#options.clock.nowMs())
-    for (const number of this.#met.keys()) if (!this.#tables.has(number)) this.#met.delete(number)
+    for (const { number } of tables)
+      if (!this.#seenMs.has(number)) this.#seenMs.set(number, this.#options.clock.nowMs())
+    for (const number of this.#seenMs.keys()) if (!this.#tables.has(number)) this.#seenMs.delete(number)
     for (const number of this.#seen.keys()) if (!this.#tables.has(number)) this.#seen.delete(number)
     for (const number of this.#urgent) if (!this.#tables.has(number)) this.#urgent.delete(number)
-    for (const { number } of this.#verifier?.tables ?? []) if (!this.#tables.has(number)) this.#noteCompacted(number)
+    for (const { number } of this.#verifier?.tables ?? []) if (!this.#tables.has(number)) this.#recordCompacted(number)
     for (const range of this.#examined) {
       for (const { number, firstKey, lastKey } of tables) {
         const has = rangeBetween(firstKey, lastKey)
@@ -192,7 +193,7 @@ export class TableScrubber implements Scrubber {
     this.#examined = []
   }
 
-  #noteCompacted(number: number): void {
+  #recordCompacted(number: number): void {
     const table = this.#verifier?.markCompacted(number)
     if (table === undefined) return
     this.#compacted.add(table)
@@ -204,15 +205,16 @@ export class TableScrubber implements Scrubber {
     const urgent = tables.find(({ number }) => this.#urgent.has(number))
     if (urgent !== undefined || this.#bytesPerSecond === 0) return urgent
     const nowMs = this.#options.clock.nowMs()
-    const isOfAge = (number: number): boolean => !this.#hasFinished || nowMs - (this.#met.get(number) ?? 0) >= YOUNG_MS
-    const unseen = tables.filter(({ number }) => !this.#seen.has(number) && isOfAge(number))
+    const isOldEnough = (number: number): boolean =>
+      !this.#hasFinished || nowMs - (this.#seenMs.get(number) ?? 0) >= TABLE_AGE_MS_MIN
+    const unseen = tables.filter(({ number }) => !this.#seen.has(number) && isOldEnough(number))
     if (unseen.length > 0) return unseen[turn % unseen.length]
     if (!this.#hasFinished) {
       this.#hasFinished = true
       hooks.finished()
     }
     const oldest = Math.min(...this.#seen.values())
-    if (nowMs - oldest < SCRUB_AGAIN_MS) return undefined
+    if (nowMs - oldest < SCRUB_INTERVAL_MS) return undefined
     return tables.find(({ number }) => this.#seen.get(number) === oldest)
   }
 
@@ -221,23 +223,23 @@ export class TableScrubber implements Scrubber {
     const records = isUrgent || !this.#seen.has(table.number) ? new RecordCheck(hooks.mayBeOld) : undefined
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
-    const flaws = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
+    const defects = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
     // The engine deletes an obsolete table after recording that in the MANIFEST.
-    if (flaws?.length !== 0 && !(await this.#readTables()).has(table.number)) {
-      if (flaws !== undefined) this.#foundCompacted(table, hooks)
+    if (defects?.length !== 0 && !(await this.#readTables()).has(table.number)) {
+      if (defects !== undefined) this.#foundCompacted(table, hooks)
       return
     }
     this.#seen.set(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
-    this.#found(table, limited(flaws ?? [whole('is missing')]), hooks)
+    this.#found(table, limited(defects ?? [whole('is missing')]), hooks)
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)
   }
 
   async #scrubCompacted(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
     const pace: Pace = (bytes) => this.#pace(bytes, 0)
-    const flaws = await checkTable(this.#links.fileOf(table), table, { pace, stepBytes: URGENT_STEP_BYTES })
+    const defects = await checkTable(this.#links.fileOf(table), table, { pace, stepBytes: URGENT_STEP_BYTES })
     this.#compacted.delete(table)
-    if (flaws === undefined || flaws.length === 0) this.#release(table, [], [])
+    if (defects === undefined || defects.length === 0) this.#release(table, [], [])
     else this.#foundCompacted(table, hooks)
   }
 
@@ -248,9 +250,9 @@ export class TableScrubber implements Scrubber {
     this.#release(table, [COMPACTED], loss === undefined ? [] : [hooks.settle(loss)])
   }
 
-  #release(table: LiveTable, flaws: readonly Flaw[], repairs: readonly Promise<void>[]): void {
+  #release(table: LiveTable, defects: readonly Defect[], repairs: readonly Promise<void>[]): void {
     for (const repair of repairs) this.#track(repair)
-    if (this.#verifier !== undefined) this.#track(this.#verifier.release(table, flaws, Promise.all(repairs)))
+    if (this.#verifier !== undefined) this.#track(this.#verifier.release(table, defects, Promise.all(repairs)))
   }
 
   /** Confirms a corrupt record in a valid block. There is no block to excise. */
@@ -263,9 +265,9 @@ export class TableScrubber implements Scrubber {
     this.#track(hooks.settle({ range, reason }))
   }
 
-  #found(table: LiveTable, flaws: readonly Flaw[], hooks: ScrubberHooks): void {
-    const repairs = flaws.map((flaw) => {
-      const { isOwn, reason, loss } = describe(table, flaw)
+  #found(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks): void {
+    const repairs = defects.map((defect) => {
+      const { isOwn, reason, loss } = describe(table, defect)
       this.#findings++
       hooks.found(
         isOwn
@@ -273,14 +275,14 @@ export class TableScrubber implements Scrubber {
           : reason,
       )
       const settled = loss === undefined ? Promise.resolve() : hooks.settle(loss)
-      return isOwn ? settled : settled.then(() => this.#mend(table, flaw, hooks))
+      return isOwn ? settled : settled.then(() => this.#excise(table, defect, hooks))
     })
-    this.#release(table, flaws, repairs)
+    this.#release(table, defects, repairs)
   }
 
-  async #mend(table: LiveTable, flaw: Flaw, hooks: ScrubberHooks): Promise<void> {
+  async #excise(table: LiveTable, defect: Defect, hooks: ScrubberHooks): Promise<void> {
     if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
-    if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, [flaw])
+    if ((await this.#readTables()).has(table.number)) await exciseBlocks(this.#fileOf(table), table, [defect])
     else this.#foundCompacted(table, hooks)
   }
 
@@ -294,7 +296,7 @@ export class TableScrubber implements Scrubber {
         const table = this.#tables.get(Number.parseInt(name ?? '', 10))
         if (table === undefined || name !== nameOf(table) || this.#stopped) return
         const size = statSync(this.#fileOf(table), { throwIfNoEntry: false })?.size
-        if (size === undefined) this.#noteCompacted(table.number)
+        if (size === undefined) this.#recordCompacted(table.number)
         if (size === undefined || size >= table.bytes) return
         truncateSync(this.#fileOf(table), table.bytes)
         this.#urgent.add(table.number)
@@ -313,13 +315,13 @@ export class TableScrubber implements Scrubber {
     if (weight > 0 && this.#urgent.size === 0 && this.#compacted.size === 0 && this.#examined.length === 0) {
       const pauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond) + LATENESS_FACTOR * this.#lateMs
       const dueMs = clock.nowMs() + pauseMs + TIMER_MS
-      await this.#rest(pauseMs)
+      await this.#sleep(pauseMs)
       this.#lateMs += (Math.max(0, clock.nowMs() - dueMs) - this.#lateMs) * LATENESS_NEWEST
     }
     if (this.#stopped) throw new DataStoreError('CLOSED', 'the data store is closing')
   }
 
-  async #rest(delayMs: number): Promise<void> {
+  async #sleep(delayMs: number): Promise<void> {
     if (this.#stopped) return
     await new Promise<void>((resolve) => {
       const timer = this.#options.clock.after(delayMs, resolve)

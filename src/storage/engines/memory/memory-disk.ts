@@ -29,7 +29,7 @@ export class MemoryDisk {
   readonly #recent: { readonly before: SortedTable; readonly changes: TableChanges }[] = []
   readonly files = new Map<string, MemoryFile>()
   /** The corruption record, which is durable immediately. */
-  notes: string | undefined
+  corruption: string | undefined
   /** Ranges removed by `loseRange` that no engine has recorded yet. */
   readonly holes: EngineRange[] = []
   #isUnreadable = false
@@ -64,7 +64,7 @@ export class MemoryDisk {
   }
 
   /** Empties the engine, keeping the other files. */
-  putAside(): void {
+  quarantine(): void {
     this.#isUnreadable = false
     this.holes.length = 0
     this.#table = SortedTable.EMPTY

@@ -19,16 +19,16 @@ export class MemoryStaging implements Staging {
 
   async create(name: string): Promise<StagingWriter> {
     assert(!this.#disk.files.has(name), `staging file ${name} is new`)
-    const pieces: Uint8Array[] = []
+    const chunks: Uint8Array[] = []
     const file: MemoryFile = { bytes: Buffer.alloc(0), syncedBytes: 0 }
     this.#disk.files.set(name, file)
     return {
       append: async (bytes) => {
         // A copy: the caller may use its buffer again, as with a real file.
-        pieces.push(Buffer.from(bytes))
+        chunks.push(Buffer.from(bytes))
       },
       sync: async () => {
-        file.bytes = Buffer.concat([file.bytes, ...pieces.splice(0)])
+        file.bytes = Buffer.concat([file.bytes, ...chunks.splice(0)])
         await this.#disk.syncFile(file, this.#crashesSeen)
       },
       close: async () => {},

@@ -56,19 +56,19 @@ export interface RocksStream {
 const CORRUPTION =
   /corrupt(ed|ion)[ .:]|checksum mismatch|bad (table|block|entry)|truncated block|file size mismatch|file is too short|CURRENT file|contains existing log file|(MANIFEST-\d+|\.sst): No such file/i
 
-/** `doing` completes the sentence "the data store could not ...". */
-export function rocksError(error: unknown, doing: string): DataStoreError {
+/** `action` completes the sentence "the data store could not ...". */
+export function rocksError(error: unknown, action: string): DataStoreError {
   // A failed batch wraps the engine's error.
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
   const isCorruption = cause instanceof Error && CORRUPTION.test(cause.message)
-  return engineError(isCorruption ? new Error(`Corruption: ${cause.message}`, { cause }) : cause, doing)
+  return engineError(isCorruption ? new Error(`Corruption: ${cause.message}`, { cause }) : cause, action)
 }
 
 export function bindingUnavailable(
   reason: string,
   cause?: unknown,
-  advice = 'run: npm install rocksdb-native@3.18',
+  hint = 'run: npm install rocksdb-native@3.18',
 ): DataStoreError {
-  const text = `the engine 'rocksdb' is unavailable: ${reason}; ${advice}`
+  const text = `the engine 'rocksdb' is unavailable: ${reason}; ${hint}`
   return new DataStoreError('ENGINE_UNAVAILABLE', text, { cause })
 }

@@ -70,14 +70,14 @@ export async function loadLegacyBinding(require: NodeJS.Require, file: string): 
 async function probe(file: string): Promise<void> {
   const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'flotilla-rocksdb-probe-'))
   try {
-    const { output, ending } = await runChild([file, directory])
-    if (ending !== 'code 0' || !output.includes('fits')) throw unavailable(`ended its probe with ${ending}`)
+    const { output, exitReason } = await runChild([file, directory])
+    if (exitReason !== 'code 0' || !output.includes('fits')) throw unavailable(`ended its probe with ${exitReason}`)
   } finally {
     await fs.rm(directory, { recursive: true, force: true })
   }
 }
 
-function runChild(args: readonly string[]): Promise<{ output: string; ending: string }> {
+function runChild(args: readonly string[]): Promise<{ output: string; exitReason: string }> {
   return new Promise((resolve, reject) => {
     // A plain Node: loaders of the parent would only slow the probe down.
     const child = spawn(process.execPath, ['-e', PROBE, ...args], { stdio: ['ignore', 'pipe', 'ignore'], env: {} })
@@ -87,11 +87,11 @@ function runChild(args: readonly string[]): Promise<{ output: string; ending: st
     })
     child.on('error', reject)
     child.on('close', (code, signal) =>
-      resolve({ output, ending: signal === null ? `code ${code}` : `signal ${signal}` }),
+      resolve({ output, exitReason: signal === null ? `code ${code}` : `signal ${signal}` }),
     )
   })
 }
 
-function unavailable(what: string): DataStoreError {
-  return bindingUnavailable(`the package rocksdb ${what} on Node ${process.versions.node}`)
+function unavailable(description: string): DataStoreError {
+  return bindingUnavailable(`the package rocksdb ${description} on Node ${process.versions.node}`)
 }

@@ -14,7 +14,7 @@ import type {
   IterateOptions,
   KvStore,
 } from '../../kv-store.ts'
-import { LINK_RANGE } from '../../layout.ts'
+import { SEQUENCE_RANGE } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
 import type { RocksBatch, RocksDatabase, RocksFactory, RocksIterator } from './legacy-binding.ts'
 
@@ -88,7 +88,7 @@ class LegacyKvStore implements KvStore {
 
   /** RocksDB flushes its memtable if it overlaps the compacted range, and every batch writes sequence markers. */
   settle(): Promise<void> {
-    return this.compact(LINK_RANGE)
+    return this.compact(SEQUENCE_RANGE)
   }
 
   close(): Promise<void> {
@@ -142,7 +142,7 @@ class RocksSnapshot implements EngineSnapshot {
    */
   readonly #forward: RocksIterator
   readonly #backward: RocksIterator
-  #lent = false
+  #isBorrowed = false
 
   constructor(database: RocksDatabase) {
     this.#forward = database.iterator({ keyAsBuffer: false })
@@ -150,7 +150,7 @@ class RocksSnapshot implements EngineSnapshot {
   }
 
   async getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
-    assert(!this.#lent, 'a snapshot has one cursor')
+    assert(!this.#isBorrowed, 'a snapshot has one cursor')
     const values: (Uint8Array | undefined)[] = []
     for (const key of keys) {
       this.#forward.seek(key)
@@ -161,8 +161,8 @@ class RocksSnapshot implements EngineSnapshot {
   }
 
   iterate(range: EngineRange, { reverse, pageBytes }: Omit<IterateOptions, 'keysOnly'>): EngineIterator {
-    assert(!this.#lent, 'a snapshot has one cursor')
-    this.#lent = true
+    assert(!this.#isBorrowed, 'a snapshot has one cursor')
+    this.#isBorrowed = true
     const iterator = reverse ? this.#backward : this.#forward
     iterator.seek(reverse ? range.end : range.start)
     const cursor = new RocksCursor(iterator, range, pageBytes, reverse)
@@ -171,7 +171,7 @@ class RocksSnapshot implements EngineSnapshot {
       next: (itemsMax) => cursor.next(itemsMax),
       verify: () => cursor.verify(),
       close: async () => {
-        this.#lent = false
+        this.#isBorrowed = false
       },
     }
   }
@@ -192,12 +192,12 @@ function nextEntry(iterator: RocksIterator): Promise<EngineEntry | undefined> {
 }
 
 function called<T>(
-  doing: string,
+  action: string,
   run: (done: (error: Error | null | undefined, result: T) => void) => void,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     run((error, result) => {
-      if (error) reject(engineError(error, doing))
+      if (error) reject(engineError(error, action))
       else resolve(result)
     })
   })

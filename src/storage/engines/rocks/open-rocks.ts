@@ -43,11 +43,11 @@ function load(require: NodeJS.Require, file: string): RocksConstructor {
   } catch (error) {
     // The package wraps the error of the dynamic linker.
     const [reason = ''] = String((error instanceof Error && error.cause) || error).split('\n')
-    const advice = reason.includes('libatomic') ? 'install the system package libatomic1 or libatomic' : undefined
+    const hint = reason.includes('libatomic') ? 'install the system package libatomic1 or libatomic' : undefined
     throw bindingUnavailable(
       `rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`,
       error,
-      advice,
+      hint,
     )
   }
   if (typeof binding.prototype?.currentWalFile !== 'function')

@@ -133,10 +133,10 @@ async function read(session: RocksSession, keys: readonly EngineKey[]): Promise<
   }
 }
 
-async function attempt<T>(doing: string, run: () => Promise<T>): Promise<T> {
+async function attempt<T>(action: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run()
   } catch (error) {
-    throw rocksError(error, doing)
+    throw rocksError(error, action)
   }
 }

@@ -25,16 +25,16 @@ export interface SalvageOptions {
 /** Rejects with DAMAGED if the data store's own records are unreadable. The caller must sync the parent directory. */
 export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
   const { directory, files, open, logger } = options
-  const { notes } = files
+  const { corruption } = files
   const copy = `${directory}.salvage`
   const removeCopy = (): Promise<void> => fs.rm(copy, { recursive: true, force: true })
   const kv = await open(directory)
   let lost: EngineRange[]
   try {
     await removeCopy()
-    if (notes.isDistrusted) logger?.log('warn', 'verifying all RocksDB data, because corruption was reported')
+    if (corruption.isSuspect) logger?.log('warn', 'verifying all RocksDB data, because corruption was reported')
     if (!(await isCorrupt(kv, options))) {
-      notes.distrust(false)
+      corruption.setSuspect(false)
       return kv
     }
     logger?.log('warn', `a RocksDB table is corrupt: copying the readable data to ${copy}; do not interrupt this start`)
@@ -46,19 +46,19 @@ export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
   }
   // After a failed compaction, closing reports the corruption again.
   await Promise.allSettled([kv.close()])
-  const { where, move } = await files.planAside()
+  const { where, move } = await files.planQuarantine()
   const reason = `a RocksDB table is corrupt; the readable data was copied, and the original files are in ${where}`
   // Record the loss first, because the copy looks intact. A crash between the renames counts as a lost engine.
-  notes.add(lost.flatMap((keys) => userPart(keys) ?? []).map((range) => ({ range, reason })))
+  corruption.add(lost.flatMap((keys) => userPart(keys) ?? []).map((range) => ({ range, reason })))
   await move()
   await fs.rename(copy, directory)
-  notes.distrust(false)
+  corruption.setSuspect(false)
   return await open(directory)
 }
 
 async function isCorrupt(kv: KvStore, { files, startupCheckBytes }: SalvageOptions): Promise<boolean> {
-  if (!files.notes.isDistrusted && (await kv.approximateBytes(WHOLE_ENGINE)) > startupCheckBytes) return false
-  const recordsMax = files.notes.isDistrusted ? Number.POSITIVE_INFINITY : STARTUP_RECORDS_MAX
+  if (!files.corruption.isSuspect && (await kv.approximateBytes(WHOLE_ENGINE)) > startupCheckBytes) return false
+  const recordsMax = files.corruption.isSuspect ? Number.POSITIVE_INFINITY : STARTUP_RECORDS_MAX
   return (await readUntilCorrupt(kv, WHOLE_ENGINE, { reverse: false, recordsMax })) !== undefined
 }
 
