@@ -66,6 +66,13 @@ export function consoleRoutes(): RouteDefinition[] {
       summary: 'A module of the console',
       parameters: [folder, inside],
     },
+    {
+      ...files,
+      path: '/console/{folder}/{subfolder}/{module}',
+      operationId: 'showConsoleSubmodule',
+      summary: 'A module in a subfolder of the console',
+      parameters: [folder, { ...folder, name: 'subfolder' }, inside],
+    },
   ]
 }
 
@@ -88,8 +95,8 @@ export function consoleHandlers(): { readonly page: Handler; readonly file: Hand
       exchange.sendEmpty(308)
     },
     file: async (exchange) => {
-      const folder = exchange.pathParameter('folder')
-      const name = folder === '' ? exchange.pathParameter('file') : `${folder}/${exchange.pathParameter('module')}`
+      const segments = ['folder', 'subfolder', 'module', 'file'].map((name) => exchange.pathParameter(name))
+      const name = segments.filter((segment) => segment !== '').join('/')
       send(exchange, (await files()).get(name))
     },
   }
