@@ -6,6 +6,8 @@ import type { CallBatch } from './call-batch.ts'
 import type { PendingCall } from './pending-call.ts'
 
 const RECENT_REQUESTS_MAX = 2
+/** A recent request with this many calls shows load, under which one large batch is cheaper than two smaller ones. */
+const LOADED_CALLS = 8
 /** A request is recent for this long, or longer if many are open, which bounds the connections to a stalled shard. */
 const RECENT_MS = 10
 const RECENT_MS_PER_REQUEST = 0.25
@@ -31,7 +33,8 @@ export class Lane {
   get readyAtMs(): number {
     const { open } = this
     const recentMs = Math.max(RECENT_MS, open.length * RECENT_MS_PER_REQUEST)
-    const pacedMs = (open.at(-RECENT_REQUESTS_MAX)?.startedMs ?? Number.NEGATIVE_INFINITY) + recentMs
+    const isLoaded = (open.at(-1)?.calls.length ?? 0) >= LOADED_CALLS
+    const pacedMs = (open.at(isLoaded ? -1 : -RECENT_REQUESTS_MAX)?.startedMs ?? Number.NEGATIVE_INFINITY) + recentMs
     let calls = 0
     let bytes = 0
     const filling = open.findLast((batch) => {
