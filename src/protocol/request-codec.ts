@@ -14,7 +14,7 @@
  *   describe-replica  [shard]                          store-leaves    [store, true if back]
  *   transfer-leader   [shard, store]                   store-room      [store, state, [shard, bytes, ...]]
  *   placement-status  []                               identify        [store]
- *   allocate-ids      [count]                          recall          [index into RECALLED, query]
+ *   allocate-ids      [count]                          recall          [index into DIAGNOSTICS_TOPICS, query]
  *   read-shard        [shard]                          find-middle     [shard, true if by load]
  *
  * The other kinds are defined in the codecs imported below. A new release may only:

@@ -61,14 +61,14 @@ export class Channel {
   }
 
   /**
-   * See `LocalStore.whomToAsk`. Undefined without a local store. While the leader is unreachable, requests go to the
+   * See `LocalStore.leaderTarget`. Undefined without a local store. While the leader is unreachable, requests go to the
    * local replica, because a write sent to a dead store would have an unknown outcome.
    */
   leaderTarget(shard: ShardId): StoreId | undefined {
     return this.#unlessAbsent(this.#local?.leaderTarget(shard))
   }
 
-  /** See `LocalStore.whomToRead`. */
+  /** See `LocalStore.readTarget`. */
   readTarget(shard: ShardId): StoreId | undefined {
     return this.#unlessAbsent(this.#local?.readTarget(shard))
   }

@@ -1,8 +1,10 @@
 /** Maps the configuration to gateway options, and applies reloads. Used by stores and storeless gateways. */
+
+import { createSecureContext } from 'node:tls'
 import { bytesToLatin1, type EventSink, utf8Encode } from '../base/index.ts'
-import type { AccessToken, Gateway, GatewayOptions } from '../gateway/index.ts'
+import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
 import { type Config, digestOf } from './config/index.ts'
-import { loadGatewayTls } from './gateway-tls.ts'
+import { readTextFile } from './runtime/read-text-file.ts'
 
 /** Reads the TLS files. Throws an error that names the setting if one is unusable. */
 export function gatewaySettings(
@@ -68,4 +70,35 @@ function accessTokens({ gateway }: Config): AccessToken[] {
     role,
     prefixes: (prefixes ?? []).map((prefix) => bytesToLatin1(utf8Encode(prefix))),
   }))
+}
+
+/**
+ * Loads the files of `gateway.tls` at startup and on reload. Their content never appears in errors or logs.
+ *
+ * Returns undefined if TLS is disabled. Throws an error that names the setting if a file is unusable.
+ */
+function loadGatewayTls({ gateway }: Config): GatewayTls | undefined {
+  if (gateway.tls === null) return undefined
+  const { certFile, keyFile, caFile } = gateway.tls
+  const tls: GatewayTls = {
+    cert: read('gateway.tls.certFile', certFile),
+    key: read('gateway.tls.keyFile', keyFile),
+    ...(caFile === undefined ? {} : { ca: read('gateway.tls.caFile', caFile) }),
+  }
+  try {
+    createSecureContext({ ...tls })
+  } catch (error) {
+    // OpenSSL's reason, such as a key mismatch, contains no key material.
+    const reason = (error as { readonly reason?: string }).reason ?? (error as NodeJS.ErrnoException).code ?? 'unknown'
+    throw new Error(
+      `gateway.tls cannot be used: ${reason} (${certFile}, ${keyFile}${caFile === undefined ? '' : `, ${caFile}`})`,
+    )
+  }
+  return tls
+}
+
+function read(setting: string, file: string): string {
+  const read = readTextFile(file)
+  if (read.ok) return read.text
+  throw new Error(`${setting} ${file}${read.line === undefined ? ' ' : ': '}${read.why}`)
 }

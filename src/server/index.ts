@@ -10,8 +10,9 @@ export {
   type OpenStoreOptions,
   openStore,
 } from './embedded.ts'
+export { type GenerationRecord, readGenerations } from './identity/generation-record.ts'
 export { IdentityError } from './identity/identity-error.ts'
-export { type GenerationRecord, readGenerations } from './identity/stamps.ts'
+export { type DirectoryInventory, inspectDirectory } from './inspect-directory.ts'
 export type { StoreSettings } from './member/settings.ts'
 export { startStore } from './member/start-store.ts'
 export type { EmbeddedStore, LocalShard, StartStoreOptions } from './member/types.ts'
@@ -20,6 +21,5 @@ export type { NodeStorage } from './node-storage.ts'
 export { brokerFailure } from './runtime/broker-host.ts'
 export { startGatewayProcess } from './start-gateway.ts'
 export { type RunningNode, startNode } from './start-node.ts'
-export { type DirectoryInventory, inspectDirectory } from './survey-directory.ts'
 export { awaitedTimers, systemClock } from './system.ts'
 export { COMMIT } from './version.ts'

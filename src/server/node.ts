@@ -1,4 +1,4 @@
-import { planPlacementShard } from '../../shard-map/index.ts'
+import { planPlacementShard, type StoreId } from '../../shard-map/index.ts'
 import { type Clock, type EventSink, MemoryBudget, type RpcRecorder, type Tracer } from '../base/index.ts'
 import { Executor, type IsolatedHost, type MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
@@ -6,16 +6,18 @@ import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
 import { type DataStore, DISK_LIMITS_DEFAULT, type DiskLimits, type LogStore, openDataStore } from '../storage/index.ts'
-import { type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
+import { decodeStateRecord, type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
 import { IdentityGuard } from './identity/identity-guard.ts'
-import { neighboursOnDisk } from './identity/neighbours.ts'
 import { RecoveryRecords } from './identity/recovery-records.ts'
 import { createMachine } from './machines.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from './node-storage.ts'
 import { Closers } from './runtime/closers.ts'
 import { VERSION } from './version.ts'
+
+/** A sample suffices, because even thousands of replicas have the same few peers. */
+const SAMPLED_REPLICAS_MAX = 200
 
 /**
  * Composes a store from its directory, log, data store, transport, placement driver and router, and controls their
@@ -368,4 +370,19 @@ function timeout(clock: Clock, forMs: number): Promise<undefined> {
   return new Promise((resolve) => {
     clock.after(forMs, () => resolve(undefined))
   })
+}
+
+/** Returns the peer stores named in the replica states on disk. */
+function neighboursOnDisk(data: Pick<DataStore, 'groups' | 'state'>): StoreId[] {
+  const stores = new Set<StoreId>()
+  let seen = 0
+  for (const group of data.groups()) {
+    if (++seen > SAMPLED_REPLICAS_MAX) break
+    const state = data.state(group)
+    const record = state === undefined ? 'none' : decodeStateRecord(state)
+    // Replica recovery handles unreadable state.
+    if (typeof record === 'string') continue
+    for (const { store } of record.shard.replicas) stores.add(store)
+  }
+  return [...stores]
 }

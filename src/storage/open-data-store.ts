@@ -11,7 +11,7 @@ import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './eng
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
 import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
-import { CorruptionRecord } from './integrity/damage-notes.ts'
+import { CorruptionRecord } from './integrity/corruption-record.ts'
 import { RecordScrubber } from './integrity/record-scrubber.ts'
 import { SCRUB_BYTES_PER_SECOND_DEFAULT, type Scrubber } from './integrity/scrubber.ts'
 import type { KvStore } from './kv-store.ts'

@@ -6,7 +6,7 @@
 import { type DamagedGroup, DataStoreError } from './data-store.ts'
 import { openFormat } from './engines/engine-format.ts'
 import { readAll } from './engines/read-all.ts'
-import { BatchSequence, isWhole, type SequenceMarkers } from './integrity/chain.ts'
+import { BatchSequence, isWhole, type SequenceMarkers } from './integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import type { KvStore } from './kv-store.ts'
 import {

@@ -28,7 +28,7 @@ export function subjectOf(clusterId: string, channel: Channel, address: string):
   return `flotilla.${clusterId}.${channelLetter(channel)}.${address}`
 }
 
-/** The subject on which `Transport.say` reaches all instances with an address. */
+/** The subject on which `Transport.announce` reaches all instances with an address. */
 export function announcementSubjectOf(clusterId: string, address: string): string {
   return `flotilla.${clusterId}.w.${address}`
 }

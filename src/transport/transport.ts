@@ -47,7 +47,7 @@ export interface TransportHandlers {
   onItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void
   onRequest(request: IncomingRequest): void
   onState(state: 'open' | 'reconnecting' | 'closed'): void
-  /** Receives a broadcast sent with `say`. */
+  /** Receives a broadcast sent with `announce`. */
   onAnnouncement?(announcement: Uint8Array): void
 }
 

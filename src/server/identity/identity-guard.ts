@@ -11,9 +11,9 @@ import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, sessionForGeneration, type Transport } from '../../transport/index.ts'
 import { claim } from './claim.ts'
+import { readGenerations, writeGenerations } from './generation-record.ts'
 import { fencedError, type IdentityError, rollbackReason, rolledBackError, supersededError } from './identity-error.ts'
 import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
-import { readGenerations, writeGenerations } from './stamps.ts'
 
 /**
  * Ensures that only one process acts under a store id, and stops this process if it loses:

@@ -1,11 +1,20 @@
 /** The entry point of the machine thread. It loads the modules, and evaluates the groups that the store sends. */
+
+import { pathToFileURL } from 'node:url'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { present } from '../../base/index.ts'
-import { type GroupReads, type GroupTask, LocalHost, stackOf } from '../../executor/index.ts'
+import { type AnyMachine, invalidOption } from '../../client/index.ts'
+import {
+  type GroupReads,
+  type GroupTask,
+  LocalHost,
+  type MachineTable,
+  stackOf,
+  toMachineTable,
+} from '../../executor/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { systemClock } from '../system.ts'
 import { CommandTracker } from './command-tracker.ts'
-import { loadMachines } from './load-machines.ts'
 import type { FromThread, Read, ThreadData, ToThread } from './messages.ts'
 
 async function serve(port: MessagePort, { paths, activity }: ThreadData): Promise<void> {
@@ -50,3 +59,26 @@ async function serve(port: MessagePort, { paths, activity }: ThreadData): Promis
 }
 
 await serve(present(parentPort ?? undefined, 'the port of the machine thread'), workerData)
+
+/**
+ * Loads the modules listed in the `machines` setting.
+ *
+ * Collects every export that is a machine or an array of machines. Paths are relative to the working directory.
+ */
+async function loadMachines(paths: readonly string[]): Promise<MachineTable> {
+  const machines = new Set<AnyMachine>()
+  for (const path of paths) {
+    const module: object = await import(pathToFileURL(path).href).catch((error: unknown) => {
+      throw invalidOption(`machines: ${path} cannot be loaded: ${String(error)}`)
+    })
+    const found = Object.values(module).flat().filter(isMachine)
+    if (found.length === 0) throw invalidOption(`machines: ${path} must export a result of defineMachine`)
+    for (const machine of found) machines.add(machine)
+  }
+  return toMachineTable([...machines])
+}
+
+/** Structural, because the module may have imported another copy of this package. */
+function isMachine(value: unknown): value is AnyMachine {
+  return typeof value === 'object' && value !== null && 'name' in value && 'apply' in value
+}

@@ -5,7 +5,7 @@
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { replaceFile, syncDirectory } from '../files/index.ts'
-import { CorruptionRecord } from '../integrity/damage-notes.ts'
+import { CorruptionRecord } from '../integrity/corruption-record.ts'
 import { engineError } from './engine-error.ts'
 
 /** The directory of each engine within the data directory. */

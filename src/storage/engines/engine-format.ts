@@ -4,7 +4,7 @@
  */
 
 import { DataStoreError } from '../data-store.ts'
-import { BatchSequence } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedBatch, ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import { verifyChecksum } from '../integrity/envelope.ts'
 import type { KvStore } from '../kv-store.ts'
@@ -62,8 +62,8 @@ async function raise(raw: KvStore): Promise<ChecksummedKvStore> {
 }
 
 /**
- * Writes the format version atomically with each group's first sequence marker (see `Chain`). `groups` maps a group to
- * true if its snapshot installation or deletion was interrupted.
+ * Writes the format version atomically with each group's first sequence marker (see `BatchSequence`). `groups` maps a
+ * group to true if its snapshot installation or deletion was interrupted.
  */
 async function writeFormat(raw: KvStore, firstVersion: number, groups: ReadonlyMap<GroupId, boolean>): Promise<void> {
   const plain = raw.batch()

@@ -6,7 +6,7 @@
 import type { DataKey } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { engineRange } from '../layout.ts'
-import type { Walked } from './size-survey.ts'
+import type { Walked } from './size-scanner.ts'
 
 /**
  * Garbage may equal the live data plus this. Two mergeable shards (20 MiB each) then stay within the split size (96
@@ -66,8 +66,8 @@ export class RangeCompactor {
   }
 
   /**
-   * Returns undefined while another compaction runs, or while a snapshot that was open at the first attempt would retain
-   * the garbage.
+   * Returns undefined while another compaction runs, or while a snapshot that was open at the first attempt would
+   * retain the garbage.
    */
   compact(range: EngineRange): Promise<void> | undefined {
     if (this.#isRunning) return undefined
@@ -86,8 +86,8 @@ export class RangeCompactor {
   }
 
   /**
-   * The engines move a table that overlaps no other to the last level without rewriting it, tombstones included. Deleting
-   * an unused key at each end creates a newer table, which must be merged with it.
+   * The engines move a table that overlaps no other to the last level without rewriting it, tombstones included.
+   * Deleting an unused key at each end creates a newer table, which must be merged with it.
    */
   async #compact({ start, end }: EngineRange): Promise<void> {
     await this.#kv.settle()

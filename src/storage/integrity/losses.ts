@@ -3,7 +3,7 @@ import type { Clock } from '../../base/index.ts'
 import { DataStoreError, type LossListener } from '../data-store.ts'
 import type { EngineRange } from '../kv-store.ts'
 import type { ChecksummedKvStore } from './checksummed-kv-store.ts'
-import type { CorruptionRecord } from './damage-notes.ts'
+import type { CorruptionRecord } from './corruption-record.ts'
 import type { Loss, Scrubber, ScrubberHooks } from './scrubber.ts'
 
 /** A replica cannot stop while it is being created or installed. */

@@ -25,8 +25,7 @@
  *   are omitted if there are no such rows, so older releases can read the snapshot. The expiry index is not sent; the
  *   installation rebuilds it.
  * - Trailer: CRC-32 of the checksums of all earlier chunks (4), zero (4), number of records and metadata rows (8),
- * their
- *   uncompressed size (8).
+ *   their uncompressed size (8).
  *
  * Brotli at quality 1 compressed JSON at 570 MB/s (ratio 0.17) and skipped random bytes at 3,300 MB/s. Deflate at
  * level 1 reached 300 MB/s (ratio 0.21) and 75 MB/s.

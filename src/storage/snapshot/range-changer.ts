@@ -10,7 +10,7 @@
 import { EMPTY_BYTES } from '../../base/index.ts'
 import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
-import type { BatchSequence } from '../integrity/chain.ts'
+import type { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { dataKeyOf, destroyKey, engineKey, engineRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'

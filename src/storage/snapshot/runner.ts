@@ -5,7 +5,7 @@
 
 import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import type { BulkWork, KeyRange, SnapshotExport } from '../data-store.ts'
-import { BatchSequence } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'

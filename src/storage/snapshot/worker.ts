@@ -3,17 +3,20 @@
  * LevelDB database that the main thread holds open (same process, same native handle), works, and closes its handle. No
  * state is kept between tasks.
  */
+
+import { readlinkSync } from 'node:fs'
+import { constants, setPriority } from 'node:os'
+import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
 import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import { LevelKvStore } from '../engines/level/index.ts'
-import { BatchSequence } from '../integrity/chain.ts'
+import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
 import { destroyRange, installRange, type Pause } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
 import { FileStaging } from './staging.ts'
-import { lowerThreadPriority } from './worker-priority.ts'
 import {
   type DestroyTask,
   type EncodeTask,
@@ -149,5 +152,20 @@ class Credits {
     }
     this.#credits--
     return !this.#cancelled
+  }
+}
+
+/**
+ * Lowers the calling thread's CPU priority, so that snapshots yield to requests. It relies on Linux's per-thread nice
+ * values and /proc, and does nothing elsewhere.
+ */
+function lowerThreadPriority(): void {
+  if (process.platform !== 'linux') return
+  try {
+    // Linux accepts a thread id in place of a process id.
+    const thread = Number(path.basename(readlinkSync('/proc/thread-self')))
+    setPriority(thread, constants.priority.PRIORITY_BELOW_NORMAL)
+  } catch {
+    // Continue at normal priority.
   }
 }

@@ -1,7 +1,7 @@
 import type { ShardId } from '../../../shard-map/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
 import type { FencedStore, InventoryEntry, StoreInventory } from '../../protocol/index.ts'
-import type { RecoveryJournal } from '../replica/recovery-notes.ts'
+import type { RecoveryJournal } from '../replica/recovery-journal.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 

@@ -19,7 +19,7 @@ import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.
  * for as long as its store supports the leader's store. This costs each pair of stores a few messages per second,
  * regardless of the number of groups. An idle fortified group quiesces and gets no ticks, and a leader with a
  * supporting quorum serves lease reads (`leasedReadIndex`). On the wire, `watch` requests fortification, `watching`
- * confirms it, `series` is the support epoch and `ended` lists de-fortification notices.
+ * confirms it, `series` is the support epoch and `notices` lists de-fortification notices.
  *
  * When support expires, the supporting store wakes the affected replicas, which hold elections. A leader that steps
  * down and a member that is removed must send a notice, because their store remains live. Notices are resent until

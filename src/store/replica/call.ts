@@ -1,7 +1,22 @@
-import type { MemoryBudget } from '../../base/index.ts'
-import { decodeRequest, type ErrorValue, encodeReply, type Reply, type Request } from '../../protocol/index.ts'
+import { LIMITS, type MemoryBudget } from '../../base/index.ts'
+import {
+  decodeRequest,
+  type ErrorValue,
+  encodeReply,
+  memoryExhausted,
+  type Reply,
+  type Request,
+  storedBytesOf,
+} from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
-import { isBacklogged, withinBacklog, withinLimits } from './response-size.ts'
+import { deferredForMemory, responseTooLarge } from './errors.ts'
+
+/** A rejection would be about as long as a reply of this size. */
+const NEGLIGIBLE_BYTES = 256
+/** Keeps the queue to one caller short, because its small replies wait behind the large ones. */
+const CALLER_BACKLOG_BYTES = 12 * 1024 * 1024
+/** Small replies, and those that cannot be produced again, may exceed the limits by this factor. */
+const HEADROOM_FACTOR = 2
 
 /**
  * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
@@ -121,4 +136,34 @@ export function acceptRemoteCall(
 
 export function answerError(call: Call, error: ErrorValue): void {
   call.answer({ kind: 'error', error })
+}
+
+/**
+ * Enforces the response size limit before encoding. A request of a few kilobytes can name one large value a thousand
+ * times. Every `Call` passes its response through this check.
+ *
+ * Replaces an oversized reply with an error. Scan pages are already bounded when they are read.
+ */
+function withinLimits(reply: Reply): Reply {
+  if (reply.kind !== 'get' && reply.kind !== 'write') return reply
+  const bytes = storedBytesOf(reply)
+  if (bytes <= LIMITS.answerValuesBytesMax) return reply
+  return { kind: 'error', error: responseTooLarge(reply.kind === 'get' ? 'none' : 'applied', bytes) }
+}
+
+/** Whether a read should wait. The limits are lower than for replies, which leaves room for the running reads. */
+function isBacklogged(bytes: number, incoming: IncomingRequest, memory: MemoryBudget): boolean {
+  return !incoming.hasRoom(bytes, CALLER_BACKLOG_BYTES / 3, memory.replyBytesMax / 2)
+}
+
+/** Replaces a reply with an error if too many bytes already wait for the transport. */
+function withinBacklog(reply: Reply, incoming: IncomingRequest, memory: MemoryBudget): Reply {
+  const bytes =
+    reply.kind === 'execute' && reply.outcome.kind === 'result' ? reply.outcome.json.length : storedBytesOf(reply)
+  if (bytes <= NEGLIGIBLE_BYTES) return reply
+  const isWrite = reply.kind === 'execute' || reply.kind === 'write'
+  const factor = isWrite || bytes <= LIMITS.smallRequestBytes ? HEADROOM_FACTOR : 1
+  if (incoming.hasRoom(bytes, factor * CALLER_BACKLOG_BYTES, factor * memory.replyBytesMax)) return reply
+  memory.deferrals++
+  return { kind: 'error', error: isWrite ? memoryExhausted('unknown') : deferredForMemory(bytes) }
 }

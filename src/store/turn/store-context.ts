@@ -19,7 +19,7 @@ import type { DataStore, DiskLimits, DiskRole, DiskSpace, FormatMark, LogStore }
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { DirectoryRollback } from '../replica/corruption.ts'
-import type { RecoveryJournal } from '../replica/recovery-notes.ts'
+import type { RecoveryJournal } from '../replica/recovery-journal.ts'
 import type { RaftSettings, Replica } from '../replica/replica.ts'
 import type { SnapshotBudgets } from '../snapshots/byte-budget.ts'
 import type { Loop } from './loop.ts'

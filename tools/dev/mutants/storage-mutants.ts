@@ -393,7 +393,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'take a chain with a gap for whole',
     area: 'data store',
-    file: 'src/storage/integrity/chain.ts',
+    file: 'src/storage/integrity/batch-sequence.ts',
     before: 'return numbers.length === 2 && numbers[0] === 0',
     after: 'return numbers.length >= 1',
     breaks: 'a group that lost a write from the middle does not start',

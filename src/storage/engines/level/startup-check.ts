@@ -6,7 +6,7 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
-import type { CorruptionRecord } from '../../integrity/damage-notes.ts'
+import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import { DATA_RANGE, hasOwnKeys } from '../../layout.ts'
 import { exciseBlocks } from './block-excision.ts'
 import { type LiveTable, Manifest, nameOf } from './manifest.ts'

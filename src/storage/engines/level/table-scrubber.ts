@@ -10,7 +10,7 @@ import { existsSync, type FSWatcher, promises as fs, statSync, truncateSync, wat
 import path from 'node:path'
 import { alignedDelayMs, type Clock } from '../../../base/index.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../../data-store.ts'
-import type { CorruptionRecord } from '../../integrity/damage-notes.ts'
+import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
 import { SCRUB_INTERVAL_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { rangesOf, userPart } from '../../layout.ts'
