@@ -9,7 +9,8 @@
  *   request export-view  [view, start, end or null, encoding, paced]
  *
  *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
- *   lengths reply pinned       [view, revision, [start, end or null, ...]]
+ *                      lengths
+ *   reply pinned       [view, revision, [start, end or null, ...]]
  *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeTtls`
  */
 import { LIMITS } from '../../base/index.ts'
