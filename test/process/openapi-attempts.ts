@@ -1,5 +1,6 @@
 /** A valid and an invalid request for each route of a live four-store cluster, for `openapi-live.test.ts`. */
 import assert from 'node:assert/strict'
+import { encode } from '@msgpack/msgpack'
 import { encodeBlock } from '../../src/chunks/binary-block.ts'
 import { RecordPacker } from '../../src/chunks/records.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -69,6 +70,10 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
   return {
     ...dataAttempts('', 'a', '%zz'),
     ...dataAttempts('64', 'YQ', '!'),
+    runCalls: pair('/calls', { body: encode({ calls: [['GET', '/kv/a', 5000, null, null, 0]] }) }, '/calls', {
+      body: encode({ calls: [] }),
+      ...INVALID,
+    }),
     runTransaction: pair(
       '/txn',
       { body: { if: [{ key: 'a', exists: true }], then: [{ op: 'get', key: 'a' }] } },
@@ -199,6 +204,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     showConsole: always('/console'),
     findConsole: always('/console/', 308),
     showConsoleFile: pair('/console/main.js', {}, '/console/none.js', { status: 404, code: 'ROUTE_NOT_FOUND' }),
+    showConsoleSubmodule: always('/console/parts/actions/action.js'),
     showConsoleModule: pair('/console/app/frame.js', {}, '/console/app/none.js', {
       status: 404,
       code: 'ROUTE_NOT_FOUND',
