@@ -368,6 +368,7 @@ export class RoutedCall implements CallAccount {
         return
       case 'TIMEOUT':
         // Only this attempt timed out at the store, for example during a disk stall. The call may have time left.
+        this.#extendAttempts()
         if (error.outcome === 'none' || this.#target.isRead) this.#later()
         else this.#fail(error)
         return

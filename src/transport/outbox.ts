@@ -1,6 +1,8 @@
 /**
  * The send queue for one peer and channel. Messages are stored in order as frame arrays within the broker's payload
  * limit, and larger messages are fragmented. `Stream` applies flow control.
+ *
+ * Large requests and replies leave part of each frame free. Small ones fill that space, and so overtake a backlog.
  */
 import { shorten } from '../base/index.ts'
 import type { Channel } from './channels.ts'
@@ -36,6 +38,9 @@ export interface OutboxIdentity {
 /** Returns whether to keep a queued message and its fragments. */
 export type KeepMessage = (kind: MessageKind, id: number) => boolean
 
+/** The share of a frame that is reserved for small requests and replies. */
+const SMALL_SHARE = 1 / 16
+
 export class Outbox {
   readonly channel: Channel
   /** A queued request has already failed and must be removed before anything is sent. */
@@ -47,6 +52,8 @@ export class Outbox {
   #spare: OutgoingFrame | undefined
   #queuedBytes = 0
   #lastTaken = 0
+  /** The frame of the latest small message. Small messages keep their order among each other. */
+  #lastSmall = 0
   #cutItems = 0
 
   constructor(channel: Channel, identity: OutboxIdentity) {
@@ -70,9 +77,14 @@ export class Outbox {
 
   /** Appends a message and returns the number of its last frame. */
   append(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, frameBytesMax: number): number {
-    const capacity = frameBytesMax - HEADER_BYTES - ENTRY_BYTES
+    const bytes = ENTRY_BYTES + body.length
+    const reservedBytes = kind === ITEM ? 0 : Math.floor(frameBytesMax * SMALL_SHARE)
+    const capacity = frameBytesMax - reservedBytes - HEADER_BYTES - ENTRY_BYTES
     if (body.length > capacity) return this.#appendFragments(kind, id, timeoutMs, body, capacity)
-    const frame = this.#frameFor(ENTRY_BYTES + body.length, frameBytesMax)
+    const frame =
+      bytes <= reservedBytes
+        ? this.#earliestFrameFor(bytes, frameBytesMax)
+        : this.#frameFor(bytes, frameBytesMax - reservedBytes)
     if (kind === ITEM) frame.values.push(ITEM, body)
     else if (kind === REPLY) frame.values.push(REPLY, id, body)
     else frame.values.push(REQUEST_ENTRY, id, timeoutMs, body)
@@ -119,6 +131,19 @@ export class Outbox {
       number = frame.number
     }
     return number
+  }
+
+  #earliestFrameFor(bytes: number, frameBytesMax: number): OutgoingFrame {
+    for (const frame of this.#sealed) {
+      if (frame.number < this.#lastSmall || HEADER_BYTES + frame.bytes + bytes > frameBytesMax) continue
+      frame.bytes += bytes
+      this.#queuedBytes += bytes
+      this.#lastSmall = frame.number
+      return frame
+    }
+    const frame = this.#frameFor(bytes, frameBytesMax)
+    this.#lastSmall = frame.number
+    return frame
   }
 
   /** Reserves `bytes` in a frame with enough room and returns that frame. */

@@ -1,7 +1,7 @@
 /**
  * The messaging port: one-way items, batched into one frame per peer and turn, and requests with responses. Payloads
  * are opaque. Delivery is at most once and ordered per peer and lane within a connection, with no guarantee across
- * reconnects.
+ * reconnects. Small requests and responses may overtake large ones.
  *
  * States: `connecting -> open <-> reconnecting -> closed`. The transport reconnects indefinitely.
  */

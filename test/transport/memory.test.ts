@@ -25,6 +25,23 @@ describe('memory transport', () => {
     assert.equal(slow.end, 'no-answer')
   })
 
+  it('lets small requests overtake a backlog of large ones, in order and without damaging them', () => {
+    const { clock, open } = world()
+    const atB = echo()
+    const a = open('a')
+    open('b', atB)
+    const small = [20_000, 20_001, 3]
+    const bodies = [...new Array(20).fill(2 ** 20), ...small].map((size, i) => pattern(size, i))
+    const requests = bodies.map((body) => askNow(a, 'b', body, 10_000))
+    clock.advance(1_000)
+    for (const [i, body] of bodies.entries()) assertSameBytes(requests[i]?.end, body, `reply ${i}`)
+    const first = atB.requests.slice(0, 6).map(({ body }) => body.length)
+    assert.deepEqual(
+      first.filter((size) => size < 2 ** 20),
+      small,
+    )
+  })
+
   it('fails requests to a crashed instance when its successor appears', () => {
     const { clock, open } = world()
     const a = open('a')

@@ -187,7 +187,7 @@ describe('outbox', () => {
       outbox.recycle(frame)
     }
     assert.deepEqual(
-      [...seen],
+      [...seen].sort((a, b) => a - b),
       [...Array(31).keys()].filter((id) => id > 0 && (id % 3 === 0 || id % 2 === 0)),
     )
     assert.equal(outbox.queuedBytes, 0)

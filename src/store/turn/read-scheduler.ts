@@ -4,6 +4,7 @@
  *
  * Waiting reads are queued per caller, point reads apart from larger ones, and the queues take turns. A queue with a
  * backlog serves its newest read first (adaptive LIFO), so that a burst does not delay the requests after it.
+ * A caller with few point reads goes first, as in FQ-CoDel, because a round of all queues can take seconds.
  * Reads also wait while their replies could not be sent, because they would only be rejected afterwards.
  */
 import { type Clock, LIMITS, type MemoryBudget, type MemoryShare, type Timer } from '../../base/index.ts'
@@ -12,6 +13,8 @@ import { closing, deferredForMemory } from '../replica/errors.ts'
 
 const BACKLOG_MS = 100
 const TURN_BYTES = 8 * LIMITS.valueBytesMax
+/** A queue of at most this many point reads has priority. At most this many of them precede each other read. */
+const SPARSE_READS_MAX = 8
 /** The bytes that the running reads are expected to return. Verifying and encoding more would stall the event loop. */
 const EXPECTED_BYTES_MAX = 4 * LIMITS.valueBytesMax
 /** The average utilisation follows about this many reserved bytes. */
@@ -40,6 +43,7 @@ export class ReadScheduler {
   /** In the order of their turns. None is empty. */
   readonly #queues = new Map<string, WaitingRead[]>()
   #turnBytes = 0
+  #sparseReads = 0
   /** A moving average of the fraction of its reservation that a read returns. */
   #utilisation = 0
   #poll: Timer | undefined
@@ -138,13 +142,28 @@ export class ReadScheduler {
     if (this.#queues.size > 0) this.#poll = this.#clock.after(POLL_MS, () => this.#schedule())
   }
 
+  #takeSparse(): WaitingRead | undefined {
+    if (this.#sparseReads >= SPARSE_READS_MAX || !this.#fits(LIMITS.valueBytesMax)) return undefined
+    for (const [name, queue] of this.#queues) {
+      if (queue.length > SPARSE_READS_MAX || (queue[0] as WaitingRead).bytes > LIMITS.valueBytesMax) continue
+      this.#sparseReads++
+      this.#queues.delete(name)
+      if (queue.length > 1) this.#queues.set(name, queue)
+      return queue.shift()
+    }
+    return undefined
+  }
+
   #takeNext(nowMs: number): WaitingRead | undefined {
+    const sparse = this.#takeSparse()
+    if (sparse !== undefined) return sparse
     for (const [name, queue] of this.#queues) {
       const index = nowMs - (queue[0] as WaitingRead).call.arrivedMs > BACKLOG_MS ? queue.length - 1 : 0
       const read = queue[index] as WaitingRead
       if (!this.#canReply(read.call, read.bytes)) continue
       if (!this.#fits(read.bytes)) return undefined
       queue.splice(index, 1)
+      this.#sparseReads = 0
       this.#chargeTurn(name, queue, read.bytes)
       return read
     }
