@@ -6,7 +6,7 @@ import { invalid, requireBound, toKey, toList, toOneRange, toRange, toWatchedRan
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
 import { Locks } from './locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
-import { toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
+import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
 import { type ClientWorld, Transactions } from './transactions.ts'
 import { supportsIdempotencyKey, toTxn } from './txn.ts'
@@ -51,6 +51,8 @@ export interface BaseClientOptions {
   readonly world?: ClientWorld | undefined
   /** Generates an idempotency key for each write that has none. */
   readonly newKey?: (() => string) | undefined
+  /** Gives an attempt id, instead of a generated key, to a write whose results cannot be replayed. */
+  readonly identifiesAttempts?: boolean
 }
 
 export class BaseClient implements Client {
@@ -63,11 +65,13 @@ export class BaseClient implements Client {
   #locks: Locks | undefined
   readonly #transactions: Transactions | undefined
   readonly #newKey: (() => string) | undefined
+  readonly #identifiesAttempts: boolean
   #closing: Promise<void> | undefined
 
-  constructor(backend: Backend, { world, newKey }: BaseClientOptions) {
+  constructor(backend: Backend, { world, newKey, identifiesAttempts = false }: BaseClientOptions) {
     this.#backend = backend
     this.#newKey = newKey
+    this.#identifiesAttempts = identifiesAttempts
     this.#world = world
     this.#transactions = world && new Transactions(this, world)
   }
@@ -114,7 +118,10 @@ export class BaseClient implements Client {
     options: RepeatableOptions & { readonly atomic?: boolean } = {},
   ): Promise<BatchResult[]> {
     const call = this.#begin('batch', options, true)
-    return await this.#backend.batch(toOperations(operations, options.atomic), options.atomic ?? false, call)
+    const { atomic = false, idempotencyKey } = options
+    const parsed = toOperations(operations, atomic)
+    const keepsKey = !this.#identifiesAttempts || isReplayable(parsed, atomic)
+    return await this.#backend.batch(parsed, atomic, keepsKey ? call : { ...call, idempotencyKey })
   }
 
   async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {

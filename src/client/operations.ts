@@ -83,3 +83,9 @@ export function toOperation(operation: BatchOperation): KvOperation {
       return unreachable(operation)
   }
 }
+
+/** A replay evaluates gets and failed conditions again, after the writes of the first attempt. */
+export function isReplayable(operations: readonly KvOperation[], atomic: boolean): boolean {
+  if (operations.some(({ kind }) => kind === 'get')) return false
+  return atomic || new Set(operations.map(({ key }) => key)).size === operations.length
+}

@@ -151,6 +151,29 @@ test('a rejection proves nothing if the runtime may have sent the write before',
   h.router.before = () => Promise.reject(failure({ code: 'NO_LEADER', message: 'none', outcome: 'none' }))
   assert.equal(await outcomeOf(client.put('k', 'v')), 'NO_LEADER unknown')
   assert.equal(await outcomeOf(client.get('k')), 'NO_LEADER none')
+  h.gateway.setTokens([{ name: 'new', role: 'write', prefixes: [], digest: new Uint8Array(32) }])
+  assert.equal(await outcomeOf(client.put('k', 'v')), 'UNAUTHENTICATED unknown')
+  const refused = fetchWire(() => Promise.reject(new TypeError('failed', { cause: { code: 'ECONNREFUSED' } })))
+  const other = new HttpClient('http://a', { wire: { ...refused, repeatsRequests: true } })
+  assert.equal(await outcomeOf(other.put('k', 'v')), 'UNAVAILABLE unknown')
+})
+
+test('calls that were made before close complete', async (t) => {
+  const client = await narrowClient(t, await startHarness(t))
+  await client.get('k')
+  const put = outcomeOf(client.put('k', 'v'))
+  await client.close()
+  assert.deepEqual([await put, await outcomeOf(client.get('k'))], ['ok', 'CLOSED none'])
+})
+
+test('slow calls run once while connections are available', async (t) => {
+  const h = await startHarness(t)
+  const client = await narrowClient(t, h, { maxConnections: 5, exactlyOnce: true })
+  const release = stall(h, 'get', 'put')
+  setTimeout(release, 800)
+  const calls = [client.get('a'), client.get('b'), client.put('c', 'v', { ifRevision: 9 })]
+  assert.deepEqual(await Promise.all(calls.map(outcomeOf)), ['ok', 'ok', 'PRECONDITION_FAILED none'])
+  assert.equal(h.router.calls.length, 3)
 })
 
 test('maxConnections must be a positive integer', async () => {

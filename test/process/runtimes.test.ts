@@ -27,6 +27,7 @@ const SCENARIO = `async (url) => {
     () => db.del('old'),
     () => db.deleteRange({ prefix: 'range/' }),
     () => db.execute('count', 'commands', null),
+    () => db.batch([{ op: 'get', key: 'job' }, { op: 'delete', key: 'job' }], { atomic: true }),
     () => db.txn({
       if: [{ key: 'then', exists: false }],
       then: [{ op: 'increment', key: 'then' }],
@@ -41,13 +42,13 @@ const SCENARIO = `async (url) => {
   await db.close()
   return results
 }`
-const RETRIED = [5, 'stored', true, 1, 'commands', 'unknown']
+const RETRIED = [5, 'stored', true, 1, 'commands', 'unknown', 'unknown']
 const UNKNOWN = RETRIED.map(() => 'unknown')
 
 /** Runs the scenario through a relay that closes the connection instead of forwarding the response to each write. */
 async function check(t: TestContext, expected: unknown[], run: (url: string) => Promise<unknown>): Promise<void> {
   const store = await startMember(t)
-  for (const key of ['old', 'range/1']) await store.put(key, 'v')
+  for (const key of ['old', 'job', 'range/1']) await store.put(key, 'v')
   let isArmed = false
   let drops = 0
   const relay = await listen(t, async (incoming, outgoing) => {

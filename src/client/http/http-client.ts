@@ -52,8 +52,6 @@ export interface HttpClientOptions extends BaseClientOptions {
   readonly wire?: HttpWire | undefined
   readonly maxConnections?: number | undefined
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** Gives an attempt id to each transaction that cannot take an idempotency key. */
-  readonly identifiesAttempts?: boolean
 }
 
 type Request = Pick<CallRequest, 'isRenewal' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'>
@@ -171,7 +169,12 @@ class HttpBackend implements Backend {
     snapshot?: string,
   ): Promise<BatchResult[]> {
     const isWrite = operations.some(({ kind }) => kind !== 'get')
-    const request = post('/batch', { ops: operations.map(toJsonOperation), atomic, snapshot }, isWrite)
+    const request = post(
+      '/batch',
+      { ops: operations.map(toJsonOperation), atomic, snapshot },
+      isWrite,
+      this.#attemptHeaders(isWrite, call),
+    )
     const [first] = operations
     const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
     const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call)
@@ -188,9 +191,8 @@ class HttpBackend implements Backend {
 
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
     const isWrite = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
-    const headers: Record<string, string> = revisions === false ? { 'flotilla-revisions': 'false' } : {}
-    if (isWrite && this.#identifiesAttempts && call.idempotencyKey === undefined)
-      headers['flotilla-attempt-id'] = randomName()
+    const headers = this.#attemptHeaders(isWrite, call)
+    if (revisions === false) headers['flotilla-revisions'] = 'false'
     const { response, lost } = await this.#send(post('/txn', toJsonTxn(request), isWrite, headers), call)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     const succeeded = response.json?.succeeded === true
@@ -283,7 +285,7 @@ class HttpBackend implements Backend {
   }
 
   async close(): Promise<void> {
-    this.#transport.close()
+    this.#transport.close('finish')
   }
 
   /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */
@@ -302,6 +304,11 @@ class HttpBackend implements Backend {
       const message = `${error.message}; earlier requests deleted ${total} keys of the range`
       throw new FlotillaError({ ...error, message, outcome: 'unknown', retryable: false })
     }
+  }
+
+  #attemptHeaders(isWrite: boolean, { idempotencyKey }: CallContext): Record<string, string> {
+    const isUnprotected = isWrite && idempotencyKey === undefined
+    return isUnprotected && this.#identifiesAttempts ? { 'flotilla-attempt-id': randomName() } : {}
   }
 
   async #single(operation: KvOperation, call: CallContext): Promise<Success> {

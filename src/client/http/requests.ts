@@ -82,7 +82,10 @@ export function toFailure(error: unknown): FlotillaError {
 function failureOf({ transport }: Channel, request: CallRequest, result: HttpResponse | FlotillaError): FlotillaError {
   if (result instanceof FlotillaError) return result
   const error = responseError(result, request.isWrite)
-  return request.isWrite && transport.wire.repeatsRequests ? afterPossibleRepeat(error, result.status) : error
+  if (!(request.isWrite && transport.wire.repeatsRequests)) return error
+  // The credentials may have expired between the runtime's attempts.
+  const isDenied = result.status === 401 || (result.status === 403 && result.problem === undefined)
+  return isDenied && transport.wasAuthorised ? withUnknownOutcome(error) : afterPossibleRepeat(error, result.status)
 }
 
 /** A rejection that did not reach the deduplication records may be the response to the runtime's second attempt. */
@@ -90,6 +93,10 @@ export function afterPossibleRepeat(error: FlotillaError, status: number): Floti
   if (error.outcome !== 'none' || (status < 500 && !isUnavailable(status))) return error
   // The cluster format never decreases, so it rejected every attempt.
   if (error.reason === 'upgrade-required' || error.reason === 'format-pending') return error
+  return withUnknownOutcome(error)
+}
+
+function withUnknownOutcome(error: FlotillaError): FlotillaError {
   return new FlotillaError({ ...error, message: error.message, outcome: 'unknown', retryable: false })
 }
 

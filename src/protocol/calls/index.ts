@@ -15,6 +15,9 @@ export const CALLS_PATH = '/calls'
 export const CALLS_TYPE = 'application/vnd.msgpack'
 export const RESULTS_TYPE = 'application/vnd.flotilla.results'
 
+/** The default of `holdMs`, which starts only with the first result. A buffering proxy withholds that until the end. */
+export const LINGER_MS = 500
+
 /** The call is safe to repeat, so the gateway may interrupt it after `holdMs` without any result. */
 export const FLAG_REPEATABLE = 1
 /** The call renews a lease, and may use reserved capacity. */

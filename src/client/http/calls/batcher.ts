@@ -2,7 +2,7 @@
  * Groups concurrent calls into requests. Each call keeps its own result, deadline and signal. Concurrent calls have no
  * order, so any grouping is linearizable. A write is sent again only if it certainly had no effect.
  */
-import { LIMITS, type Timer } from '../../../base/index.ts'
+import type { Timer } from '../../../base/index.ts'
 import { STATUS_INTERRUPTED } from '../../../protocol/calls/index.ts'
 import {
   type HttpResponse,
@@ -14,15 +14,13 @@ import {
   verdictOf,
 } from '../transport/index.ts'
 import { CallBatch, type ResultHandler } from './call-batch.ts'
+import { Connections } from './connections.ts'
 import { Lane } from './lane.ts'
 import { type CallRequest, type LaneName, PendingCall } from './pending-call.ts'
 
 /** Sends a call on its own route if the rejection of its list calls for that, and otherwise returns undefined. */
 export type Fallback = (request: CallRequest, rejection: HttpResponse) => Promise<HttpResponse> | undefined
 
-/** Stalled calls may keep this share of the connections, and the slow lane as many again. */
-const STALLED_SHARE = 0.25
-const HOLD_MS = 250
 const SWEEP_MS_MIN = 5
 const OVERLOADED_STATUS = 429
 const BACKOFF_MS = 25
@@ -32,12 +30,12 @@ export class Batcher {
   readonly #transport: HttpTransport
   readonly #timers: Timers
   readonly #fallback: Fallback
-  /** A lane moves to the end when it takes the last connection, so that lanes take turns. */
+  /** A lane moves to the end when it sends, so that lanes take turns. */
   readonly #lanes = new Map<LaneName, Lane>()
   /** May include settled calls. */
   #calls: PendingCall[] = []
   #unsettled = 0
-  #connections = 0
+  readonly #connections: Connections
   #isScheduled = false
   #paceTimer: Timer | undefined
   #sweepTimer: Timer | undefined
@@ -46,6 +44,7 @@ export class Batcher {
   constructor(transport: HttpTransport, timers: Timers, fallback: Fallback) {
     this.#transport = transport
     this.#timers = timers
+    this.#connections = new Connections(transport)
     this.#fallback = fallback
   }
 
@@ -82,46 +81,22 @@ export class Batcher {
     const nowMs = this.#timers.nowMs()
     let nextMs = Number.POSITIVE_INFINITY
     for (const [name, lane] of [...this.#lanes]) {
-      while (lane.hasQueued && this.#hasConnection(name, lane) && lane.readyAtMs <= nowMs) {
+      const readyAtMs = (): number => Math.max(lane.readyAtMs, this.#connections.availableAtMs(name))
+      while (lane.hasQueued && readyAtMs() <= nowMs) {
         const calls = lane.take(nowMs)
         if (calls.length > 0) void this.#run(name, lane, calls)
-        if (!this.#hasConnection(name, lane) && this.#lanes.delete(name)) this.#lanes.set(name, lane)
+        this.#lanes.delete(name)
+        this.#lanes.set(name, lane)
       }
-      if (lane.hasQueued && this.#hasConnection(name, lane)) nextMs = Math.min(nextMs, lane.readyAtMs)
+      if (lane.hasQueued) nextMs = Math.min(nextMs, readyAtMs())
     }
     this.#paceTimer = Number.isFinite(nextMs) ? this.#timers.after(Math.ceil(nextMs - nowMs), this.#flush) : undefined
   }
 
-  #hasConnection(name: LaneName, { open }: Lane): boolean {
-    if (name === 'renewal') return true
-    const limit = this.#transport.connectionLimit
-    if (this.#connections >= limit) return false
-    if (name === 'slow') return open.length < this.#stalledMax
-    // These writes cannot be interrupted, so they leave a connection for reads.
-    return (name !== 'write' && name !== 'large') || open.length < Math.max(1, limit - 1)
-  }
-
-  get #stalledMax(): number {
-    return Math.max(1, Math.floor(this.#transport.connectionLimit * STALLED_SHARE))
-  }
-
-  /** How long the gateway may hold the request without a result. Interrupted calls are repeated in the slow lane. */
-  #holdMs(name: LaneName, { open }: Lane, calls: readonly PendingCall[]): number | undefined {
-    if (name === 'slow' && open.length + 1 >= this.#stalledMax) {
-      const interruptions = Math.min(...calls.map((call) => call.interruptions))
-      return Math.min(2 * HOLD_MS * 2 ** interruptions, LIMITS.requestTimeoutMsMax)
-    }
-    if (name !== 'read' && name !== 'keyed') return undefined
-    if (this.#connections >= this.#stalledMax) return HOLD_MS
-    // A buffering proxy delivers no result before the last one.
-    return name === 'read' && calls.length > 1 ? 2 * HOLD_MS : undefined
-  }
-
   async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[]): Promise<void> {
-    const batch = new CallBatch(calls, this.#holdMs(name, lane, calls), this.#timers, this.#answered)
-    const connections = name === 'renewal' ? 0 : 1
+    const batch = new CallBatch(calls, this.#connections.holdMs(name, calls), this.#timers, this.#answered)
     lane.open.push(batch)
-    this.#connections += connections
+    this.#connections.add(name, batch)
     try {
       const response = await this.#transport.sendNow(batch.request)
       for (const call of batch.unanswered) {
@@ -135,7 +110,7 @@ export class Batcher {
       for (const call of batch.unanswered) this.#fail(call, error)
     }
     lane.open.splice(lane.open.indexOf(batch), 1)
-    this.#connections -= connections
+    this.#connections.delete(batch)
     if (this.#unsettled > 0) this.#schedule()
   }
 

@@ -7,6 +7,7 @@ import {
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
   joinChunks,
+  LINGER_MS,
   RESULTS_TYPE,
   ResultReader,
   STATUS_PARTIAL,
@@ -39,7 +40,7 @@ export class CallBatch {
   /** The gateway of the latest attempt. Until it is set, nothing has been sent. */
   endpoint: string | undefined
   readonly #timers: Timers
-  readonly #holdMs: number | undefined
+  readonly holdMs: number | undefined
   readonly #handle: ResultHandler
   #controller: Cancellation | undefined
   #verdict: 'served' | 'undecided' = 'served'
@@ -48,7 +49,7 @@ export class CallBatch {
     this.calls = calls
     this.startedMs = timers.nowMs()
     this.#timers = timers
-    this.#holdMs = holdMs
+    this.holdMs = holdMs
     this.#handle = handle
     for (const call of calls) {
       call.batch = this
@@ -89,11 +90,12 @@ export class CallBatch {
     this.#verdict = 'served'
     const sent = this.unanswered
     const nowMs = this.#timers.nowMs()
-    const holdMs = this.#holdMs
+    const { holdMs } = this
+    const isLingering = sent.length > 1 && sent[0]?.lane === 'read'
     const calls = sent.map(({ request, deadlineMs, isRepeatable }): WireCall => {
       const timeoutMs = Math.max(1, Math.min(Math.ceil(deadlineMs - nowMs), LIMITS.requestTimeoutMsMax))
-      const flags =
-        (isRepeatable && holdMs !== undefined ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0)
+      const mayInterrupt = holdMs === undefined ? isLingering && timeoutMs > 4 * LINGER_MS : isRepeatable
+      const flags = (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0)
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })
     const encoder = this.bytes > SHARED_ENCODER_BYTES_MAX ? new Encoder() : sharedEncoder

@@ -88,10 +88,13 @@ export class NodeWire implements HttpWire {
     return target
   }
 
-  close(): void {
-    this.#isClosed = true
-    this.#plain.destroy()
-    this.#secure.destroy()
+  close(requests: 'abort' | 'finish'): void {
+    this.#isClosed = requests === 'abort'
+    for (const agent of [this.#plain, this.#secure]) {
+      agent.maxFreeSockets = 0
+      if (this.#isClosed) agent.destroy()
+      else for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy()
+    }
   }
 }
 

@@ -25,7 +25,7 @@ import {
 } from './messages.ts'
 import { RequestPool } from './request-pool.ts'
 import type { Timers } from './timers.ts'
-import { type HttpWire, WireError, type WireResponse } from './wire.ts'
+import { type HttpWire, isHandshakeFailure, WireError, type WireResponse } from './wire.ts'
 
 export interface HttpTransportOptions {
   /** Base URLs, in order of preference. At least one. */
@@ -84,6 +84,8 @@ export class HttpTransport {
   readonly #health: EndpointHealth
   readonly #closing = new Cancellation()
   #streams = 0
+  /** Whether the client's credentials have ever been accepted. */
+  wasAuthorised = false
 
   constructor({ endpoints, wire, timers, token, headers, maxConnections }: HttpTransportOptions) {
     this.wire = wire
@@ -158,9 +160,9 @@ export class HttpTransport {
   }
 
   /** Ends all event streams and closes the wire. */
-  close(): void {
+  close(requests: 'abort' | 'finish' = 'abort'): void {
     this.#closing.abort()
-    this.wire.close()
+    this.wire.close(requests)
   }
 
   #read(
@@ -329,7 +331,8 @@ export class HttpTransport {
         endpoint,
         reason,
         isTimeout: signal.reason === 'timed out',
-        maybeSent: error.maybeSent,
+        // A failure to connect may concern the runtime's second attempt.
+        maybeSent: error.maybeSent || (this.wire.repeatsRequests && !isHandshakeFailure(error.message)),
         cause: error.cause,
       }
     } finally {
@@ -341,6 +344,7 @@ export class HttpTransport {
   /** Classifies an attempt and updates the endpoint order. */
   #record(request: HttpRequest, attempt: Attempt): Verdict {
     const verdict = verdictOf(request, attempt)
+    this.wasAuthorised ||= isResponse(attempt) && attempt.ok && request.path !== PROBE.path
     if (verdict === 'served') this.#health.promote(attempt.endpoint)
     else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
     return verdict

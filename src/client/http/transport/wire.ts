@@ -12,7 +12,8 @@ export interface HttpWire {
   afterTick(run: () => void): void
   /** Resolves when the response headers arrive. Both this promise and the body reject with `WireError`. */
   request(request: WireRequest): Promise<WireResponse>
-  close(): void
+  /** With `finish`, only idle connections are closed, and the calls that were already made still complete. */
+  close(requests: 'abort' | 'finish'): void
 }
 
 export interface WireRequest {

@@ -1,5 +1,11 @@
 import { LIMITS, Reservation, type Timer } from '../../../base/index.ts'
-import { encodeResults, RESULTS_TYPE, STATUS_PARTIAL, type WireResult } from '../../../protocol/calls/index.ts'
+import {
+  encodeResults,
+  LINGER_MS,
+  RESULTS_TYPE,
+  STATUS_PARTIAL,
+  type WireResult,
+} from '../../../protocol/calls/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 
 /** A frame, the results of one write, ends once its bodies have this size. */
@@ -11,7 +17,7 @@ export class ResultStream {
   readonly calls: (Exchange | undefined)[] = []
   /** The request body, which the calls refer to, and the results that are not yet written. */
   readonly #memory: Reservation
-  readonly #holdMs: number | undefined
+  readonly #holdMs: number
   #small: WireResult[] = []
   /** Written after the small results. The pieces of a streamed body stay in order, because each waits for a flush. */
   #large: WireResult[] = []
@@ -26,9 +32,9 @@ export class ResultStream {
     this.exchange = exchange
     this.#memory = new Reservation(exchange.memory.pool)
     this.#memory.pool.charge(this.#memory, requestBytes)
-    this.#holdMs = holdMs
+    this.#holdMs = holdMs ?? LINGER_MS
     this.#progressMs = exchange.services.clock.nowMs()
-    this.#checkHold()
+    if (holdMs !== undefined) this.#checkHold()
     exchange.whenAnswered = () => this.#close()
     exchange.carrier.whenClosed(() => exchange.abandon())
   }
@@ -77,6 +83,7 @@ export class ResultStream {
     if (exchange.isAbandoned) exchange.abandon()
     if (exchange.phase === 'done' || this.#isBlocked) return
     this.#progressMs = exchange.services.clock.nowMs()
+    if (this.#running > 0 && this.#holdTimer === undefined) this.#checkHold()
     if (!this.#isEmpty) this.#write(this.#takeFrame())
     if (this.#isBlocked) return
     if (!this.#isEmpty) this.#schedule()
@@ -121,7 +128,6 @@ export class ResultStream {
 
   /** Interrupting the stalled calls ends the response, which frees the connection and flushes a buffering proxy. */
   #checkHold(): void {
-    if (this.#holdMs === undefined) return
     const { clock } = this.exchange.services
     const leftMs = this.#progressMs + this.#holdMs - clock.nowMs()
     if (leftMs > 0) this.#holdTimer = clock.after(leftMs, () => this.#checkHold())

@@ -20,9 +20,9 @@ import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvOperation, KvOperationResult } from '../../ports/router-types.ts'
 import { refuseConditions } from './conditions.ts'
-import { idempotencyKeyOf } from './idempotency.ts'
+import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
-import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
+import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
 import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
@@ -39,7 +39,7 @@ export function batchRoutes(): RouteDefinition[] {
       checksKeys: true,
       operationId: 'runBatch',
       summary: 'Run a batch of operations, optionally atomic',
-      parameters: [idempotencyKey, timeout],
+      parameters: [idempotencyKey, attemptId, timeout],
       body: {
         description:
           'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
@@ -84,7 +84,10 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     else sendResults(exchange, answerType, results)
     return
   }
-  exchange.mayHaveWritten = batch.operations.some(isWrite)
+  const firstWrite = batch.operations.find(isWrite)
+  const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
+  exchange.mayHaveWritten = firstWrite !== undefined
+  if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
   const answers = await exchange.services.router.batch(batch.operations, {
     atomic: batch.atomic,
     idempotencyKey,

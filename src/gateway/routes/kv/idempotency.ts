@@ -18,7 +18,7 @@ export function idempotencyKeyOf(exchange: Exchange, header = 'idempotency-key')
 }
 
 /**
- * Lets only the first request with this id proceed, on any gateway. It is for transactions whose results cannot be
+ * Lets only the first request with this id proceed, on any gateway. It is for writes whose results cannot be
  * stored. The claim is an idempotent write without effect, next to `key`. Its TTL is random, so the shard rejects a
  * second claim as a different request.
  */
@@ -36,7 +36,7 @@ export async function claimAttempt(exchange: Exchange, id: string, key: string):
     if (result.kind !== 'touch') throw invalidArgument('Flotilla-Attempt-Id must be random')
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'IDEMPOTENCY_KEY_REUSED') throw error
-    const message = 'the transaction arrived twice; the first request may have been applied'
+    const message = 'the request arrived twice; the first one may have been applied'
     throw new FlotillaError(errorValue('UNAVAILABLE', message, { outcome: 'unknown', retryable: false }))
   }
 }

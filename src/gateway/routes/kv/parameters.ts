@@ -35,3 +35,10 @@ export const bounds: readonly ParameterDefinition[] = [
   { in: 'query', name: 'start', description: 'The start of the range (inclusive)' },
   { in: 'query', name: 'end', description: 'The end of the range (exclusive)' },
 ]
+
+export const attemptId: ParameterDefinition = {
+  in: 'header',
+  name: 'Flotilla-Attempt-Id',
+  description:
+    'A random id for a write whose results cannot be replayed; a repeated request is not run, and has the outcome `unknown`',
+}

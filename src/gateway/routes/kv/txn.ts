@@ -22,7 +22,7 @@ import type { ParameterDefinition, RouteDefinition } from '../../openapi/route-d
 import { refuseConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
-import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
+import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
 import { isEmptyRange, rangeBetween } from './range.ts'
 import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
@@ -44,12 +44,6 @@ const revisions: ParameterDefinition = {
   description:
     'If `false`, a cross-shard transaction responds as soon as it commits, and writes outside the shard of its first key may report revision 0',
   schema: z.enum(['true', 'false']),
-}
-const attemptId: ParameterDefinition = {
-  in: 'header',
-  name: 'Flotilla-Attempt-Id',
-  description:
-    'A random id for a transaction that cannot take an idempotency key; a repeated request is not run, and has the outcome `unknown`',
 }
 
 export function transactionRoutes(): RouteDefinition[] {
