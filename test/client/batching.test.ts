@@ -151,6 +151,8 @@ test('a rejection proves nothing if the runtime may have sent the write before',
   h.router.before = () => Promise.reject(failure({ code: 'NO_LEADER', message: 'none', outcome: 'none' }))
   assert.equal(await outcomeOf(client.put('k', 'v')), 'NO_LEADER unknown')
   assert.equal(await outcomeOf(client.get('k')), 'NO_LEADER none')
+  t.mock.method(h.router, 'batch', async () => [{ ok: false, error: failure({ code: 'NO_LEADER', message: 'none' }) }])
+  assert.equal(await outcomeOf(client.increment('k')), 'NO_LEADER unknown')
   h.gateway.setTokens([{ name: 'new', role: 'write', prefixes: [], digest: new Uint8Array(32) }])
   assert.equal(await outcomeOf(client.put('k', 'v')), 'UNAUTHENTICATED unknown')
   const refused = fetchWire(() => Promise.reject(new TypeError('failed', { cause: { code: 'ECONNREFUSED' } })))

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { decode } from '@msgpack/msgpack'
 import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { HttpClient } from '../../src/client/index.ts'
-import { encodeResults, RESULTS_TYPE, type WireCall } from '../../src/protocol/calls/index.ts'
+import { encodeResults, RESULTS_TYPE, STATUS_INTERRUPTED, type WireCall } from '../../src/protocol/calls/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
 
@@ -30,7 +30,7 @@ class Gateways {
   async #respondToCall(url: string, init: RequestInit): Promise<Response> {
     const [[method, path]] = (decode(init.body as Uint8Array) as { calls: [WireCall] }).calls
     const response = await this.#respond(new URL(path, url), { ...init, method })
-    if (response.status === 502) return response
+    if (response.status === 502 || response.headers.get('content-type') === RESULTS_TYPE) return response
     const body = new Uint8Array(await response.arrayBuffer())
     const result = { position: 0, status: response.status, revision: 7, headers: { 'flotilla-deleted': '1' }, body }
     return new Response(new Uint8Array(encodeResults([result])), { headers: { 'content-type': RESULTS_TYPE } })
@@ -79,12 +79,16 @@ scenario('a write rejected with outcome none moves to the next gateway', async (
   assert.deepEqual(gateways.requests, ['a PUT', 'b PUT', 'b PUT'])
 })
 
+const results = (bytes: Uint8Array) => () =>
+  new Response(new Uint8Array(bytes), { headers: { 'content-type': RESULTS_TYPE } })
 const broken = (code: string) => () =>
   Promise.reject(new TypeError('fetch failed', { cause: { code, syscall: 'read' } }))
 for (const [name, respond] of Object.entries({
   'a gateway timeout': () => Response.json({ code: 'TIMEOUT', outcome: 'unknown' }, { status: 504 }),
   'a proxy error': () => new Response('<h1>Bad gateway</h1>', { status: 502 }),
   'an error of a middleware': () => Response.json({ code: 'X' }, { status: 502 }),
+  'an incomplete list of results': results(new Uint8Array(3)),
+  'a malformed result': results(new Uint8Array(20).fill(255)),
   'a connection reset': broken('ECONNRESET'),
   'a host that became unreachable': broken('EHOSTUNREACH'),
 })) {
@@ -143,4 +147,14 @@ scenario('watches share probes, and resume on another gateway after their last e
   gateways.probes = 0
   assert.deepEqual(await Promise.race([tokens(), delay(2_000)]), new Set(['b1']))
   assert.deepEqual([new Set(gateways.requests), gateways.probes], [new Set(['a GET', 'b GET a1']), 2])
+})
+
+scenario('a failed condition after an interruption leaves the outcome unknown', async (gateways, client) => {
+  const interrupted = { position: 0, status: STATUS_INTERRUPTED, revision: 0, headers: {}, body: new Uint8Array() }
+  gateways.a = () => {
+    gateways.a = () => Response.json({ code: 'PRECONDITION_FAILED', outcome: 'none' }, { status: 412 })
+    return results(encodeResults([interrupted]))()
+  }
+  await assert.rejects(client.put('k', 'v', { ifAbsent: true, idempotencyKey: 'i' }), { outcome: 'unknown' })
+  assert.deepEqual(gateways.requests, ['a PUT', 'a PUT'])
 })

@@ -17,6 +17,8 @@ const WINDOW_BYTES = 8 * LIMITS.valueBytesMax
 const UNMEASURED_KEYS_MAX = 16
 /** After this time, or half of its timeout, a write returns to its router, which retries it. */
 const WAIT_MS_MAX = 5_000
+/** Writes that stay in flight this long while the overlay has room wait for a quorum or a lock, and stop counting. */
+const STALLED_MS = 3_000
 const SWEEP_MS = 100
 
 interface HeldWrite {
@@ -54,7 +56,9 @@ export class ValueWindow {
   readonly #data: Pick<DataStore, 'peek' | 'overFull'>
   readonly #reads: ApplyReads
   readonly #clock: Clock
-  readonly #bytes: Usage = { amount: 0 }
+  #bytes: Usage = { amount: 0 }
+  /** When a write last entered the window, or the overlay was last full. */
+  #busyMs = 0
   readonly #unmeasuredKeys: Usage = { amount: 0 }
   readonly #held = new Set<HeldWrite>()
   /** Measured newest first, so that a lease renewal does not wait behind a burst. */
@@ -98,8 +102,12 @@ export class ValueWindow {
   /** Called at the end of each turn, before the reads are dispatched. */
   dispatch(): void {
     if (this.#held.size === 0) return
+    const nowMs = this.#clock.nowMs()
+    if (this.#data.overFull) this.#busyMs = nowMs
+    else if (nowMs - this.#busyMs > STALLED_MS) this.#bytes = { amount: 0 }
     for (const write of this.#waiting) {
       if (this.#bytes.amount >= WINDOW_BYTES || this.#data.overFull) break
+      this.#busyMs = nowMs
       write.call.observer = new Charge(this.#bytes, write.bytes, write.call.observer)
       write.resume(this.#remove(write))
     }
