@@ -2,6 +2,7 @@
 import { tmpdir } from 'node:os'
 import { Command, CommanderError, Option } from 'commander'
 import { AssertionFailure, type Clock } from '../src/base/index.ts'
+import { LaunchError } from '../src/subprocess/index.ts'
 import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { OperatingError } from './operating-error.ts'
@@ -139,7 +140,7 @@ function failure(error: unknown, context: ProgramContext): number {
 /** An OperatingError, or a system, NATS or Flotilla error with a code. */
 function isOperatingError(error: Error): boolean {
   const isProgrammerError = error instanceof AssertionFailure || error instanceof TypeError
-  return error instanceof OperatingError || ('code' in error && !isProgrammerError)
+  return error instanceof OperatingError || error instanceof LaunchError || ('code' in error && !isProgrammerError)
 }
 
 function describeError(error: Error): string {

@@ -6,9 +6,10 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
+import { fetchText, waitUntilReady } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import type { ChildProcesses } from '../systems/child-processes.ts'
-import { fetchText, findProgram, freePorts, waitUntilReady } from '../systems/readiness.ts'
+import { findProgram, freePorts } from '../systems/host.ts'
 import { type BulkCluster, type Entry, Http, type Member, removeMember, runTool, STEP_MS_MAX } from './cluster.ts'
 
 const FLAGS = ['--quota-backend-bytes', String(2 ** 36), '--max-txn-ops', '1000', '--log-level', 'error']
@@ -115,7 +116,7 @@ export class EtcdCluster implements BulkCluster {
       const url = `http://127.0.0.1:${peer.port}`
       const args = [...identityOf(peer, all), ...FLAGS, '--initial-cluster-state', state]
       args.push('--listen-client-urls', url, '--advertise-client-urls', url, '--listen-peer-urls', peer.peerUrl)
-      this.members.push({ ...peer, child: await this.#children.start(peer.id, this.#etcd, args, this.#directory) })
+      this.members.push({ ...peer, child: this.#children.start(peer.id, this.#etcd, args, this.#directory) })
     }
     const children = this.members.map(({ child }) => child)
     for (const { port } of peers) {

@@ -1,55 +1,40 @@
-/** Three Flotilla stores with default settings and a nats-server, operated through HTTP and the CLI. */
-import { existsSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { present } from '../../src/base/index.ts'
+import { waitUntilReady } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
-import type { Child, ChildProcesses } from '../systems/child-processes.ts'
-import { packageRoot } from '../systems/index.ts'
-import { fetchText, findProgram, freePorts, isListening, waitUntilReady } from '../systems/readiness.ts'
+import type { ChildProcesses } from '../systems/child-processes.ts'
+import { FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
 import { type BulkCluster, type Entry, Http, type Member, removeMember, runTool, STEP_MS_MAX } from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 
-const STORES = ['s1', 's2', 's3']
 /** Longer than the scheduler's pause between two splits of a shard. */
 const QUIET_MS = 12_000
 
 export class FlotillaCluster implements BulkCluster {
   readonly members: Member[] = []
   readonly formats: readonly string[]
-  readonly #children: ChildProcesses
+  readonly #system: FlotillaSystem
   readonly #directory: string
-  readonly #engine: string
   readonly #http = new Http()
-  readonly #tool = process.env.FLOTILLA_BIN || join(packageRoot(), 'dist', 'tools', 'flotilla.js')
-  readonly #natsServer = findProgram('nats-server', 'NATS_SERVER_BIN') ?? ''
-  #broker: Child | undefined
-  #brokerPort = 0
+  #running: RunningFlotilla | undefined
   #lastId = 0
 
   constructor(children: ChildProcesses, directory: string, { engine, formats }: BulkOptions) {
-    if (!existsSync(this.#tool)) throw new OperatingError('Flotilla is not built: npm run build (or set FLOTILLA_BIN)')
-    if (this.#natsServer === '') throw new OperatingError('nats-server is not installed (or set NATS_SERVER_BIN)')
-    this.#children = children
+    this.#system = new FlotillaSystem(children, { engine, readyMs: STEP_MS_MAX })
+    const missing = this.#system.missing()
+    if (missing !== undefined) throw new OperatingError(missing)
     this.#directory = directory
-    this.#engine = engine
     this.formats = formats
   }
 
   async start(): Promise<void> {
-    const [brokerPort = 0, ...ports] = await freePorts(1 + STORES.length)
-    const args = ['-a', '127.0.0.1', '-p', String(brokerPort)]
-    this.#broker = await this.#children.start('nats-server', this.#natsServer, args, this.#directory)
-    this.#brokerPort = brokerPort
-    this.#lastId = 0
-    await waitUntilReady([this.#broker], () => isListening(brokerPort))
-    for (const port of ports) await this.#add(port)
-    await this.#ready()
+    this.#running = await this.#system.start(this.#directory)
+    for (const id of this.#running.storeIds) this.#addMember(id)
+    this.#lastId = this.members.length
   }
 
   async destroy(): Promise<void> {
     for (const member of this.members.splice(0)) await removeMember(member)
-    await this.#broker?.kill()
+    for (const broker of this.#running?.brokers ?? []) await broker.kill()
   }
 
   async putAll(port: number, entries: readonly Entry[]): Promise<void> {
@@ -89,13 +74,16 @@ export class FlotillaCluster implements BulkCluster {
   async restart(): Promise<void> {
     const member = present(this.members.at(-1), 'a member')
     await member.child.kill()
-    member.child = await this.#spawn(member.id)
+    member.child = this.#launcher.start(member.id)
     await this.#ready()
   }
 
   async fill(): Promise<void> {
     const leaving = present(this.members.at(-1), 'a member')
-    await this.#add(present((await freePorts(1))[0], 'a port'))
+    const id = `s${++this.#lastId}`
+    await this.#launcher.reserve(id)
+    this.#launcher.start(id)
+    this.#addMember(id)
     await this.#ready()
     await this.#cli(['store', 'decommission', leaving.id, '--yes', '--wait', `${STEP_MS_MAX}ms`])
   }
@@ -113,27 +101,19 @@ export class FlotillaCluster implements BulkCluster {
     await timed(() => this.#cli(['restore', path]))
   }
 
-  async #add(port: number): Promise<void> {
-    const id = `s${++this.#lastId}`
-    const directory = join(this.#directory, id)
-    const settings = {
-      cluster: { id: 'bench', bootstrap: { stores: STORES, replicas: STORES.length } },
-      store: { id, dir: directory },
-      storage: { engine: this.#engine },
-      transport: { servers: [`nats://127.0.0.1:${this.#brokerPort}`], embedded: false },
-      gateway: { listen: `127.0.0.1:${port}` },
-    }
-    await writeFile(`${directory}.yaml`, JSON.stringify(settings))
-    this.members.push({ id, directory, port, child: await this.#spawn(id) })
+  get #launcher(): RunningFlotilla['launcher'] {
+    return present(this.#running, 'a running cluster').launcher
   }
 
-  #spawn(id: string): Promise<Child> {
-    return this.#children.start(id, process.execPath, [this.#tool, 'start', '-c', `${id}.yaml`], this.#directory)
+  #addMember(id: string): void {
+    const launcher = this.#launcher
+    const { port } = launcher.endpoint(id)
+    this.members.push({ id, directory: launcher.directory(id), port, child: launcher.process(id) })
   }
 
-  async #ready(): Promise<void> {
-    for (const { port } of this.members)
-      await this.#until(async () => (await fetchText(`http://127.0.0.1:${port}/readyz`))?.status === 200)
+  #ready(): Promise<void> {
+    const ids = this.members.map(({ id }) => id)
+    return this.#launcher.waitReady(ids, STEP_MS_MAX)
   }
 
   #until(probe: () => Promise<boolean>): Promise<void> {
@@ -150,6 +130,6 @@ export class FlotillaCluster implements BulkCluster {
 
   #cli(args: readonly string[]): Promise<string> {
     const endpoints = this.members.map(({ port }) => `http://127.0.0.1:${port}`).join(',')
-    return runTool(process.execPath, [this.#tool, '-e', endpoints, ...args])
+    return runTool(process.execPath, [this.#system.tool, '-e', endpoints, ...args])
   }
 }

@@ -12,7 +12,7 @@ export async function startRedis(children: ChildProcesses, directory: string, ca
   const port = present((await freePorts(1))[0], 'a port')
   const settings = { bind: '127.0.0.1', port, dir: directory, save: '', appendonly: 'yes', appendfsync: 'always' }
   const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])
-  const server = await children.start('redis', program, args, directory)
+  const server = children.start('redis', program, args, directory)
   await waitUntilReady([server], () => isListening(port))
   const open = (): Redis => new Redis({ host: '127.0.0.1', port, retryStrategy: () => null })
   const redis = open()

@@ -1,6 +1,8 @@
 /** Starts one nats-server, or a full mesh of several, on loopback. */
+
+import { waitUntilReady } from '../../src/subprocess/index.ts'
 import type { Child, ChildProcesses } from './child-processes.ts'
-import { isListening, waitUntilReady } from './readiness.ts'
+import { isListening } from './host.ts'
 
 /** Brokers do not advertise each other, so each client stays on the one that it was given. */
 export async function startBrokers(
@@ -15,7 +17,7 @@ export async function startBrokers(
     const args = ['-a', '127.0.0.1', '-p', String(port)]
     if (routes.length > 1)
       args.push('--cluster_name', 'bench', '--cluster', `${routes[i]}`, '--routes', routes.join(','), '--no_advertise')
-    brokers.push(await children.start('nats-server', program, args, directory))
+    brokers.push(children.start('nats-server', program, args, directory))
     await waitUntilReady(brokers, () => isListening(port))
   }
   return brokers

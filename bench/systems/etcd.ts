@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert, present } from '../../src/base/index.ts'
+import { fetchText, waitUntilReady } from '../../src/subprocess/index.ts'
 import { EtcdGrpcTarget, EtcdGrpcTransactionTarget } from '../grpc/index.ts'
 import {
   EtcdLeader,
@@ -14,7 +15,7 @@ import {
 } from '../http/index.ts'
 import { Etcd3Target, etcd3Version, etcdBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
-import { fetchText, findProgram, freePorts, waitUntilReady } from './readiness.ts'
+import { findProgram, freePorts } from './host.ts'
 import type { Access, RunningSystem, System } from './system.ts'
 
 const MEMBERS = ['e1', 'e2', 'e3']
@@ -70,7 +71,7 @@ export class EtcdSystem implements System {
       args.push('--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl)
       args.push('--listen-peer-urls', `${peerUrls[i]}`, '--initial-advertise-peer-urls', `${peerUrls[i]}`)
       args.push('--initial-cluster', cluster, '--initial-cluster-state', 'new', '--log-level', 'error')
-      children.push(await this.#children.start(`etcd ${member}`, this.#program, args, directory))
+      children.push(this.#children.start(`etcd ${member}`, this.#program, args, directory))
     }
     await waitUntilReady(children, async () => {
       const answers = await Promise.all(clientPorts.map((port) => fetchText(`http://127.0.0.1:${port}/health`)))

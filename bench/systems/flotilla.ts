@@ -1,9 +1,10 @@
 /** Runs Flotilla stores and their brokers on loopback, with a minimal configuration. */
 import { execFile } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert, present } from '../../src/base/index.ts'
+import { ClusterLauncher } from '../../src/subprocess/index.ts'
 import {
   FlotillaLeaders,
   flotillaDialect,
@@ -14,11 +15,11 @@ import {
 import { FlotillaClientTarget, flotillaBatchWriter } from '../targets/index.ts'
 import { startBrokers } from './brokers.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
+import { findProgram, freePorts } from './host.ts'
 import { packageRoot } from './package-root.ts'
-import { fetchText, findProgram, freePorts, waitUntilReady } from './readiness.ts'
 import type { RunningSystem, System, SystemName } from './system.ts'
 
-const REPLICAS = 3
+const STORES = 3
 const UNREACHABLE_OPS_PER_SECOND = 1_000_000
 /** The time allowed for bootstrap on two cores. */
 const READY_MS_PER_STORE = 10_000
@@ -38,11 +39,15 @@ export interface FlotillaShape {
   readonly shards?: number
   /** The delay added to each log sync of the last store. */
   readonly slowSyncMs?: number
+  readonly engine?: string
+  /** The time allowed for start-up. By default, it depends on the size of the cluster. */
+  readonly readyMs?: number
   /** Paths of modules that export state machines. */
   readonly machines?: readonly string[]
 }
 
 export interface RunningFlotilla extends RunningSystem {
+  readonly launcher: ClusterLauncher<Child>
   /** In the order of `stores` and `metricsUrls`. */
   readonly storeIds: readonly string[]
   readonly stores: readonly Child[]
@@ -54,21 +59,19 @@ export interface RunningFlotilla extends RunningSystem {
 export class FlotillaSystem implements System {
   readonly name: SystemName
   readonly #shape: FlotillaShape
-  readonly #storeIds: readonly string[]
   readonly #children: ChildProcesses
   readonly #broker = findProgram('nats-server', 'NATS_SERVER_BIN')
   /** FLOTILLA_BIN measures another build than this package's own. */
-  readonly #tool = process.env.FLOTILLA_BIN || join(packageRoot(), 'dist', 'tools', 'flotilla.js')
+  readonly tool = process.env.FLOTILLA_BIN || join(packageRoot(), 'dist', 'tools', 'flotilla.js')
 
   constructor(children: ChildProcesses, shape: FlotillaShape = {}) {
     this.#children = children
     this.#shape = shape
-    this.#storeIds = Array.from({ length: shape.stores ?? REPLICAS }, (_, i) => `s${i + 1}`)
     this.name = shape.name ?? 'flotilla'
   }
 
   missing(): string | undefined {
-    if (!existsSync(this.#tool)) return 'Flotilla is not built: npm run build (or set FLOTILLA_BIN)'
+    if (!existsSync(this.tool)) return 'Flotilla is not built: npm run build (or set FLOTILLA_BIN)'
     if (this.#broker === undefined) {
       return 'nats-server is not installed: apt-get install nats-server (or set NATS_SERVER_BIN)'
     }
@@ -85,52 +88,54 @@ export class FlotillaSystem implements System {
   /** Reuses any existing data in `directory`. */
   async start(directory: string): Promise<RunningFlotilla> {
     assert(this.#broker !== undefined, 'no broker to start')
-    const brokerCount = this.#shape.brokers ?? 1
-    const gatewayPorts = await freePorts(2 * brokerCount + this.#storeIds.length)
-    const ports = { clients: gatewayPorts.splice(0, brokerCount), routes: gatewayPorts.splice(0, brokerCount) }
+    const { stores: storeCount = STORES, brokers: brokerCount = 1, shards } = this.#shape
+    const ports = { clients: await freePorts(brokerCount), routes: await freePorts(brokerCount) }
     const brokers = await startBrokers(this.#children, this.#broker, ports, directory)
     const brokerUrlOf = (i: number): string => `nats://127.0.0.1:${ports.clients[i % brokerCount]}`
     const brokerUrl = brokerUrlOf(0)
-    const startStore = (i: number): Promise<Child> => {
-      const store = present(this.#storeIds[i], 'a store of the cluster')
-      const file = join(directory, `${store}.yaml`)
-      const settings = {
-        store,
-        directory: join(directory, store),
-        brokerUrl: brokerUrlOf(i),
-        gatewayPort: gatewayPorts[i] as number,
-      }
-      writeFileSync(file, configuration(settings, this.#storeIds, this.#shape))
-      const words = [...this.#nodeFlags(store), this.#tool, 'start', '-c', file]
-      return this.#children.start(`store ${store}`, process.execPath, words, directory)
-    }
-    const stores: Child[] = []
-    for (const i of this.#storeIds.keys()) stores.push(await startStore(i))
-    const isReady = async (): Promise<boolean> => {
-      const answers = await Promise.all(gatewayPorts.map((port) => fetchText(`http://127.0.0.1:${port}/readyz`)))
-      return answers.every((answer) => answer?.status === 200)
-    }
-    const readyMs = READY_MS_PER_STORE * stores.length + READY_MS_PER_SHARD * (this.#shape.shards ?? 0)
-    await waitUntilReady([...brokers, ...stores], isReady, readyMs)
-    const endpoints = gatewayPorts.map((port) => ({ host: '127.0.0.1', port }))
+    const launcher: ClusterLauncher<Child> = new ClusterLauncher({
+      clusterId: 'bench',
+      root: directory,
+      stores: storeCount,
+      shards,
+      // A store that joins later uses the first broker.
+      brokerUrlOf: (id) => brokerUrlOf(Math.max(0, launcher.ids.indexOf(id))),
+      sectionsOf: () => sectionsOf(this.#shape),
+      spawn: (id, file) => {
+        const flags = id === launcher.ids.at(-1) ? slowDiskFlags(this.#shape) : []
+        return this.#children.start(
+          `store ${id}`,
+          process.execPath,
+          [...flags, this.tool, 'start', '-c', file],
+          directory,
+        )
+      },
+    })
+    const { ids } = launcher
+    for (const id of ids) await launcher.reserve(id)
+    const stores = ids.map((id) => launcher.start(id))
+    const readyMs = this.#shape.readyMs ?? READY_MS_PER_STORE * storeCount + READY_MS_PER_SHARD * (shards ?? 0)
+    await launcher.waitReady(ids, readyMs, brokers)
+    const endpoints = ids.map((id) => launcher.endpoint(id))
     return {
-      storeIds: this.#storeIds,
+      launcher,
+      storeIds: ids,
       stores,
       brokers,
       restart: async (i) => {
-        stores[i] = await startStore(i)
-        await waitUntilReady([...brokers, ...stores], isReady, readyMs)
+        stores[i] = launcher.start(present(ids[i], 'a store of the cluster'))
+        await launcher.waitReady(ids, readyMs, brokers)
       },
       pause: () => pausing([...brokers, ...stores]).pause(),
       resume: () => pausing([...brokers, ...stores]).resume(),
       get pids() {
         return [...brokers, ...stores].map((child) => child.pid)
       },
-      metricsUrls: gatewayPorts.map((port) => `http://127.0.0.1:${port}/metrics`),
+      metricsUrls: ids.map((id) => `http://${launcher.address(id)}/metrics`),
       target: (access) => {
         if (access === 'native') return new FlotillaClientTarget({ url: brokerUrl, clients: CLIENTS })
         if (access === 'client') {
-          const url = gatewayPorts.map((port) => `http://127.0.0.1:${port}`).join(',')
+          const url = endpoints.map(({ port }) => `http://127.0.0.1:${port}`).join(',')
           return new FlotillaClientTarget({ url, clients: CLIENTS })
         }
         const leaders = access === 'http-leaders' ? new FlotillaLeaders(endpoints) : undefined
@@ -145,34 +150,16 @@ export class FlotillaSystem implements System {
       },
     }
   }
-
-  #nodeFlags(store: string): string[] {
-    const { slowSyncMs } = this.#shape
-    if (slowSyncMs === undefined || store !== this.#storeIds.at(-1)) return []
-    return ['--import', new URL(`./slow-disk.js?ms=${slowSyncMs}`, import.meta.url).href]
-  }
 }
 
-interface StoreSettings {
-  readonly store: string
-  readonly directory: string
-  readonly brokerUrl: string
-  readonly gatewayPort: number
+function slowDiskFlags({ slowSyncMs }: FlotillaShape): string[] {
+  return slowSyncMs === undefined ? [] : ['--import', new URL(`./slow-disk.js?ms=${slowSyncMs}`, import.meta.url).href]
 }
 
-/** JSON is YAML. Only what a cluster needs is set; everything else is the default that is being measured. */
-function configuration(
-  { store, directory, brokerUrl, gatewayPort }: StoreSettings,
-  stores: readonly string[],
-  { shards, machines, splitsByLoad = true }: FlotillaShape,
-): string {
-  const settings = {
-    cluster: { id: 'bench', bootstrap: { stores, replicas: REPLICAS, shards } },
+function sectionsOf({ engine, machines, splitsByLoad = true }: FlotillaShape) {
+  return {
     placement: splitsByLoad ? undefined : { split: { opsPerSecond: UNREACHABLE_OPS_PER_SECOND } },
+    storage: engine === undefined ? undefined : { engine },
     machines,
-    store: { id: store, dir: directory },
-    transport: { servers: [brokerUrl], embedded: false },
-    gateway: { listen: `127.0.0.1:${gatewayPort}` },
   }
-  return `${JSON.stringify(settings, undefined, 2)}\n`
 }

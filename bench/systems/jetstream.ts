@@ -8,9 +8,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from 'nats'
 import { assert } from '../../src/base/index.ts'
+import { waitUntilReady } from '../../src/subprocess/index.ts'
 import { JetStreamTarget } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
-import { findProgram, freePorts, isListening, waitUntilReady } from './readiness.ts'
+import { findProgram, freePorts, isListening } from './host.ts'
 import type { RunningSystem, System } from './system.ts'
 
 const SERVERS = ['n1', 'n2', 'n3']
@@ -64,7 +65,7 @@ export class JetStreamSystem implements System {
         cluster,
       }
       writeFileSync(file, JSON.stringify(configuration, undefined, 2))
-      children.push(await this.#children.start(`nats-server ${server}`, this.#program, ['-c', file], directory))
+      children.push(this.#children.start(`nats-server ${server}`, this.#program, ['-c', file], directory))
     }
     const servers = clientPorts.map((port) => `127.0.0.1:${port}`)
     await waitUntilReady(children, async () => {

@@ -3,7 +3,7 @@
  * of the window, to avoid disturbing the load.
  */
 import { readFileSync } from 'node:fs'
-import { fetchText } from './readiness.ts'
+import { fetchText } from '../../src/subprocess/index.ts'
 
 export interface ServerCosts {
   readonly cpuMs: number | undefined

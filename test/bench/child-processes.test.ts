@@ -11,14 +11,14 @@ test('resuming names a process that has ended, with its last output', async (t) 
   const children = new ChildProcesses()
   t.after(() => children.close())
   const start = (name: string) => children.start(name, process.execPath, ['-e', PROGRAM], tmpdir())
-  const [first, second] = [await start('member 1'), await start('member 2')]
-  await poll('it has spoken', 30_000, () => second.output() !== '')
+  const [first, second] = [start('member 1'), start('member 2')]
+  await poll('the first line', 30_000, () => second.lines.length > 0)
   const { pause, resume } = pausing([first, second])
   pause()
   resume()
 
   pause()
   process.kill(second.pid, 'SIGKILL')
-  await poll('it has ended', 30_000, () => second.exited() !== undefined)
-  assert.throws(resume, { message: 'member 2 has ended (SIGKILL); its last output:\nlast words\n' })
+  await poll('it has ended', 30_000, () => second.exit !== undefined)
+  assert.throws(resume, { message: /^member 2 .*SIGKILL.*last words/s })
 })

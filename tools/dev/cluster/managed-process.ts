@@ -1,10 +1,8 @@
-/** A child process of a test. Its output is kept for failure reports, and its process group never outlives the test. */
-import { type Exit, Subprocess } from '../../../src/subprocess/index.ts'
+/** A child process of a test. Its process group never outlives the test. */
+import { type Exit, ServerProcess } from '../../../src/subprocess/index.ts'
 import { poll } from './poll.ts'
 
 export type { Exit }
-
-const LINES_MAX = 20_000
 
 const running = new Set<ManagedProcess>()
 
@@ -21,24 +19,11 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
   })
 }
 
-export class ManagedProcess extends Subprocess {
-  readonly name: string
-  readonly lines: string[]
-  readonly #startedMs = performance.now()
+export class ManagedProcess extends ServerProcess {
   #wasEnded = false
 
   constructor(name: string, command: readonly string[], environment: NodeJS.ProcessEnv = {}) {
-    const lines: string[] = []
-    super(command, {
-      isGroupLeader: true,
-      env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...environment },
-      onLine(line) {
-        if (lines.push(line) > LINES_MAX) lines.shift()
-      },
-      onError: (error) => lines.push(`cannot be started: ${error.message}`),
-    })
-    this.name = name
-    this.lines = lines
+    super(name, command, { isGroupLeader: true, env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...environment } })
     running.add(this)
     void this.exited.then(() => running.delete(this))
   }
@@ -62,15 +47,5 @@ export class ManagedProcess extends Subprocess {
   async ended(deadlineMs: number): Promise<Exit> {
     await poll(`the exit of ${this.name}`, deadlineMs, () => this.exit !== undefined)
     return await this.exited
-  }
-
-  output(linesMax = 60): string {
-    const shown = this.lines.slice(-linesMax).map((line) => `    ${line}`)
-    return [`  ${this.name} (pid ${this.pid ?? 'none'}, ${this.#describe()}):`, ...shown].join('\n')
-  }
-
-  #describe(): string {
-    if (this.exit !== undefined) return `exited with ${this.exit.signal ?? `code ${this.exit.code}`}`
-    return `running for ${Math.round(performance.now() - this.#startedMs)} ms`
   }
 }

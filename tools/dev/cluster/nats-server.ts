@@ -1,14 +1,8 @@
-/**
- * Runs a real nats-server on a free loopback port. If none is installed, the test must skip with `NATS_SERVER_ABSENT`.
- * The server is killed when the test process exits.
- */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
+import { freePort, ServerProcess, waitUntilReady } from '../../../src/subprocess/index.ts'
 
 export type NatsServerAuth = { readonly user: string; readonly password: string } | { readonly token: string }
 
@@ -52,17 +46,13 @@ export function findNatsServer(): string | undefined {
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer | undefined> {
   const binary = findNatsServer()
   if (binary === undefined) return undefined
-  // Another process may take the free port before the server binds it.
-  const attempts = options.port === undefined ? 5 : 1
-  for (let attempt = 1; ; attempt++) {
-    const server = new NatsServerProcess(binary, options.port ?? (await freePort()), options)
-    try {
-      await server.restart()
-      return server
-    } catch (error) {
-      await server.stop()
-      if (attempt === attempts) throw error
-    }
+  const server = new NatsServerProcess(binary, options.port ?? (await freePort()), options)
+  try {
+    await server.restart()
+    return server
+  } catch (error) {
+    await server.stop()
+    throw error
   }
 }
 
@@ -73,10 +63,9 @@ class NatsServerProcess implements NatsServer {
   readonly #directory: string
   readonly #configFile: string
   readonly #dieWithTest = (): void => {
-    this.#child?.kill('SIGKILL')
+    this.#child?.signal('SIGKILL')
   }
-  #child: ChildProcess | undefined
-  #log = ''
+  #child: ServerProcess | undefined
 
   constructor(binary: string, port: number, options: NatsServerOptions) {
     this.#binary = binary
@@ -90,59 +79,31 @@ class NatsServerProcess implements NatsServer {
   }
 
   get pid(): number | undefined {
-    return this.#child?.pid
+    return this.#child?.isRunning ? this.#child.pid : undefined
   }
 
   async restart(): Promise<void> {
-    await this.#end('SIGTERM')
-    this.#log = ''
-    const child = spawn(this.#binary, ['-c', this.#configFile], { stdio: ['ignore', 'ignore', 'pipe'] })
-    this.#child = child
-    child.stderr?.on('data', (text: Buffer) => {
-      this.#log = (this.#log + text.toString('utf8')).slice(-4096)
-    })
-    // A binary that cannot run has no exit code; `#isRunning` sees that it has no pid either.
-    child.on('error', (error) => {
-      this.#log += error.message
-    })
-    while (!(await greets(this.port))) {
-      if (!this.#isRunning()) throw new Error(`nats-server did not start on port ${this.port}: ${this.#log}`)
-      await delay(10)
-    }
-    if (!this.#isRunning()) throw new Error(`another process listens on port ${this.port}: ${this.#log}`)
+    await this.#child?.stop()
+    this.#child = new ServerProcess('nats-server', [this.#binary, '-c', this.#configFile])
+    await waitUntilReady([this.#child], () => greets(this.port))
   }
 
   async kill(): Promise<void> {
-    await this.#end('SIGKILL')
+    await this.#child?.kill()
   }
 
   pause(): void {
-    this.#child?.kill('SIGSTOP')
+    this.#child?.signal('SIGSTOP')
   }
 
   continue(): void {
-    this.#child?.kill('SIGCONT')
+    this.#child?.signal('SIGCONT')
   }
 
   async stop(): Promise<void> {
-    await this.#end('SIGTERM')
+    await this.#child?.stop()
     process.off('exit', this.#dieWithTest)
     rmSync(this.#directory, { recursive: true, force: true })
-  }
-
-  #isRunning(): boolean {
-    const child = this.#child
-    return child?.pid !== undefined && child.exitCode === null && child.signalCode === null
-  }
-
-  async #end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const child = this.#child
-    if (child !== undefined && this.#isRunning()) {
-      const exited = once(child, 'exit')
-      child.kill(signal)
-      await exited
-    }
-    this.#child = undefined
   }
 }
 
@@ -164,15 +125,6 @@ function isExecutable(path: string): boolean {
     // Missing or not executable.
     return false
   }
-}
-
-async function freePort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1')
-  await once(probe, 'listening')
-  const { port } = probe.address() as AddressInfo
-  probe.close()
-  await once(probe, 'close')
-  return port
 }
 
 /** Whether a server on the port sends INFO. */

@@ -1,28 +1,9 @@
 /** Waits for conditions with generous deadlines, so that tests need no fixed sleeps. */
 import { AssertionError } from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
+import { Deadline } from '../../../src/subprocess/index.ts'
 
 const INTERVAL_MS = 25
-
-/** The most time counted between two checks. A longer gap means that the machine was paused. */
-const COUNTED_MS_MAX = 5_000
-
-/** A deadline that excludes machine pauses. */
-export class Deadline {
-  #leftMs: number
-  #lookedMs = performance.now()
-
-  constructor(deadlineMs: number) {
-    this.#leftMs = deadlineMs
-  }
-
-  isOver(): boolean {
-    const nowMs = performance.now()
-    this.#leftMs -= Math.min(COUNTED_MS_MAX, nowMs - this.#lookedMs)
-    this.#lookedMs = nowMs
-    return this.#leftMs < 0
-  }
-}
 
 /** Thrown by a probe to fail immediately. */
 export class FatalPollError extends Error {}
@@ -36,18 +17,18 @@ export async function poll<T>(
   deadlineMs: number,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const patience = new Deadline(deadlineMs)
+  const deadline = new Deadline(deadlineMs)
   let last: unknown
   for (;;) {
     try {
-      const answer = await probe()
-      if (answer !== undefined && answer !== false) return answer
-      last = answer
+      const result = await probe()
+      if (result !== undefined && result !== false) return result
+      last = result
     } catch (error) {
       if (error instanceof FatalPollError) throw error
       last = error
     }
-    if (patience.isOver()) {
+    if (deadline.isOver()) {
       const reason = last instanceof Error ? `: ${last.message}` : ''
       throw new AssertionError({ message: `${what}: not within ${deadlineMs} ms${reason}` })
     }
@@ -55,4 +36,4 @@ export async function poll<T>(
   }
 }
 
-export { delay }
+export { Deadline, delay }

@@ -1,60 +1,8 @@
-/** Allocates ports that remain usable while a test restarts its server. */
-import { randomInt } from 'node:crypto'
-import { createSocket } from 'node:dgram'
-import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { freePort, freePortRange } from '../../../src/subprocess/index.ts'
 
-/** Below the ephemeral range, where an outgoing connection could take the port while its server is down. */
-const FIRST = 20_000
-const LAST = 32_000
+export { freePort }
 
-export async function freePort(): Promise<number> {
-  for (;;) {
-    const port = randomInt(FIRST, LAST)
-    if (await take(port)) return port
-  }
-}
-
-/** Returns the first of `count` consecutive free ports. */
-export async function freePorts(count = 3): Promise<number> {
-  for (;;) {
-    const first = randomInt(FIRST, LAST)
-    const ports = Array.from({ length: count }, (_, index) => first + index)
-    if ((await Promise.all(ports.map(take))).every(Boolean)) return first
-  }
-}
-
-async function take(port: number): Promise<boolean> {
-  return (await reserve(port)) && (await isFree(port))
-}
-
-/**
- * Reserves the port against concurrent test processes by binding the UDP port of the same number until this process
- * exits. A server may take seconds to bind the TCP port.
- */
-async function reserve(port: number): Promise<boolean> {
-  const holder = createSocket('udp4')
-  holder.unref()
-  try {
-    holder.bind({ port, address: '127.0.0.1', exclusive: true })
-    await once(holder, 'listening')
-    return true
-  } catch {
-    holder.close()
-    return false
-  }
-}
-
-async function isFree(port: number): Promise<boolean> {
-  const probe = createServer()
-  try {
-    probe.listen(port, '127.0.0.1')
-    await once(probe, 'listening')
-    return true
-  } catch {
-    // The port is in use or reserved.
-    return false
-  } finally {
-    probe.close()
-  }
+/** Returns the first of the three consecutive ports that a demo needs. */
+export function freePorts(): Promise<number> {
+  return freePortRange(3)
 }

@@ -3,16 +3,17 @@
  * observes them only through HTTP, logs and exit codes.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { StatusDocument } from '../../../src/gateway/documents/index.ts'
+import { ClusterLauncher, type Sections, waitUntilServing } from '../../../src/subprocess/index.ts'
 import { STORE_ENVIRONMENT } from '../../store-environment.ts'
 import { type BrokerKind, type BrokerProcess, startBrokerProcess } from './broker-process.ts'
 import { type HttpAnswer, type HttpRequest, http, json } from './http.ts'
 import { type Exit, ManagedProcess } from './managed-process.ts'
 import type { NetworkNamespace } from './network-namespace.ts'
-import { FatalPollError, poll } from './poll.ts'
+import { poll } from './poll.ts'
 import { freePort } from './ports.ts'
 import { gatewayCommand, storeCommand } from './programs.ts'
 import { TEST_TOKENS } from './test-token.ts'
@@ -62,9 +63,8 @@ export class ProcessCluster {
   readonly broker: BrokerProcess
   readonly #options: ClusterOptions
   readonly #root: string
-  readonly #addresses = new Map<string, string>()
-  readonly #processes = new Map<string, ManagedProcess>()
-  /** Replaced processes, duplicates and gateways, kept for their output and for cleanup. */
+  readonly #launcher: ClusterLauncher<ManagedProcess>
+  /** Kept for their output and for cleanup. */
   readonly #past: ManagedProcess[] = []
 
   /** `root` is an empty folder of its own, removed by `cleanUp`. See `ProcessCluster.create`. */
@@ -72,7 +72,17 @@ export class ProcessCluster {
     this.#options = options
     this.broker = broker
     this.#root = root
-    this.ids = Array.from({ length: options.stores ?? 3 }, (_, position) => `s${position + 1}`)
+    this.#launcher = new ClusterLauncher({
+      clusterId: path.basename(root),
+      root,
+      stores: options.stores ?? 3,
+      shards: options.shards ?? 4,
+      directoryOf: options.directoryOf,
+      brokerUrlOf: (id) => options.brokerUrlOf?.(id) ?? broker.url,
+      sectionsOf: (id) => this.#sections(id),
+      spawn: (id, file) => this.#spawn(id, this.#command(id, file), STORE_ENVIRONMENT),
+    })
+    this.ids = this.#launcher.ids
   }
 
   /** Starts the broker and chooses the addresses; starts no store. */
@@ -86,7 +96,7 @@ export class ProcessCluster {
   ): Promise<Cluster> {
     const broker = await startBrokerProcess(options.broker)
     const cluster = new this(options, broker, mkdtempSync(path.join(tmpdir(), 'flotilla-cluster-')))
-    await cluster.#chooseAddresses()
+    for (const id of cluster.ids) await cluster.#launcher.reserve(id, options.networkOf?.(id)?.storeHost)
     return cluster
   }
 
@@ -99,15 +109,13 @@ export class ProcessCluster {
 
   /** Starts a store and does not wait for it. */
   start(id: string): ManagedProcess {
-    assert(this.#processes.get(id)?.isRunning !== true, `${id} is already running`)
-    return this.#spawn(id, id)
+    return this.#launcher.start(id)
   }
 
   /** Starts a duplicate of a store. `settings` are `FLOTILLA_*` overrides. */
   startTwin(id: string, settings: Readonly<Record<string, string>> = {}): ManagedProcess {
-    const child = new ManagedProcess(`a second ${id}`, this.#command(id), { ...STORE_ENVIRONMENT, ...settings })
-    this.#past.push(child)
-    return child
+    const command = this.#command(id, this.#launcher.writeConfig(id))
+    return this.#spawn(`a second ${id}`, command, { ...STORE_ENVIRONMENT, ...settings })
   }
 
   /**
@@ -116,11 +124,16 @@ export class ProcessCluster {
    */
   async startGateway(name: string, sections: Readonly<Record<string, unknown>> = {}): Promise<GatewayProcess> {
     const { listen = `127.0.0.1:${await freePort()}` } = (sections.gateway ?? {}) as { readonly listen?: string }
-    const { cluster, transport, observability } = this.#sections(this.ids[0] ?? '')
-    const file = this.#write(name, { cluster, transport, observability, gateway: { listen }, ...sections })
-    const child = new ManagedProcess(name, gatewayCommand(file))
-    this.#past.push(child)
-    await this.#whenReady(name, listen, child, READY_MS)
+    const { cluster, transport, observability } = this.#launcher.sections(this.ids[0] ?? '')
+    const file = this.#launcher.writeConfig(name, {
+      cluster,
+      transport,
+      observability,
+      gateway: { listen },
+      ...sections,
+    })
+    const child = this.#spawn(name, gatewayCommand(file))
+    await waitUntilServing([child], [listen], READY_MS)
     return { address: listen, process: child, file }
   }
 
@@ -130,16 +143,7 @@ export class ProcessCluster {
   }
 
   async waitReady(id: string, deadlineMs = READY_MS): Promise<void> {
-    await this.#whenReady(id, this.address(id), this.process(id), deadlineMs)
-  }
-
-  async #whenReady(name: string, address: string, child: ManagedProcess, deadlineMs: number): Promise<void> {
-    await poll(`${name} is ready`, deadlineMs, async () => {
-      if (!child.isRunning) throw new FatalPollError(`${name} exited before becoming ready`)
-      const answer = await http(address, { method: 'GET', path: '/readyz', hangMs: 5_000 })
-      if (answer.status !== 200) throw new Error(answer.body.toString('utf8').slice(0, 300))
-      return true
-    })
+    await this.#launcher.waitReady([id], deadlineMs)
   }
 
   async kill9(...ids: readonly string[]): Promise<void> {
@@ -170,30 +174,26 @@ export class ProcessCluster {
   }
 
   directory(id: string): string {
-    return this.#options.directoryOf?.(id) ?? path.join(this.#root, id)
+    return this.#launcher.directory(id)
   }
 
   process(id: string): ManagedProcess {
-    const child = this.#processes.get(id)
-    assert(child !== undefined, `${id} was never started`)
-    return child
+    return this.#launcher.process(id)
   }
 
   /** All processes ever started, including running ones. */
   get past(): readonly ManagedProcess[] {
-    return [...this.#past, ...this.#processes.values()]
+    return [...this.#past]
   }
 
   get running(): readonly string[] {
-    return this.ids.filter((id) => this.#processes.get(id)?.isRunning === true)
+    return this.ids.filter((id) => this.#launcher.isRunning(id))
   }
 
   // Queries
 
   address(id: string): string {
-    const address = this.#addresses.get(id)
-    assert(address !== undefined, `there is no store ${id}`)
-    return address
+    return this.#launcher.address(id)
   }
 
   http(id: string, request: HttpRequest): Promise<HttpAnswer> {
@@ -298,59 +298,30 @@ export class ProcessCluster {
     rmSync(this.#root, { recursive: true, force: true })
   }
 
-  async #chooseAddresses(): Promise<void> {
-    for (const id of this.ids) {
-      const host = this.#options.networkOf?.(id)?.storeHost ?? '127.0.0.1'
-      this.#addresses.set(id, `${host}:${await freePort()}`)
-    }
-  }
-
   #anyRunning(): string {
     const [first] = this.running
     assert(first !== undefined, 'no store runs')
     return first
   }
 
-  #spawn(id: string, name: string): ManagedProcess {
-    const before = this.#processes.get(id)
-    if (before !== undefined) this.#past.push(before)
-    const child = new ManagedProcess(name, this.#command(id), STORE_ENVIRONMENT)
-    this.#processes.set(id, child)
+  #spawn(name: string, command: readonly string[], environment?: NodeJS.ProcessEnv): ManagedProcess {
+    const child = new ManagedProcess(name, command, environment)
+    this.#past.push(child)
     return child
   }
 
-  #command(id: string): readonly string[] {
-    const file = this.#writeConfig(id)
+  #command(id: string, file: string): readonly string[] {
     const command = this.#options.commandOf?.(id, file) ?? storeCommand(file)
     return this.#options.networkOf?.(id)?.inside(command) ?? command
   }
 
-  #writeConfig(id: string): string {
-    return this.#write(id, this.#sections(id))
-  }
-
-  #sections(id: string): Record<string, unknown> {
-    const { shards = 4, config = {} } = this.#options
-    const network = this.#options.networkOf?.(id)
+  #sections(id: string): Sections {
+    const isRemote = this.#options.networkOf?.(id) !== undefined
     return {
-      cluster: {
-        id: path.basename(this.#root),
-        bootstrap: { stores: this.ids, replicas: Math.min(3, this.ids.length), shards },
-      },
-      transport: { servers: [this.#options.brokerUrlOf?.(id) ?? this.broker.url], embedded: false },
-      gateway: { listen: this.address(id), ...(network === undefined ? {} : { tokens: TEST_TOKENS }) },
+      ...(isRemote && { gateway: { listen: this.address(id), tokens: TEST_TOKENS } }),
       observability: { log: { level: 'info', format: 'json' } },
-      ...config,
-      store: { ...(config.store as object | undefined), id, dir: this.directory(id) },
+      ...this.#options.config,
     }
-  }
-
-  #write(name: string, sections: Record<string, unknown>): string {
-    mkdirSync(this.#root, { recursive: true })
-    const file = path.join(this.#root, `${name}.yaml`)
-    // JSON is YAML.
-    writeFileSync(file, JSON.stringify(sections))
-    return file
   }
 }
 
