@@ -11,6 +11,7 @@ const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
 const COMPILED = path.join(ROOT, 'dist')
 const TYPES = path.join(COMPILED, 'types')
 const STATEMENT = /^(?:import|export)(?: type)? \{([^}]*)\} from '(\.[^']+)';$/gm
+const SIDE_EFFECT_IMPORT = /^import '[^']+';\n/gm
 const COMMENT = /\/\*[\s\S]*?\*\/|^\s*\/\/.*$/gm
 
 /**
@@ -22,7 +23,7 @@ const modules = new Map()
 function moduleAt(file) {
   const known = modules.get(file)
   if (known !== undefined) return known
-  const text = readFileSync(file, 'utf8')
+  const text = readFileSync(file, 'utf8').replace(SIDE_EFFECT_IMPORT, '')
   const code = text.replace(COMMENT, '')
   const imports = [...code.matchAll(STATEMENT)].map(([, names, from]) => ({
     names: names.split(',').flatMap((name) => name.trim().replace(/^type /, '') || []),
