@@ -2,12 +2,11 @@
  * A load target over HTTP. Lanes are spread round-robin over the endpoints or, with a leader directory, route each
  * operation to its key's leader.
  */
-import type { Lane, LaneObserver, Target } from '../load/index.ts'
-import type { HttpDialect } from './dialect.ts'
-import type { HttpEndpoint } from './http-connection.ts'
+import { type Lane, type LaneObserver, type Target } from '../load/index.ts'
+import { type HttpDialect } from './dialect.ts'
+import { type HttpEndpoint } from './http-connection.ts'
 import { HttpLane } from './http-lane.ts'
-import type { LeaderDirectory } from './leader-directory.ts'
-import { RoutedLane } from './routed-lane.ts'
+import { type LeaderDirectory } from './leader-directory.ts'
 
 export const READ_BYTES = 64 * 1024
 const REFRESH_INTERVAL_MS = 500
@@ -71,5 +70,44 @@ export class HttpTarget implements Target {
 
   #again(leaders: LeaderDirectory): void {
     if (this.#lanes.length > 0) this.#keepFresh(leaders)
+  }
+}
+
+/** A lane with one connection per endpoint, which sends each operation to its key's leader. */
+class RoutedLane implements Lane {
+  readonly #lanes: readonly HttpLane[]
+  readonly #leaders: LeaderDirectory
+  #current: HttpLane
+
+  /** One lane per endpoint, all with this lane's number. */
+  constructor(lanes: readonly [HttpLane, ...HttpLane[]], leaders: LeaderDirectory) {
+    this.#lanes = lanes
+    this.#leaders = leaders
+    this.#current = lanes[0]
+  }
+
+  async open(): Promise<void> {
+    await Promise.all(this.#lanes.map((lane) => lane.open()))
+  }
+
+  close(): void {
+    for (const lane of this.#lanes) lane.close()
+  }
+
+  put(key: string, value: Buffer): void {
+    this.#turnTo(key).put(key, value)
+  }
+
+  get(key: string): void {
+    this.#turnTo(key).get(key)
+  }
+
+  abandon(): void {
+    this.#current.abandon()
+  }
+
+  #turnTo(key: string): HttpLane {
+    this.#current = this.#lanes[this.#leaders.endpointOf(key)] as HttpLane
+    return this.#current
   }
 }

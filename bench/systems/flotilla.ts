@@ -4,20 +4,13 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert, present } from '../../src/base/index.ts'
-import { ClusterLauncher } from '../../src/subprocess/index.ts'
-import {
-  FlotillaLeaders,
-  flotillaDialect,
-  flotillaTransactions,
-  HttpTarget,
-  HttpTransactionTarget,
-} from '../http/index.ts'
+import { ClusterLauncher, waitUntilReady } from '../../src/subprocess/index.ts'
+import { FlotillaLeaders, flotillaDialect, flotillaTransactions, HttpTarget, HttpTransactionTarget } from '../http/index.ts'
 import { FlotillaClientTarget, flotillaBatchWriter } from '../targets/index.ts'
-import { startBrokers } from './brokers.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
-import { findProgram, freePorts } from './host.ts'
+import { findProgram, freePorts, isListening } from './host.ts'
 import { packageRoot } from './package-root.ts'
-import type { RunningSystem, System, SystemName } from './system.ts'
+import { type RunningSystem, type System, type SystemName } from './system.ts'
 
 const STORES = 3
 const UNREACHABLE_OPS_PER_SECOND = 1_000_000
@@ -162,4 +155,26 @@ function sectionsOf({ engine, machines, splitsByLoad = true }: FlotillaShape) {
     storage: engine === undefined ? undefined : { engine },
     machines,
   }
+}
+
+/**
+ * Starts one nats-server, or a full mesh of several, on loopback. Brokers do not advertise each other, so each client
+ * stays on the one that it was given.
+ */
+async function startBrokers(
+  children: ChildProcesses,
+  program: string,
+  ports: { readonly clients: readonly number[]; readonly routes: readonly number[] },
+  directory: string,
+): Promise<Child[]> {
+  const routes = ports.routes.map((port) => `nats://127.0.0.1:${port}`)
+  const brokers: Child[] = []
+  for (const [i, port] of ports.clients.entries()) {
+    const args = ['-a', '127.0.0.1', '-p', String(port)]
+    if (routes.length > 1)
+      args.push('--cluster_name', 'bench', '--cluster', `${routes[i]}`, '--routes', routes.join(','), '--no_advertise')
+    brokers.push(children.start('nats-server', program, args, directory))
+    await waitUntilReady(brokers, () => isListening(port))
+  }
+  return brokers
 }

@@ -4,16 +4,15 @@
  */
 
 import path from 'node:path'
-import type { Key } from '../../shard-map/index.ts'
+import { type Key } from '../../shard-map/index.ts'
 import { CliError, EXIT, type Session, shellWord } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { withRetries } from '../cli/retry.ts'
 import { presplit, SHARD_BYTES } from '../transfer/bulk/presplit.ts'
 import { CheckpointFile } from '../transfer/import/checkpoint.ts'
-import { ALL_KEYS, isUserKey, keyFromBase64 } from '../transfer/keys.ts'
+import { ALL_KEYS, isUserKey, keyFromBase64, FEED_CHECKPOINTS, keyOf } from '../transfer/keys.ts'
 import { raiseRevisions } from '../transfer/raise-revisions.ts'
 import { hasKey } from '../transfer/scan.ts'
-import { feedKeys } from './feed-keys.ts'
 import { FILE_BYTES } from './file-series.ts'
 import { onInterruption } from './interruption.ts'
 import { loadSegments } from './load-segments.ts'
@@ -146,4 +145,16 @@ function corruptionError(backup: string, file: BackupFile, damage: string, reada
   return new CliError(EXIT.failed, 'INVALID_ARGUMENT', `${damage}; ${rest}; nothing was restored`, [
     `flotilla restore ${shellWord(backup)} --salvage    restore the readable records`,
   ])
+}
+
+/** The keys that the feeds of a cluster maintain. A restore neither counts them as user data nor overwrites them. */
+interface Settings {
+  readonly feeds?: { readonly value: readonly { readonly name: string; readonly key?: string }[] }
+}
+
+/** Returns the checkpoint, lock and health key of each configured feed. Requires a token with the `admin` role. */
+async function feedKeys(session: Session): Promise<ReadonlySet<Key>> {
+  const { document } = await withRetries(session, (untilMs) => session.getJson<Settings>('/admin/config', untilMs))
+  const checkpoints = (document.feeds?.value ?? []).map(({ name, key = FEED_CHECKPOINTS + name }) => keyOf({ key }))
+  return new Set(checkpoints.flatMap((key) => [key, `${key}/lock`, `${key}/health`]))
 }

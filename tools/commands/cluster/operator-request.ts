@@ -1,24 +1,12 @@
 /** Shared code for commands that start an operator: `--dry-run`, `--wait` and output. */
-import type { Command } from 'commander'
-import type { AdminApi, ChangeOptions } from '../../../src/client/admin/index.ts'
-import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
+import { type Command } from 'commander'
+import { type AdminApi, type ChangeOptions } from '../../../src/client/admin/index.ts'
+import { type OperatorDocument, type StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
-import {
-  CliError,
-  type Column,
-  EXIT,
-  formatDetails,
-  formatTable,
-  isDuration,
-  parseDuration,
-  percentEncode,
-  printable,
-  type Session,
-  write,
-} from '../../cli/index.ts'
+import { CliError, type Column, EXIT, formatDetails, formatTable, isDuration, parseDuration, percentEncode, printable, type Session, write, shortBytes } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { type Registry, withSession } from '../registry.ts'
-import { DecommissionProgress } from './decommission-progress.ts'
+import { RemainingTime } from '../../cli/remaining-time.ts'
 
 export const OPERATOR_COLUMNS: readonly Column<OperatorDocument>[] = [
   { name: 'id', value: (operator) => operator.id },
@@ -198,4 +186,27 @@ function operatorTable(operator: OperatorDocument): string {
     ...(operator.error === null ? [] : [['error', printable(operator.error)] as const]),
   ])
   return operator.steps.length === 0 ? details : `${details}\n\n${formatTable(operator.steps, STEP_COLUMNS)}`
+}
+
+/** Describes the progress of a decommission from the data that the store still holds. */
+class DecommissionProgress {
+  readonly #remaining = new RemainingTime()
+  #first: { readonly bytes: number; readonly nowMs: number } | undefined
+
+  /** Returns a suffix for the progress line, which is empty if the store's size is unknown. */
+  async describe(session: Session, store: string): Promise<string> {
+    const path = `/admin/stores/${percentEncode(Buffer.from(store, 'utf8'))}`
+    const response = await session.getJson<StoreDocument>(path).catch((error: unknown) => {
+      if (!(error instanceof CliError)) throw error
+    })
+    if (response === undefined) return ''
+    const { bytes, replicas } = response.document
+    const nowMs = session.context.clock.nowMs()
+    // An unreachable store reports no size.
+    if (bytes === null) return this.#first === undefined ? this.#remaining.describe(replicas, nowMs) : ''
+    this.#first ??= { bytes, nowMs }
+    const rate = Math.round(((this.#first.bytes - bytes) * 1000) / Math.max(1, nowMs - this.#first.nowMs))
+    const speed = rate > 0 ? `, ${shortBytes(rate)}/s` : ''
+    return `, ${shortBytes(bytes)} to move${speed}${this.#remaining.describe(bytes, nowMs)}`
+  }
 }
