@@ -2,11 +2,11 @@
  * A load target over HTTP. Lanes are spread round-robin over the endpoints or, with a leader directory, route each
  * operation to its key's leader.
  */
-import { type Lane, type LaneObserver, type Target } from '../load/index.ts'
-import { type HttpDialect } from './dialect.ts'
-import { type HttpEndpoint } from './http-connection.ts'
+import type { Lane, LaneObserver, Target } from '../load/index.ts'
+import type { HttpDialect } from './dialect.ts'
+import type { HttpEndpoint } from './http-connection.ts'
 import { HttpLane } from './http-lane.ts'
-import { type LeaderDirectory } from './leader-directory.ts'
+import type { LeaderDirectory } from './leader-directory.ts'
 
 export const READ_BYTES = 64 * 1024
 const REFRESH_INTERVAL_MS = 500

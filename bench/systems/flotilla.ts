@@ -5,12 +5,18 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert, present } from '../../src/base/index.ts'
 import { ClusterLauncher, waitUntilReady } from '../../src/subprocess/index.ts'
-import { FlotillaLeaders, flotillaDialect, flotillaTransactions, HttpTarget, HttpTransactionTarget } from '../http/index.ts'
+import {
+  FlotillaLeaders,
+  flotillaDialect,
+  flotillaTransactions,
+  HttpTarget,
+  HttpTransactionTarget,
+} from '../http/index.ts'
 import { FlotillaClientTarget, flotillaBatchWriter } from '../targets/index.ts'
 import { type Child, type ChildProcesses, pausing } from './child-processes.ts'
 import { findProgram, freePorts, isListening } from './host.ts'
 import { packageRoot } from './package-root.ts'
-import { type RunningSystem, type System, type SystemName } from './system.ts'
+import type { RunningSystem, System, SystemName } from './system.ts'
 
 const STORES = 3
 const UNREACHABLE_OPS_PER_SECOND = 1_000_000

@@ -26,7 +26,6 @@ import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings
 import { natsConnection } from './nats-connection.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { scheduleAsBatch } from './runtime/scheduling.ts'
-import { tuneV8 } from './runtime/v8-settings.ts'
 import type { RunningNode } from './start-node.ts'
 import { systemClock as clock, systemRandom as random, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
@@ -117,7 +116,6 @@ async function openTelemetry(config: Config): Promise<Telemetry> {
   const format = logFormat(config)
   const logger = createLogger({ level, format, store: store.id })
   scheduleAsBatch(logger)
-  tuneV8(clock)
   const tracing = new Tracing(clock, random, logger)
   await tracing.configure(config)
   const processEvents = openProcessEvents(store.id, level, format)

@@ -189,6 +189,7 @@ describe('the package has no dangling references', () => {
     )
     const maps = files.filter((file) => file.endsWith('.map'))
     const mapped = modules.filter((file) => /^\/\/# sourceMappingURL=/m.test(textOf(file)))
-    assert.deepEqual([...maps, ...mapped], [])
+    assert.ok(maps.includes('dist/tools/program/flotilla.js.map'))
+    assert.deepEqual(maps.sort(), mapped.map((file) => `${file}.map`).sort())
   })
 })

@@ -1,6 +1,6 @@
 /**
  * Runtime settings that must be in place before start-up. A store needs more than libuv's default four threads, because
- * a compaction occupies one, and V8's memory reducer must be off. Thread counts are read from /proc.
+ * a compaction occupies one. Thread counts are read from /proc.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -26,7 +26,6 @@ const skip = process.platform === 'linux' ? false : 'only Linux tells of the thr
 async function startStore(
   t: TestContext,
   environment: Readonly<Record<string, string | undefined>>,
-  nodeFlags: readonly string[] = [],
 ): Promise<ManagedProcess> {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-threads-'))
   const address = `127.0.0.1:${await freePort()}`
@@ -38,7 +37,7 @@ async function startStore(
     'gateway.listen': address,
   }
   const words = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  const store = new ManagedProcess('s1', [process.execPath, ...nodeFlags, PROGRAM, 'start', ...words], environment)
+  const store = new ManagedProcess('s1', [process.execPath, PROGRAM, 'start', ...words], environment)
   t.after(async () => {
     await store.kill()
     rmSync(directory, { recursive: true, force: true })
@@ -66,15 +65,4 @@ test('a store has enough I/O threads, or warns about it', { skip }, async (t) =>
   const told = await startStore(t, STORE_ENVIRONMENT)
   assert.doesNotMatch(told.output(), WARNING)
   assert.equal(threadNames(told.pid).length - threadNames(bare.pid).length, THREADS - 4)
-})
-
-const onNode20 = { skip: isNamed ? 'from Node 22 on a store turns the memory reducer off while it runs' : false }
-
-test('on Node 20, the memory reducer is off unless explicitly enabled', onNode20, async (t) => {
-  // With these flags, an enabled reducer would run and log during start-up.
-  const eager = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1']
-  const asked = await startStore(t, {}, [...eager, '--memory-reducer'])
-  assert.ok(asked.lines.some((line) => line.includes('Memory reducer')))
-  const store = await startStore(t, {}, eager)
-  assert.ok(!store.lines.some((line) => line.includes('Memory reducer')))
 })

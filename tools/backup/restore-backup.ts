@@ -4,13 +4,13 @@
  */
 
 import path from 'node:path'
-import { type Key } from '../../shard-map/index.ts'
+import type { Key } from '../../shard-map/index.ts'
 import { CliError, EXIT, type Session, shellWord } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { withRetries } from '../cli/retry.ts'
 import { presplit, SHARD_BYTES } from '../transfer/bulk/presplit.ts'
 import { CheckpointFile } from '../transfer/import/checkpoint.ts'
-import { ALL_KEYS, isUserKey, keyFromBase64, FEED_CHECKPOINTS, keyOf } from '../transfer/keys.ts'
+import { ALL_KEYS, FEED_CHECKPOINTS, isUserKey, keyFromBase64, keyOf } from '../transfer/keys.ts'
 import { raiseRevisions } from '../transfer/raise-revisions.ts'
 import { hasKey } from '../transfer/scan.ts'
 import { FILE_BYTES } from './file-series.ts'

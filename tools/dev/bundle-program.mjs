@@ -1,13 +1,13 @@
 /**
  * Build step: bundles the CLI into `dist/tools/program/`, so that Node loads a few files instead of about 600 modules.
- * npm packages stay external, and names are not minified, to keep stack traces readable. A profiled process runs the
- * unbundled modules, because profiles are read by file.
+ * npm packages stay external, and source maps make stack traces name source files. A profiled process runs the
+ * unbundled modules, because profilers ignore source maps.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
-import { encloseChunk } from './enclose-chunk.mjs'
+import { toLineMap } from './line-map.mjs'
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
 const ENTRY = path.join(ROOT, 'dist', 'tools', 'flotilla.js')
@@ -20,8 +20,6 @@ const places = {
   setup({ onLoad }) {
     onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
       const text = readFileSync(file, 'utf8')
-      if (/^export (let|var) /m.test(text))
-        throw new Error(`${file} exports a variable, whose changes other chunks would miss: export a function`)
       if (!text.includes('import.meta.url')) return undefined
       const compiled = path.join(ROOT, 'dist', path.relative(ROOT, file)).replace(/\.ts$/, '.js')
       const relative = path.relative(OUT, compiled).replaceAll(path.sep, '/')
@@ -44,15 +42,17 @@ const { metafile } = await build({
   format: 'esm',
   target: 'node20.19',
   logLevel: 'warning',
+  sourcemap: true,
+  sourcesContent: false,
   metafile: true,
   plugins: [places],
 })
-for (const [file, output] of Object.entries(metafile.outputs)) {
-  // The entry uses top-level await and is not on the request path.
-  if (path.basename(file) !== 'flotilla.js') writeFileSync(file, encloseChunk(readFileSync(file, 'utf8'), output))
+for (const file of Object.keys(metafile.outputs).filter((name) => name.endsWith('.js'))) {
+  const map = JSON.parse(readFileSync(`${file}.map`, 'utf8'))
+  writeFileSync(`${file}.map`, JSON.stringify(toLineMap(map, readFileSync(file, 'utf8'))))
 }
 const entry = `#!/usr/bin/env node
-import './memory-reducer.js'
+process.setSourceMapsEnabled(true)
 const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
 await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
 `

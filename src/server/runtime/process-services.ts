@@ -11,7 +11,6 @@ import { VERSION } from '../version.ts'
 import { hostBroker } from './broker-host.ts'
 import type { Host } from './embedding.ts'
 import { checkThreadPool, scheduleAsBatch } from './scheduling.ts'
-import { tuneV8 } from './v8-settings.ts'
 
 /** Process-wide services that start before the store and stop after it. */
 export interface ProcessServices {
@@ -33,7 +32,6 @@ export async function openProcessServices(config: Config, host?: Host): Promise<
   const logger = createLogger({ level, format, store: store.id, destination: host?.logger })
   if (host === undefined) {
     scheduleAsBatch(logger)
-    tuneV8(clock)
     checkThreadPool(logger)
   }
   const tracing = new Tracing(clock, systemRandom, logger)

@@ -1,12 +1,25 @@
 /** Shared code for commands that start an operator: `--dry-run`, `--wait` and output. */
-import { type Command } from 'commander'
-import { type AdminApi, type ChangeOptions } from '../../../src/client/admin/index.ts'
-import { type OperatorDocument, type StoreDocument } from '../../../src/gateway/documents/index.ts'
+import type { Command } from 'commander'
+import type { AdminApi, ChangeOptions } from '../../../src/client/admin/index.ts'
+import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
-import { CliError, type Column, EXIT, formatDetails, formatTable, isDuration, parseDuration, percentEncode, printable, type Session, write, shortBytes } from '../../cli/index.ts'
+import {
+  CliError,
+  type Column,
+  EXIT,
+  formatDetails,
+  formatTable,
+  isDuration,
+  parseDuration,
+  percentEncode,
+  printable,
+  type Session,
+  shortBytes,
+  write,
+} from '../../cli/index.ts'
+import { RemainingTime } from '../../cli/remaining-time.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { type Registry, withSession } from '../registry.ts'
-import { RemainingTime } from '../../cli/remaining-time.ts'
 
 export const OPERATOR_COLUMNS: readonly Column<OperatorDocument>[] = [
   { name: 'id', value: (operator) => operator.id },

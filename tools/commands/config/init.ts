@@ -2,8 +2,8 @@
  * `flotilla init [FILE]`: generates a commented configuration file for `flotilla start`. Runs offline, and leaves all
  * validation to the configuration schema.
  */
-import { type Command } from 'commander'
-import { type Composed, type Config } from '../../../src/server/config/index.ts'
+import type { Command } from 'commander'
+import type { Composed, Config } from '../../../src/server/config/index.ts'
 import { configurationError } from '../../cli/configuration-error.ts'
 import { type Column, outputFormat, printResult, shellWord, UsageError, write } from '../../cli/index.ts'
 import { examples, type Registry } from '../registry.ts'
