@@ -4,13 +4,13 @@
  */
 import { Command, CommanderError } from 'commander'
 import {
+  asFileError,
   CliError,
   type Context,
   EXIT,
   printable,
   refuseShellPath,
   UsageError,
-  unforeseenFileError,
   wrapFor,
   write,
 } from './cli/index.ts'
@@ -228,10 +228,10 @@ async function handleError(
     return EXIT.usage
   }
   if (!(error instanceof CliError)) {
-    const foreseeable = unforeseenFileError(error)
-    if (foreseeable === undefined) throw error
-    await printError(context, foreseeable)
-    return foreseeable.exitCode
+    const fileError = asFileError(error)
+    if (fileError === undefined) throw error
+    await printError(context, fileError)
+    return fileError.exitCode
   }
   if (error instanceof UsageError) await printError(context, await withSuggestion(error, program, words))
   else if (error.exitCode !== EXIT.usage || error.next.length > 0) await printError(context, error)

@@ -64,7 +64,7 @@ export class LaneLoop {
   #windowEndMs = 0
   #started = 0
   #busy = 0
-  #resting = 0
+  #idleLanes = 0
   #stopped = false
   /** Open loop: no lane was free at the last check, so any delay is caused by the servers. */
   #starved = false
@@ -132,9 +132,9 @@ export class LaneLoop {
   failed(lane: number, code: string, nowMs: number): void {
     const state = this.#settle(lane)
     if (this.isMeasured(nowMs)) this.recorder.failed(code, nowMs - state.sentMs)
-    this.#resting++
+    this.#idleLanes++
     this.#clock.after(REST_MS, () => {
-      this.#resting--
+      this.#idleLanes--
       this.#release(state, this.#clock.nowMs())
     })
   }
@@ -156,7 +156,7 @@ export class LaneLoop {
   /** Starts the lane's next operation, or finishes the run. */
   #release(state: LaneState, nowMs: number): void {
     if (nowMs >= this.#windowEndMs) this.#stop(this.#windowEndMs)
-    else if (this.#started >= this.#operationsMax && this.#busy === 0 && this.#resting === 0) this.#stop(nowMs)
+    else if (this.#started >= this.#operationsMax && this.#busy === 0 && this.#idleLanes === 0) this.#stop(nowMs)
     if (this.#stopped) {
       this.#finishWhenIdle()
     } else if (this.#schedule === undefined) {
@@ -181,8 +181,8 @@ export class LaneLoop {
   #pump(schedule: Schedule, nowMs: number): void {
     while (this.#idle.length > 0 && schedule.isDue(nowMs) && this.#started < this.#operationsMax) {
       const dueMs = schedule.take()
-      const timerIsToBlame = !this.#starved && nowMs - dueMs <= TIMER_LATENESS_MS_MAX
-      this.#launch(this.#idle.pop() as LaneState, timerIsToBlame ? nowMs : dueMs, nowMs)
+      const isTimerLate = !this.#starved && nowMs - dueMs <= TIMER_LATENESS_MS_MAX
+      this.#launch(this.#idle.pop() as LaneState, isTimerLate ? nowMs : dueMs, nowMs)
     }
     this.#starved = this.#idle.length === 0
     if (this.#starved || this.#pumpTimer !== undefined) return
@@ -220,7 +220,7 @@ export class LaneLoop {
   }
 
   #finishWhenIdle(): void {
-    if (this.#busy > 0 || this.#resting > 0 || this.#finish === undefined) return
+    if (this.#busy > 0 || this.#idleLanes > 0 || this.#finish === undefined) return
     const finish = this.#finish
     this.#finish = undefined
     this.#sweepTimer?.cancel()

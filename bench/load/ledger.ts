@@ -89,11 +89,11 @@ export class Ledger {
       case 'foreign':
         return ticket.floor === 0 ? 'ok' : 'stale'
       case 'own':
-        return this.#judge(key, ticket, value.key, value.write)
+        return this.#verify(key, ticket, value.key, value.write)
     }
   }
 
-  #judge(key: number, ticket: ReadTicket, valueKey: number, number: number): Verdict {
+  #verify(key: number, ticket: ReadTicket, valueKey: number, number: number): Verdict {
     if (valueKey !== key || number < 1 || number > this.#lastWrite) return 'corrupt'
     if (number < ticket.floor && ticket.overlapping?.includes(number) !== true) return 'stale'
     if (this.#refused.has(number)) return 'phantom'

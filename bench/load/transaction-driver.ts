@@ -99,7 +99,7 @@ class TransactionDriver implements TransactionObserver, LaneWork {
       const { revision, value } = found[i] as FoundKey
       part.revision = revision
       part.read = value === undefined ? undefined : values.read(value)
-      this.#judge(part)
+      this.#verify(part)
       // Treat the commit's validation as a read that starts now.
       ledger.readStarted(part.key, part.ticket)
       part.write = ledger.writeStarted(part.key)
@@ -114,7 +114,7 @@ class TransactionDriver implements TransactionObserver, LaneWork {
     const nowMs = this.#clock.nowMs()
     const state = this.#states[lane] as LaneState
     for (const part of state.parts) {
-      if (succeeded) this.#judgeCommit(part)
+      if (succeeded) this.#verifyCommit(part)
       this.#options.ledger.writeSettled(part.key, part.write, succeeded ? 'applied' : 'none')
     }
     if (succeeded) {
@@ -143,13 +143,13 @@ class TransactionDriver implements TransactionObserver, LaneWork {
     this.#lanes[lane]?.read(state.texts)
   }
 
-  #judge({ key, ticket, read }: Part): void {
+  #verify({ key, ticket, read }: Part): void {
     const verdict = this.#options.ledger.readSettled(key, ticket, read)
     if (verdict !== 'ok') this.#loop.recorder.violations[verdict]++
   }
 
-  #judgeCommit(part: Part): void {
-    this.#judge(part)
+  #verifyCommit(part: Part): void {
+    this.#verify(part)
     // Two transactions overwrote the same revision: a lost update.
     if (this.#replaced[part.key] === part.revision) this.#loop.recorder.violations.lost++
     this.#replaced[part.key] = part.revision

@@ -27,7 +27,7 @@ export function verdicts({ peak, overload, after, residentBytes }: OverloadFigur
   const goodput = peak.operationsPerSecond === 0 ? 0 : overload.operationsPerSecond / peak.operationsPerSecond
   const refusals = overload.failureLatency
   const accepted = overload.serviceLatency
-  const strange = Object.keys(overload.errors).filter((code) => code !== 'OVERLOADED')
+  const unexpected = Object.keys(overload.errors).filter((code) => code !== 'OVERLOADED')
   const growth = growthOf(residentBytes)
   const lost = after.errorCount
   return [
@@ -44,8 +44,9 @@ export function verdicts({ peak, overload, after, residentBytes }: OverloadFigur
       passed: refusals.p99Ms <= REFUSAL_P99_MS_MAX,
     },
     {
-      what: strange.length === 0 ? 'every failure was a refusal' : `failures beside refusals: ${strange.join(', ')}`,
-      passed: strange.length === 0,
+      what:
+        unexpected.length === 0 ? 'every failure was a refusal' : `failures beside refusals: ${unexpected.join(', ')}`,
+      passed: unexpected.length === 0,
     },
     growth === undefined
       ? { what: 'memory: not known on this system', passed: true }

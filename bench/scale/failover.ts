@@ -36,10 +36,10 @@ export async function measureFailover(
 ): Promise<FailoverFigures> {
   const running = await system.start(options.directory)
   try {
-    const calm = await electionsUnderLoad(running, options, clock)
+    const baseline = await electionsUnderLoad(running, options, clock)
     const outagesMs: number[] = []
     for (let kill = 0; kill < options.kills; kill++) outagesMs.push(await outage(running, kill, clock))
-    return { ...calm, outagesMs }
+    return { ...baseline, outagesMs }
   } finally {
     await running.stop()
   }

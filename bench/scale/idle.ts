@@ -21,7 +21,7 @@ const FAILOVER_MS_MAX = 60_000
 /** Poll sparingly: a scrape of 10,000 shards takes 20 ms away from elections. */
 const POLL_MS = 250
 
-interface Resting {
+interface IdleUsage {
   readonly cores: number
   readonly messagesPerSecond: number
   readonly residentBytes: number | undefined
@@ -66,7 +66,7 @@ function newDirectory(parent: string, name: string): string {
   return directory
 }
 
-async function restOf(system: FlotillaSystem, directory: string, clock: Clock): Promise<Resting> {
+async function restOf(system: FlotillaSystem, directory: string, clock: Clock): Promise<IdleUsage> {
   const running = await system.start(directory)
   try {
     await pause(clock, SETTLE_MS)

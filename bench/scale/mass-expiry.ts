@@ -20,7 +20,7 @@ const KEYS_A_BATCH = 500
 /** A conservative write rate and a margin, for scheduling the first expiry. */
 const WRITTEN_A_SECOND = 10_000
 const REST_MS = 20_000
-const CALM_MS = 15_000
+const BASELINE_MS = 15_000
 /** Far below capacity, so that latency reflects interference and not queueing. */
 const FOREGROUND = {
   lanes: 64,
@@ -58,20 +58,20 @@ async function endings(
     return (await measure(target, data, { ...FOREGROUND, seed, warmUpMs: 0, durationMs }, running, clock)).load
   }
   if (runInMs > 0) await load(runInMs, 1)
-  const firstEndMs = clock.nowMs() + REST_MS + CALM_MS + (endingKeys * 1000) / WRITTEN_A_SECOND
+  const firstEndMs = clock.nowMs() + REST_MS + BASELINE_MS + (endingKeys * 1000) / WRITTEN_A_SECOND
   await writeKeys(running, endingKeys, (number) => firstEndMs + (endingSpreadMs * number) / endingKeys, clock)
-  const restMs = firstEndMs - clock.nowMs() - CALM_MS
+  const restMs = firstEndMs - clock.nowMs() - BASELINE_MS
   if (restMs < 0) throw new OperatingError('the keys were not written in time; ask for fewer with --ending-keys')
   await new Promise<void>((resolve) => clock.after(restMs, resolve))
-  const calm = await load(CALM_MS, 2)
+  const baseline = await load(BASELINE_MS, 2)
   const gone = untilGone(running, clock)
   // Include the deletions that continue after the last expiry.
-  const busy = await load(endingSpreadMs + CALM_MS, 3)
+  const busy = await load(endingSpreadMs + BASELINE_MS, 3)
   const lateMs = Math.max(0, (await gone) - firstEndMs - endingSpreadMs)
   return {
     keys: endingKeys,
     spreadMs: endingSpreadMs,
-    calmP99Ms: calm.latency.p99Ms,
+    calmP99Ms: baseline.latency.p99Ms,
     p99Ms: busy.latency.p99Ms,
     failures: busy.errorCount,
     lateMs,

@@ -132,8 +132,8 @@ async function measurePart(
   }
   if (part === 'slow-disk') {
     print(`one disk of three takes ${options.syncDelayMs} ms longer for each sync; the baseline has three equal ones`)
-    const harder = new FlotillaSystem(children, { slowSyncMs: options.syncDelayMs })
-    return await besideBaseline(part, [harder, baseline], SLOW_DISK_RULES, options, clock, print)
+    const variant = new FlotillaSystem(children, { slowSyncMs: options.syncDelayMs })
+    return await besideBaseline(part, [variant, baseline], SLOW_DISK_RULES, options, clock, print)
   }
   print(`${options.shards} shards; the baseline has as many as a cluster comes with`)
   const harder = new FlotillaSystem(children, { shards: options.shards })

@@ -16,7 +16,7 @@ export type {
   EventQuery,
   EventsPort,
   EventView,
-  Recall,
+  QueryDiagnostics,
   RpcLogPort,
 } from './ports/history-port.ts'
 export type { SettingsPlan, SettingsPort, SettingsView } from './ports/settings-port.ts'

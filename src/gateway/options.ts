@@ -7,7 +7,7 @@ import type { FeedDocument, StatusDocument, StoreNetworkDocument } from './docum
 import type { SlowPort } from './http/slow-request.ts'
 import type { AccessToken } from './middleware/access.ts'
 import type { DebugPort } from './ports/debug-port.ts'
-import type { EventsPort, Recall, RpcLogPort } from './ports/history-port.ts'
+import type { EventsPort, QueryDiagnostics, RpcLogPort } from './ports/history-port.ts'
 import type { SettingsPort } from './ports/settings-port.ts'
 
 /** Whether the process can serve; `reasons` is empty when it can. */
@@ -96,7 +96,7 @@ export interface GatewayOptions {
   /** Records slow data requests, if set. */
   readonly slow?: SlowPort
   /** The local history, for routes that merge those of all stores. */
-  readonly recall?: Recall
+  readonly recall?: QueryDiagnostics
   /** What `GET /rpc-log` shows. */
   readonly rpcLog?: RpcLogPort
   /** What `/debug/profile/*` and `/debug/bundle` hand out. */

@@ -191,14 +191,14 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   }
 
   async #run<T>(request: (client: Client) => Promise<T>): Promise<T> {
-    const asked = request(present(this.#client, 'the client of an open database'))
-    this.#pending.add(asked)
+    const pending = request(present(this.#client, 'the client of an open database'))
+    this.#pending.add(pending)
     try {
-      return await asked
+      return await pending
     } catch (error) {
       throw toLevelError(error)
     } finally {
-      this.#pending.delete(asked)
+      this.#pending.delete(pending)
     }
   }
 }

@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
-import { type Deafness, NetworkNamespace, NO_NAMESPACES } from '../../tools/dev/cluster/network-namespace.ts'
+import { type DropDirection, NetworkNamespace, NO_NAMESPACES } from '../../tools/dev/cluster/network-namespace.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { claimNetwork } from '../support/network-lock.ts'
 
@@ -63,7 +63,7 @@ test('a link can be cut in both directions or in one, and restored', async (cont
     return Number(text)
   }
   /** Returns the sides that receive packets within `SILENCE_MS`. */
-  const hearing = async (): Promise<Deafness[]> => {
+  const hearing = async (): Promise<DropDirection[]> => {
     await delay(SETTLE_MS)
     const before = [await storeHeard(), brokerHeard]
     await delay(SILENCE_MS)
@@ -71,7 +71,7 @@ test('a link can be cut in both directions or in one, and restored', async (cont
     return (['store', 'broker'] as const).filter((_, side) => (after[side] ?? 0) > (before[side] ?? 0))
   }
   /** Polls, because a busy machine may delay packets. */
-  const nowHear = (...sides: readonly Deafness[]): Promise<boolean> =>
+  const nowHear = (...sides: readonly DropDirection[]): Promise<boolean> =>
     poll(`${sides.join(' and ') || 'nobody'} hears the other`, WAIT_MS, async () =>
       isDeepStrictEqual(await hearing(), sides),
     )
@@ -81,15 +81,15 @@ test('a link can be cut in both directions or in one, and restored', async (cont
     await allHear()
     network.pull()
     await nowHear()
-    network.mend()
+    network.heal()
     await allHear()
-    network.deafen('broker')
+    network.dropPackets('broker')
     await nowHear('store')
-    network.mend()
+    network.heal()
     await allHear()
-    network.deafen('store')
+    network.dropPackets('store')
     await nowHear('broker')
-    network.mend()
+    network.heal()
     await allHear()
   } finally {
     await store.kill()

@@ -45,8 +45,8 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   const interrupted = onInterruption(session.context, 'interrupted')
   const checkpoint = new CheckpointFile(path.join(backup, MANIFEST), manifest.keys + 1, session.context.env)
   const begun = await checkpoint.read()
-  const isBegun = begun !== undefined && begun.keys > 0
-  if (isBegun && !isResumed) {
+  const isStarted = begun !== undefined && begun.keys > 0
+  if (isStarted && !isResumed) {
     const percent = Math.floor((100 * begun.keys) / Math.max(1, manifest.keys))
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `a restore of ${backup} was interrupted at ${percent} %`, [
       resumeCommand(backup),
@@ -54,10 +54,10 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     ])
   }
   const skipped = await feedKeys(session)
-  if (!mayOverwrite && !isBegun) await requireEmptyCluster(session, backup, skipped)
+  if (!mayOverwrite && !isStarted) await requireEmptyCluster(session, backup, skipped)
   const counts = await checkFiles(session, options, interrupted)
   await withRetries(session, (untilMs) => raiseRevisions(session, manifest.revision, untilMs))
-  if (!isBegun) await presplit(session, splitKeysOf(manifest.files), interrupted)
+  if (!isStarted) await presplit(session, splitKeysOf(manifest.files), interrupted)
   const segments = segmentsOf(backup, manifest)
   const shared = { keys: manifest.keys, concurrency: options.concurrency, skipped, interrupted }
   try {

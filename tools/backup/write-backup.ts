@@ -3,7 +3,7 @@
  * killed backup resumes from its checkpoint if the snapshot still exists.
  */
 
-import { CliError, EXIT, type Session, shellWord, unforeseenFileError, write } from '../cli/index.ts'
+import { asFileError, CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { programVersion } from '../commands/version.ts'
 import { clusterIds } from '../transfer/identity.ts'
@@ -44,7 +44,7 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
         isIncremental = false
       } else if (isSnapshotLost(error) && ++lost < SNAPSHOTS_MAX)
         await write(session.context.stderr, 'warning: the snapshot was lost; restarting the backup\n')
-      else throw withResumeCommand(unforeseenFileError(error, place.backup) ?? error, options)
+      else throw withResumeCommand(asFileError(error, place.backup) ?? error, options)
       await abandon(session, place)
     }
   }
@@ -75,7 +75,7 @@ async function takeOver(
     await writeCheckpoint(backup, state)
     return { backup, state }
   } catch (error) {
-    if (!isSnapshotLost(error)) throw unforeseenFileError(error, backup) ?? error
+    if (!isSnapshotLost(error)) throw asFileError(error, backup) ?? error
     await removeBackup(backup)
     return undefined
   }

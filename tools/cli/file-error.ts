@@ -22,7 +22,7 @@ export function fileError(
 }
 
 /** Converts an otherwise unhandled error. Returns undefined if it is not a file error. */
-export function unforeseenFileError(error: unknown, name?: string): CliError | undefined {
+export function asFileError(error: unknown, name?: string): CliError | undefined {
   if (fileFailureCode(error) === undefined) return undefined
   const { path, syscall = '' } = error as NodeJS.ErrnoException
   const isReading = /^(?:f?l?stat|read|scandir|readlink|access)$/.test(syscall)

@@ -165,10 +165,10 @@ class Demo {
   }
 
   /** Stores wait for their broker indefinitely, so warn the user if it is unreachable. */
-  async #warnAboutBroker(looking: Promise<string | undefined>): Promise<void> {
-    const trouble = await looking.catch((error: Error) => error.message)
-    if (trouble === undefined || this.#isStopping) return
-    await write(this.#context.stderr, `warning: FLOTILLA_NATS: ${trouble}\n`)
+  async #warnAboutBroker(check: Promise<string | undefined>): Promise<void> {
+    const problem = await check.catch((error: Error) => error.message)
+    if (problem === undefined || this.#isStopping) return
+    await write(this.#context.stderr, `warning: FLOTILLA_NATS: ${problem}\n`)
   }
 
   async #listen(port: number): Promise<Broker> {
@@ -258,14 +258,14 @@ class Demo {
 
 function isReady(url: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const asking = request(`${url}/readyz`, { timeout: 1000, agent: false }, (answer) => {
-      answer.resume()
-      resolve(answer.statusCode === 200)
+    const probe = request(`${url}/readyz`, { timeout: 1000, agent: false }, (response) => {
+      response.resume()
+      resolve(response.statusCode === 200)
     })
-    asking.on('timeout', () => asking.destroy())
+    probe.on('timeout', () => probe.destroy())
     // The gateway is not listening yet.
-    asking.on('error', () => resolve(false))
-    asking.end()
+    probe.on('error', () => resolve(false))
+    probe.end()
   })
 }
 

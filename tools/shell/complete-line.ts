@@ -8,12 +8,12 @@ export const BUILTINS = ['help', 'exit', 'quit'] as const
 /** A readline completer: returns the candidates for the last word, and that word. */
 export function completeLine(root: CommandNode, dialect: Dialect, line: string): [string[], string] {
   const words = line.trimStart().split(/\s+/)
-  const begun = words.pop() ?? ''
-  const candidates = [...aliasWords(dialect, words), ...commandWords(root, words, begun)]
+  const partial = words.pop() ?? ''
+  const candidates = [...aliasWords(dialect, words), ...commandWords(root, words, partial)]
   const own = words.length === 0 ? BUILTINS : []
-  const fitting = [...new Set([...candidates, ...own])].filter((word) => word.startsWith(begun)).sort()
+  const fitting = [...new Set([...candidates, ...own])].filter((word) => word.startsWith(partial)).sort()
   // Append a space so that the user can type the next word immediately.
-  return [fitting.map((word) => `${word} `), begun]
+  return [fitting.map((word) => `${word} `), partial]
 }
 
 function aliasWords({ aliases }: Dialect, before: readonly string[]): readonly string[] {
@@ -23,7 +23,7 @@ function aliasWords({ aliases }: Dialect, before: readonly string[]): readonly s
   })
 }
 
-function commandWords(root: CommandNode, before: readonly string[], begun: string): readonly string[] {
+function commandWords(root: CommandNode, before: readonly string[], partial: string): readonly string[] {
   let node = root
   for (const word of before) {
     const child = node.children.find(({ path }) => path.at(-1) === word)
@@ -32,6 +32,6 @@ function commandWords(root: CommandNode, before: readonly string[], begun: strin
   }
   const option = node.options.find(({ words }) => words.includes(before.at(-1) ?? ''))
   if (option?.takesValue === true) return option.values
-  if (begun.startsWith('-')) return node.options.flatMap(({ words }) => words)
+  if (partial.startsWith('-')) return node.options.flatMap(({ words }) => words)
   return [...node.children.flatMap(({ path }) => path.slice(-1)), ...node.values]
 }

@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../src/base/index.ts'
 
-const CONSIDERATE_BYTES = 128 * 1024
+const LOW_IMPACT_BYTES = 128 * 1024
 const KEYS_FIRST = 50
 const GROWTH_MAX = 4
 
@@ -17,7 +17,7 @@ export class PageSize {
   readonly #bytes: number
   #keys = KEYS_FIRST
 
-  constructor(bytes = CONSIDERATE_BYTES) {
+  constructor(bytes = LOW_IMPACT_BYTES) {
     this.#bytes = bytes
   }
 

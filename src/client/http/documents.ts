@@ -36,17 +36,17 @@ export function toJsonOperation(operation: KvOperation): object {
         : {}
   if (operation.kind === 'delete') return { op, ...key, ...when }
   // `JSON.stringify` omits an undefined TTL.
-  const lifetime = { ttl: operation.ttlSeconds }
-  if (operation.kind === 'touch') return { op, ...key, ...lifetime, ...when }
+  const expiry = { ttl: operation.ttlSeconds }
+  if (operation.kind === 'touch') return { op, ...key, ...expiry, ...when }
   if (operation.kind === 'increment')
-    return { op, ...key, delta: operation.delta, min: operation.min, max: operation.max, ...lifetime }
+    return { op, ...key, delta: operation.delta, min: operation.min, max: operation.max, ...expiry }
   return {
     op,
     ...key,
     value: base64(operation.value),
     encoding: 'base64',
     keepTtl: operation.keepTtl,
-    ...lifetime,
+    ...expiry,
     ...when,
   }
 }

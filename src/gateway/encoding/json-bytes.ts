@@ -5,7 +5,7 @@ import { latin1ToBytes } from '../../base/index.ts'
 import type { Item } from '../../protocol/index.ts'
 import { objectPieces, SLICE_BYTES } from './pieces.ts'
 
-const NO_LIFETIME = {}
+const NO_TTL = {}
 
 export interface JsonValue {
   readonly value: string
@@ -45,12 +45,12 @@ export function jsonValue(value: Uint8Array): JsonValue {
 
 export function jsonItem(item: Item, keysOnly: boolean): JsonItem {
   const { key, keyEncoding } = jsonKey(item.key)
-  const said = keysOnly ? undefined : jsonValue(item.value)
+  const encoded = keysOnly ? undefined : jsonValue(item.value)
   return {
     key,
     keyEncoding,
-    value: said?.value,
-    encoding: said?.encoding,
+    value: encoded?.value,
+    encoding: encoded?.encoding,
     revision: item.revision,
     expiresIn: item.expiresInSeconds,
   }
@@ -62,8 +62,8 @@ export function itemPieces(item: Item, keysOnly: boolean): Iterable<string> {
   return objectPieces({ ...jsonItem(item, true), value: item.value })
 }
 
-export function jsonLifetime(seconds: number | undefined): { readonly expiresIn?: number } {
-  return seconds === undefined ? NO_LIFETIME : { expiresIn: seconds }
+export function jsonTtl(seconds: number | undefined): { readonly expiresIn?: number } {
+  return seconds === undefined ? NO_TTL : { expiresIn: seconds }
 }
 
 /** ASCII text is identical in UTF-8 and latin-1, so it needs no conversion. */

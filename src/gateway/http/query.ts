@@ -98,16 +98,16 @@ export class Query {
   }
 
   /** Parses an ISO 8601 time with a zone, or a duration before now, into Unix milliseconds. */
-  moment(name: string, nowMs: number, agoMsMax: number): number | undefined {
+  timestamp(name: string, nowMs: number, agoMsMax: number): number | undefined {
     const value = this.#parameters.get(name)
     if (value === undefined) return undefined
     if (/^[0-9]+(?:ms|s|m|h)$/.test(value)) return nowMs - (this.durationMs(name, agoMsMax) ?? 0)
     const isComplete = /^[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T[0-9:.]{5,16}(?:Z|[+-][0-9]{2}:[0-9]{2}))?$/.test(value)
-    const moment = isComplete ? Date.parse(value) : Number.NaN
-    if (Number.isNaN(moment)) {
+    const timestamp = isComplete ? Date.parse(value) : Number.NaN
+    if (Number.isNaN(timestamp)) {
       throw invalidArgument(`${name} must be an ISO 8601 time such as 2026-01-31T12:00:00Z, or a duration such as 5m`)
     }
-    return moment
+    return timestamp
   }
 
   consistency(): Consistency {

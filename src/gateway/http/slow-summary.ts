@@ -63,8 +63,8 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** Lists failed attempts without duplicates. */
 function tried(detours: readonly Detour[]): string {
-  const told = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `returned ${reason}`}`)
-  return [...new Set(told)].join(', ')
+  const descriptions = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `returned ${reason}`}`)
+  return [...new Set(descriptions)].join(', ')
 }
 
 function seconds(ms: number): string {

@@ -31,7 +31,7 @@ export class DenialAudit {
     if (route.tag !== 'operating' || !(error instanceof FlotillaError)) return
     const status = error.code === 'UNAUTHENTICATED' ? 401 : error.code === 'PERMISSION_DENIED' ? 403 : undefined
     if (status === undefined) return
-    if (!this.#mayTell()) {
+    if (!this.#mayEmit()) {
       this.#untold++
       return
     }
@@ -52,7 +52,7 @@ export class DenialAudit {
     this.#untold = 0
   }
 
-  #mayTell(): boolean {
+  #mayEmit(): boolean {
     const nowMs = this.#clock.nowMs()
     this.#credit = Math.min(BURST, this.#credit + (nowMs - this.#sinceMs) / INTERVAL_MS)
     this.#sinceMs = nowMs

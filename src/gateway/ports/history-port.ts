@@ -3,7 +3,7 @@ import type { LogLevel } from '../../base/index.ts'
 import type { DiagnosticsTopic } from '../../protocol/index.ts'
 
 /** Runs a history query locally, in the same form as for remote stores. Returns undefined if unsupported. */
-export type Recall = (what: DiagnosticsTopic, query: unknown) => Promise<unknown>
+export type QueryDiagnostics = (what: DiagnosticsTopic, query: unknown) => Promise<unknown>
 
 /** The JSON form of an event. */
 export interface EventView {

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import type { Clock, LogLevel, Timer } from '../../base/index.ts'
-import type { EventQuery, EventsPort, EventView, Recall } from '../../gateway/index.ts'
+import type { EventQuery, EventsPort, EventView, QueryDiagnostics } from '../../gateway/index.ts'
 
 const filterSchema = z.object({
   types: z.array(z.string()).exactOptional(),
@@ -51,7 +51,7 @@ export class EventFeeds {
     this.#clock = clock
   }
 
-  readonly query: Recall = async (_topic, query) => {
+  readonly query: QueryDiagnostics = async (_topic, query) => {
     const parsed = querySchema.safeParse(query)
     if (!parsed.success) return undefined
     const { filter } = parsed.data

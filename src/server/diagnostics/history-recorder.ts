@@ -5,7 +5,7 @@
 import path from 'node:path'
 import { z } from 'zod'
 import { type Clock, type EventSink, type EventType, FIGURE_NAMES, type Timer } from '../../base/index.ts'
-import type { Recall } from '../../gateway/index.ts'
+import type { QueryDiagnostics } from '../../gateway/index.ts'
 import {
   type EventBus,
   EventHistory,
@@ -101,7 +101,7 @@ export class HistoryRecorder {
     })
   }
 
-  readonly query: Recall = async (_topic, query) => {
+  readonly query: QueryDiagnostics = async (_topic, query) => {
     const parsed = querySchema.safeParse(query)
     if (!parsed.success) return undefined
     const { fromMs, stepMs, steps, untilMs } = parsed.data

@@ -5,7 +5,7 @@
 import path from 'node:path'
 import { z } from 'zod'
 import type { Clock } from '../../base/index.ts'
-import { type Recall, type SlowPort, type SlowRequest, withoutNothing } from '../../gateway/index.ts'
+import { type QueryDiagnostics, type SlowPort, type SlowRequest, withoutNothing } from '../../gateway/index.ts'
 import { type Event, EventHistory } from '../../observe/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { Config } from '../config/index.ts'
@@ -82,7 +82,7 @@ export class SlowRequests implements SlowPort {
       .catch(() => {})
   }
 
-  readonly query: Recall = async (_topic, query) => {
+  readonly query: QueryDiagnostics = async (_topic, query) => {
     const parsed = querySchema.safeParse(query)
     if (!parsed.success) return undefined
     const { limit, shard: group, sinceMs } = parsed.data

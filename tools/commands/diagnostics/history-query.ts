@@ -57,8 +57,8 @@ export async function follow<Item>(
       await streamOnce(session, path, print, last, isEnough)
     } catch (error) {
       // Retry through an outage, except on the first connection, where a wrong address is more likely.
-      const isBeginning = isFirst && last.id === undefined
-      if (isBeginning || !(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
+      const isFirstConnection = isFirst && last.id === undefined
+      if (isFirstConnection || !(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
     }
     if (isEnough()) return
     await new Promise<void>((resolve) => {

@@ -134,8 +134,8 @@ function withFilters(command: Command): Command {
 }
 
 function filterOf({ type, group, peer, since, limit, heartbeats }: RpcLogFlags, format?: string): string {
-  const wish = heartbeats === true ? 'true' : undefined
-  return queryOf({ type, group, peer, since, limit, heartbeats: wish, format })
+  const includeHeartbeats = heartbeats === true ? 'true' : undefined
+  return queryOf({ type, group, peer, since, limit, heartbeats: includeHeartbeats, format })
 }
 
 function lineOf(call: CallDocument): string {

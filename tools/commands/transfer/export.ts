@@ -9,13 +9,13 @@ import { bytesToLatin1, fileFailureCode } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import {
   argumentBytes,
+  asFileError,
   CliError,
   EXIT,
   percentEncode,
   type Session,
   shellWord,
   UsageError,
-  unforeseenFileError,
   write,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
@@ -89,7 +89,7 @@ export function addExport(parent: Command, registry: Registry): void {
 type ExportLines = typeof exportLines
 
 function linesOf(registry: Registry, { stale }: ExportFlags): ExportLines {
-  return stale === true ? (session, prefix, begun) => exportStale(registry, session, prefix, begun) : exportLines
+  return stale === true ? (session, prefix, started) => exportStale(registry, session, prefix, started) : exportLines
 }
 
 async function exportToStream(session: Session, prefix: Uint8Array, exportAll: ExportLines): Promise<void> {
@@ -136,7 +136,7 @@ async function exportToFile(
     await file.sync()
   } catch (error) {
     if (error instanceof UsageError) throw error
-    const failure = error instanceof CliError ? error : unforeseenFileError(error, path)
+    const failure = error instanceof CliError ? error : asFileError(error, path)
     if (failure === undefined) throw error
     const { exitCode, code, message, hint } = failure
     throw new CliError(exitCode, code, message, [resumeCommand(prefix, shellWord(path))], hint)
@@ -165,7 +165,7 @@ async function openFile(path: string, isResumed: boolean): Promise<FileHandle> {
       throw new UsageError(`${path} must be a regular file; omit --file to write to standard output`)
     return await open(path, isResumed ? 'a+' : 'ax')
   } catch (error) {
-    if (fileFailureCode(error) !== 'EEXIST') throw unforeseenFileError(error, path) ?? error
+    if (fileFailureCode(error) !== 'EEXIST') throw asFileError(error, path) ?? error
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [
       `flotilla export --file ${shellWord(path)} --resume    resume the export`,
     ])
@@ -222,13 +222,13 @@ async function exportStale(
   registry: Registry,
   session: Session,
   prefix: Uint8Array,
-  begun: ExportOutput,
+  started: ExportOutput,
 ): Promise<{ keys: number; bytes: number }> {
   const total = { keys: 0, bytes: 0 }
   for (const { id, start = '', end } of await dataShards(session)) {
     const range = [`start=${start}`, ...(end === null || end === undefined ? [] : [`end=${end}`])]
     try {
-      const { keys, bytes } = await exportLines(session, prefix, begun, ['consistency=stale', ...range])
+      const { keys, bytes } = await exportLines(session, prefix, started, ['consistency=stale', ...range])
       total.keys += keys
       total.bytes += bytes
     } catch (error) {

@@ -110,9 +110,9 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
 async function importFile(session: Session, file: string, options: ImportOptions): Promise<Imported> {
   const size = await sizeOf(file)
   const checkpoint = new CheckpointFile(file, size, session.context.env)
-  const begun = await checkpoint.read()
-  if (begun !== undefined && !options.isResumed) {
-    const percent = Math.floor((100 * begun.offset) / Math.max(1, size))
+  const saved = await checkpoint.read()
+  if (saved !== undefined && !options.isResumed) {
+    const percent = Math.floor((100 * saved.offset) / Math.max(1, size))
     const sentence = `an import of ${file} was interrupted at ${percent} %`
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [
       resumeCommand(file),
@@ -121,11 +121,11 @@ async function importFile(session: Session, file: string, options: ImportOptions
   }
   try {
     const form = await formOfFile(file)
-    const { offset, lines: linesBefore } = begun ?? { offset: form.markBytes, lines: 0 }
+    const { offset, lines: linesBefore } = saved ?? { offset: form.markBytes, lines: 0 }
     const read = (): AsyncGenerator<Line> =>
       linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
     const sample = await check(session, read(), size)
-    if (begun === undefined) await presplit(session, sample.cuts())
+    if (saved === undefined) await presplit(session, sample.cuts())
     return await putLines(session, { file, lines: read(), size, checkpoint, linesBefore }, options)
   } catch (error) {
     if (error instanceof InvalidLineError) throw lineError(error, '; nothing was stored', shellWord(file), [])

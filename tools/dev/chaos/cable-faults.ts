@@ -4,13 +4,13 @@
  */
 
 import type { SeededRandom } from '../../../src/base/index.ts'
-import { type Deafness, NO_NAMESPACES } from '../cluster/network-namespace.ts'
+import { type DropDirection, NO_NAMESPACES } from '../cluster/network-namespace.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { oneStore } from './fault.ts'
 import { CUT_MS, mustNotBeReady, UNREADY_AFTER_MS } from './network-faults.ts'
 
-function cableFault(name: string, weight: number, deafOf: (random: SeededRandom) => Deafness | undefined): Fault {
+function cableFault(name: string, weight: number, deafOf: (random: SeededRandom) => DropDirection | undefined): Fault {
   return {
     name,
     weight,
@@ -24,10 +24,10 @@ function cableFault(name: string, weight: number, deafOf: (random: SeededRandom)
       const deaf = deafOf(random)
       mark.begins(`the cable of ${id} ${deaf === undefined ? 'is pulled' : `loses what is sent to the ${deaf}`}`)
       if (deaf === undefined) network.pull()
-      else network.deafen(deaf)
+      else network.dropPackets(deaf)
       const heldMs = await mark.lasts(random.between(...CUT_MS), 'store-unreachable')
       if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
-      network.mend()
+      network.heal()
       mark.ends()
       await scene.waitServing(id)
       scene.release(ids)

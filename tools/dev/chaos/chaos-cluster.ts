@@ -148,9 +148,9 @@ export class ChaosCluster {
 
   /** The store's readiness reasons. Throws if it does not respond. */
   async reasonsOf(id: string): Promise<readonly ReadinessCause[]> {
-    const answer = await this.cluster.http(id, { method: 'GET', path: '/readyz', hangMs: 5_000 })
-    if (answer.status === 200) return []
-    return problem(answer)?.causes ?? [{ code: 'unknown', message: `status ${answer.status}` }]
+    const response = await this.cluster.http(id, { method: 'GET', path: '/readyz', hangMs: 5_000 })
+    if (response.status === 200) return []
+    return problem(response)?.causes ?? [{ code: 'unknown', message: `status ${response.status}` }]
   }
 
   isKnownDamage(id: string, cause: ReadinessCause): boolean {
@@ -185,7 +185,7 @@ export class ChaosCluster {
   async heal(): Promise<void> {
     for (const id of this.cluster.ids) {
       this.proxy(id).behave(NO_FAULTS)
-      this.network(id)?.mend()
+      this.network(id)?.heal()
       if (this.cluster.running.includes(id)) this.cluster.continue(id)
     }
     this.smallDisk?.free()

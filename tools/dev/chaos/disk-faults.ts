@@ -112,8 +112,8 @@ async function learnDamage(scene: ChaosCluster, id: string): Promise<void> {
     return true
   })
   const shards = scene.damaged?.shards ?? []
-  const told = scene.cluster.logged(id, 'corruption_detected').length
-  if (shards.length !== told) scene.fail(`${id} names ${shards.length} damaged shards and logged ${told}`)
+  const reported = scene.cluster.logged(id, 'corruption_detected').length
+  if (shards.length !== reported) scene.fail(`${id} names ${shards.length} damaged shards and logged ${reported}`)
   if (shards.length > 1) scene.fail(`one flipped bit damaged the shards ${shards.join(', ')} of ${id}`)
   scene.timeline.note(
     shards.length === 0 ? `${id} lost nothing` : `${id} stopped its replica of shard ${shards.join()}`,

@@ -119,14 +119,14 @@ export async function becomesEqual(scene: ChaosCluster): Promise<void> {
 
 /** Returns a store's local copy of all records, by key. */
 async function contentsOf(scene: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
-  const answer = await scene.cluster.http(id, {
+  const response = await scene.cluster.http(id, {
     method: 'GET',
     path: '/kv?consistency=stale',
     headers: { Accept: 'application/x-ndjson' },
     hangMs: LIVE_MS_MAX,
   })
   const contents = new Map<string, string>()
-  for (const line of answer.body.toString('utf8').split('\n')) {
+  for (const line of response.body.toString('utf8').split('\n')) {
     if (line === '') continue
     const item = JSON.parse(line) as Readonly<Record<string, unknown>>
     if (item.error !== undefined) scene.fail(`the stale scan at ${id} ended with ${JSON.stringify(item.error)}`)

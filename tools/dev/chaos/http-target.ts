@@ -7,11 +7,11 @@ import { encodeKey, textOfJson } from './keys.ts'
 import {
   type BatchStep,
   type CommitOutcome,
-  EXCUSED,
   type ListCommit,
   type Page,
   type StaleAnswer,
   type Target,
+  TOLERATED_CODES,
 } from './target.ts'
 
 /** A request counts as hung this long after its deadline. Injected pauses are shorter. */
@@ -50,18 +50,18 @@ export class HttpTarget implements Target {
 
   constructor(options: HttpTargetOptions) {
     this.#options = options
-    this.#judge = new OutcomeClassifier(options.complain, EXCUSED)
+    this.#judge = new OutcomeClassifier(options.complain, TOLERATED_CODES)
   }
 
   async perform(key: string, action: Action): Promise<Outcome | undefined> {
-    const answer = await this.#send(
+    const response = await this.#send(
       methodOf(action),
       `/kv/${encodeKey(key)}`,
       conditionHeaders(action),
       action.kind === 'put' ? action.value : undefined,
     )
-    if (answer === 'refused') return undefined
-    return answer === 'lost' ? { kind: 'unknown' } : this.#judge.answered(answer, key, action)
+    if (response === 'refused') return undefined
+    return response === 'lost' ? { kind: 'unknown' } : this.#judge.answered(response, key, action)
   }
 
   async batch(steps: readonly BatchStep[], atomic: boolean): Promise<readonly Outcome[] | undefined> {
@@ -71,17 +71,17 @@ export class HttpTarget implements Target {
       keyEncoding: 'base64',
       ...(action.kind === 'put' ? { value: action.value } : {}),
     }))
-    const answer = await this.#send('POST', '/batch', {}, JSON.stringify({ ops, atomic }))
-    if (answer === 'refused') return undefined
-    if (answer === 'lost') return steps.map(() => ({ kind: 'unknown' }))
-    if (answer.status !== 200) {
-      const kind = this.#judge.failed(answer, 'batch')
+    const response = await this.#send('POST', '/batch', {}, JSON.stringify({ ops, atomic }))
+    if (response === 'refused') return undefined
+    if (response === 'lost') return steps.map(() => ({ kind: 'unknown' }))
+    if (response.status !== 200) {
+      const kind = this.#judge.failed(response, 'batch')
       return steps.map(() => ({ kind }))
     }
-    const { results } = json(answer) as { readonly results: readonly BatchResult[] }
+    const { results } = json(response) as { readonly results: readonly BatchResult[] }
     if (results.length !== steps.length)
       this.#options.complain(`a batch of ${steps.length} has ${results.length} results`)
-    return steps.map(({ action }, position) => this.#judgeStep(action, results[position]))
+    return steps.map(({ action }, position) => this.#classifyStep(action, results[position]))
   }
 
   async commit({ checks, puts }: ListCommit, name: string | undefined): Promise<CommitOutcome | undefined> {
@@ -91,45 +91,45 @@ export class HttpTarget implements Target {
       then: puts.map(({ key, value }) => ({ op: 'put', ...keyOf(key), value })),
     }
     const headers: Record<string, string> = name === undefined ? {} : { 'Idempotency-Key': name }
-    const answer = await this.#send('POST', '/txn', headers, JSON.stringify(request))
-    if (answer === 'refused') return undefined
-    if (answer === 'lost') return 'unknown'
-    if (answer.status === 200)
-      return (json(answer) as { readonly succeeded: boolean }).succeeded ? 'committed' : 'aborted'
-    const trouble = problem(answer)
-    if (trouble?.code === 'TRANSACTION_CONFLICT' && trouble.outcome === 'none') return 'aborted'
-    return this.#judge.failed(answer, 'transaction')
+    const response = await this.#send('POST', '/txn', headers, JSON.stringify(request))
+    if (response === 'refused') return undefined
+    if (response === 'lost') return 'unknown'
+    if (response.status === 200)
+      return (json(response) as { readonly succeeded: boolean }).succeeded ? 'committed' : 'aborted'
+    const failure = problem(response)
+    if (failure?.code === 'TRANSACTION_CONFLICT' && failure.outcome === 'none') return 'aborted'
+    return this.#judge.failed(response, 'transaction')
   }
 
   async scan(start: string, end: string, itemsMax: number, reverse: boolean): Promise<Page | undefined> {
     const query = `start=${encodeKey(start)}&end=${encodeKey(end)}&limit=${itemsMax}&reverse=${reverse}`
-    const answer = await this.#send('GET', `/kv?${query}`, {}, undefined)
-    if (typeof answer === 'string') return undefined
-    if (answer.status !== 200) {
-      this.#judge.failed(answer, 'scan')
+    const response = await this.#send('GET', `/kv?${query}`, {}, undefined)
+    if (typeof response === 'string') return undefined
+    if (response.status !== 200) {
+      this.#judge.failed(response, 'scan')
       return undefined
     }
-    const page = json(answer) as { readonly items: readonly JsonItem[]; readonly next: string | null }
+    const page = json(response) as { readonly items: readonly JsonItem[]; readonly next: string | null }
     return { items: page.items.map(scannedItem), isLast: page.next === null, stalenessMs: 0 }
   }
 
   async staleGet(key: string): Promise<StaleAnswer | undefined> {
-    const answer = await this.#send('GET', `/kv/${encodeKey(key)}?consistency=stale`, {}, undefined)
-    if (typeof answer === 'string') return undefined
-    const stalenessMs = Number(answer.headers['flotilla-staleness-ms'])
-    const isAbsent = answer.status === 404 && problem(answer)?.code === 'KEY_NOT_FOUND'
-    if (answer.status !== 200 && !isAbsent) {
-      this.#judge.failed(answer, 'stale get')
+    const response = await this.#send('GET', `/kv/${encodeKey(key)}?consistency=stale`, {}, undefined)
+    if (typeof response === 'string') return undefined
+    const stalenessMs = Number(response.headers['flotilla-staleness-ms'])
+    const isAbsent = response.status === 404 && problem(response)?.code === 'KEY_NOT_FOUND'
+    if (response.status !== 200 && !isAbsent) {
+      this.#judge.failed(response, 'stale get')
       return undefined
     }
     if (!Number.isFinite(stalenessMs)) {
       this.#options.complain(
-        `a stale read lacks its staleness header: ${answer.status} ${JSON.stringify(answer.headers)}`,
+        `a stale read lacks its staleness header: ${response.status} ${JSON.stringify(response.headers)}`,
       )
       return undefined
     }
-    const revision = Number(answer.headers['flotilla-revision'])
-    return { found: isAbsent ? undefined : { value: answer.body.toString('utf8'), revision }, stalenessMs }
+    const revision = Number(response.headers['flotilla-revision'])
+    return { found: isAbsent ? undefined : { value: response.body.toString('utf8'), revision }, stalenessMs }
   }
 
   async close(): Promise<void> {
@@ -161,7 +161,7 @@ export class HttpTarget implements Target {
     }
   }
 
-  #judgeStep(action: Action, result: BatchResult | undefined): Outcome {
+  #classifyStep(action: Action, result: BatchResult | undefined): Outcome {
     if (result === undefined) return { kind: 'unknown' }
     if (!result.ok) {
       return { kind: this.#judge.refused(result.error ?? { code: 'none given' }, 'a step of a batch') }

@@ -165,15 +165,15 @@ export class LoadClient {
 
   async #staleGet(key: string): Promise<boolean> {
     const calledMs = this.#recorder.nowMs()
-    const answer = await this.#target.staleGet(key)
-    this.#recorder.count('stale get', answer === undefined ? 'no answer' : 'read')
-    if (answer === undefined) return false
+    const response = await this.#target.staleGet(key)
+    this.#recorder.count('stale get', response === undefined ? 'no answer' : 'read')
+    if (response === undefined) return false
     this.#recorder.staleReads.push({
       client: this.#name,
       key,
       calledMs,
       returnedMs: this.#recorder.nowMs(),
-      ...answer,
+      ...response,
     })
     return true
   }

@@ -4,7 +4,7 @@ import type { connect } from '../../../src/server/index.ts'
 import type { Action, Outcome } from '../../../src/testing/check/index.ts'
 import { OutcomeClassifier } from '../cluster/outcome-classifier.ts'
 import { keyBytes } from './keys.ts'
-import { type BatchStep, type CommitOutcome, EXCUSED, type ListCommit, type Target } from './target.ts'
+import { type BatchStep, type CommitOutcome, type ListCommit, type Target, TOLERATED_CODES } from './target.ts'
 
 type Client = Awaited<ReturnType<typeof connect>>
 
@@ -17,7 +17,7 @@ export class NativeTarget implements Target {
   constructor(client: Client, timeoutMs: number, complain: (what: string) => void) {
     this.#client = client
     this.#timeout = timeoutMs
-    this.#judge = new OutcomeClassifier(complain, EXCUSED)
+    this.#judge = new OutcomeClassifier(complain, TOLERATED_CODES)
   }
 
   perform(key: string, action: Action): Promise<Outcome> {

@@ -10,7 +10,7 @@ import type { Fault, Mark } from './fault.ts'
 /**
  * The longest pause between faults, per lane. The second lane pauses longer, so that the cluster often has a quorum.
  */
-const CALM_MS_MAX = [2_000, 15_000] as const
+const PAUSE_MS_MAX = [2_000, 15_000] as const
 const NOT_NOW_PAUSE_MS = 100
 
 export interface InjectedFault {
@@ -40,16 +40,16 @@ export class Nemesis {
   }
 
   async run(): Promise<void> {
-    await Promise.all(CALM_MS_MAX.map((calmMsMax) => this.#lane(this.#random.fork(), calmMsMax)))
+    await Promise.all(PAUSE_MS_MAX.map((pauseMsMax) => this.#lane(this.#random.fork(), pauseMsMax)))
   }
 
-  async #lane(random: SeededRandom, calmMsMax: number): Promise<void> {
-    await delay(random.below(calmMsMax))
+  async #lane(random: SeededRandom, pauseMsMax: number): Promise<void> {
+    await delay(random.below(pauseMsMax))
     while (!this.#hasFailed && this.#scene.recorder.nowMs() < this.#untilMs) {
       const fault = this.#choose(random)
       if (fault === undefined) return
       const result = await this.#happen(fault, random)
-      await delay(result === 'done' ? random.below(calmMsMax) : NOT_NOW_PAUSE_MS)
+      await delay(result === 'done' ? random.below(pauseMsMax) : NOT_NOW_PAUSE_MS)
     }
   }
 

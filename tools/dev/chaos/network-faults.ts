@@ -112,10 +112,10 @@ const lossy: Fault = {
     const ids = await oneStore(scene, random)
     if (ids.length === 0) return 'not now'
     const perMille = random.between(...LOST_PER_MILLE)
-    const chance = random.fork()
+    const faultRandom = random.fork()
     mark.begins(`${perMille} of 1000 messages of ${ids.join()} are lost`)
     // Drop only Flotilla's messages. TCP would not lose an individual protocol ping.
-    const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && chance.below(1_000) < perMille
+    const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && faultRandom.below(1_000) < perMille
     await withProxyFault(
       scene,
       ids,

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import type { ChaosCluster } from './chaos-cluster.ts'
 
-const LOOK_EVERY_MS = 500
+const POLL_INTERVAL_MS = 500
 const PAGE_BYTES = 4096
 /** Twice the normal use under this load. A leak exceeds it within minutes. */
 const RESIDENT_MIB_MAX = 512
@@ -18,7 +18,7 @@ export class ProcessMonitor {
 
   constructor(scene: ChaosCluster) {
     this.#scene = scene
-    this.#timer = setInterval(() => this.#poll(), LOOK_EVERY_MS)
+    this.#timer = setInterval(() => this.#poll(), POLL_INTERVAL_MS)
   }
 
   stop(): void {

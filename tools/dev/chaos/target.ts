@@ -50,4 +50,4 @@ export interface Target {
 }
 
 /** Additional error codes that disk faults explain. */
-export const EXCUSED: readonly string[] = ['DISK_FULL']
+export const TOLERATED_CODES: readonly string[] = ['DISK_FULL']

@@ -38,7 +38,7 @@ export class NoAnswer extends Error {
 }
 
 const HANG_MS = 15_000
-const SECOND_LOOK_MS = 500
+const RECHECK_MS = 500
 
 /** Sends one request to `host:port`. Rejects with NoAnswer. */
 export function http(
@@ -55,7 +55,7 @@ export function http(
     }
     // Two timers, so that pending input is read first after a pause of this process.
     let hang = setTimeout(() => {
-      hang = setTimeout(onHang, SECOND_LOOK_MS)
+      hang = setTimeout(onHang, RECHECK_MS)
     }, hangMs ?? HANG_MS)
     outgoing.on('response', (incoming) => {
       const chunks: Buffer[] = []
@@ -88,8 +88,8 @@ export function keptConnections(count: number): Agent & { readonly sockets: Reco
   }
 }
 
-export function json(answer: HttpAnswer): unknown {
-  return JSON.parse(answer.body.toString('utf8'))
+export function json(response: HttpAnswer): unknown {
+  return JSON.parse(response.body.toString('utf8'))
 }
 
 /** The fields of a problem document that tests use. */
@@ -111,7 +111,7 @@ export interface ReadinessCause {
 }
 
 /** Undefined unless the response is a problem document. */
-export function problem(answer: HttpAnswer): Problem | undefined {
-  if (answer.headers['content-type'] !== 'application/problem+json') return undefined
-  return json(answer) as Problem
+export function problem(response: HttpAnswer): Problem | undefined {
+  if (response.headers['content-type'] !== 'application/problem+json') return undefined
+  return json(response) as Problem
 }

@@ -131,9 +131,9 @@ function isExecutable(path: string): boolean {
 function greets(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1')
-    const settle = (answer: boolean): void => {
+    const settle = (response: boolean): void => {
       socket.destroy()
-      resolve(answer)
+      resolve(response)
     }
     socket.once('data', (bytes) => settle(bytes.toString('latin1').startsWith('INFO ')))
     socket.once('error', () => settle(false))

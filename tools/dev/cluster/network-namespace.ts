@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process'
 export const NO_NAMESPACES = 'link faults require permission to create network namespaces'
 
 /** The side of the broker link that receives no packets. */
-export type Deafness = 'store' | 'broker'
+export type DropDirection = 'store' | 'broker'
 
 /** An unused MAC address. The receiver silently drops frames sent to it. */
 const UNUSED_ADDRESS = '02:00:00:00:00:01'
@@ -72,17 +72,17 @@ export class NetworkNamespace {
   }
 
   /** Drops the packets sent to one side. */
-  deafen(who: Deafness): void {
+  dropPackets(who: DropDirection): void {
     const { hostLink, hostAddress, link, address } = this.#broker
     if (who === 'broker') must('-n', this.name, ...neighbour(hostAddress, link))
     else must(...neighbour(address, hostLink))
   }
 
   /** Restores the broker link. */
-  mend(): void {
+  heal(): void {
     const { hostLink, hostAddress, link, address } = this.#broker
     must('link', 'set', hostLink, 'up')
-    // These entries exist only after `deafen`.
+    // These entries exist only after `dropPackets`.
     ip('-n', this.name, 'neigh', 'del', hostAddress, 'dev', link)
     ip('neigh', 'del', address, 'dev', hostLink)
   }

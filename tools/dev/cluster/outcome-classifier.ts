@@ -10,48 +10,55 @@ type Client = Awaited<ReturnType<typeof connect>>
 type Conditions = { readonly ifRevision?: number; readonly ifAbsent?: boolean }
 
 /** Error codes that a valid request may get during a fault. */
-const TROUBLE: readonly string[] = ['NO_LEADER', 'QUORUM_LOST', 'DRAINING', 'NOT_READY', 'TIMEOUT', 'OVERLOADED']
+const TRANSIENT_CODES: readonly string[] = [
+  'NO_LEADER',
+  'QUORUM_LOST',
+  'DRAINING',
+  'NOT_READY',
+  'TIMEOUT',
+  'OVERLOADED',
+]
 
 export class OutcomeClassifier {
-  readonly #complain: (what: string) => void
-  readonly #excused: ReadonlySet<string>
+  readonly #reportViolation: (what: string) => void
+  readonly #tolerated: ReadonlySet<string>
 
-  /** `excused` lists additional acceptable error codes. */
-  constructor(complain: (what: string) => void, excused: readonly string[]) {
-    this.#complain = complain
-    this.#excused = new Set([...TROUBLE, ...excused])
+  /** `tolerated` lists additional acceptable error codes. */
+  constructor(reportViolation: (what: string) => void, tolerated: readonly string[]) {
+    this.#reportViolation = reportViolation
+    this.#tolerated = new Set([...TRANSIENT_CODES, ...tolerated])
   }
 
   /** Classifies the response of a single-key route. */
-  answered(answer: HttpAnswer, key: string, action: Action): Outcome {
-    const { status, headers, body } = answer
+  answered(response: HttpAnswer, key: string, action: Action): Outcome {
+    const { status, headers, body } = response
     const revision = Number(headers['flotilla-revision'])
     if (action.kind === 'get' && status === 200)
       return { kind: 'read', found: { value: body.toString('utf8'), revision } }
     if (action.kind === 'put' && status === 204) return { kind: 'written', revision }
     if (action.kind === 'delete' && status === 204)
       return { kind: 'deleted', existed: headers['flotilla-deleted'] === '1' }
-    const trouble = problem(answer)
-    if (action.kind === 'get' && trouble?.code === 'KEY_NOT_FOUND') return { kind: 'read', found: undefined }
-    if (action.kind !== 'get' && trouble?.code === 'PRECONDITION_FAILED' && action.condition.kind !== 'none')
-      return { kind: 'refused', revision: trouble.revision ?? undefined }
-    return { kind: this.failed(answer, `${action.kind} ${key}`) }
+    const failure = problem(response)
+    if (action.kind === 'get' && failure?.code === 'KEY_NOT_FOUND') return { kind: 'read', found: undefined }
+    if (action.kind !== 'get' && failure?.code === 'PRECONDITION_FAILED' && action.condition.kind !== 'none')
+      return { kind: 'refused', revision: failure.revision ?? undefined }
+    return { kind: this.failed(response, `${action.kind} ${key}`) }
   }
 
   /** Classifies an error response by whether it guarantees no effect. */
-  failed(answer: HttpAnswer, what: string): 'none' | 'unknown' {
-    const trouble = problem(answer)
-    if (trouble !== undefined) return this.refused(trouble, what)
-    const body = answer.body.toString('utf8').slice(0, 200)
-    this.#complain(`${what}: ${answer.status} without a problem document: ${body}`)
+  failed(response: HttpAnswer, what: string): 'none' | 'unknown' {
+    const failure = problem(response)
+    if (failure !== undefined) return this.refused(failure, what)
+    const body = response.body.toString('utf8').slice(0, 200)
+    this.#reportViolation(`${what}: ${response.status} without a problem document: ${body}`)
     return 'unknown'
   }
 
   /** Classifies an error by whether it guarantees no effect. */
   refused(error: { readonly code: string; readonly outcome?: string }, what: string): 'none' | 'unknown' {
-    if (!this.#excused.has(error.code)) {
-      const said = error instanceof FlotillaError ? `${error.code} ${error.message}` : JSON.stringify(error)
-      this.#complain(`${what}: ${said}`)
+    if (!this.#tolerated.has(error.code)) {
+      const description = error instanceof FlotillaError ? `${error.code} ${error.message}` : JSON.stringify(error)
+      this.#reportViolation(`${what}: ${description}`)
     }
     return error.outcome === 'none' ? 'none' : 'unknown'
   }

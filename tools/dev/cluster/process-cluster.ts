@@ -201,9 +201,9 @@ export class ProcessCluster {
   }
 
   async json(id: string, path: string): Promise<unknown> {
-    const answer = await this.http(id, { method: 'GET', path })
-    assert.equal(answer.status, 200, `GET ${path} at ${id}: ${answer.body.toString('utf8').slice(0, 300)}`)
-    return json(answer)
+    const response = await this.http(id, { method: 'GET', path })
+    assert.equal(response.status, 200, `GET ${path} at ${id}: ${response.body.toString('utf8').slice(0, 300)}`)
+    return json(response)
   }
 
   async shards(via = this.#anyRunning()): Promise<readonly ShardView[]> {
@@ -241,8 +241,8 @@ export class ProcessCluster {
 
   /** Reads a metric of one store. `name` includes any labels. */
   async metric(id: string, name: string): Promise<number> {
-    const answer = await this.http(id, { method: 'GET', path: '/metrics' })
-    const line = answer.body
+    const response = await this.http(id, { method: 'GET', path: '/metrics' })
+    const line = response.body
       .toString('utf8')
       .split('\n')
       .find((candidate) => candidate.startsWith(`${name} `))
@@ -278,7 +278,7 @@ export class ProcessCluster {
   complaints(expected: readonly RegExp[] = this.#options.expectedErrors ?? []): readonly string[] {
     return this.past.flatMap((child) =>
       child.lines
-        .filter((line) => isComplaint(line) && !expected.some((pattern) => pattern.test(line)))
+        .filter((line) => isErrorLine(line) && !expected.some((pattern) => pattern.test(line)))
         .map((line) => `${child.name}: ${line}`),
     )
   }
@@ -326,7 +326,7 @@ export class ProcessCluster {
 }
 
 /** Level 50 is `error`. A line that is not JSON is a Node warning or a crash. */
-function isComplaint(line: string): boolean {
+function isErrorLine(line: string): boolean {
   // A CLI hint follows an error line, which is checked separately.
   if (line.trim() === '' || line.startsWith('  try: ')) return false
   try {

@@ -63,8 +63,8 @@ export function documentText(name: string, schema: Schema): string {
   const { properties, required = [] } = schema
   if (properties === undefined) return `type ${name} = ${typeText(schema)}`
   const lines = Object.entries(properties).map(([member, of]) => {
-    const said = of.description === undefined ? '' : ` // ${of.description}`
-    return `  ${member}${required.includes(member) ? '' : '?'}: ${typeText(of)}${said}`
+    const comment = of.description === undefined ? '' : ` // ${of.description}`
+    return `  ${member}${required.includes(member) ? '' : '?'}: ${typeText(of)}${comment}`
   })
   return `interface ${name} {\n${lines.join('\n')}\n}`
 }

@@ -111,7 +111,7 @@ export class ModelCluster {
   start(operator: PlannedOperator): void {
     this.index.begin(operator)
     this.#running.push({ operator, endsAt: this.#round + this.#durationOf(operator) })
-    this.#remember(operator)
+    this.#recordOperator(operator)
   }
 
   /** Advances by one round and completes the operators that are due. */
@@ -219,7 +219,7 @@ export class ModelCluster {
     return known
   }
 
-  #remember(operator: PlannedOperator): void {
+  #recordOperator(operator: PlannedOperator): void {
     const { kind, shard, steps } = operator
     // Balancing by count and by bytes are tracked as separate reasons.
     const scheduler = 'bytesFrom' in operator.numbers ? `${operator.scheduler} by bytes` : operator.scheduler

@@ -26,7 +26,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
     name: 'skewed-sizes',
     description: 'shard sizes vary by a factor of a hundred, and one store in ten holds twice its share',
     sizes: 'skewed',
-    disturb: (cluster, shape) => crowd(cluster, shape.stores, 10),
+    disturb: (cluster, shape) => overloadStores(cluster, shape.stores, 10),
   },
   'skewed-load': {
     name: 'skewed-load',
@@ -82,16 +82,16 @@ function storesOf(cluster: ModelCluster): StoreStatistics[] {
 }
 
 /** Overloads one store in `every` with half the replicas of another store in its zone, which preserves isolation. */
-function crowd(cluster: ModelCluster, stores: number, every: number): void {
+function overloadStores(cluster: ModelCluster, stores: number, every: number): void {
   const ids = storesOf(cluster).map(({ id }) => id)
-  const crowded = new Map<string, string>()
+  const overloaded = new Map<string, string>()
   // Five zones are assigned round-robin, so stores five positions apart share a zone.
-  for (let place = 0; place + 5 < stores; place += every) crowded.set(ids[place + 5] as string, ids[place] as string)
+  for (let place = 0; place + 5 < stores; place += every) overloaded.set(ids[place + 5] as string, ids[place] as string)
   for (const { shard, statistics } of [...cluster.shards.values()]) {
     if (shard.id === PLACEMENT_SHARD || shard.id % 2 === 0) continue
     const held = new Set(shard.replicas.map(({ store }) => store))
     const replicas = shard.replicas.map((replica) => {
-      const to = crowded.get(replica.store)
+      const to = overloaded.get(replica.store)
       return to === undefined || held.has(to) ? replica : { ...replica, store: to }
     })
     const leader = statistics.leader

@@ -4,7 +4,7 @@ import { type SimulationResult, simulate } from '../../../src/testing/index.ts'
 import type { SeedJob } from './seed-job.ts'
 
 /** Messages to the parent. Start-up is reported separately, so that it does not count towards a seed's time. */
-export type SeedWord =
+export type SeedMessage =
   | { readonly kind: 'begun' }
   /** `processorMs`: of all threads of the child, for this seed. */
   | { readonly kind: 'ended'; readonly result: SimulationResult; readonly processorMs: number }
@@ -19,23 +19,23 @@ export function isSeedChild(): boolean {
 }
 
 export function serveSeeds(): void {
-  const tell = (word: SeedWord): void => {
-    process.send?.(word)
+  const send = (message: SeedMessage): void => {
+    process.send?.(message)
   }
   process.on('message', (job: SeedJob) => {
-    tell({ kind: 'begun' })
+    send({ kind: 'begun' })
     // Send first, because a hung simulation never yields.
-    setImmediate(() => play(job, tell))
+    setImmediate(() => play(job, send))
   })
   process.on('disconnect', () => process.exit(0))
 }
 
-function play(job: SeedJob, tell: (word: SeedWord) => void): void {
+function play(job: SeedJob, send: (message: SeedMessage) => void): void {
   const before = process.cpuUsage()
   simulate(job).then(
     (result) => {
       const { user, system } = process.cpuUsage(before)
-      tell({ kind: 'ended', result, processorMs: (user + system) / 1000 })
+      send({ kind: 'ended', result, processorMs: (user + system) / 1000 })
     },
     (error: unknown) => {
       // The simulator itself is broken; the parent sees the child die.

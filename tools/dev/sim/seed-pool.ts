@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import type { SimulationResult } from '../../../src/testing/index.ts'
 import type { Campaign } from './campaign.ts'
-import { CHILD_ENVIRONMENT, type SeedWord } from './seed-child.ts'
+import { CHILD_ENVIRONMENT, type SeedMessage } from './seed-child.ts'
 import { SeedDeadline } from './seed-deadline.ts'
 import type { SeedJob } from './seed-job.ts'
 
@@ -57,7 +57,7 @@ function serve(
     child.send({ ...job, seed })
   }
   return new Promise((resolve, reject) => {
-    child.on('message', (word: SeedWord) => {
+    child.on('message', (word: SeedMessage) => {
       if (word.kind === 'begun') {
         deadline = new SeedDeadline(child.pid ?? 0, seedMsMax, () => {
           hung = true

@@ -157,7 +157,7 @@ export class TargetGuard {
   /** The target has lost its change history, so foreign puts are detected by the revisions of its keys. */
   async #recoverFromCompaction(): Promise<void> {
     const { target, span } = this.#options
-    const wasHeard = tokenCoverage(span, this.position ?? '')
+    const isCovered = tokenCoverage(span, this.position ?? '')
     // `position` is not read until the scan has finished.
     this.#stream = this.#newStream()
     await this.#stream.open(undefined)
@@ -165,7 +165,7 @@ export class TargetGuard {
       target.interrupted()
       for (const item of items) {
         const key = keyOf(item)
-        if (!isUserKey(key) || wasHeard(key, item.revision)) continue
+        if (!isUserKey(key) || isCovered(key, item.revision)) continue
         if (item.revision > (this.#own.get(key) ?? 0)) this.#classify(key, item.revision)
       }
     }

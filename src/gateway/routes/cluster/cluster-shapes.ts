@@ -58,11 +58,11 @@ export function storeShape(
     lag: {},
     uptimeSeconds: null,
     disk: null,
-    ...(isEmpty ? {} : { lastKnown: lastHeard(placement) }),
+    ...(isEmpty ? {} : { lastKnown: lastReported(placement) }),
   }
 }
 
-function lastHeard(placement: PlacementView | undefined): NonNullable<StoreDocument['lastKnown']> | null {
+function lastReported(placement: PlacementView | undefined): NonNullable<StoreDocument['lastKnown']> | null {
   // A driver elected after the store went down has no heartbeat from it.
   if (placement === undefined || placement.lastHeartbeatAgoMs === Number.MAX_SAFE_INTEGER) return null
   return { bytes: placement.bytes, ageSeconds: Math.round(placement.lastHeartbeatAgoMs / 1000) }

@@ -10,20 +10,20 @@ import type { StatusDocument, StoreDocument, StoreNetworkDocument } from '../../
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { GatewayOptions } from '../../options.ts'
-import { askEverywhere } from '../diagnostics/fan-out.ts'
+import { queryStores } from '../diagnostics/fan-out.ts'
 import { isExpected, statusShape, storeShape } from './cluster-shapes.ts'
 
 /** After this timeout, a store is described from what other stores know. */
 const PART_TIMEOUT_MS = 2000
 /** Used after the placement driver has timed out, since more stores are then likely to be down. */
-const TROUBLE_TIMEOUT_MS = 1000
+const DEGRADED_TIMEOUT_MS = 1000
 /** For a store without recent heartbeats. It is still queried, because it may have just returned. */
 const SUSPECT_TIMEOUT_MS = 250
 
 /** Shorter than an election after a store failure. */
 const MOMENT_MS = 500
-const LOOKS_MAX = 4
-const LOOK_AGAIN_MS = 100
+const ATTEMPTS_MAX = 4
+const RETRY_MS = 100
 
 /** The part of an exchange that these queries need. Metrics also run them in the background. */
 type Inquiry = Pick<Exchange, 'services' | 'remainingMs' | 'signal'>
@@ -48,14 +48,14 @@ async function queryStore(
   { map, placement }: ClusterView,
   info: StoreInfo,
 ): Promise<{ readonly document: StoreDocument; readonly conditions: readonly Condition[] }> {
-  const heard = placement?.stores.find((store) => store.id === info.id)
+  const reported = placement?.stores.find((store) => store.id === info.id)
   // Querying these stores would only wait for the timeout.
-  const isSilent = info.state === 'gone' || info.state === 'registered' || heard?.liveness === 'down'
-  const patienceMs = heard?.liveness === 'suspect' ? SUSPECT_TIMEOUT_MS : patienceOf(placement)
+  const isSilent = info.state === 'gone' || info.state === 'registered' || reported?.liveness === 'down'
+  const timeoutMs = reported?.liveness === 'suspect' ? SUSPECT_TIMEOUT_MS : timeoutOf(placement)
   const description = isSilent
     ? undefined
-    : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, patienceMs)))
-  return { document: storeShape(info, map, heard, description), conditions: description?.conditions ?? [] }
+    : await unlessUnreachable(exchange.services.router.admin.describeStore(info.id, partOptions(exchange, timeoutMs)))
+  return { document: storeShape(info, map, reported, description), conditions: description?.conditions ?? [] }
 }
 
 export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreDocument[]> {
@@ -66,7 +66,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
   const view = await viewCluster(exchange)
   const [queried, shards, operators] = await Promise.all([
     Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
-    describeSettled(exchange, allShards(view.map), patienceOf(view.placement)),
+    describeSettled(exchange, allShards(view.map), timeoutOf(view.placement)),
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
@@ -99,7 +99,7 @@ async function viewNetwork(
   const replies = await Promise.all(
     stores
       .filter(({ answers }) => answers)
-      .map(({ id }) => askEverywhere(exchange, async () => own, 'network', null, id)),
+      .map(({ id }) => queryStores(exchange, async () => own, 'network', null, id)),
   )
   return replies.flatMap(({ answers }) =>
     answers.map(({ store, document }) => ({ store, ...document }) as StoreNetworkDocument),
@@ -110,14 +110,14 @@ async function viewNetwork(
 async function describeSettled(
   exchange: Inquiry,
   shards: readonly Shard[],
-  patienceMs: number,
+  timeoutMs: number,
 ): Promise<readonly ShardDescription[]> {
   const { router, clock } = exchange.services
   const found = new Map<number, ShardDescription>()
   let open = shards
-  for (let look = 0; look < LOOKS_MAX && open.length > 0; look++) {
-    if (look > 0) await new Promise<void>((resolve) => void clock.after(LOOK_AGAIN_MS, resolve))
-    const described = await router.admin.describeShards(open, partOptions(exchange, patienceMs))
+  for (let attempt = 0; attempt < ATTEMPTS_MAX && open.length > 0; attempt++) {
+    if (attempt > 0) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+    const described = await router.admin.describeShards(open, partOptions(exchange, timeoutMs))
     for (const each of described) found.set(each.shard.id, each)
     open = described.flatMap(({ leader, lastKnown, shard }) =>
       leader === undefined && lastKnown !== undefined && lastKnown.leaderlessMs < MOMENT_MS ? [shard] : [],
@@ -144,16 +144,16 @@ export function describeShards(
   return exchange.services.router.admin.describeShards(shards, wholeOptions(exchange))
 }
 
-function patienceOf(placement: PlacementStatus | undefined): number {
-  return placement === undefined ? TROUBLE_TIMEOUT_MS : PART_TIMEOUT_MS
+function timeoutOf(placement: PlacementStatus | undefined): number {
+  return placement === undefined ? DEGRADED_TIMEOUT_MS : PART_TIMEOUT_MS
 }
 
 function wholeOptions(exchange: Inquiry): CallOptions {
   return { timeoutMs: exchange.remainingMs, signal: exchange.signal }
 }
 
-function partOptions(exchange: Inquiry, patienceMs = PART_TIMEOUT_MS): CallOptions {
-  return { timeoutMs: Math.min(patienceMs, exchange.remainingMs), signal: exchange.signal }
+function partOptions(exchange: Inquiry, timeoutMs = PART_TIMEOUT_MS): CallOptions {
+  return { timeoutMs: Math.min(timeoutMs, exchange.remainingMs), signal: exchange.signal }
 }
 
 /** Maps timeouts and unavailability to undefined, and rethrows other errors. */

@@ -13,7 +13,7 @@ import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { ClusterSettings, SettingsPlan, SettingsPort } from '../../ports/settings-port.ts'
-import { ask } from './driver-request.ts'
+import { requestFromDriver } from './driver-request.ts'
 import * as schemas from './schemas.ts'
 
 /** Settings must remain visible while the placement driver has no leader. */
@@ -83,7 +83,7 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
     const bytes = await exchange.readBody(ADMIN_BODY_BYTES_MAX, 'INVALID_ARGUMENT')
     const patch = decodeDocument(bytes, documentTypeOf(exchange.requestHeaders['content-type']))
     for (let attempt = 1; ; attempt++) {
-      const before = kept(await ask(exchange, { what: 'show-settings' }))
+      const before = kept(await requestFromDriver(exchange, { what: 'show-settings' }))
       const plan = settings.plan(before.settings, patch)
       if (!plan.ok) throw invalidArgument(plan.errors.join('; '), 'GET /admin/config lists the settings.')
       if (isDryRun || plan.changes.length === 0) {
@@ -96,8 +96,8 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
         return
       } catch (error) {
         // After a concurrent change, retry against the new settings.
-        const isOvertaken = error instanceof FlotillaError && error.code === 'OPERATOR_CONFLICT'
-        if (!isOvertaken || attempt === ATTEMPTS_MAX) throw error
+        const isConflict = error instanceof FlotillaError && error.code === 'OPERATOR_CONFLICT'
+        if (!isConflict || attempt === ATTEMPTS_MAX) throw error
       }
     }
   }
@@ -111,18 +111,20 @@ async function change(
 ): Promise<void> {
   const by = exchange.grant?.name ?? exchange.remoteAddress
   exchange.mayHaveWritten = true
-  const after = kept(await ask(exchange, { what: 'configure', settings: changes, expectedVersion: before.version, by }))
+  const after = kept(
+    await requestFromDriver(exchange, { what: 'configure', settings: changes, expectedVersion: before.version, by }),
+  )
   // The driver notifies stores, but a standalone gateway first learns of the change here.
   port.update(after.version, after.settings)
   if (after.version === before.version) return
-  const sentence = (name: string, value: unknown): string =>
+  const describe = (name: string, value: unknown): string =>
     `${name}: ${shown(port, name, before.settings.get(name))} -> ${shown(port, name, value)}`
   exchange.services.events.emit({
     type: 'config_changed',
     data: {
       version: after.version,
       by,
-      changes: changes.map(([name, value]) => sentence(name, value)).join(', '),
+      changes: changes.map(([name, value]) => describe(name, value)).join(', '),
       requestId: exchange.requestId,
       ...(after.unreached.length === 0 ? {} : { unreached: after.unreached.join(',') }),
     },
@@ -144,7 +146,9 @@ interface HistoryChange {
 export function showConfigHistory(port: SettingsPort | undefined): Handler {
   return async (exchange) => {
     const settings = present(port)
-    const { changes } = (await ask(exchange, { what: 'settings-history' })) as { changes: readonly HistoryChange[] }
+    const { changes } = (await requestFromDriver(exchange, { what: 'settings-history' })) as {
+      changes: readonly HistoryChange[]
+    }
     const safe = (name: string, value: unknown): unknown => (value === null ? null : settings.display(name, value))
     exchange.sendJson(200, {
       changes: changes.map((each) => ({

@@ -12,7 +12,7 @@ import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
 import { viewCluster, viewStore } from './cluster-view.ts'
-import { ask } from './driver-request.ts'
+import { requestFromDriver } from './driver-request.ts'
 import { tryForget, tryPause, tryStoreChange } from './dry-run.ts'
 import * as schemas from './schemas.ts'
 
@@ -145,7 +145,7 @@ function registrationRoutes(path: string): RouteDefinition[] {
 }
 
 export async function listSchedulers(exchange: Exchange): Promise<void> {
-  exchange.sendJson(200, await ask(exchange, { what: 'list-schedulers' }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'list-schedulers' }))
 }
 
 export async function pauseScheduler(exchange: Exchange): Promise<void> {
@@ -155,14 +155,14 @@ export async function pauseScheduler(exchange: Exchange): Promise<void> {
     return tryPause(exchange, scheduler, exchange.services.clock.wallMs() + seconds * 1000)
   }
   exchange.mayHaveWritten = true
-  exchange.sendJson(200, await ask(exchange, { what: 'pause-scheduler', scheduler, seconds }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'pause-scheduler', scheduler, seconds }))
 }
 
 export async function resumeScheduler(exchange: Exchange): Promise<void> {
   const scheduler = schedulerOf(exchange)
   if (exchange.query.boolean('dry_run')) return tryPause(exchange, scheduler, undefined)
   exchange.mayHaveWritten = true
-  exchange.sendJson(200, await ask(exchange, { what: 'pause-scheduler', scheduler, seconds: undefined }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'pause-scheduler', scheduler, seconds: undefined }))
 }
 
 /** Used by restore, so that new revisions exceed any that clients remember from the original cluster. */
@@ -192,18 +192,18 @@ export async function explain(exchange: Exchange): Promise<void> {
     throw invalidArgument('exactly one of shard and store is required', 'GET /admin/explain?shard=2')
   }
   if (store !== undefined) {
-    exchange.sendJson(200, await ask(exchange, { what: 'explain-store', store }))
+    exchange.sendJson(200, await requestFromDriver(exchange, { what: 'explain-store', store }))
     return
   }
   const id = /^[0-9]{1,15}$/.test(shard ?? '') ? Number(shard) : Number.NaN
   if (Number.isNaN(id)) throw invalidArgument('the shard id must be a whole number')
-  exchange.sendJson(200, await ask(exchange, { what: 'explain-shard', shard: id }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'explain-shard', shard: id }))
 }
 
 /** Keys that the token does not cover are left out. */
 export async function showHot(exchange: Exchange): Promise<void> {
   const { grant } = exchange
-  const document = (await ask(exchange, { what: 'hot' })) as {
+  const document = (await requestFromDriver(exchange, { what: 'hot' })) as {
     readonly keys: readonly (Load & { readonly key: Key })[]
   }
   const keys = document.keys.filter(({ key }) => grant === undefined || grant.covers(key))
@@ -213,7 +213,7 @@ export async function showHot(exchange: Exchange): Promise<void> {
 /** Bucket bounds are user keys, so the token must cover all keys. */
 export async function showHeatMap(exchange: Exchange): Promise<void> {
   exchange.grant?.requireRange('', undefined)
-  const document = (await ask(exchange, { what: 'heat-map' })) as { readonly buckets: readonly Key[] }
+  const document = (await requestFromDriver(exchange, { what: 'heat-map' })) as { readonly buckets: readonly Key[] }
   exchange.sendJson(200, { ...document, buckets: document.buckets.map(percentEncode) })
 }
 
@@ -224,7 +224,7 @@ export async function registerStore(exchange: Exchange): Promise<void> {
     return tryStoreChange(exchange, store, { kind: 'register-store', store: info })
   }
   exchange.mayHaveWritten = true
-  await ask(exchange, { what: 'register-store', store, address, labels })
+  await requestFromDriver(exchange, { what: 'register-store', store, address, labels })
   await sendStore(exchange, 201, store)
 }
 
@@ -232,7 +232,7 @@ export async function forgetStore(exchange: Exchange): Promise<void> {
   const store = exchange.pathParameter('store')
   if (exchange.query.boolean('dry_run')) return tryForget(exchange, store)
   exchange.mayHaveWritten = true
-  exchange.sendJson(200, await ask(exchange, { what: 'forget-store', store }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'forget-store', store }))
 }
 
 /** Labels as a merge patch: null removes one. `weight` is a label too. */
@@ -246,7 +246,7 @@ export const patchStore: Handler = async (exchange) => {
     return tryStoreChange(exchange, store, { kind: 'label-store', store, labels })
   }
   exchange.mayHaveWritten = true
-  await ask(exchange, { what: 'label-store', store, labels })
+  await requestFromDriver(exchange, { what: 'label-store', store, labels })
   await sendStore(exchange, 200, store)
 }
 

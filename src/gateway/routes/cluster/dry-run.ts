@@ -6,7 +6,7 @@ import { applyChange, type MapChange, type StoreId, type StoreInfo } from '../..
 import { refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { type ClusterView, viewCluster, viewStore } from './cluster-view.ts'
-import { ask } from './driver-request.ts'
+import { requestFromDriver } from './driver-request.ts'
 
 /** Responds with the store as it would be after the change. */
 export async function tryStoreChange(exchange: Exchange, id: StoreId, change: MapChange): Promise<void> {
@@ -24,7 +24,9 @@ export async function tryForget(exchange: Exchange, store: StoreId): Promise<voi
 
 /** Responds with the current operator, since only the driver knows how much can be rolled back. */
 export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
-  const operator = (await ask(exchange, { what: 'show-operator', operator: id })) as { readonly state: string }
+  const operator = (await requestFromDriver(exchange, { what: 'show-operator', operator: id })) as {
+    readonly state: string
+  }
   if (operator.state !== 'running') {
     throw refusal('OPERATOR_CONFLICT', `operator ${id} is ${operator.state} already`, 'nothing is left to cancel')
   }
@@ -33,7 +35,7 @@ export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
 
 /** `untilMs` is the wall-clock end of the pause, or undefined to resume. */
 export async function tryPause(exchange: Exchange, name: string, untilMs: number | undefined): Promise<void> {
-  const { schedulers } = (await ask(exchange, { what: 'list-schedulers' })) as {
+  const { schedulers } = (await requestFromDriver(exchange, { what: 'list-schedulers' })) as {
     readonly schedulers: readonly { readonly name: string }[]
   }
   const scheduler = schedulers.find((each) => each.name === name)

@@ -27,7 +27,7 @@ import type {
 } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
 import { shardId } from './cluster.ts'
-import { ask } from './driver-request.ts'
+import { requestFromDriver } from './driver-request.ts'
 import { tryCancel } from './dry-run.ts'
 import * as schemas from './schemas.ts'
 
@@ -237,22 +237,25 @@ export async function compact(exchange: Exchange): Promise<void> {
 export async function rebalance(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   exchange.mayHaveWritten = !dryRun
-  exchange.sendJson(dryRun ? 200 : 202, await ask(exchange, { what: 'rebalance', dryRun }))
+  exchange.sendJson(dryRun ? 200 : 202, await requestFromDriver(exchange, { what: 'rebalance', dryRun }))
 }
 
 export async function listOperators(exchange: Exchange): Promise<void> {
-  exchange.sendJson(200, await ask(exchange, { what: 'list-operators' }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'list-operators' }))
 }
 
 export async function showOperator(exchange: Exchange): Promise<void> {
-  exchange.sendJson(200, await ask(exchange, { what: 'show-operator', operator: exchange.pathParameter('operator') }))
+  exchange.sendJson(
+    200,
+    await requestFromDriver(exchange, { what: 'show-operator', operator: exchange.pathParameter('operator') }),
+  )
 }
 
 export async function cancelOperator(exchange: Exchange): Promise<void> {
   const operator = exchange.pathParameter('operator')
   if (exchange.query.boolean('dry_run')) return tryCancel(exchange, operator)
   exchange.mayHaveWritten = true
-  exchange.sendJson(200, await ask(exchange, { what: 'cancel-operator', operator }))
+  exchange.sendJson(200, await requestFromDriver(exchange, { what: 'cancel-operator', operator }))
 }
 
 function waitOf(exchange: Exchange): number | undefined {
@@ -271,7 +274,7 @@ async function startAndAnswer(
   waitMs: number | undefined,
 ): Promise<void> {
   exchange.mayHaveWritten = !isDryRun
-  let operator = (await ask(exchange, request)) as OperatorAnswer
+  let operator = (await requestFromDriver(exchange, request)) as OperatorAnswer
   const { id } = operator
   if (isDryRun || id === null) {
     exchange.sendJson(200, operator)
@@ -301,7 +304,7 @@ async function startAndAnswer(
  */
 async function newest(exchange: Exchange, id: string, known: OperatorAnswer): Promise<OperatorAnswer> {
   try {
-    return (await ask(exchange, { what: 'show-operator', operator: id })) as OperatorAnswer
+    return (await requestFromDriver(exchange, { what: 'show-operator', operator: id })) as OperatorAnswer
   } catch (error) {
     // The next leader will know the operator.
     if (error instanceof FlotillaError && (error.retryable || error.code === 'TIMEOUT')) return known

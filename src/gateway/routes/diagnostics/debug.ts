@@ -132,7 +132,7 @@ function secondsOf(exchange: Exchange, byDefault: number): number {
 function sendFile(exchange: Exchange, contentType: string, ending: string, bytes: Uint8Array): void {
   const { storeId, clock } = exchange.services
   const store = storeId.replace(/[^A-Za-z0-9._-]/g, '_')
-  const moment = new Date(clock.wallMs()).toISOString().replace(/[:.]/g, '-')
-  exchange.header('Content-Disposition', `attachment; filename="flotilla-${store}-${moment}.${ending}"`)
+  const timestamp = new Date(clock.wallMs()).toISOString().replace(/[:.]/g, '-')
+  exchange.header('Content-Disposition', `attachment; filename="flotilla-${store}-${timestamp}.${ending}"`)
   exchange.sendBytes(200, contentType, bytes)
 }

@@ -9,7 +9,7 @@ import { printable } from '../../http/served-headers.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
-import { askEverywhere, type MissingStore } from './fan-out.ts'
+import { type MissingStore, queryStores } from './fan-out.ts'
 import { FollowedEvents } from './followed-events.ts'
 import { newestFirst } from './merged-lists.ts'
 import * as schemas from './schemas.ts'
@@ -81,7 +81,7 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
 export function listEvents(port: EventsPort | undefined): Handler {
   return async (exchange) => {
     if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no history of events')
-    const asked: Asked = {
+    const request: EventsRequest = {
       port,
       filter: filterOf(exchange, port),
       limit: historyLimit(exchange),
@@ -89,10 +89,10 @@ export function listEvents(port: EventsPort | undefined): Handler {
     }
     const format = historyFormat(exchange)
     if (format === 'sse') {
-      await stream(exchange, asked)
+      await stream(exchange, request)
       return
     }
-    const { events, missing } = await eventsOfAll(exchange, asked)
+    const { events, missing } = await eventsOfAll(exchange, request)
     if (format === 'json') exchange.sendJson(200, { events, missing })
     else {
       missingHeader(exchange, missing)
@@ -102,7 +102,7 @@ export function listEvents(port: EventsPort | undefined): Handler {
   }
 }
 
-interface Asked {
+interface EventsRequest {
   readonly port: EventsPort
   readonly filter: EventQuery
   readonly limit: number
@@ -113,10 +113,10 @@ interface Asked {
 /** Newest first. */
 async function eventsOfAll(
   exchange: Exchange,
-  { port, filter, limit, only }: Asked,
+  { port, filter, limit, only }: EventsRequest,
 ): Promise<{ readonly events: readonly EventView[]; readonly missing: readonly MissingStore[] }> {
   const mine = async (): Promise<object> => ({ events: await port.query(filter, limit) })
-  const { answers, missing } = await askEverywhere(exchange, mine, 'events', { filter, limit }, only)
+  const { answers, missing } = await queryStores(exchange, mine, 'events', { filter, limit }, only)
   const lists = answers.map(({ document }) => (document as { readonly events?: readonly EventView[] }).events ?? [])
   return { events: newestFirst(lists, limit), missing }
 }
@@ -125,8 +125,8 @@ function csvValue(event: EventView, column: (typeof COLUMNS)[number]): CsvValue 
   return column === 'data' ? JSON.stringify(event.data) : event[column]
 }
 
-async function stream(exchange: Exchange, asked: Asked): Promise<void> {
-  const { port, filter, only } = asked
+async function stream(exchange: Exchange, request: EventsRequest): Promise<void> {
+  const { port, filter, only } = request
   const lastId = exchange.requestHeaders['last-event-id']
   await streamMessages(exchange, (push) => {
     const followed = new FollowedEvents(exchange, port, filter, only, {
@@ -136,7 +136,7 @@ async function stream(exchange: Exchange, asked: Asked): Promise<void> {
     return {
       stop: () => followed.stop(),
       first: followed.begin().then(async () => {
-        const events = await past(exchange, asked, lastId)
+        const events = await past(exchange, request, lastId)
         followed.skip(events)
         return events.map(message)
       }),
@@ -145,10 +145,10 @@ async function stream(exchange: Exchange, asked: Asked): Promise<void> {
 }
 
 /** The events to replay for a reader that resumes or passes `since`, oldest first. */
-async function past(exchange: Exchange, asked: Asked, lastId: string | undefined): Promise<EventView[]> {
-  if (lastId === undefined && asked.filter.sinceMs === undefined) return []
-  const limit = lastId === undefined ? asked.limit : HISTORY_LIMIT_MAX
-  const { events } = await eventsOfAll(exchange, { ...asked, limit })
+async function past(exchange: Exchange, request: EventsRequest, lastId: string | undefined): Promise<EventView[]> {
+  if (lastId === undefined && request.filter.sinceMs === undefined) return []
+  const limit = lastId === undefined ? request.limit : HISTORY_LIMIT_MAX
+  const { events } = await eventsOfAll(exchange, { ...request, limit })
   const seen = events.findIndex((event) => event.id === lastId)
   return (seen < 0 ? [...events] : events.slice(0, seen)).reverse()
 }
@@ -197,7 +197,7 @@ export function subjectOf(
   const { query } = exchange
   const group = query.count(name, 999_999_999)
   const peer = query.text('peer')
-  const sinceMs = query.moment('since', exchange.services.clock.wallMs(), SINCE_MS_MAX)
+  const sinceMs = query.timestamp('since', exchange.services.clock.wallMs(), SINCE_MS_MAX)
   return {
     ...(group === undefined ? {} : { group }),
     ...(peer === undefined ? {} : { peer }),

@@ -1,7 +1,7 @@
 /** Sends a history query to all stores. Those that do not respond within a short timeout are reported as missing. */
 import type { DiagnosticsTopic } from '../../../protocol/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
-import type { Recall } from '../../ports/history-port.ts'
+import type { QueryDiagnostics } from '../../ports/history-port.ts'
 
 /** A store that is missing from the result, and the reason. */
 export interface MissingStore {
@@ -16,12 +16,12 @@ export interface Recollections {
 }
 
 /** Live stores normally respond well within this timeout. */
-const PATIENCE_MS = 1_000
+const TIMEOUT_MS = 1_000
 
 /** `only` restricts the query to one store. `mine` queries the local history, if there is one. */
-export async function askEverywhere(
+export async function queryStores(
   exchange: Pick<Exchange, 'services' | 'remainingMs'>,
-  mine: Recall | undefined,
+  mine: QueryDiagnostics | undefined,
   what: DiagnosticsTopic,
   query: unknown,
   only?: string,
@@ -29,8 +29,8 @@ export async function askEverywhere(
   const { storeId, router } = exchange.services
   const answers: { readonly store: string; readonly document: object }[] = []
   const missing: MissingStore[] = []
-  const timeoutMs = Math.min(PATIENCE_MS, exchange.remainingMs)
-  const ask = async (store: string): Promise<void> => {
+  const timeoutMs = Math.min(TIMEOUT_MS, exchange.remainingMs)
+  const queryStore = async (store: string): Promise<void> => {
     const isMine = store === storeId && mine !== undefined
     try {
       const document = await (isMine
@@ -44,18 +44,18 @@ export async function askEverywhere(
       missing.push({ store, reason: error instanceof Error ? error.message : String(error) })
     }
   }
-  const stores = only === undefined ? await storesToAsk(exchange, mine) : [only]
-  await Promise.all(stores.map(ask))
+  const stores = only === undefined ? await targetStores(exchange, mine) : [only]
+  await Promise.all(stores.map(queryStore))
   return { answers, missing: missing.sort((left, right) => (left.store < right.store ? -1 : 1)) }
 }
 
 /** All member stores, plus this process if it has its own history. */
-export async function storesToAsk(
+export async function targetStores(
   exchange: Pick<Exchange, 'services' | 'remainingMs'>,
   mine: unknown,
 ): Promise<string[]> {
   const { storeId, router } = exchange.services
-  const timeoutMs = Math.min(PATIENCE_MS, exchange.remainingMs)
+  const timeoutMs = Math.min(TIMEOUT_MS, exchange.remainingMs)
   // Without a map only this process is known.
   const map = await router.admin.map({ timeoutMs, allowsCached: true }).catch(() => undefined)
   const members = (map?.stores ?? []).filter(({ state }) => state !== 'gone' && state !== 'registered')

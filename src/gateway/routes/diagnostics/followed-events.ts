@@ -5,7 +5,7 @@
 import type { Timer } from '../../../base/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
-import { type MissingStore, storesToAsk } from './fan-out.ts'
+import { type MissingStore, targetStores } from './fan-out.ts'
 
 /** Slightly more than the expected network latency. */
 const HOLD_MS = 100
@@ -29,11 +29,11 @@ export class FollowedEvents {
   readonly #reader: EventReader
   readonly #only: string | undefined
   readonly #unfollow: () => void
-  readonly #asked = new Set<string>()
+  readonly #request = new Set<string>()
   readonly #seen = new Set<string>()
   /** Events received in this interval, and those from the previous one, which are emitted next. */
   #fresh: EventView[] = []
-  #ripe: EventView[] = []
+  #settled: EventView[] = []
   #timer: Timer | undefined
   #isOver = false
 
@@ -52,15 +52,15 @@ export class FollowedEvents {
 
   /** Resolves once every reachable store is being followed. */
   async begin(): Promise<void> {
-    await this.#askNewcomers()
+    await this.#followNewStores()
   }
 
   /** Marks events as already sent. */
   skip(events: readonly EventView[]): void {
     for (const { id } of events) this.#seen.add(id)
-    const isNew = ({ id }: EventView): boolean => !events.some((told) => told.id === id)
+    const isNew = ({ id }: EventView): boolean => !events.some((ordered) => ordered.id === id)
     this.#fresh = this.#fresh.filter(isNew)
-    this.#ripe = this.#ripe.filter(isNew)
+    this.#settled = this.#settled.filter(isNew)
   }
 
   stop(): void {
@@ -69,35 +69,35 @@ export class FollowedEvents {
     this.#unfollow()
   }
 
-  async #askNewcomers(): Promise<void> {
+  async #followNewStores(): Promise<void> {
     const { storeId, clock } = this.#exchange.services
-    const stores = this.#only === undefined ? await storesToAsk(this.#exchange, undefined) : [this.#only]
+    const stores = this.#only === undefined ? await targetStores(this.#exchange, undefined) : [this.#only]
     if (this.#isOver) return
     const opened = stores
-      .filter((store) => store !== storeId && !this.#asked.has(store))
+      .filter((store) => store !== storeId && !this.#request.has(store))
       .map((store) => new Promise<void>((resolve) => void this.#follow(store, resolve)))
-    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.#askNewcomers()))
+    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.#followNewStores()))
     await Promise.all(opened)
   }
 
   /** Polls until the stream ends. Calls `settled` once the store's reachability is known. */
   async #follow(store: string, settled: () => void): Promise<void> {
     const { router, clock, nextRequestId } = this.#exchange.services
-    this.#asked.add(store)
+    this.#request.add(store)
     let feed = nextRequestId()
     /** The first poll returns immediately. */
     let isNew = true
     let isMissing = false
     /** The time of last contact, if events may have been missed since. */
     let sinceMs: number | undefined
-    let heardMs = clock.wallMs()
+    let receivedMs = clock.wallMs()
     while (!this.#isOver) {
       const query = { feed, waitMs: WAIT_MS, filter: this.#filter, ...(sinceMs === undefined ? {} : { sinceMs }) }
       try {
         const timeoutMs = isNew ? ANSWER_MS : WAIT_MS + ANSWER_MS
         const answer = await router.admin.queryDiagnostics(store, 'events', query, { timeoutMs })
         this.#take((answer as { readonly events?: readonly EventView[] }).events ?? [])
-        heardMs = clock.wallMs()
+        receivedMs = clock.wallMs()
         sinceMs = undefined
         isMissing = false
         isNew = false
@@ -111,7 +111,7 @@ export class FollowedEvents {
         isMissing = true
         isNew = true
         feed = nextRequestId()
-        sinceMs = heardMs
+        sinceMs = receivedMs
         settled()
         await this.#pause(AGAIN_MS)
       }
@@ -136,15 +136,15 @@ export class FollowedEvents {
 
   #tick(): void {
     this.#timer = this.#exchange.services.clock.after(HOLD_MS, () => {
-      const ripe = this.#ripe
-      this.#ripe = this.#fresh
+      const settled = this.#settled
+      this.#settled = this.#fresh
       this.#fresh = []
       // Newly received events may be older than those about to be emitted.
-      const latestMs = ripe.reduce((latest, { ts }) => Math.max(latest, Date.parse(ts)), 0)
-      const late = this.#ripe.filter(({ ts }) => Date.parse(ts) < latestMs)
-      if (late.length > 0) this.#ripe = this.#ripe.filter((event) => !late.includes(event))
-      const told = [...ripe, ...late].sort((left, right) => Date.parse(left.ts) - Date.parse(right.ts))
-      for (const event of told) this.#reader.event(event)
+      const latestMs = settled.reduce((latest, { ts }) => Math.max(latest, Date.parse(ts)), 0)
+      const late = this.#settled.filter(({ ts }) => Date.parse(ts) < latestMs)
+      if (late.length > 0) this.#settled = this.#settled.filter((event) => !late.includes(event))
+      const ordered = [...settled, ...late].sort((left, right) => Date.parse(left.ts) - Date.parse(right.ts))
+      for (const event of ordered) this.#reader.event(event)
       this.#tick()
     })
   }

@@ -10,9 +10,9 @@ import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
-import type { EventView, Recall } from '../../ports/history-port.ts'
+import type { EventView, QueryDiagnostics } from '../../ports/history-port.ts'
 import { missingHeader } from './events.ts'
-import { askEverywhere } from './fan-out.ts'
+import { queryStores } from './fan-out.ts'
 import { marksOf } from './history-marks.ts'
 import * as schemas from './schemas.ts'
 
@@ -40,7 +40,7 @@ interface Axis {
 }
 
 /** One store's response. */
-interface Told {
+interface StoreHistory {
   readonly figures?: Readonly<Record<string, readonly (number | null)[]>>
   readonly marks?: readonly EventView[]
 }
@@ -83,29 +83,29 @@ export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-export function showHistory(recall: Recall | undefined): Handler {
+export function showHistory(recall: QueryDiagnostics | undefined): Handler {
   return async (exchange) => {
     const names = namesOf(exchange)
     const isCsv = wantsCsv(exchange)
     const axis = axisOf(exchange)
-    const { answers, missing } = await askEverywhere(
+    const { answers, missing } = await queryStores(
       exchange,
       recall,
       'history',
       { ...axis, names },
       exchange.query.text('store'),
     )
-    const told = answers
-      .map(({ store, document }) => ({ store, ...(document as Told) }))
+    const histories = answers
+      .map(({ store, document }) => ({ store, ...(document as StoreHistory) }))
       .sort((left, right) => (left.store < right.store ? -1 : 1))
     const history: HistoryDocument = {
       from: new Date(axis.fromMs).toISOString(),
       to: new Date(axis.fromMs + axis.steps * axis.stepMs).toISOString(),
       stepSeconds: axis.stepMs / 1000,
       units: Object.fromEntries(names.map((name) => [name, FIGURES[name].unit])),
-      stores: told.map(({ store, figures = {} }) => ({ store, figures })),
+      stores: histories.map(({ store, figures = {} }) => ({ store, figures })),
       marks: marksOf(
-        told.flatMap(({ marks = [] }) => marks),
+        histories.flatMap(({ marks = [] }) => marks),
         axis.fromMs,
         axis.stepMs,
       ),
@@ -119,10 +119,10 @@ export function showHistory(recall: Recall | undefined): Handler {
 }
 
 function namesOf(exchange: Exchange): readonly FigureName[] {
-  const asked = exchange.query.text('figures')?.split(',')
-  if (asked === undefined) return FIGURE_NAMES
-  const names = FIGURE_NAMES.filter((name) => asked.includes(name))
-  const unknown = asked.find((name) => !names.some((known) => known === name))
+  const requested = exchange.query.text('figures')?.split(',')
+  if (requested === undefined) return FIGURE_NAMES
+  const names = FIGURE_NAMES.filter((name) => requested.includes(name))
+  const unknown = requested.find((name) => !names.some((known) => known === name))
   if (unknown === undefined) return names
   throw invalidArgument('figures contains an unknown metric', `Known metrics: ${FIGURE_NAMES.join(', ')}.`)
 }
@@ -137,8 +137,8 @@ function wantsCsv(exchange: Exchange): boolean {
 function axisOf(exchange: Exchange): Axis {
   const { query, services } = exchange
   const nowMs = services.clock.wallMs()
-  const untilMs = Math.min(nowMs, query.moment('until', nowMs, KEPT_MS) ?? nowMs)
-  const sinceMs = Math.max(nowMs - KEPT_MS, query.moment('since', nowMs, KEPT_MS) ?? untilMs - SINCE_MS_DEFAULT)
+  const untilMs = Math.min(nowMs, query.timestamp('until', nowMs, KEPT_MS) ?? nowMs)
+  const sinceMs = Math.max(nowMs - KEPT_MS, query.timestamp('since', nowMs, KEPT_MS) ?? untilMs - SINCE_MS_DEFAULT)
   if (sinceMs >= untilMs) throw invalidArgument('since must be before until', 'History is retained for two weeks.')
   const points = query.count('points', POINTS_MAX) ?? POINTS_DEFAULT
   const stepMs = STEPS_MS.find((ms) => (untilMs - sinceMs) / ms <= points) ?? (STEPS_MS.at(-1) as number)

@@ -5,7 +5,7 @@ import { percentEncode } from '../../encoding/percent.ts'
 import { json, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
-import { askEverywhere } from './fan-out.ts'
+import { queryStores } from './fan-out.ts'
 import * as schemas from './schemas.ts'
 
 interface StoreSnapshots {
@@ -24,7 +24,7 @@ export function openSnapshotRoutes({ recall }: GatewayOptions): RouteDefinition[
       summary: 'List open snapshots, oldest first, with one entry for each store that holds a part',
       responses: [json(schemas.openSnapshots, 'The snapshots')],
       handler: async (exchange) => {
-        const { answers, missing } = await askEverywhere(exchange, recall, 'snapshots', {})
+        const { answers, missing } = await queryStores(exchange, recall, 'snapshots', {})
         const snapshots = answers
           .flatMap(({ store, document }) =>
             ((document as Partial<StoreSnapshots>).snapshots ?? []).map((part) => ({ store, ...part })),

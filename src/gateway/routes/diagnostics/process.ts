@@ -156,11 +156,11 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
     exchange.services.clock.after(CLUSTER_MS_MAX, () => resolve(undefined))
   })
   // Report local health even if the cluster status is unavailable.
-  const asked = viewStatus(exchange, options).catch((error: unknown) => {
+  const pendingStatus = viewStatus(exchange, options).catch((error: unknown) => {
     if (error instanceof FlotillaError) return undefined
     throw error
   })
-  const status = await Promise.race([asked, tooLate])
+  const status = await Promise.race([pendingStatus, tooLate])
   return status === undefined ? unknown : { ok: status.ok, health: status.health, next: status.next }
 }
 

@@ -27,7 +27,7 @@ const COLUMNS = [
   'error',
 ] as const
 /** The polling interval of a stream. */
-const LOOK_MS = 500
+const POLL_MS = 500
 const BEGINNING: CallPosition = { calls: 0, heartbeats: 0 }
 
 const CALL_PARAMETERS: readonly ParameterDefinition[] = [
@@ -118,12 +118,12 @@ async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, li
     return []
   }
   await streamMessages(exchange, (push) => {
-    const look = (): void => {
+    const poll = (): void => {
       if (isOver) return
       fresh(always, HISTORY_LIMIT_MAX).then(
         (messages) => {
           for (const message of messages) push(message)
-          if (!isOver) clock.after(LOOK_MS, look)
+          if (!isOver) clock.after(POLL_MS, poll)
         },
         // If the log is unreadable, end the stream so that the client reconnects.
         () => exchange.abandon(),
@@ -131,7 +131,7 @@ async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, li
     }
     const first = begin()
     // A failure of `first` is reported through the stream.
-    first.then(() => clock.after(LOOK_MS, look)).catch(() => {})
+    first.then(() => clock.after(POLL_MS, poll)).catch(() => {})
     return {
       stop: () => {
         isOver = true

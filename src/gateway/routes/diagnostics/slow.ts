@@ -8,14 +8,14 @@ import type { Exchange } from '../../http/exchange.ts'
 import { type SlowFacts, whereTimeWent } from '../../http/slow-summary.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
-import type { Recall } from '../../ports/history-port.ts'
+import type { QueryDiagnostics } from '../../ports/history-port.ts'
 import { COMMON_PARAMETERS, historyLimit, missingHeader, subjectOf } from './events.ts'
-import { askEverywhere } from './fan-out.ts'
+import { queryStores } from './fan-out.ts'
 import { newestFirst } from './merged-lists.ts'
 import * as schemas from './schemas.ts'
 
 /** A slow request as reported by its store. */
-type Told = Omit<SlowRequestDocument, 'sentence'> & SlowFacts
+type ReportedRequest = Omit<SlowRequestDocument, 'sentence'> & SlowFacts
 
 const SLOW_PARTS = [
   'receiveMs',
@@ -63,14 +63,16 @@ export function slowRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-export function listSlow(recall: Recall | undefined): Handler {
+export function listSlow(recall: QueryDiagnostics | undefined): Handler {
   return async (exchange) => {
     const limit = historyLimit(exchange)
     const isCsv = wantsCsv(exchange)
     const { group: shard, sinceMs } = subjectOf(exchange, 'shard')
     const query = { limit, ...(shard === undefined ? {} : { shard }), ...(sinceMs === undefined ? {} : { sinceMs }) }
-    const { answers, missing } = await askEverywhere(exchange, recall, 'slow', query, exchange.query.text('store'))
-    const lists = answers.map(({ document }) => (document as { readonly requests?: readonly Told[] }).requests ?? [])
+    const { answers, missing } = await queryStores(exchange, recall, 'slow', query, exchange.query.text('store'))
+    const lists = answers.map(
+      ({ document }) => (document as { readonly requests?: readonly ReportedRequest[] }).requests ?? [],
+    )
     const requests = newestFirst(lists, limit).map(
       (told): SlowRequestDocument => ({ ...told, sentence: whereTimeWent(told) }),
     )

@@ -11,7 +11,7 @@ import {
   Fields,
   MSGPACK_TYPE,
 } from '../../encoding/document.ts'
-import { jsonLifetime } from '../../encoding/json-bytes.ts'
+import { jsonTtl } from '../../encoding/json-bytes.ts'
 import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -78,7 +78,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES
     const results = found.map((record) => {
       const result = resultOf(foundResult(record), isLarge ? 'msgpack' : answerType, exchange.requestId)
-      return batch.lifetimes ? extended(result, jsonLifetime(record?.expiresInSeconds)) : result
+      return batch.lifetimes ? extended(result, jsonTtl(record?.expiresInSeconds)) : result
     })
     if (isLarge) await streamResults(exchange, answerType, {}, results)
     else sendResults(exchange, answerType, results)

@@ -190,7 +190,7 @@ export async function putKey(exchange: Exchange): Promise<void> {
   const revision = putRevision(exchange, answer)
   if (revision === undefined) return
   exchange.revision(revision)
-  lifetimeHeader(exchange, ttlSeconds)
+  ttlHeader(exchange, ttlSeconds)
   exchange.sendEmpty(204)
 }
 
@@ -208,7 +208,7 @@ export async function postKey(exchange: Exchange): Promise<void> {
   const revision = putRevision(exchange, answer)
   if (revision === undefined) return
   exchange.revision(revision)
-  lifetimeHeader(exchange, ttlSeconds)
+  ttlHeader(exchange, ttlSeconds)
   exchange.sendJson(200, extended(jsonKey(key), { revision, expiresIn: ttlSeconds }))
 }
 
@@ -232,7 +232,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
     return
   }
   exchange.revision(found.revision)
-  lifetimeHeader(exchange, found.expiresInSeconds)
+  ttlHeader(exchange, found.expiresInSeconds)
   if (!answersCondition(exchange, answer, found.revision)) return
   const accept = exchange.requestHeaders.accept
   const isLarge = found.value.length > STREAMED_FROM_BYTES
@@ -325,7 +325,7 @@ function writeConditionOf(exchange: Exchange): KvCondition {
   return parseConditions(exchange.requestHeaders['if-match'], exchange.requestHeaders['if-none-match'])
 }
 
-function lifetimeHeader(exchange: Exchange, seconds: number | undefined): void {
+function ttlHeader(exchange: Exchange, seconds: number | undefined): void {
   if (seconds !== undefined) exchange.header('Flotilla-Expires-In', String(seconds))
 }
 

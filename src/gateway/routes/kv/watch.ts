@@ -237,12 +237,12 @@ function headOf({ type, token }: WatchEvent): string {
 /** JSON has no line breaks of its own, so one data line carries it. */
 function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, keysOnly: boolean): string {
   const named = jsonKey(key)
-  const said = value === undefined || keysOnly ? undefined : jsonValue(value)
+  const encoded = value === undefined || keysOnly ? undefined : jsonValue(value)
   return JSON.stringify({
     key: named.key,
     keyEncoding: named.keyEncoding,
-    value: said?.value,
-    encoding: said?.encoding,
+    value: encoded?.value,
+    encoding: encoded?.encoding,
     revision,
     previous: previous === undefined || keysOnly ? undefined : jsonValue(previous),
     expired,
