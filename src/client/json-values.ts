@@ -30,9 +30,16 @@ function describeLoss(value: unknown, parent: object): string | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined
   // Unlike `instanceof`, the tag also identifies objects of other realms.
   const tag = Object.prototype.toString.call(value)
-  if (tag === '[object Object]') return undefined
+  if (tag === '[object Object]') return hasOnlyGetters(value) ? 'an object without enumerable fields' : undefined
   const type = tag.slice('[object '.length, -1)
   if (['Number', 'String', 'Boolean'].includes(type)) return describeLoss(value.valueOf(), parent)
   const isOpaque = type === 'Error' || Symbol.iterator in value || Object.keys(value).length === 0
   return isOpaque ? `of type ${type}` : undefined
+}
+
+/** Detects an instance that keeps all of its state in private fields. */
+function hasOnlyGetters(value: object): boolean {
+  for (const _ in value) return false
+  const members = Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {}))
+  return members.some(([name, { get }]) => get !== undefined && name !== '__proto__')
 }

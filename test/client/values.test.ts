@@ -9,7 +9,22 @@ test('a value that JSON would lose is rejected at any depth', async () => {
   const router = new FakeRouter()
   const client = new RouterClient(router, async () => {})
   const lossy = [Number.NaN, -1 / 0, new Map([[1, 2]]), new Set([1]), /a/, new Error('a'), new Date(Number.NaN)]
-  for (const inner of [...lossy, Promise.resolve(), new ArrayBuffer(1), Uint8Array.of(1), Symbol('a'), [() => {}], 1n])
+  const hidden = new (class {
+    readonly #a = 1
+    get a() {
+      return this.#a
+    }
+  })()
+  for (const inner of [
+    ...lossy,
+    hidden,
+    Promise.resolve(),
+    new ArrayBuffer(1),
+    Uint8Array.of(1),
+    Symbol('a'),
+    [() => {}],
+    1n,
+  ])
     for (const value of [inner, { a: [{ b: inner }] }]) {
       await assert.rejects(client.json().put('k', value), { code: 'INVALID_ARGUMENT' })
       await assert.rejects(client.execute('machine', 'k', value), { code: 'INVALID_ARGUMENT' })

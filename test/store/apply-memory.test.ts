@@ -128,16 +128,20 @@ test('a divided batch ends at a piece whose outcome is unknown', (t) =>
     assert.equal(await cluster.client.text().get('a'), 'x')
   }))
 
-test('a renewal overtakes a backlog of touches of large values', () =>
-  TestCluster.with({ stores: 1 }, async (cluster) => {
-    const { client } = cluster
-    await client.put('lease', 'holder', { ttl: 1000 })
-    await fill(cluster)
-    let completed = 0
-    const backlog = KEYS.map((key) => client.touch(key, { ...PATIENT, ttl: 1000 }).then(() => completed++))
-    assert.equal(await client.touch('lease', { ...PATIENT, ttl: 1000 }), true)
-    const ahead = completed
-    await Promise.all(backlog)
-    assert(ahead < KEYS.length / 2, `${ahead} large touches completed first`)
-    assert.equal(await countTouched(cluster), KEYS.length)
-  }))
+for (const op of ['touch', 'put'] as const)
+  test(`a renewal overtakes a backlog of large values: ${op}`, () =>
+    TestCluster.with({ stores: 1 }, async (cluster) => {
+      const { client } = cluster
+      await client.put('lease', 'holder', { ttl: 1000 })
+      await fill(cluster)
+      let completed = 0
+      const options = { ...PATIENT, ttl: 1000 }
+      const write = (key: string) =>
+        op === 'put' ? client.put(key, Buffer.alloc(MiB, key), options) : client.touch(key, options)
+      const backlog = KEYS.map((key) => write(key).then(() => completed++))
+      assert.equal(await client.touch('lease', { ...PATIENT, ttl: 1000 }), true)
+      const ahead = completed
+      await Promise.all(backlog)
+      assert(ahead < 30, `${ahead} large writes completed first`)
+      assert.equal(await countTouched(cluster), KEYS.length)
+    }))

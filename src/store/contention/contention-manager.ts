@@ -102,17 +102,15 @@ export class ContentionManager {
 
   /**
    * Rejects queued transactions whose reads the newly applied entries have invalidated; this need not wait for the log.
-   * Returns whether writes remain that the filter may now admit.
    */
-  afterApply(replica: Replica): boolean {
+  afterApply(replica: Replica): void {
     const filter = this.#filters.get(replica)
-    if (filter === undefined || !replica.writes.hasQueued) return false
+    if (filter === undefined || !replica.writes.hasQueued) return
     for (const call of replica.writes.takeQueued()) {
       const read = call.request.kind === 'write' && filter.findInvalidatedRead(replica.machine, call.request.command)
       if (read) this.#reject(replica, call, read)
       else replica.writes.enqueue(call)
     }
-    return replica.writes.hasQueued
   }
 
   /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */

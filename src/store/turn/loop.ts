@@ -446,7 +446,9 @@ export class Loop {
     const appliedBefore = replica.appliedIndex
     if (!this.#applier.run(replica)) return
     this.stats.entriesApplied += replica.appliedIndex - appliedBefore
-    if (this.contention.afterApply(replica) && !this.#syncing) this.wake(replica)
+    this.contention.afterApply(replica)
+    // Queued writes may have waited for these entries.
+    if (replica.writes.hasQueued && !this.#syncing) this.wake(replica)
   }
 
   /** Resumes everything that waits for the applied index, which a completed fetch also advances between turns. */
