@@ -24,6 +24,7 @@ import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
 import { natsConnection } from './nats-connection.ts'
+import { keepHeapHeadroom } from './runtime/heap-headroom.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { scheduleAsBatch } from './runtime/scheduling.ts'
 import type { RunningNode } from './start-node.ts'
@@ -116,6 +117,7 @@ async function openTelemetry(config: Config): Promise<Telemetry> {
   const format = logFormat(config)
   const logger = createLogger({ level, format, store: store.id })
   scheduleAsBatch(logger)
+  keepHeapHeadroom(clock)
   const tracing = new Tracing(clock, random, logger)
   await tracing.configure(config)
   const processEvents = openProcessEvents(store.id, level, format)

@@ -10,6 +10,7 @@ import { systemClock, systemRandom } from '../system.ts'
 import { VERSION } from '../version.ts'
 import { hostBroker } from './broker-host.ts'
 import type { Host } from './embedding.ts'
+import { keepHeapHeadroom } from './heap-headroom.ts'
 import { checkThreadPool, scheduleAsBatch } from './scheduling.ts'
 
 /** Process-wide services that start before the store and stop after it. */
@@ -32,6 +33,7 @@ export async function openProcessServices(config: Config, host?: Host): Promise<
   const logger = createLogger({ level, format, store: store.id, destination: host?.logger })
   if (host === undefined) {
     scheduleAsBatch(logger)
+    keepHeapHeadroom(clock)
     checkThreadPool(logger)
   }
   const tracing = new Tracing(clock, systemRandom, logger)
