@@ -145,6 +145,17 @@ test('without the route, every write of a key is still a POST', async (t) => {
   assert.deepEqual(requests, ['POST /calls', 'POST /kv64/aw', 'GET /kv64/aw', ...new Array(3).fill('POST /batch')])
 })
 
+test('a middleware that denies every route does not turn batching off', async () => {
+  const paths: string[] = []
+  const wire = fetchWire(async (url) => {
+    paths.push(new URL(url).pathname)
+    return new Response('denied', { status: 403 })
+  })
+  const client = new HttpClient('http://a', { wire })
+  for (let i = 0; i < 2; i++) assert.equal(await outcomeOf(client.put('k', 'v')), 'PERMISSION_DENIED none')
+  assert.deepEqual(paths, ['/calls', '/kv64/aw', '/calls', '/kv64/aw'])
+})
+
 test('a rejection proves nothing if the runtime may have sent the write before', async (t) => {
   const h = await startHarness(t)
   const client = new HttpClient(`http://${h.gateway.address}`, { wire: { ...fetchWire(), repeatsRequests: true } })

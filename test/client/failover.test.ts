@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { decode } from '@msgpack/msgpack'
-import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { HttpClient } from '../../src/client/index.ts'
-import { encodeResults, RESULTS_TYPE, STATUS_INTERRUPTED, type WireCall } from '../../src/protocol/calls/index.ts'
+import { encodeResults, RESULTS_TYPE, STATUS_INTERRUPTED } from '../../src/protocol/calls/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
+import { scriptedWire } from '../support/scripted-gateway.ts'
 
 const NO_LEADER = { status: 503, code: 'NO_LEADER', outcome: 'none', retryable: true }
 
@@ -20,35 +19,22 @@ class Gateways {
   /** Overrides the responses of gateway `a`, except to probes. */
   a: (() => Response | Promise<Response>) | undefined
   readonly client = new HttpClient(['http://a', 'http://b'], {
-    wire: fetchWire((url, init) =>
-      url.endsWith('/calls') ? this.#respondToCall(url, init) : this.#respond(new URL(url), init),
-    ),
+    wire: scriptedWire((url, init) => this.#respond(new URL(url), init)),
     world: newClientWorld(),
   })
-
-  /** The scenarios make one call at a time. */
-  async #respondToCall(url: string, init: RequestInit): Promise<Response> {
-    const [[method, path]] = (decode(init.body as Uint8Array) as { calls: [WireCall] }).calls
-    const response = await this.#respond(new URL(path, url), { ...init, method })
-    if (response.status === 502 || response.headers.get('content-type') === RESULTS_TYPE) return response
-    const body = new Uint8Array(await response.arrayBuffer())
-    const result = { position: 0, status: response.status, revision: 7, headers: { 'flotilla-deleted': '1' }, body }
-    return new Response(new Uint8Array(encodeResults([result])), { headers: { 'content-type': RESULTS_TYPE } })
-  }
 
   async #respond({ host, pathname }: URL, { method, headers, signal }: RequestInit): Promise<Response> {
     if (pathname === '/readyz') {
       this.probes++
-      return this.isolated.has(host)
-        ? Response.json({ code: 'NOT_READY' }, { status: 503 })
-        : Response.json({}, { headers: { 'request-id': '1' } })
+      return this.isolated.has(host) ? Response.json({ code: 'NOT_READY' }, { status: 503 }) : Response.json({})
     }
     this.requests.push(`${host} ${method} ${new Headers(headers).get('last-event-id') ?? ''}`.trim())
     if (host === 'a' && this.a !== undefined) return await this.a()
     while (this.isolated.has(host)) await delay(100, undefined, { signal: signal ?? undefined })
     if (pathname === '/batch') return Response.json({ results: [{ ok: true, found: true }] })
     if (pathname === '/kv') return Response.json({ items: [], next: null })
-    if (pathname !== '/watch') return new Response(null, { status: 204 })
+    if (pathname !== '/watch')
+      return new Response(null, { status: 204, headers: { 'flotilla-revision': '7', 'flotilla-deleted': '1' } })
     const start = (stream: ReadableStreamDefaultController): void => {
       // Valid SSE that gateways do not emit themselves: CRLF, no space after the colon, and one byte per chunk.
       for (const byte of Buffer.from(`:hi\r\nid:${host}1\r\nevent:progress\r\ndata:{}\r\n\r\n`))

@@ -56,14 +56,17 @@ test('/openapi.json describes every route, and only routes', async (t) => {
     operator: 'none',
     scheduler: 'drain',
     file: 'main.js',
-    folder: 'app',
-    module: 'frame.js',
+    folder: 'parts',
+    subfolder: 'actions',
+    module: 'action.js',
     id: 'AAAA',
     name: 'stock',
   }
   for (const line of described) {
     const [method = '', template = ''] = line.split(' ')
-    const path = template.replace(/\{(\w+)\}/g, (_, name: string) => placeholders[name] ?? '')
+    const path = template
+      .replace('{folder}/{module}', 'app/frame.js')
+      .replace(/\{(\w+)\}/g, (_, name: string) => placeholders[name] ?? '')
     const answer = await h.ask(path, { method, body: method === 'POST' || method === 'PUT' ? '{}' : '' })
     assert.ok(
       (![405].includes(answer.status) && !answer.text.includes('ROUTE_NOT_FOUND')) || template === '/metrics',

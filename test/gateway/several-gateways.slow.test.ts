@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import net, { type AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { type Client, HttpClient } from '../../src/client/index.ts'
 import { connect } from '../../src/index.ts'
+import { scriptedWire } from '../support/scripted-gateway.ts'
 import { type Harness, startHarness } from './harness.ts'
 
 /** Starts a server that accepts requests and never responds. */
@@ -47,7 +47,7 @@ test('reads and writes skip a hung gateway', async (t) => {
   ])
   const reader = await clientOf(t, silent.url, urlOf(h))
   assert.equal(await reader.get('k', { timeout }), undefined)
-  assert.doesNotMatch(silent.received(), /PUT|POST/)
+  assert.doesNotMatch(silent.received(), /PUT|\/batch/)
   assert.match(silent.received(), /^GET \/readyz /)
 })
 
@@ -62,7 +62,7 @@ test('a write skips a recently used gateway that now refuses connections', async
       return new Response(null, { status: url.endsWith('/readyz') ? 200 : 204, headers: { 'flotilla-revision': '1' } })
     },
   }
-  const client = new HttpClient(['http://one', 'http://two'], { wire: fetchWire(wire.fetch) })
+  const client = new HttpClient(['http://one', 'http://two'], { wire: scriptedWire(wire.fetch) })
   await client.put('k', 'v')
   assert.deepEqual(asked.splice(0), ['GET http://one/readyz', 'PUT http://one/kv'])
   isGone = true
@@ -93,7 +93,7 @@ test('an idempotent write is retried, and only a key conflict settles a lost att
       return new Response(body, { status: next, headers: { 'flotilla-revision': '7' } })
     },
   }
-  const client = new HttpClient('http://one', { wire: fetchWire(wire.fetch), newKey: () => 'made' })
+  const client = new HttpClient('http://one', { wire: scriptedWire(wire.fetch), newKey: () => 'made' })
   // Keeps the process alive, since the fake wire has no sockets.
   const alive = setInterval(() => {}, 1_000)
   try {
@@ -122,7 +122,7 @@ test('an idempotent write is retried after an unknown outcome from a gateway or 
       return new Response(body === '' ? null : body, { status, headers: { 'flotilla-revision': '7' } })
     },
   }
-  const client = new HttpClient('http://one', { wire: fetchWire(wire.fetch) })
+  const client = new HttpClient('http://one', { wire: scriptedWire(wire.fetch) })
   const named = { idempotencyKey: 'k' }
   const alive = setInterval(() => {}, 1_000)
   try {
@@ -167,7 +167,7 @@ test('an idempotent write leaves an unresponsive gateway, but waits for a slow o
       return new Response(null, { status: isWrite ? 204 : 200, headers: { 'flotilla-revision': '7' } })
     },
   }
-  const client = new HttpClient(['http://one', 'http://two'], { wire: fetchWire(wire.fetch) })
+  const client = new HttpClient(['http://one', 'http://two'], { wire: scriptedWire(wire.fetch) })
   const options = { idempotencyKey: 'k', timeout: 4_000 }
   const alive = setInterval(() => {}, 1_000)
   try {

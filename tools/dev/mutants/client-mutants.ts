@@ -54,8 +54,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     id: 'report outcome none for an aborted operation in a batch',
     area: 'client',
     file: 'src/client/http/calls/batcher.ts',
-    before: "(code, 'unknown', [attempt])",
-    after: "(code, 'none', [attempt])",
+    before: "? 'none' : 'unknown'",
+    after: "? 'none' : 'none'",
     breaks: 'a write with outcome none is never applied',
   },
   {

@@ -118,7 +118,7 @@ export class Batcher {
     const { request } = call
     if (response.status === STATUS_INTERRUPTED) {
       call.interruptions++
-      if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', response.endpoint))
+      if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', [response.endpoint]))
       else this.#enqueue(call)
       return 'undecided'
     }
@@ -162,7 +162,7 @@ export class Batcher {
 
   #cancel(call: PendingCall, code: 'TIMEOUT' | 'ABORTED'): void {
     const { batch } = call
-    this.#fail(call, cancellation(code, batch?.endpoint))
+    this.#fail(call, cancellation(code, batch?.endpoints ?? []))
     if (code === 'ABORTED') batch?.cancelled()
   }
 
@@ -187,10 +187,10 @@ export class Batcher {
   }
 }
 
-/** `endpoint` is undefined if the call is not in flight. */
-function cancellation(code: 'TIMEOUT' | 'ABORTED', endpoint: string | undefined): NoResponseError {
-  if (endpoint === undefined) return new NoResponseError(code, 'none', [])
+/** `endpoints` is empty if the call is not in flight. */
+function cancellation(code: 'TIMEOUT' | 'ABORTED', endpoints: readonly string[]): NoResponseError {
   const isTimeout = code === 'TIMEOUT'
-  const attempt = { endpoint, reason: isTimeout ? 'timed out' : 'aborted', isTimeout, maybeSent: true }
-  return new NoResponseError(code, 'unknown', [attempt])
+  const reason = isTimeout ? 'timed out' : 'aborted'
+  const attempts = endpoints.map((endpoint) => ({ endpoint, reason, isTimeout, maybeSent: true }))
+  return new NoResponseError(code, attempts.length === 0 ? 'none' : 'unknown', attempts)
 }

@@ -37,8 +37,8 @@ export class CallBatch {
   readonly calls: readonly PendingCall[]
   readonly startedMs: number
   readonly bytes: number = 0
-  /** The gateway of the latest attempt. Until it is set, nothing has been sent. */
-  endpoint: string | undefined
+  /** The gateways tried. While it is empty, nothing has been sent. */
+  readonly endpoints: string[] = []
   readonly #timers: Timers
   readonly holdMs: number | undefined
   readonly #handle: ResultHandler
@@ -86,7 +86,7 @@ export class CallBatch {
   }
 
   #prepare(endpoint: string): PreparedAttempt {
-    this.endpoint = endpoint
+    this.endpoints.push(endpoint)
     this.#verdict = 'served'
     const sent = this.unanswered
     const nowMs = this.#timers.nowMs()

@@ -40,8 +40,11 @@ export class CallSender {
 
   readonly #fallback: Fallback = (request, { status, problem }) => {
     if (problem === undefined ? ROUTE_REJECTIONS.includes(status) : problem.code === 'ROUTE_NOT_FOUND') {
-      this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
-      return this.#sendAsPost(request)
+      return this.#sendAsPost(request).then((response) => {
+        // If the call's own route is rejected too, the cause is the caller or the address.
+        if (response.ok || response.problem !== undefined) this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
+        return response
+      })
     }
     if (problem !== undefined) return undefined
     if (status === 413) return this.#sendAsPost(request)

@@ -24,7 +24,7 @@ export class PendingCall {
   readonly resolve: (response: HttpResponse | Promise<HttpResponse>) => void
   readonly reject: (error: unknown) => void
   /** The request that the call belongs to. Undefined while it is queued, and once it has settled. */
-  batch: { readonly endpoint: string | undefined; cancelled(): void } | undefined = undefined
+  batch: { readonly endpoints: readonly string[]; cancelled(): void } | undefined = undefined
   /** When a call that is backing off is queued again. */
   retryAtMs: number | undefined = undefined
   /** The last response after which the call was retried. */
