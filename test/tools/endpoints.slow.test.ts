@@ -88,7 +88,7 @@ test('a read rejected with 503 is served by the next gateway', async () => {
     gateway.misbehaviour = (_asked, response) => {
       response
         .writeHead(503, { 'content-type': 'application/problem+json' })
-        .end('{"code":"QUORUM_LOST","detail":"cut off"}')
+        .end('{"code":"QUORUM_LOST","detail":"cut off","outcome":"none"}')
       return true
     }
     const both = await run(['-e', `${gateway.endpoint},${other.endpoint}`, 'get', 'k'])
