@@ -5,7 +5,10 @@ import { Counter, Queue } from '../../src/recipes/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { type ChildProcesses, FlotillaSystem, packageRoot } from '../systems/index.ts'
 import { tally } from './tally-machine.ts'
-import { lockWorkload, queueWorkload, type Subject } from './workload.ts'
+import { lockWorkload, queueWorkload, type Subject, type Workload } from './workload.ts'
+
+const BACKLOG_JOBS = 1_000_000
+const BACKLOG_CALLERS = 500
 
 export async function startFlotilla(children: ChildProcesses, directory: string): Promise<Subject> {
   const system = new FlotillaSystem(children, {
@@ -16,7 +19,9 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
   const running = await system.start(directory)
   const db = await connect(running.metricsUrls.map((url) => new URL(url).origin).join(','))
   const counter = new Counter(db, 'counter')
-  const queue = new Queue(db, 'queue')
+  const large = new Queue(db, 'large')
+  let filled: Promise<void> | undefined
+  const fill = (): Promise<void> => (filled ??= repeat((i) => large.push(`backlog ${i}`)))
   const stored = (key: string) => () => new Counter(db, key).value()
   return {
     label: 'Flotilla (HTTP)',
@@ -27,14 +32,9 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
         const lock = await db.lock('lock', { ttl: 30 })
         return () => lock.release()
       }),
-      queue: queueWorkload(
-        (job) => queue.push(job),
-        async () => {
-          const item = await queue.take({ ttl: 30 })
-          await item?.done()
-          return item && Buffer.from(item.value).toString()
-        },
-      ),
+      queue: jobsOf(new Queue(db, 'queue')),
+      'queue-backlog': { ...jobsOf(large), prepare: fill },
+      'queue-drained': { ...jobsOf(large), prepare: () => fill().then(() => repeat(() => complete(large))) },
       transact: {
         run: () => db.transact(async (tx) => await tally.apply(tx, 'tally/a', 1)),
         applied: stored('tally/a'),
@@ -46,4 +46,24 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
       await running.stop()
     },
   }
+}
+
+function jobsOf(queue: Queue): Workload {
+  return queueWorkload(
+    (job) => queue.push(job),
+    () => complete(queue),
+  )
+}
+
+async function complete(queue: Queue): Promise<string | undefined> {
+  const item = await queue.take({ ttl: 30 })
+  return (await item?.done()) ? new TextDecoder().decode(item?.value) : undefined
+}
+
+async function repeat(run: (index: number) => Promise<unknown>): Promise<void> {
+  let started = 0
+  const call = async (): Promise<void> => {
+    while (started < BACKLOG_JOBS) await run(started++)
+  }
+  await Promise.all(Array.from({ length: BACKLOG_CALLERS }, call))
 }

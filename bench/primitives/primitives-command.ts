@@ -9,30 +9,35 @@ import { withServersAndData } from '../systems/index.ts'
 import { startEtcd } from './etcd.ts'
 import { startFlotilla } from './flotilla.ts'
 import { startRedis } from './redis.ts'
-import { type Measurement, measure, WORKLOADS } from './workload.ts'
+import { LARGE_WORKLOADS, type Measurement, measure, WORKLOADS } from './workload.ts'
 
 const STARTERS = { flotilla: startFlotilla, etcd: startEtcd, redis: startRedis }
 const SYSTEMS = ['flotilla', 'etcd', 'redis'] as const
 
-type Flags = Record<'systems' | 'workloads' | 'callers' | 'seconds' | 'dir', string>
+type Flags = Record<'systems' | 'workloads' | 'callers' | 'seconds' | 'dir', string> & { warmUp?: string }
 
 export function addPrimitives(program: Command, print: (line: string) => void): void {
   program
     .command('primitives')
     .description('measure counters, lock handoff, queues and state machines under contention, beside etcd and Redis')
     .option('--systems <list>', 'systems to measure', SYSTEMS.join(','))
-    .option('--workloads <list>', 'workloads to run', WORKLOADS.join(','))
+    .option('--workloads <list>', `workloads to run; also ${LARGE_WORKLOADS.join(',')}`, WORKLOADS.join(','))
     .option('--callers <n>', 'concurrent callers', '50')
-    .option('--seconds <n>', 'duration of each warm-up and each measurement', '5')
+    .option('--seconds <n>', 'duration of each measurement', '5')
+    .option('--warm-up <n>', 'seconds before each measurement; as many as --seconds by default')
     .option('--dir <path>', 'directory for temporary data', tmpdir())
     .action((flags: Flags) => run(flags, print))
 }
 
 async function run(flags: Flags, print: (line: string) => void): Promise<void> {
   const systems = subset('--systems', flags.systems, SYSTEMS)
-  const rows = subset('--workloads', flags.workloads, WORKLOADS).map((name) => ({ name, cells: [] as string[] }))
+  const rows = subset('--workloads', flags.workloads, [...WORKLOADS, ...LARGE_WORKLOADS]).map((name) => ({
+    name,
+    cells: [] as string[],
+  }))
   const callers = whole('--callers', flags.callers, 1, 1_000)
   const durationMs = 1000 * whole('--seconds', flags.seconds, 1, 3_600)
+  const warmUpMs = 1000 * whole('--warm-up', flags.warmUp ?? flags.seconds, 1, 3_600)
   const header = [`Operations/s, ${callers} callers`]
   await withServersAndData(resolve(flags.dir), async (children, directory) => {
     for (const system of systems) {
@@ -41,7 +46,7 @@ async function run(flags: Flags, print: (line: string) => void): Promise<void> {
       try {
         for (const { name, cells } of rows) {
           const workload = workloads[name]
-          cells.push(workload === undefined ? '' : format(await measure(workload, callers, durationMs)))
+          cells.push(workload === undefined ? '' : format(await measure(workload, callers, durationMs, warmUpMs)))
           if (workload !== undefined) print(`${system} ${name}: ${cells.at(-1)}`)
         }
       } finally {

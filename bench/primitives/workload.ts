@@ -2,8 +2,11 @@
 import { OperatingError } from '../operating-error.ts'
 
 export const WORKLOADS = ['put', 'counter', 'lock', 'queue', 'transact', 'machine'] as const
+/** The queue workload with a million jobs waiting, and after a million have finished. They run only on request. */
+export const LARGE_WORKLOADS = ['queue-backlog', 'queue-drained'] as const
 
 export interface Workload {
+  prepare?(): Promise<void>
   /** Performs one operation for the caller with this index. */
   run(caller: number): Promise<unknown>
   /** Counts the operations that took effect correctly. */
@@ -12,7 +15,7 @@ export interface Workload {
 
 export interface Subject {
   readonly label: string
-  readonly workloads: Partial<Record<(typeof WORKLOADS)[number], Workload>>
+  readonly workloads: Partial<Record<(typeof WORKLOADS | typeof LARGE_WORKLOADS)[number], Workload>>
   stop(): Promise<void>
 }
 
@@ -22,9 +25,15 @@ export interface Measurement {
   readonly failed: number
 }
 
-/** Warms up for as long as it measures. Rejects if operations were lost or duplicated. */
-export async function measure(workload: Workload, callers: number, durationMs: number): Promise<Measurement> {
-  const warmUp = await loop(workload, callers, durationMs)
+/** Rejects if operations were lost or duplicated. */
+export async function measure(
+  workload: Workload,
+  callers: number,
+  durationMs: number,
+  warmUpMs = durationMs,
+): Promise<Measurement> {
+  await workload.prepare?.()
+  const warmUp = await loop(workload, callers, warmUpMs)
   const result = await loop(workload, callers, durationMs)
   const succeeded = warmUp.succeeded + result.succeeded
   const applied = (await workload.applied?.()) ?? succeeded

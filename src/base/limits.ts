@@ -115,6 +115,11 @@ export const LIMITS = {
   instanceQueueMax: 10_000,
   /** Kept small, because waiting clients read the holder's name repeatedly. */
   lockHolderCharsMax: 1_000,
+  /** A queue's keys contain its name and a percent-encoded job id, which takes up to nine bytes per character. */
+  queueNameBytesMax: 1_600,
+  jobIdCharsMax: 256,
+  /** Delays and waits of jobs: about 30 years. */
+  delayMsMax: 1e12,
   storeIdCharsMax: 64,
   labelsMax: 32,
   settingsPerChangeMax: 100,

@@ -2,6 +2,7 @@
 
 import type { Key } from '../../shard-map/index.ts'
 import type { KvOperation } from '../machine/index.ts'
+import type { OperationName } from '../protocol/coordination/index.ts'
 import type { Consistency, MachineCommand } from '../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../router/index.ts'
 import type { AdminRequest } from './admin/index.ts'
@@ -49,6 +50,8 @@ export interface Backend extends Reader {
   batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]>
   txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult>
   execute(command: MachineCommand, call: CallContext): Promise<unknown>
+  /** See `Router.coordinate`. */
+  coordinate(name: OperationName, target: Key, fields: object, call: CallContext): Promise<object>
   admin(request: AdminRequest): Promise<unknown>
   snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader>
   /** `begin` must be called in the iterator's first step, so that validation errors reject that step. */

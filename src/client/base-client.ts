@@ -1,10 +1,15 @@
 /** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
 
 import { EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
+import type { KvOperation } from '../machine/index.ts'
+import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
 import { invalid, requireBound, toKey, toList, toOneRange, toRange, toWatchedRange } from './arguments.ts'
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
-import { Locks } from './locks.ts'
+import { leaseLost, leaseOf } from './internals.ts'
+import { CLIENT_SCOPE, type ClientScope } from './locking/client-scope.ts'
+import type { SendOperation } from './locking/leader-operations.ts'
+import { Locks } from './locking/locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
 import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
@@ -92,12 +97,16 @@ export class BaseClient implements Client {
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
     const call = this.#begin('put', options, true)
-    return await this.#backend.put(toPut(key, value, options), call)
+    const put = toPut(key, value, options)
+    if (options.ifHolding === undefined) return await this.#backend.put(put, call)
+    return { revision: present((await this.#fenced([put], options.ifHolding, call))[0]?.revision, 'a revision') }
   }
 
   async increment(key: Bytes, delta = 1, options: IncrementOptions = {}): Promise<number> {
     const call = this.#begin('increment', options, true)
-    return await this.#backend.increment(toIncrement(key, delta, options), call)
+    const increment = toIncrement(key, delta, options)
+    if (options.ifHolding === undefined) return await this.#backend.increment(increment, call)
+    return present((await this.#fenced([increment], options.ifHolding, call))[0]?.number, 'a sum')
   }
 
   async touch(key: Bytes, options: TouchOptions): Promise<boolean> {
@@ -110,16 +119,23 @@ export class BaseClient implements Client {
 
   async del(key: Bytes, options: WriteOptions = {}): Promise<boolean> {
     const call = this.#begin('del', options, true)
-    return await this.#backend.delete({ kind: 'delete', key: toKey(key), condition: toCondition(options) }, call)
+    const deletion = { kind: 'delete', key: toKey(key), condition: toCondition(options) } as const
+    if (options.ifHolding === undefined) return await this.#backend.delete(deletion, call)
+    return (await this.#fenced([deletion], options.ifHolding, call))[0]?.deleted === 1
   }
 
   async batch(
     operations: readonly BatchOperation[],
-    options: RepeatableOptions & { readonly atomic?: boolean } = {},
+    options: Parameters<Client['batch']>[1] = {},
   ): Promise<BatchResult[]> {
     const call = this.#begin('batch', options, true)
-    const { atomic = false, idempotencyKey } = options
-    const parsed = toOperations(operations, atomic)
+    const { atomic = false, idempotencyKey, ifHolding } = options
+    const parsed = toOperations(operations, atomic && ifHolding === undefined)
+    if (ifHolding !== undefined) {
+      if (!atomic) throw invalid('INVALID_ARGUMENT', 'a batch with ifHolding must be atomic')
+      const isKeyed = parsed.length > 0 && isReplayable(parsed, true)
+      return [...(await this.#fenced(parsed, ifHolding, isKeyed ? call : { ...call, idempotencyKey }))]
+    }
     const keepsKey = !this.#identifiesAttempts || isReplayable(parsed, atomic)
     return await this.#backend.batch(parsed, atomic, keepsKey ? call : { ...call, idempotencyKey })
   }
@@ -170,9 +186,30 @@ export class BaseClient implements Client {
   }
 
   async lock(key: Bytes, options: LockOptions): Promise<Lock> {
+    return await this[CLIENT_SCOPE]().locks.take(key, options)
+  }
+
+  readonly [CLIENT_SCOPE] = (): ClientScope => {
     this.#checkOpen()
-    this.#locks ??= new Locks(this, present(this.#world, 'the clock of this client'))
-    return await this.#locks.take(key, options)
+    const world = present(this.#world, 'the clock of this client')
+    this.#locks ??= new Locks(this, world, this.#coordinate)
+    return { namespace: EMPTY_BYTES, world, locks: this.#locks, track: (options, acquire) => acquire(options) }
+  }
+
+  readonly #coordinate: SendOperation = async (name, target, fields, options) => {
+    // Closing the client withdraws its waiters.
+    const isWithdrawal = name.endsWith('/abandon')
+    if (!isWithdrawal) this.#checkOpen()
+    const takesKey = name.startsWith('queues/') && !isWithdrawal && !isWaiting(name) && !isQuery(name)
+    return await this.#backend.coordinate(name, target, fields, this.#contextOf('execute', options, takesKey))
+  }
+
+  async #fenced(whenTrue: readonly KvOperation[], lock: Lock, call: CallContext): Promise<TxnResult['results']> {
+    const { key, revision } = leaseOf(lock)
+    const conditions = [{ kind: 'revision', key: toKey(key), revision } as const]
+    const { succeeded, results } = await this.#backend.txn({ conditions, whenTrue, whenFalse: [] }, undefined, call)
+    if (!succeeded) throw leaseLost()
+    return results
   }
 
   execute<Command, Result>(
@@ -210,8 +247,7 @@ export class BaseClient implements Client {
   }
 
   close(): Promise<void> {
-    this.#locks?.close()
-    this.#closing ??= this.#backend.close()
+    this.#closing ??= this.#locks?.close()?.then(() => this.#backend.close()) ?? this.#backend.close()
     return this.#closing
   }
 
@@ -241,6 +277,10 @@ export class BaseClient implements Client {
 
   #begin(name: Call, options: ReadOptions & RepeatableOptions, takesKey = false): CallContext {
     this.#checkOpen()
+    return this.#contextOf(name, options, takesKey)
+  }
+
+  #contextOf(name: Call, options: ReadOptions & RepeatableOptions, takesKey: boolean): CallContext {
     const limits = toCallOptions(name, options)
     const {
       traceparent,

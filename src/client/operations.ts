@@ -84,8 +84,14 @@ export function toOperation(operation: BatchOperation): KvOperation {
   }
 }
 
-/** A replay evaluates gets and failed conditions again, after the writes of the first attempt. */
+/**
+ * A replay evaluates gets and failed conditions again, after the writes of the first attempt. A single-use key makes only
+ * the failure of the first write final.
+ */
 export function isReplayable(operations: readonly KvOperation[], atomic: boolean): boolean {
   if (operations.some(({ kind }) => kind === 'get')) return false
-  return atomic || new Set(operations.map(({ key }) => key)).size === operations.length
+  if (atomic) return true
+  const canFail = (each: KvOperation): boolean =>
+    each.kind === 'increment' || (each.kind !== 'get' && each.condition.kind !== 'none')
+  return !operations.slice(1).some(canFail) && new Set(operations.map(({ key }) => key)).size === operations.length
 }

@@ -72,6 +72,11 @@ const OPTIONS: Readonly<Record<string, Rule>> = {
   consistency: { is: 'linearizable or stale', accepts: (value) => value === 'linearizable' || value === 'stale' },
   ifRevision: { ...CONDITIONS.ifRevision, calls: ['put', 'touch', 'del'] },
   ifAbsent: { ...CONDITIONS.ifAbsent, calls: ['put', 'del'] },
+  ifHolding: {
+    is: 'a lock',
+    accepts: (value) => typeof value === 'object' && value !== null,
+    calls: ['put', 'increment', 'del', 'batch', 'transact'],
+  },
   ttl: { ...TTL, calls: ['put', 'touch', 'increment', 'lock'] },
   keepTtl: { ...FLAG, calls: ['put'] },
   min: { ...INTEGER, calls: ['increment'] },

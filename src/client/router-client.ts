@@ -156,6 +156,13 @@ class RouterBackend implements Backend {
     )
   }
 
+  coordinate(...[name, target, fields, call]: Parameters<Backend['coordinate']>): Promise<object> {
+    const { limits, idempotencyKey } = call
+    return this.#traced(name, call, (trace) =>
+      this.#router.coordinate(name, target, fields, { ...limits, ...trace, idempotencyKey }),
+    )
+  }
+
   scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
     const { limits, consistency } = call
     return pages(range, consistency === 'stale', (page) =>

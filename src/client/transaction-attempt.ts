@@ -4,6 +4,7 @@ import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, present } from '../base/index.ts'
 import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
 import { bytesOf, isIncrement, needsStoredValue, valueAfter, type Write, withWrite } from './buffered-writes.ts'
+import { type CommitHooks, leaseLost, TX_SCOPE, type TxScope } from './internals.ts'
 import { toOperation } from './operations.ts'
 import { rejectUnknownFields, throwIfAborted, toCallOptions } from './options.ts'
 import { SeenRange } from './seen-range.ts'
@@ -20,7 +21,9 @@ interface CachedRead {
   readonly value: Uint8Array | undefined
 }
 
-export class Attempt extends TxBase {
+export class Attempt extends TxBase implements CommitHooks {
+  readonly afterCommit: (() => void)[] = []
+  readonly deferred: Promise<void>[] = []
   readonly #client: Pick<Client, 'batch' | 'scan'>
   /** Returns request options with the remaining time. Throws if the deadline has passed. */
   readonly #options: () => RequestOptions
@@ -41,6 +44,22 @@ export class Attempt extends TxBase {
     super()
     this.#client = client
     this.#options = options
+  }
+
+  override get [TX_SCOPE](): TxScope {
+    return { namespace: new Uint8Array(), tx: this, hooks: this }
+  }
+
+  async requireLease(...checks: Parameters<CommitHooks['requireLease']>): Promise<void> {
+    await this.#trackFailure(() => this.#read(checks.map(({ key }) => toKey(key))))
+    if (checks.some(({ key, revision }) => this.#reads.get(toKey(key))?.revision !== revision)) throw leaseLost()
+  }
+
+  defer(work: Promise<void>): void {
+    // It is not awaited if the transaction's function throws.
+    work.catch(() => {})
+    this.#check()
+    this.deferred.push(work)
   }
 
   /** Whether one of its own reads failed. The function's error is then not caused by an inconsistent view. */

@@ -6,10 +6,11 @@
 import { type Clock, LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalid } from './arguments.ts'
-import type { LocksOptions } from './locks.ts'
+import { leaseOf } from './internals.ts'
+import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
 import { Attempt } from './transaction-attempt.ts'
-import type { Client, RequestOptions, TransactOptions, Tx, TxnRequest } from './types.ts'
+import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnRequest } from './types.ts'
 
 /** The time, randomness and identity that locks and transactions need. */
 export interface ClientWorld extends LocksOptions {
@@ -40,11 +41,11 @@ export class Transactions {
     if (typeof run !== 'function')
       throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
     toCallOptions('transact', options)
-    const { attempts = ATTEMPTS_DEFAULT, timeout = LIMITS.requestTimeoutMsDefault, ...request } = options
+    const { attempts = ATTEMPTS_DEFAULT, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
     const deadlineMs = this.#clock.nowMs() + timeout
     const left = (): RequestOptions => ({ ...request, timeout: this.#left(deadlineMs) })
     for (let attempt = 1; ; attempt++) {
-      const result = await this.#attempt(run, left)
+      const result = await this.#attempt(run, left, ifHolding)
       if (result !== CONFLICT) return result
       const pauseMs = 1 + this.#random.below(Math.min(PAUSE_MS_MAX, 2 ** attempt))
       if (attempt >= attempts || this.#clock.nowMs() + pauseMs >= deadlineMs) throw conflictError(attempt)
@@ -53,7 +54,11 @@ export class Transactions {
     }
   }
 
-  async #attempt<T>(run: (tx: Tx) => Promise<T>, options: () => RequestOptions): Promise<T | typeof CONFLICT> {
+  async #attempt<T>(
+    run: (tx: Tx) => Promise<T>,
+    options: () => RequestOptions,
+    lock: Lock | undefined,
+  ): Promise<T | typeof CONFLICT> {
     const tx = new Attempt(this.#client, options)
     const send = async (request: TxnRequest): Promise<boolean> =>
       (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
@@ -61,7 +66,9 @@ export class Transactions {
     const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
     let answer: T
     try {
+      if (lock !== undefined) await tx.requireLease(leaseOf(lock))
       answer = await run(tx)
+      for (const work of tx.deferred) await work
     } catch (error) {
       tx.end()
       // An error caused by an inconsistent view is discarded, and the function is retried.
@@ -70,7 +77,9 @@ export class Transactions {
     }
     tx.end()
     try {
-      return !tx.needsCommit || (await send(tx.toRequest())) ? answer : CONFLICT
+      if (tx.needsCommit && !(await send(tx.toRequest()))) return CONFLICT
+      for (const notify of tx.afterCommit) notify()
+      return answer
     } catch (error) {
       // An increment may have failed only because its delta was computed from an inconsistent view.
       const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'

@@ -25,7 +25,15 @@ export interface RepeatableOptions extends RequestOptions {
   readonly idempotencyKey?: string
 }
 
-export interface WriteOptions extends RepeatableOptions {
+export interface FencedOptions {
+  /**
+   * Write only if the cluster still records this lock as held. Otherwise the call rejects with PRECONDITION_FAILED and
+   * the `reason` `lease-lost`. A batch must be atomic, and can then have 1,000 operations.
+   */
+  readonly ifHolding?: Lock
+}
+
+export interface WriteOptions extends RepeatableOptions, FencedOptions {
   /** Write only if the key has this revision. 0 means that the key must not exist. */
   readonly ifRevision?: number
   /** Write only if the key does not exist. */
@@ -39,7 +47,7 @@ export interface PutOptions extends WriteOptions {
   readonly keepTtl?: boolean
 }
 
-export interface IncrementOptions extends RepeatableOptions {
+export interface IncrementOptions extends RepeatableOptions, FencedOptions {
   /** Seconds until the key expires. Applies only if the key has no TTL yet. */
   readonly ttl?: number
   /** The lowest allowed result. */
@@ -78,7 +86,7 @@ export interface Lock extends AsyncDisposable {
   readonly signal: Signal
   /** Whether the lease is still valid. Evaluated on access, so it is correct immediately after a process pause. */
   readonly isHeld: boolean
-  /** Releases the lock. Never rejects. */
+  /** Releases the lock. Never rejects: it retries for up to 10 seconds, and then in the background. */
   release(): Promise<void>
 }
 
@@ -248,7 +256,7 @@ export interface TxnOptions extends RepeatableOptions {
   readonly revisions?: boolean
 }
 
-export interface TransactOptions extends RequestOptions {
+export interface TransactOptions extends RequestOptions, FencedOptions {
   /** The maximum number of times to run the function. Defaults to 10. `timeout` covers all attempts. */
   readonly attempts?: number
 }
@@ -376,7 +384,7 @@ export interface Client extends AsyncDisposable {
    */
   batch(
     operations: readonly BatchOperation[],
-    options?: RepeatableOptions & { readonly atomic?: boolean },
+    options?: RepeatableOptions & FencedOptions & { readonly atomic?: boolean },
   ): Promise<BatchResult[]>
   /**
    * Runs an optimistic, serializable transaction, which may span up to 64 shards, and returns the result of `run`.

@@ -15,7 +15,8 @@ export interface Caller {
 
 export class Command {
   readonly request: ExecuteRequest
-  readonly host: MachineHost
+  /** Undefined for a lock or queue operation. */
+  readonly host: MachineHost | undefined
   readonly deadlineMs: number
   /** True while its group is running, and may therefore commit. */
   isRunning = false
@@ -29,7 +30,7 @@ export class Command {
   #canonical: number | undefined
   #caller: Caller | undefined
 
-  constructor(request: ExecuteRequest, host: MachineHost, caller: Caller) {
+  constructor(request: ExecuteRequest, host: MachineHost | undefined, caller: Caller) {
     this.request = request
     this.host = host
     this.deadlineMs = caller.deadlineMs

@@ -2,8 +2,17 @@
 import type { Key } from '../../shard-map/index.ts'
 import { LIMITS, type Logger, MemoryPool, type Timer } from '../base/index.ts'
 import { RouterClient } from '../client/index.ts'
-import { draining, type ErrorValue, type ExecuteRequest, errorValue, type Outcome } from '../protocol/index.ts'
+import { isWaiting, type OperationName } from '../protocol/coordination/index.ts'
+import {
+  draining,
+  type ErrorValue,
+  type ExecuteRequest,
+  errorValue,
+  isOperationName,
+  type Outcome,
+} from '../protocol/index.ts'
 import { type Caller, Command } from './command.ts'
+import { Coordinator } from './coordination/coordinator.ts'
 import type { ExecutorContext } from './group.ts'
 import { InstanceQueue } from './instance-queue.ts'
 import { LocalHost } from './local-host.ts'
@@ -18,7 +27,7 @@ const RUNNING_GROUPS_MAX = 1024
 /** The limits of queued commands and of running groups, as fractions of `memoryBytes`. */
 const QUEUED_SHARE = 1 / 8
 const RUNNING_SHARE = 1 / 4
-/** Large commands may fill only this part of the queues, so that small ones are still accepted. */
+/** Large commands, pushes and waiters may fill only this part of the queues, so that others are still accepted. */
 const LARGE_COMMANDS_SHARE = 3 / 4
 
 export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock' | 'random' | 'formats'> {
@@ -29,6 +38,8 @@ export interface ExecutorOptions extends Pick<ExecutorContext, 'router' | 'clock
   /** The memory budget of the process, from which the executor's limits are derived. */
   readonly memoryBytes: number
   readonly logger: Logger
+  /** Whether the store still leads the shard to which a request was routed. */
+  readonly leads: (request: ExecuteRequest) => boolean
   /** Reports a bug in the executor. Errors of application code never reach it. */
   readonly onFatal: (error: Error) => void
 }
@@ -37,6 +48,7 @@ export class Executor {
   readonly stats: MachineStats
   readonly #hosts: ReadonlyMap<string, MachineHost>
   readonly #context: ExecutorContext
+  readonly #coordinator: Coordinator
   readonly #options: ExecutorOptions
   /** A queue exists, and is being run, exactly while it has commands. */
   readonly #queues = new Map<Key, InstanceQueue>()
@@ -64,9 +76,14 @@ export class Executor {
       stats: this.stats,
       client: new RouterClient(router, async () => {}),
     }
+    this.#coordinator = new Coordinator({ ...this.#context, leads: options.leads, onFatal: options.onFatal })
   }
 
   submit(request: ExecuteRequest, caller: Caller): void {
+    if (isOperationName(request.machine)) {
+      this.#coordinate(request.machine, request, caller)
+      return
+    }
     const host = this.#hosts.get(request.machine)
     if (host === undefined) {
       caller.answer({ kind: 'execute', outcome: { kind: 'no-machine' } })
@@ -92,7 +109,9 @@ export class Executor {
   async drain(): Promise<void> {
     const { clock } = this.#context
     this.#isDraining = true
-    for (const untilMs = clock.nowMs() + DRAIN_MS_MAX; this.#queues.size > 0 && clock.nowMs() < untilMs; )
+    this.#coordinator.dismissWaiters()
+    const isBusy = (): boolean => this.#queues.size > 0 || this.#coordinator.isRunning
+    for (const untilMs = clock.nowMs() + DRAIN_MS_MAX; isBusy() && clock.nowMs() < untilMs; )
       await new Promise<void>((resolve) => void clock.after(SWEEP_MS, resolve))
   }
 
@@ -100,14 +119,31 @@ export class Executor {
     this.#isDraining = true
     this.#sweeper?.cancel()
     for (const queue of this.#queues.values()) queue.expire(Number.POSITIVE_INFINITY, draining)
+    this.#coordinator.close(draining)
     this.#options.modules?.close()
+  }
+
+  #coordinate(name: OperationName, request: ExecuteRequest, caller: Caller): void {
+    const command: Command = new Command(request, undefined, {
+      deadlineMs: caller.deadlineMs,
+      answer: (reply) => {
+        this.#removed(command)
+        caller.answer(reply)
+      },
+    })
+    const error = this.#admissionError(command)
+    this.#queuedBytes += command.bytes
+    if (error !== undefined) command.fail(error)
+    else this.#coordinator.submit(name, command)
+    if (!this.#isDraining) this.#sweeper ??= this.#context.clock.after(SWEEP_MS, this.#sweep)
   }
 
   #admissionError({ request, bytes }: Command): ErrorValue | undefined {
     if (this.#isDraining) return draining()
     if ((this.#queues.get(request.key)?.length ?? 0) >= LIMITS.instanceQueueMax)
       return errorValue('OVERLOADED', `the machine instance already has ${LIMITS.instanceQueueMax} queued commands`)
-    const share = QUEUED_SHARE * (bytes > LIMITS.smallRequestBytes ? LARGE_COMMANDS_SHARE : 1)
+    const isBulk = bytes > LIMITS.smallRequestBytes || request.machine === 'queues/push' || isWaiting(request.machine)
+    const share = QUEUED_SHARE * (isBulk ? LARGE_COMMANDS_SHARE : 1)
     if (this.#queuedBytes < share * this.#options.memoryBytes) return undefined
     return errorValue('OVERLOADED', `the store already has ${this.#queuedBytes} bytes of queued commands`, {
       reason: 'memory',
@@ -148,7 +184,9 @@ export class Executor {
 
   readonly #sweep = (): void => {
     const { clock } = this.#context
-    this.#sweeper = this.#queues.size === 0 ? undefined : clock.after(SWEEP_MS, this.#sweep)
+    this.#sweeper =
+      this.#queues.size === 0 && this.#coordinator.isEmpty ? undefined : clock.after(SWEEP_MS, this.#sweep)
+    this.#coordinator.sweep(clock.nowMs(), timedOut)
     for (const queue of this.#queues.values()) queue.expire(clock.nowMs(), timedOut)
   }
 }

@@ -37,7 +37,7 @@ export interface ExecutorContext {
 /** Bounds the text that is copied to the machine's thread for one group. */
 const COMMAND_BYTES_MAX = 2 * 1024 * 1024
 
-const KEY_REUSED: CommandOutcome = {
+export const KEY_REUSED: CommandOutcome = {
   kind: 'failure',
   code: 'IDEMPOTENCY_KEY_REUSED',
   message: 'the idempotency key was recently used for another command',
@@ -120,7 +120,7 @@ export class Group {
     // A command that expired during the wait was reported as having no effect.
     const commands = this.#candidates.filter(({ isAnswered }) => !isAnswered)
     const [first] = commands
-    if (first === undefined) return undefined
+    if (first?.host === undefined) return undefined
     this.#setRunning(commands, true)
     const task = {
       instance: this.#instance,
@@ -163,8 +163,8 @@ export class Group {
     const { router, formats } = this.#context
     const canStage = (): boolean => formats.unavailableReason(FORMAT_STAGED_RECEIPTS) === undefined
     const timeoutMs = this.#timeoutMs
-    if (items.length > 0)
-      return await router.commitReceipts(transaction, { instance: this.#instance, items, canStage }, { timeoutMs })
+    const receipts = { instance: this.#instance, items, canStage }
+    if (items.length > 0) return (await router.commitReceipts(transaction, receipts, { timeoutMs })).conflicts
     if (needsCommit) await router.commit(transaction, { timeoutMs, revisions: false })
     return undefined
   }

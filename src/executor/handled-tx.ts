@@ -2,13 +2,17 @@
  * The transaction that a machine receives. Its promises are marked as handled, because a machine that starts two reads
  * and throws at the first would otherwise end the process with the second. Awaiting them still throws.
  */
-import type { Tx, TxView } from '../client/index.ts'
+import { TX_SCOPE, type Tx, type TxView, txScopeOf } from '../client/index.ts'
 
 export class HandledTx implements Tx {
   readonly #tx: Tx
 
   constructor(tx: Tx) {
     this.#tx = tx
+  }
+
+  get [TX_SCOPE](): ReturnType<typeof txScopeOf> {
+    return txScopeOf(this.#tx)
   }
 
   get(...call: Parameters<Tx['get']>): ReturnType<Tx['get']> {
@@ -44,12 +48,10 @@ export class HandledTx implements Tx {
 
 function handledView<Value, Input>(view: TxView<Value, Input>): TxView<Value, Input> {
   return {
+    ...view,
     get: (key) => handled(view.get(key)),
     getMany: (keys) => handled(view.getMany(keys)),
     scan: (options) => handledSteps(view.scan(options)),
-    put: view.put,
-    increment: view.increment,
-    del: view.del,
   }
 }
 

@@ -80,6 +80,7 @@ class RunningGateway implements Gateway {
       nextSpanId: () => hexWord(options) + hexWord(options),
       isDraining: () => this.#draining,
       drains: new Set(),
+      waits: new Set(),
     }
     this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
     const [services, set] = [this.#services, this.#set]
@@ -148,6 +149,7 @@ class RunningGateway implements Gateway {
     const sendClientsAway = (): void => {
       this.#draining = true
       for (const end of [...this.#services.drains]) end()
+      for (const wait of this.#services.waits) wait.cancel()
     }
     const untilMs = clock.nowMs() + limits.drainMsMax
     if (this.#listener === undefined) sendClientsAway()

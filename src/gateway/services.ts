@@ -23,4 +23,6 @@ export interface Services {
   readonly isDraining: () => boolean
   /** Called when draining starts, to end open streams. */
   readonly drains: Set<() => void>
+  /** The requests that wait for a lock or a job. Draining cancels them. */
+  readonly waits: Set<{ cancel(): void }>
 }

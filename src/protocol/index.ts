@@ -30,6 +30,7 @@ export {
   readInstance,
   type StoreInstance,
 } from './cluster/store-instance.ts'
+export { invalidField, isOperationName, OPERATION_FIELDS, type OperationField } from './coordination/fields.ts'
 export type { Decoded, DecodeError } from './encoding/decoded.ts'
 export { FieldReader } from './encoding/field-reader.ts'
 export { ERROR_TABLE, type ErrorMeaning, exitCodeOf, isErrorCode } from './errors/error-table.ts'

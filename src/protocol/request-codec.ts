@@ -116,6 +116,7 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
     precedence: request.kind === 'get' ? request.precedence : undefined,
     withPlace: request.kind === 'write' ? request.withPlace : undefined,
     isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
+    usesReserve: request.kind === 'write' ? request.usesReserve : undefined,
     countOnly: request.kind === 'scan' ? request.countOnly : undefined,
   }
   const added = extensionBytes(extensions)
@@ -159,6 +160,7 @@ function extend(request: Extensible, extensions: Extensions): Request {
   if (precedence !== undefined) open.precedence = precedence
   if (withPlace !== undefined) open.withPlace = withPlace
   if (isDeferrable !== undefined) open.isDeferrable = isDeferrable
+  if (extensions.usesReserve !== undefined) open.usesReserve = true
   return request
 }
 
@@ -289,7 +291,7 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const { value } = request
   const { trace, withLifetimes, withPlace, isDeferrable, countOnly } = extensions
   const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
-  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable })
+  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable, usesReserve: extensions.usesReserve })
   else if (value.kind === 'get')
     extend(value, { trace, voucher, withLifetimes, precedence: ofOneKey(value) ? extensions.precedence : undefined })
   else if (value.kind === 'scan') extend(value, { trace, voucher, withLifetimes, countOnly })

@@ -14,6 +14,7 @@
  *   6    0       return the resume key of a range delete
  *   7    0       the write may be deferred until the store's next write
  *   8    0       a scan may return only its last item and the number of others
+ *   9    0       the write may use the disk reserve
  */
 import type { TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -33,6 +34,7 @@ const QUEUE_TICKET_BYTES = 14
 const TAG_RESUME_KEY = 6
 const TAG_DEFERRABLE = 7
 const TAG_COUNT = 8
+const TAG_RESERVE = 9
 const TAG_ESSENTIAL = 0x80
 
 export interface Extensions {
@@ -42,6 +44,7 @@ export interface Extensions {
   readonly precedence?: QueueTicket | undefined
   readonly withPlace?: true | undefined
   readonly isDeferrable?: true | undefined
+  readonly usesReserve?: true | undefined
   readonly countOnly?: true | undefined
 }
 
@@ -55,6 +58,7 @@ export function extensionBytes(extensions: Extensions): number {
     (withLifetimes === true ? ITEM_HEADER_BYTES : 0) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
+    (extensions.usesReserve === true ? ITEM_HEADER_BYTES : 0) +
     (countOnly === true ? ITEM_HEADER_BYTES : 0) +
     (isDeferrable === true ? ITEM_HEADER_BYTES : 0)
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
@@ -72,6 +76,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   if (withPlace === true) writer.u8(TAG_RESUME_KEY).u8(0)
   if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
   if (countOnly === true) writer.u8(TAG_COUNT).u8(0)
+  if (extensions.usesReserve === true) writer.u8(TAG_RESERVE).u8(0)
   return writer
 }
 
@@ -85,6 +90,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let precedence: QueueTicket | undefined
   let withPlace: true | undefined
   let isDeferrable: true | undefined
+  let usesReserve: true | undefined
   let countOnly: true | undefined
   while (items.remaining > 0) {
     const tag = items.u8()
@@ -99,11 +105,12 @@ export function readExtensions(reader: ByteReader): Extensions | string {
       precedence = readQueueTicket(new ByteReader(bytes))
     if (tag === TAG_RESUME_KEY && bytes.length === 0) withPlace = true
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
+    if (tag === TAG_RESERVE && bytes.length === 0) usesReserve = true
     if (tag === TAG_COUNT && bytes.length === 0) countOnly = true
   }
   if (reader.failed || items.failed) return 'malformed extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
-  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly }
+  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly, usesReserve }
 }
 
 function readVoucher(reader: ByteReader): Voucher | undefined {

@@ -174,6 +174,8 @@ export type Request =
       readonly withPlace?: true | undefined
       /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
+      /** The leader admits the write at the disk reserve, like a delete. */
+      readonly usesReserve?: true | undefined
     }
   | {
       readonly kind: 'get'

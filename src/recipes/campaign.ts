@@ -2,22 +2,24 @@ import { onAbort } from '../client/http/transport/index.ts'
 import {
   type Bytes,
   type Client,
-  decodeLock,
+  invalid,
   type Lock,
   type LockOptions,
   type RequestOptions,
   throwIfAborted,
+  toCallOptions,
 } from '../client/index.ts'
+import { decodeLock } from '../protocol/coordination/index.ts'
 
 /** Leader election. The leader holds a lock, and so has its lease guarantee and its fencing token. */
 
 /** `holder` is the name that `leaderOf` returns. Aborting `signal` withdraws the candidate, or resigns. */
-export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout'>
+export type CampaignOptions = Pick<LockOptions, 'ttl' | 'holder' | 'signal' | 'timeout' | 'wait'>
 
 /**
  * Runs `lead` each time this process is elected, and settles with the first result or error that it produces while
  * still the leader. `lead` should stop promptly when `term.signal` aborts; the process then campaigns again. Waits
- * indefinitely if the cluster is unreachable.
+ * indefinitely for each election, even if the cluster is unreachable, unless `wait` is set.
  *
  * If `options.signal` aborts, a waiting candidate rejects with ABORTED. A leader resigns immediately, which aborts
  * `term.signal`, and the call settles as `lead` does.
@@ -30,8 +32,10 @@ export async function campaign<T>(
   options: CampaignOptions,
   lead: (term: Lock) => Promise<T>,
 ): Promise<T> {
+  toCallOptions('lock', options)
+  if (typeof lead !== 'function') throw invalid('INVALID_ARGUMENT', 'the last argument of campaign must be a function')
   for (;;) {
-    const term = await client.lock(key, { ...options, wait: Number.POSITIVE_INFINITY })
+    const term = await client.lock(key, { ...options, wait: options.wait ?? Number.POSITIVE_INFINITY })
     let hasResigned = false
     const unsubscribe = onAbort(options.signal, () => {
       hasResigned = term.isHeld

@@ -1,6 +1,7 @@
 /** Locking and waiting, as the semaphore and the queue use them. */
 import {
   type Client,
+  invalid,
   type Lock,
   type LockOptions,
   type RequestOptions,
@@ -12,6 +13,8 @@ import {
 import { FlotillaError } from '../protocol/error-api/index.ts'
 
 export const world = webWorld()
+
+export const REQUEST_OPTIONS = ['signal', 'timeout', 'traceparent', 'consistency']
 
 const waitLines = new WeakMap<Client, WaitLines>()
 
@@ -37,4 +40,9 @@ export function tryLock(client: Client, key: string, options: LockOptions): Prom
 export function ignoreFailedCondition(error: unknown): undefined {
   if (error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED') return undefined
   throw error
+}
+
+export function rejectArguments(call: string, extra: readonly unknown[]): void {
+  if (extra.some((argument) => argument !== undefined))
+    throw invalid('INVALID_ARGUMENT', `${call} has too many arguments`)
 }

@@ -2,6 +2,7 @@ import { LIMITS } from '../base/index.ts'
 import { webTimers } from '../client/http/transport/index.ts'
 import type { Bytes, Client, RequestOptions } from '../client/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
+import { rejectArguments } from './coordination.ts'
 
 /** How long a counter keeps using compare-and-set before it tries `increment` again. */
 const FALLBACK_MS = 10_000
@@ -17,7 +18,8 @@ export class Counter {
   readonly #key: Bytes
   #fallbackUntilMs = 0
 
-  constructor(client: Client, key: Bytes) {
+  constructor(client: Client, key: Bytes, ...extra: never[]) {
+    rejectArguments('new Counter', extra)
     this.#client = client
     this.#key = key
   }

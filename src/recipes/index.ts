@@ -2,5 +2,16 @@
 export { type CampaignOptions, campaign, leaderOf } from './campaign.ts'
 export { Counter } from './counter.ts'
 export { Queue } from './queue/queue.ts'
-export type { DeadLetter, DelayOptions, Item, QueueCounts, QueueOptions } from './queue/types.ts'
+export type {
+  AnyTx,
+  DeadLetter,
+  DelayOptions,
+  Item,
+  PurgeOptions,
+  PushOptions,
+  PushResult,
+  QueueCounts,
+  QueueOptions,
+  WorkOptions,
+} from './queue/types.ts'
 export { Semaphore, type SemaphoreOptions } from './semaphore.ts'

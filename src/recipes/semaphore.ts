@@ -1,6 +1,7 @@
 import { present } from '../base/index.ts'
-import type { Client, Lock, LockOptions } from '../client/index.ts'
-import { requestOf, tryLock, waitLinesOf, world } from './coordination.ts'
+import { type Client, type Lock, type LockOptions, rejectUnknownFields } from '../client/index.ts'
+import { FlotillaError } from '../protocol/error-api/index.ts'
+import { REQUEST_OPTIONS, requestOf, tryLock, waitLinesOf, world } from './coordination.ts'
 
 /**
  * All users must agree on `permits`. An increase takes effect for each user that adopts it, and a decrease only once
@@ -26,6 +27,7 @@ export class Semaphore {
   readonly #options: SemaphoreOptions
 
   constructor(client: Client, prefix: string, options: SemaphoreOptions) {
+    rejectUnknownFields(options, 'a semaphore', ['permits', 'ttl'])
     const { permits } = options
     if (!Number.isSafeInteger(permits) || permits < 1 || permits > PERMITS_MAX)
       throw new RangeError(`permits must be an integer from 1 to ${PERMITS_MAX}, but is ${permits}`)
@@ -34,24 +36,34 @@ export class Semaphore {
     this.#options = options
   }
 
-  /** Waits in arrival order until a permit is free. Rejects if `signal` aborts or the cluster is unreachable. */
-  async acquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock> {
+  /**
+   * Waits in arrival order until a permit is free. Rejects if `signal` aborts or the cluster is unreachable, and with
+   * PRECONDITION_FAILED after `wait` milliseconds, by default never.
+   */
+  async acquire(options: Partial<LockOptions> = {}): Promise<Lock> {
+    const request = requestOf(options as LockOptions)
+    const { wait = Number.POSITIVE_INFINITY, ...rest } = options
     const permit = await waitLinesOf(this.#client).wait(
       // The colon follows the digits.
       { base: `${this.#prefix}/`, end: ':', wakes: (_, { type }) => type === 'delete' },
       {
-        request: requestOf({ ...options, ttl: this.#options.ttl }),
-        waitMs: Number.POSITIVE_INFINITY,
+        request,
+        waitMs: wait,
         failsFast: true,
-        attempt: () => this.tryAcquire(options),
+        attempt: () => this.tryAcquire(rest),
       },
     )
-    return present(permit, 'the result of an unlimited wait')
+    const last = permit ?? (await this.tryAcquire(rest))
+    if (last !== undefined) return last
+    const message = 'all permits of the semaphore are held'
+    throw new FlotillaError({ code: 'PRECONDITION_FAILED', message, outcome: 'none', retryable: true })
   }
 
   /** Returns a free permit, even if others are waiting, or undefined. */
-  async tryAcquire(options: Pick<LockOptions, 'signal' | 'holder' | 'timeout'> = {}): Promise<Lock | undefined> {
-    const { permits, ttl } = this.#options
+  async tryAcquire(options: Partial<Omit<LockOptions, 'wait'>> = {}): Promise<Lock | undefined> {
+    rejectUnknownFields(options, 'tryAcquire', ['ttl', 'holder', ...REQUEST_OPTIONS])
+    const { permits } = this.#options
+    const { ttl = this.#options.ttl } = options
     const request = requestOf({ ...options, ttl })
     const keys = Array.from({ length: permits }, (_, permit) => `${this.#prefix}/${permit}`)
     for (;;) {

@@ -16,6 +16,7 @@ import { withReservation } from './backpressure.ts'
 import { ingest } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
+import { coordinate } from './coordinate.ts'
 import { Execution } from './execute.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { raiseRevisions } from './raise-revisions.ts'
@@ -24,6 +25,7 @@ import { deadlineOf, route, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { scatter } from './scatter.ts'
+import { withFinalRejection } from './single-use-key.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
 import { commitReceipts } from './transactions/commit-receipts.ts'
 import { runTxn } from './txn.ts'
@@ -196,8 +198,13 @@ export class DataRouter implements StoreRouter {
     options: WriteCallOptions & { readonly atomic: boolean },
   ): Promise<BatchItemAnswer[]> {
     if (operations.length === 0) return Promise.resolve([])
-    const isRead = operations.every((operation) => operation.kind === 'get')
-    return isRead ? this.#batchOfGets(operations, options) : this.#batchWithWrites(operations, options)
+    const first = operations.findIndex((operation) => operation.kind !== 'get')
+    if (first < 0) return this.#batchOfGets(operations, options)
+    const write = this.#batchWithWrites(operations, options)
+    return withFinalRejection(this.#context, operations[first]?.key, options, write, (results) => {
+      const result = results[first]
+      return result?.ok === false && result.error.code === 'PRECONDITION_FAILED'
+    })
   }
 
   async #batchWithWrites(
@@ -241,7 +248,8 @@ export class DataRouter implements StoreRouter {
     const retry = isIdempotent
       ? this.#newRetry(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
       : undefined
-    return commit(this.#context, this.admin, { request, options, retry })
+    const write = commit(this.#context, this.admin, { request, options, retry })
+    return withFinalRejection(this.#context, request.operations[0]?.key, options, write)
   }
 
   commitReceipts(...call: Parameters<StoreRouter['commitReceipts']>): ReturnType<StoreRouter['commitReceipts']> {
@@ -250,6 +258,10 @@ export class DataRouter implements StoreRouter {
 
   execute(command: MachineCommand, options: WriteCallOptions): Promise<string> {
     return new Execution(this.#context, command, options).run()
+  }
+
+  coordinate(...call: Parameters<StoreRouter['coordinate']>): Promise<object> {
+    return coordinate(this.#context, ...call)
   }
 
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer> {
@@ -343,6 +355,10 @@ export class DataRouter implements StoreRouter {
   }
 
   #write(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {
+    return withFinalRejection(this.#context, operation.key, options, this.#sendWrite(operation, options), hasFailed)
+  }
+
+  #sendWrite(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {
     const operations = [operation]
     const { idempotencyKey } = options
     const retry =
@@ -450,4 +466,8 @@ function refuseReused(answers: readonly BatchItemAnswer[]): void {
   const isReused = answers.some((answer) => !answer.ok && answer.error.code === 'IDEMPOTENCY_KEY_REUSED')
   if (!isReused) return
   throw keyReused(answers.every((answer) => !answer.ok && answer.error.outcome === 'none') ? 'none' : 'unknown')
+}
+
+function hasFailed({ result }: WriteAnswer): boolean {
+  return result.kind === 'condition-failed'
 }

@@ -5,6 +5,7 @@
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import { assert, contentHash, fnv1a, LIMITS, utf8Encode } from '../base/index.ts'
+import { isQuery } from '../protocol/coordination/index.ts'
 import {
   ANY_STORE,
   type CommandOutcome,
@@ -12,6 +13,7 @@ import {
   type ExecuteRequest,
   errorValue,
   FlotillaError,
+  isOperationName,
   type MachineCommand,
 } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
@@ -65,6 +67,10 @@ export class Execution {
     const { view, channel } = this.#context
     let outcome = await this.#send(undefined)
     if (outcome.kind !== 'no-machine') return outcome
+    if (isOperationName(this.#command.machine)) {
+      const message = 'the leader of this lock or queue runs an older release; upgrade that store'
+      throw new FlotillaError(this.#retry?.lost ?? errorValue('NOT_READY', message, { reason: 'upgrade-required' }))
+    }
     // Rendezvous hashing spreads the instances, and moves few of them when a store joins or leaves.
     const ranked = view.allStores.map((store) => ({ store, rank: fnv1a(`${store}/${this.#command.key}`) }))
     for (const { store } of ranked.sort((a, b) => a.rank - b.rank)) {
@@ -93,7 +99,8 @@ export class Execution {
         once: this.#retry?.envelope(),
       }),
       store,
-      isRead: false,
+      // Counting can take longer than one attempt of a read.
+      isRead: machine.endsWith('/abandon') || (isQuery(machine) && machine !== 'queues/counts'),
       anyReplica: false,
       retry: this.#retry,
       unserved: { kind: 'execute', outcome: { kind: 'no-machine' } },

@@ -60,6 +60,7 @@ export class RoutedCall implements CallAccount {
   readonly #signal: CancelSignal | undefined
   readonly #trace: TraceContext | undefined
   readonly #memory: Reservation | undefined
+  readonly #usesReserve: boolean
   #backpressure: Backpressure | undefined
   readonly startedMs: number
   /** The rotation offset, which spreads stale reads over all replicas. */
@@ -95,6 +96,7 @@ export class RoutedCall implements CallAccount {
     this.#signal = options.signal
     this.#trace = options.trace
     this.#memory = options.memory
+    this.#usesReserve = options.usesReserve === true
     if (options.signal !== undefined) options.signal.addEventListener('abort', this.#abort)
     options.witness?.sent(this)
   }
@@ -132,11 +134,12 @@ export class RoutedCall implements CallAccount {
       this.#refresh()
       return
     }
-    const request = this.#target.request(shard)
+    let request = this.#target.request(shard)
     if (request instanceof FlotillaError) {
       this.#fail(request)
       return
     }
+    if (this.#usesReserve && request.kind === 'write') request = { ...request, usesReserve: true }
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {

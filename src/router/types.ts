@@ -9,6 +9,7 @@ import type {
   KvTransaction,
   ReceiptConflict,
 } from '../machine/index.ts'
+import type { OperationName } from '../protocol/coordination/index.ts'
 import type {
   Consistency,
   DiagnosticsTopic,
@@ -41,6 +42,8 @@ export interface CallOptions {
   readonly witness?: CallWitness | undefined
   /** Grows by the stored data that the call returns. The caller releases it. */
   readonly memory?: Reservation | undefined
+  /** Admits the write at the disk reserve, because it leads to deletions. */
+  readonly usesReserve?: boolean | undefined
 }
 
 /** Collects shard requests for the slow-request log. It only keeps references, so fast requests cost little. */
@@ -321,6 +324,11 @@ export interface Router {
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer>
   /** Runs a command of an application state machine, and resolves with its result as JSON text. */
   execute(command: MachineCommand, options: WriteCallOptions): Promise<string>
+  /**
+   * Runs an operation, or one poll of it, on the lock or queue `target`. Rejects with the reason `upgrade-required` if
+   * its leader runs an older release.
+   */
+  coordinate(name: OperationName, target: Key, fields: object, options: WriteCallOptions): Promise<object>
   scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer>
   /**
    * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle
@@ -363,14 +371,14 @@ export interface Receipts extends InstanceReceipts {
 export interface StoreRouter extends Router {
   readonly locks: LockResolver
   /**
-   * Like `commit`, but also stores receipts, provided that none exists. Resolves with undefined after committing, and
-   * otherwise with each receipt's conflict. The router must already have a shard map.
+   * Like `commit`, but also stores receipts, provided that none exists. Otherwise it writes nothing, and resolves with
+   * each receipt's conflict. The router must already have a shard map.
    */
   commitReceipts(
     request: CommitRequest,
     receipts: Receipts,
-    options: CallOptions,
-  ): Promise<(ReceiptConflict | undefined)[] | undefined>
+    options: WriteCallOptions,
+  ): Promise<CommitAnswer & { readonly conflicts?: readonly (ReceiptConflict | undefined)[] }>
 }
 
 export interface SnapshotCallOptions extends CallOptions {

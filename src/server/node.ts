@@ -128,6 +128,10 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       random: options.random,
       machines: options.machines ?? new Map(),
       formats: store.formats,
+      leads: ({ shard, rangeEpoch }) => {
+        const replica = store.replicas.get(shard)
+        return replica?.isLeader === true && replica.shard.epoch.range === rangeEpoch
+      },
       modules: options.modules,
       memoryBytes: store.options.memory.limitBytes,
       logger: options.logger,

@@ -4,7 +4,6 @@
  */
 import { keyFromPathText } from '../../shard-map/index.ts'
 import { decodeTextFile, parseTraceParent } from '../../src/base/index.ts'
-import { decodeLock, encodeLock } from '../../src/client/lock-value.ts'
 import { decodeCursor, encodeCursor } from '../../src/gateway/encoding/cursor.ts'
 import { decodeDocument, encodeMsgpack } from '../../src/gateway/encoding/document.ts'
 import { base64Decode, base64UrlDecode, percentDecode } from '../../src/gateway/encoding/percent.ts'
@@ -16,6 +15,8 @@ import { parseBatch } from '../../src/gateway/routes/kv/batch.ts'
 import { parseConditions } from '../../src/gateway/routes/kv/conditions.ts'
 import { parseTransaction } from '../../src/gateway/routes/kv/txn.ts'
 import { encodeResults, ResultReader } from '../../src/protocol/calls/index.ts'
+import { decodeReceipt } from '../../src/protocol/coordination/index.ts'
+import { decodeLock, encodeLock } from '../../src/protocol/coordination/lock-value.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/snapshot/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
@@ -89,9 +90,15 @@ function pairs(bytes: Uint8Array): Record<string, string> {
 export const TEXT_DECODERS: readonly Decoder[] = [
   {
     name: 'value of a lock',
-    covers: ['src/client/lock-value.ts#decodeLock'],
+    covers: ['src/protocol/coordination/lock-value.ts#decodeLock'],
     decode: (bytes) => decodeLock(bytes) !== undefined,
     seeds: [encodeLock({ holder: 'worker 1', id: 'a/1' }), encodeLock({ holder: undefined, id: '' })].map(bytesOf),
+  },
+  {
+    name: 'receipt of a job',
+    covers: ['src/protocol/coordination/queue-layout.ts#decodeReceipt'],
+    decode: (bytes) => decodeReceipt(textOf(bytes)) !== undefined,
+    seeds: ['1.2.3.0', '17.220000000000001.220000000000009.4294967295'].map(bytesOf),
   },
   {
     name: 'HTTP target',

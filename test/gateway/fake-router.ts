@@ -255,6 +255,17 @@ export class FakeRouter implements Router {
     })
   }
 
+  /** Behaves like a cluster whose leaders run an older release. */
+  async coordinate(): Promise<object> {
+    throw new FlotillaError({
+      code: 'NOT_READY',
+      reason: 'upgrade-required',
+      message: 'no executor',
+      outcome: 'none',
+      retryable: true,
+    })
+  }
+
   async execute(): Promise<string> {
     throw new FlotillaError({ code: 'MACHINE_NOT_FOUND', message: 'no machines', outcome: 'none', retryable: false })
   }

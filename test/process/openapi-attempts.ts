@@ -36,6 +36,32 @@ function pair(path: string, good: Partial<Attempt>, badPath: string, bad: Omit<A
   return { good: { path, status: 200, ...good }, bad: { path: badPath, ...bad } }
 }
 
+function coordinationPairs(): Record<string, Pair> {
+  const both = (path: string, body: object): Pair =>
+    pair(path, { body }, path, { body: { ...body, priority: 1 }, ...INVALID })
+  const lock = (name: string, body: object): Pair => both(`/locks/${name}`, { key: 'lock', ...body })
+  const queue = (name: string, body = {}): Pair => both(`/queues/${name}`, { queue: 'jobs', ...body })
+  const stale = { receipt: '1.1.1.1' }
+  return {
+    acquireLock: lock('acquire', { ttl: 1, wait: 10_000 }),
+    renewLock: lock('renew', { token: 1 }),
+    releaseLock: lock('release', { token: 1 }),
+    abandonAcquire: lock('abandon', { request: 'r' }),
+    pushJob: queue('push', { value: 'job' }),
+    takeJobs: queue('take', { ttl: 60 }),
+    completeJob: queue('done', stale),
+    renewJob: queue('renew', stale),
+    giveBackJob: queue('give-back', stale),
+    abandonTake: queue('abandon', { request: 'r' }),
+    cancelJob: queue('cancel', { id: 'none' }),
+    purgeJobs: queue('purge', { state: 'dead' }),
+    retryDeadLetters: queue('retry'),
+    listDeadLetters: queue('dead-letters'),
+    countJobs: queue('counts'),
+    getQueueTime: queue('time'),
+  }
+}
+
 export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Record<string, Pair>>> {
   for (const key of ['a', 'b', 'm']) {
     await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: `value of ${key}` })
@@ -90,6 +116,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       body: 'no block',
       ...INVALID,
     }),
+    ...coordinationPairs(),
     executeCommand: pair('/machines/tally/t', { body: '1' }, '/machines/none/t', {
       body: '1',
       status: 404,

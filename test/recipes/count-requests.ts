@@ -1,6 +1,6 @@
 /** Wraps a client and counts its calls, including those of its locks. Each wrapper behaves like a separate process. */
 import { type Client, webWorld } from '../../src/client/index.ts'
-import { Locks } from '../../src/client/locks.ts'
+import { Locks } from '../../src/client/locking/locks.ts'
 
 const CALLS = [
   'get',

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SeededRandom } from '../../src/base/index.ts'
 import type { Lock, LockOptions } from '../../src/client/index.ts'
-import { Locks } from '../../src/client/locks.ts'
+import { Locks } from '../../src/client/locking/locks.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { LockMachine, LockWorld } from './lock-world.ts'
 

@@ -1,22 +1,26 @@
-/** The queue's delivery, retry and scheduling rules. */
+/** Queues on the leader: delivery, receipts, ids, transactions and workers. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type Cluster, createCluster, FlotillaError } from '../../src/index.ts'
-import { world } from '../../src/recipes/coordination.ts'
-import { type DeadLetter, type Item, Queue } from '../../src/recipes/index.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { clientScopeOf } from '../../src/client/index.ts'
+import { type Cluster, createCluster, defineMachine } from '../../src/index.ts'
+import { padded } from '../../src/protocol/coordination/index.ts'
+import { Counter, campaign, type DeadLetter, type Item, Queue, Semaphore } from '../../src/recipes/index.ts'
 import { countRequests } from './count-requests.ts'
 
 const TAKE = { ttl: 600 }
 const HOUR_MS = 3_600_000
+const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
+const INVALID = { code: 'INVALID_ARGUMENT' }
 const text = (item?: { value: Uint8Array }): string | undefined => item && Buffer.from(item.value).toString()
-const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
-const id = (number: number): string => String(number).padStart(16, '0')
-const take = async (queue: Queue): Promise<Item> => (await queue.take(TAKE)) ?? assert.fail('the queue is empty')
+const range = (length: number): string[] => Array.from({ length }, (_, i) => padded(i))
+const take = async (queue: Queue, wait = 0): Promise<Item> =>
+  (await queue.take({ ...TAKE, wait })) ?? assert.fail('the queue is empty')
+const order = defineMachine({ name: 'order', apply: (tx, key) => Queue.pushIn(tx.json(), 'orders', key) })
 let db: Cluster
 
 before(async () => {
-  db = await createCluster({ stores: 3, shards: 1 })
+  db = await createCluster({ stores: 3, shards: 1, machines: [order] })
 })
 after(() => db.close())
 
@@ -29,150 +33,231 @@ async function drain(queue: Queue): Promise<unknown[]> {
   return values
 }
 
-test('200 concurrent pushes make 400 requests, and all 200 items can be in progress', async () => {
-  const counted = countRequests(db)
-  const queue = new Queue(counted.client, 'wide')
-  await Promise.all(range(200).map((i) => queue.push(String(i))))
-  assert.equal(counted.requests, 400)
-  const items = await Promise.all(range(200).map(() => take(queue)))
-  assert.equal(new Set(items.map(text)).size, 200)
+test('1,200 jobs are delivered in order, can all be in progress, and leave one key', async () => {
+  const queue = new Queue(db, 'wide')
+  await queue.take(TAKE)
+  await Promise.all(range(1200).map((value) => queue.push(value)))
+  const items = await Promise.all(range(1200).map(() => take(queue)))
+  assert.deepEqual(items.map(text), range(1200))
   assert.equal(await queue.take(TAKE), undefined)
-  assert.deepEqual(await queue.counts(), { waiting: 0, active: 200, delayed: 0, dead: 0 })
+  assert.deepEqual(await queue.counts(), { ...EMPTY, active: 1200 })
   await Promise.all(items.map((item) => item.done()))
-  assert.equal(await db.count({ prefix: 'wide/' }), 2, 'only the two counters remain')
+  assert.equal(await db.count({ prefix: 'wide/' }), 1)
 })
 
-test('a returned item goes to the end, unchanged and only once, across shards', async () => {
+test('a returned job goes to the end, unchanged and only once, across shards', async () => {
   const shard = (await db.admin.shards()).find(({ kind }) => kind === 'data')
-  await db.admin.split(shard?.id ?? assert.fail(), { key: `back/items/${id(2)}` })
+  await db.admin.split(shard?.id ?? assert.fail(), { key: `back/items/${padded(2)}` })
   const queue = new Queue(db, 'back')
   for (const value of ['a', 'b', 'c']) await queue.push(value)
   const item = await take(queue)
-  item.value.fill(0)
   await Promise.all([item.giveBack(), item.giveBack()])
   assert.deepEqual(await drain(queue), ['b', 'c', 'a'])
 })
 
-test('a worker that has lost its item cannot give it back', async () => {
+test('a stale delivery changes nothing, whichever of its keys were replaced', async () => {
+  for (const [i, end] of ['0', '/m'].entries()) {
+    const queue = new Queue(db, `stale${i}`)
+    await queue.push('a')
+    const stale = await take(queue)
+    await db.deleteRange({ start: `stale${i}/`, end: `stale${i}${end}` })
+    await queue.push('b')
+    assert.equal(await stale.done(), false)
+    assert.deepEqual(await drain(queue), ['b'])
+  }
   const queue = new Queue(db, 'lost')
   await queue.push('a')
   const stale = await take(queue)
-  await db.del(`lost/taken/${id(1)}`)
+  await db.del(`lost/taken/${padded(1)}`)
   const current = await take(queue)
-  await stale.giveBack()
-  assert.deepEqual([current.attempts, await queue.take(TAKE), await current.done()], [2, undefined, true])
+  assert.deepEqual([await stale.done(), current.attempts, await current.done()], [false, 2, true])
 })
 
-test('an abandoned item is redelivered ahead of the backlog', async () => {
-  const queue = new Queue(db, 'abandoned')
-  for (const value of ['a', 'b', 'c']) await queue.push(value)
-  await take(queue)
-  await db.del(`abandoned/taken/${id(1)}`)
-  assert.deepEqual(await drain(new Queue(db, 'abandoned')), ['a', 'b', 'c'])
+test('a push replaces no job after the counter was set back', async () => {
+  const queue = new Queue(db, 'restored')
+  for (const value of range(11)) {
+    if (value === padded(6)) await db.put('restored/last', '1')
+    await queue.push(value)
+  }
+  assert.deepEqual(await drain(queue), range(11))
 })
 
-test('backoff doubles up to its limit, and the last attempt makes a dead letter', async (t) => {
-  let nowMs = HOUR_MS
-  t.mock.method(world.clock, 'wallMs', () => nowMs)
-  const queue = new Queue(db, 'retry', { maxAttempts: 4, backoff: 1_000, maxBackoff: 3_000 })
-  await queue.push('a', { delay: 500 })
-  for (const [i, delayMs] of [500, 1_000, 2_000, 3_000].entries()) {
-    nowMs += delayMs - 1
-    assert.equal(await queue.take(TAKE), undefined)
-    assert.deepEqual(await queue.counts(), { waiting: 0, active: 0, delayed: 1, dead: 0 })
-    nowMs++
-    const item = await take(queue)
-    assert.equal(item.attempts, i + 1)
+test('an id deduplicates and cancels a job in every state', async () => {
+  const queue = new Queue(db, 'ids', { maxAttempts: 2 })
+  const states = [
+    async () => {},
+    () => take(queue),
+    async () => (await take(queue)).giveBack({ delay: HOUR_MS }),
+    async () => {
+      for (const _ of range(2)) await (await take(queue)).giveBack()
+    },
+  ]
+  for (const options of [{}, { id: 'a/é %' }, { id: '3-x' }])
+    for (const reach of states) {
+      const { id, added } = await queue.push('first', options)
+      await reach()
+      assert.deepEqual([added, await queue.push('second', { id })], [true, { id, added: false }])
+      assert.deepEqual([await queue.cancel(id), await queue.cancel(id)], [true, false])
+      assert.equal(await db.count({ prefix: 'ids/' }), 1)
+    }
+  const pushes = await Promise.all(range(50).map((value) => queue.push(value, { id: 'one' })))
+  assert.equal(pushes.filter(({ added }) => added).length, 1)
+  assert.equal((await drain(new Queue(countRequests(db).client, 'ids'))).length, 1)
+  assert.equal((await queue.push('again', { id: 'one' })).added, true)
+})
+
+test('a delayed push with an idempotency key adds one job', async () => {
+  const queue = new Queue(db, 'once')
+  const options = { delay: HOUR_MS, idempotencyKey: 'k' }
+  const [first, second] = await Promise.all([queue.push('a', options), queue.push('a', options)])
+  assert.deepEqual([second, await queue.push('a', options)], [first, first])
+  await assert.rejects(queue.push('b', options), { code: 'IDEMPOTENCY_KEY_REUSED' })
+  assert.deepEqual([await queue.counts(), await queue.take(TAKE)], [{ ...EMPTY, delayed: 1 }, undefined])
+})
+
+test('backoff doubles up to its limit, and the last attempt makes a dead letter', async () => {
+  const queue = new Queue(db, 'retry', { maxAttempts: 4, backoff: 20, maxBackoff: 50 })
+  const { id } = await queue.push('a', { delay: 10 })
+  for (const [i, delayMs] of [10, 20, 40, 50].entries()) {
+    const key: string = (await db.text().keys({ prefix: 'retry/scheduled/' }).next()).value
+    const [dueMs, storedMs] = key.match(/\d{16}/g) ?? []
+    const item = await take(queue, HOUR_MS)
+    assert.deepEqual([item.attempts, Number(dueMs) - Number(storedMs)], [i + 1, delayMs])
     await item.giveBack()
   }
-  assert.deepEqual(await queue.counts(), { waiting: 0, active: 0, delayed: 0, dead: 1 })
   const letter: DeadLetter = (await queue.deadLetters().next()).value
-  assert.deepEqual([text(letter), letter.attempts, await letter.retry(), await letter.retry()], ['a', 4, true, false])
+  assert.deepEqual([letter.id, letter.attempts, await letter.retry(), await letter.remove()], [id, 4, true, false])
   assert.equal((await take(queue)).attempts, 1)
-  assert.equal(await queue.take(TAKE), undefined)
 })
 
-test('an item whose workers keep dying becomes a dead letter', async () => {
-  const queue = new Queue(db, 'poison', { maxAttempts: 2 })
+test('a job whose worker dies on its last attempt becomes a dead letter', async () => {
+  const queue = new Queue(db, 'poison', { maxAttempts: 1 })
   await queue.push('a')
-  for (const attempts of [1, 2]) {
-    assert.equal((await take(queue)).attempts, attempts)
-    await db.del(`poison/taken/${id(1)}`)
+  await take(queue)
+  await db.del(`poison/taken/${padded(1)}`)
+  assert.deepEqual([await queue.take(TAKE), await queue.counts()], [undefined, { ...EMPTY, dead: 1 }])
+})
+
+test('a take that is abandoned or repeated returns its job and its attempt', async () => {
+  const leader = clientScopeOf(db)?.locks.leader ?? assert.fail()
+  const poll = (request: string, sequence: number) =>
+    leader.call('queues/take', 'undo', { ...TAKE, request, sequence }, {})
+  const queue = new Queue(db, 'undo', { maxAttempts: 1 })
+  await queue.push('a')
+  const [lost] = (await poll('r', 0)).jobs
+  assert.deepEqual(await poll('r', 0), { retry: true })
+  assert.equal((await poll('r', 1)).jobs[0]?.attempts, 1)
+  assert.deepEqual(await leader.call('queues/done', 'undo', { receipt: lost?.receipt ?? '' }, {}), { ok: false })
+  for (const request of ['r', 'early']) await leader.call('queues/abandon', 'undo', { request }, {})
+  assert.deepEqual(await poll('early', 0), { retry: true })
+  for (let i = 0; i < 20; i++) {
+    const stop = new AbortController()
+    const taking = queue.take({ ...TAKE, signal: stop.signal })
+    stop.abort()
+    await assert.rejects(taking, { code: 'ABORTED', outcome: 'none' })
   }
-  assert.equal(await queue.take(TAKE), undefined)
-  const letter: DeadLetter = (await queue.deadLetters().next()).value
-  assert.deepEqual([text(letter), letter.attempts, await letter.remove()], ['a', 2, true])
+  assert.equal((await take(queue, 60_000)).attempts, 1)
 })
 
-test('50 transactions enqueue without conflicts, and an aborted one enqueues nothing', async () => {
-  const queue = new Queue(db, 'outbox')
-  const aborted = db.transact(async (tx) => {
-    queue.pushIn(tx, 'aborted')
-    throw new RangeError('rolled back')
-  })
-  await assert.rejects(aborted, RangeError)
-  await Promise.all(range(50).map((i) => db.transact(async (tx) => queue.pushIn(tx, id(i)), { attempts: 1 })))
-  const items = await Promise.all(range(50).map(() => take(new Queue(db, 'outbox'))))
-  assert.deepEqual(items.map(text).sort(), range(50).map(id))
-  assert.equal(await queue.take(TAKE), undefined)
-})
-
-test('scheduled items of the maximum size are delivered in order', async () => {
-  const queue = new Queue(db, 'large')
-  for (const i of range(5)) await db.transact(async (tx) => queue.pushIn(tx, new Uint8Array(1 << 20).fill(i)))
-  for (const i of range(5)) assert.equal((await take(queue)).value.at(-1), i)
-})
-
-test('a blocking take receives later and delayed items, and can time out or be aborted', async () => {
-  const queue = new Queue(db, 'idle')
+test('idle workers are served in arrival order, also by transactions, until their namespace closes', async () => {
+  const tenant = db.namespace('tenant/')
+  const queue = new Queue(tenant, 'idle')
   assert.equal(await queue.take({ ...TAKE, wait: 20 }), undefined)
-  const stop = new AbortController()
-  const takes: Promise<Item | undefined>[] = []
-  for (const i of range(3)) {
-    await poll('the earlier workers wait', 30_000, async () => (await db.count({ prefix: 'idle/\0' })) === i)
-    takes.push(new Queue(countRequests(db).client, 'idle').take({ ...TAKE, wait: HOUR_MS, signal: stop.signal }))
-  }
-  await poll('all workers wait', 30_000, async () => (await db.count({ prefix: 'idle/\0' })) === 3)
+  const takes = range(3).map(() => take(queue, HOUR_MS))
   await queue.push('now')
-  await queue.push('later', { delay: 200 })
-  assert.deepEqual([text(await takes[0]), text(await takes[1])], ['now', 'later'])
-  stop.abort()
-  await assert.rejects(Promise.all(takes), { code: 'ABORTED' })
+  assert.equal(text(await takes[0]), 'now')
+  await sleep(700)
+  await tenant.transact(async (tx) => queue.pushIn(tx, 'later', { delay: 100 }))
+  assert.equal(text(await takes[1]), 'later')
+  await Promise.all([assert.rejects(Promise.all(takes), { code: 'CLOSED' }), tenant.close()])
+  assert.deepEqual(await drain(new Queue(db, 'tenant/idle')), ['now', 'later'])
 })
 
-test('the cursor skips a million completed numbers, and an item written behind it is found', async () => {
-  await db.put('gap/last', '1000000')
-  const counted = countRequests(db)
-  const queue = new Queue(counted.client, 'gap')
-  await queue.push('new')
-  assert.equal(text(await take(queue)), 'new')
-  assert(counted.requests <= 20, `${counted.requests} requests`)
-  await db.put(`gap/items/${id(7)}`, 'slow')
-  await db.put('gap/items/nested/last', '1')
-  assert.deepEqual(await drain(queue), ['slow'])
+test('pushIn stores the same bytes in the right queue, or fails', async () => {
+  const shop = db.namespace('shop/')
+  const queue = new Queue(shop, 'orders')
+  await shop.json().transact(async (tx) => queue.pushIn(tx, '{"a":1}'))
+  await db.transact(async (tx) => queue.pushIn(tx, 'root'))
+  await shop.execute(order, 'machine', null)
+  await assert.rejects(
+    db.namespace('other/').transact(async (tx) => queue.pushIn(tx, 'x')),
+    INVALID,
+  )
+  assert.deepEqual((await drain(queue)).sort(), ['machine', 'root', '{"a":1}'])
 })
 
-test('the queue works in a cluster without increments', async () => {
-  const { client } = countRequests(db)
-  client.increment = async () => {
-    throw new FlotillaError({
-      code: 'INVALID_ARGUMENT',
-      message: 'unknown operation',
-      outcome: 'none',
-      retryable: false,
+test('doneIn applies the effects of a job exactly once', async () => {
+  const queue = new Queue(db.namespace('pay/'), 'jobs')
+  await queue.push('a', { id: 'invoice' })
+  const stale = await take(queue)
+  await db.del(`pay/jobs/taken/${padded(1)}`)
+  const current = await take(queue)
+  const pay = (job: Item) =>
+    db.json().transact(async (tx) => {
+      tx.increment('paid')
+      void job.doneIn(tx)
     })
-  }
-  const queue = new Queue(client, 'old')
-  for (const value of ['a', 'b', 'c']) await queue.push(value)
-  assert.deepEqual(await drain(queue), ['a', 'b', 'c'])
+  await assert.rejects(pay(stale), { reason: 'lease-lost' })
+  await Promise.allSettled([pay(current), pay(current)])
+  assert.deepEqual(
+    [await db.json().get('paid'), await db.count({ prefix: 'pay/' }), current.signal.aborted],
+    [1, 1, true],
+  )
 })
 
-test('invalid options are rejected by name', async () => {
+test('jobs of the maximum size pass through every state', async () => {
+  const queue = new Queue(db, 'large', { maxAttempts: 1 })
+  const values = range(8).map((_, i) => new Uint8Array(1 << 20).fill(i))
+  await Promise.all(values.map((value, i) => queue.push(value, { delay: i % 2 })))
+  const items = await Promise.all(values.map(() => take(queue, HOUR_MS)))
+  assert.equal(new Set(items.map(({ value }) => value[(1 << 20) - 1])).size, 8)
+  await Promise.all(items.map((item) => item.giveBack()))
+  assert.equal(await queue.purge({ state: 'dead' }), 8)
+})
+
+test('purge deletes the selected jobs and frees their ids', async () => {
+  const queue = new Queue(db, 'purge')
+  await Promise.all(range(1000).map((id, i) => queue.push('', { id, delay: i < 600 ? 0 : HOUR_MS })))
+  const active = await take(queue)
+  await assert.rejects(queue.purge({ state: 'failed' as never }), INVALID)
+  assert.deepEqual([await queue.purge({ state: 'waiting' }), await queue.purge()], [599, 401])
+  assert.deepEqual([await active.done(), await db.count({ prefix: 'purge/' })], [false, 1])
+})
+
+test('a worker limits its concurrency, returns failed jobs, and finishes running ones when stopped', async () => {
+  const queue = new Queue(db, 'work', { maxAttempts: 1 })
+  for (const value of ['fail', ...range(5)]) await queue.push(value)
+  const stop = new AbortController()
+  const stopped = new Promise((resolve) => stop.signal.addEventListener('abort', resolve))
+  const failed: unknown[] = []
+  let running = 0
+  const handler = async (job: Item): Promise<void> => {
+    assert.notEqual(text(job), 'fail')
+    if (++running === 3) stop.abort()
+    await stopped
+  }
+  await queue.work(handler, { concurrency: 3, signal: stop.signal, onError: (_, job) => failed.push(text(job)) })
+  assert.deepEqual([failed, await queue.counts()], [['fail'], { ...EMPTY, waiting: 2, dead: 1 }])
+})
+
+test('every argument of a recipe is honoured or rejected', async () => {
   for (const options of [{ maxAttempts: 0 }, { backoff: -1 }, { maxBackoff: Number.NaN }, { attempts: 3 }])
     assert.throws(() => new Queue(db, 'bad', options as never), new RegExp(`: ${Object.keys(options)[0]} `))
   const queue = new Queue(db, 'bad')
   for (const delay of [-1, 1e13, '5']) await assert.rejects(queue.push('a', { delay: delay as number }), RangeError)
   for (const options of [{}, { ttl: 0 }, { ttl: 5, wait: -1 }])
-    await assert.rejects(queue.take(options as never), { code: 'INVALID_ARGUMENT' })
+    await assert.rejects(queue.take(options as never), INVALID)
+  for (const options of [{ ttl: 1 }, { id: 7 }, { id: '\ud800' }, 60])
+    await assert.rejects(queue.push('a', options as never), INVALID)
   assert.equal(await db.count({ prefix: 'bad/' }), 0)
+  await queue.push('a')
+  await assert.rejects((await take(queue)).giveBack(60_000 as never), INVALID)
+  await assert.rejects(queue.counts({ end: 'a' } as never), INVALID)
+  assert.throws(() => new Counter(db, 'bad', { ttl: 1 } as never), INVALID)
+  const semaphore = new Semaphore(db, 'pool', { permits: 1, ttl: 60 })
+  await semaphore.acquire()
+  await assert.rejects(semaphore.acquire({ wait: 10 }), { code: 'PRECONDITION_FAILED' })
+  await assert.rejects(campaign(db, 'pool/0', { ttl: 60, wait: 10 }, assert.fail as never), {
+    code: 'PRECONDITION_FAILED',
+  })
 })

@@ -234,6 +234,7 @@ export class TestCluster {
       onFatal,
       logger: silentLogger,
       memoryBytes: store.options.memory.limitBytes,
+      leads: ({ shard }) => store.replicas.get(shard)?.isLeader === true,
       formats: store.formats,
       machines: toMachineTable(this.#options.machines?.(id)),
     })

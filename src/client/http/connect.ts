@@ -1,5 +1,6 @@
 /** Opens a client of HTTP gateways, using only web-standard APIs. */
 
+import { SINGLE_USE_PREFIX } from '../../protocol/calls/index.ts'
 import { invalidOption } from '../check-options.ts'
 import type { Client } from '../types.ts'
 import { randomName, webWorld } from '../web-world.ts'
@@ -45,7 +46,7 @@ export function openHttpClient(urls: readonly string[], options: HttpConnectOpti
     wire,
     maxConnections,
     world: webWorld(),
-    newKey: exactlyOnce ? randomName : undefined,
+    newKey: exactlyOnce ? () => (mayRepeat ? SINGLE_USE_PREFIX : '') + randomName() : undefined,
     identifiesAttempts: exactlyOnce && mayRepeat,
   })
 }

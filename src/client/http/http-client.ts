@@ -3,6 +3,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
+import { isQuery } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
@@ -54,7 +55,10 @@ export interface HttpClientOptions extends BaseClientOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
-type Request = Pick<CallRequest, 'isRenewal' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'>
+type Request = Pick<
+  CallRequest,
+  'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'
+>
 
 type Success = Extract<BatchResult, { readonly ok: true }>
 
@@ -213,6 +217,23 @@ class HttpBackend implements Backend {
     return response.json.result
   }
 
+  async coordinate(...[name, target, fields, call]: Parameters<Backend['coordinate']>): Promise<object> {
+    const isWrite = !isQuery(name)
+    const address = name.startsWith('locks/') ? { key: btoa(target) } : { queue: btoa(target) }
+    const encoding = name === 'queues/push' ? 'base64' : undefined
+    const request = extended(post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite), {
+      isPoll: 'wait' in fields && fields.wait !== 0,
+      isRenewal: name === 'locks/release',
+    })
+    const { response } = await this.#send(request, call).catch((error: FlotillaError) => {
+      if (error.code !== 'ROUTE_NOT_FOUND') throw error
+      const message = `the gateway runs an older release, which lacks /${name}; upgrade that store`
+      throw new FlotillaError({ ...error, code: 'NOT_READY', reason: 'upgrade-required', message })
+    })
+    if (response.json === undefined) throw responseError(response, isWrite)
+    return response.json
+  }
+
   async admin({ method, path, body, isWrite, limits }: AdminRequest): Promise<unknown> {
     const request = body === undefined ? { method, path, isWrite } : post(path, body, isWrite)
     const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
@@ -332,12 +353,12 @@ class HttpBackend implements Backend {
 
 function withContext(request: Request, { limits, traceparent, idempotencyKey }: CallContext): CallRequest {
   const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-  const { method, path, body, isWrite, classify, isRenewal } = request
+  const { method, path, body, isWrite, classify, isRenewal, isPoll } = request
   let { headers } = request
   // A malformed traceparent is dropped, because it may not be a valid header value.
   if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
   if (idempotencyKey !== undefined) headers = { 'idempotency-key': idempotencyKey, ...headers }
-  return { method, path, headers, body, isWrite, classify, isRenewal, timeoutMs, signal }
+  return { method, path, headers, body, isWrite, classify, isRenewal, isPoll, timeoutMs, signal }
 }
 
 function post(path: string, document: object, isWrite: boolean, headers: Request['headers'] = {}): Request {

@@ -1,5 +1,6 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
 
+import { isSingleUseKey } from '../../protocol/calls/index.ts'
 import { type ErrorCode, type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
 import {
@@ -83,6 +84,13 @@ function failureOf({ transport }: Channel, request: CallRequest, result: HttpRes
   if (result instanceof FlotillaError) return result
   const error = responseError(result, request.isWrite)
   if (!(request.isWrite && transport.wire.repeatsRequests)) return error
+  if (result.status === KEY_REUSED_STATUS && error.code === 'IDEMPOTENCY_KEY_REUSED') {
+    if (!isSingleUseKey(request.headers?.['idempotency-key'])) return error
+    const message = 'the request arrived twice, and the result of its other copy is not known'
+    return new FlotillaError({ code: 'UNAVAILABLE', message, outcome: 'unknown', retryable: false })
+  }
+  // A command's receipt records rejections by its machine, but not conflicts or unreachable stores.
+  if (error.retryable && result.status < 500 && request.path.startsWith('/machines/')) return withUnknownOutcome(error)
   // The credentials may have expired between the runtime's attempts.
   const isDenied = result.status === 401 || (result.status === 403 && result.problem === undefined)
   return isDenied && transport.wasAuthorised ? withUnknownOutcome(error) : afterPossibleRepeat(error, result.status)

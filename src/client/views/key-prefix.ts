@@ -1,5 +1,6 @@
 /** Adds a namespace's prefix to keys and ranges, and removes it from results. */
 import { invalid, toBytes, toList } from '../arguments.ts'
+import { TX_SCOPE, type TxScope, txScopeOf } from '../internals.ts'
 import { checkObject } from '../options.ts'
 import type { Bytes, OwnedBytes, ScanOptions, Tx } from '../types.ts'
 import { mapIterator } from './map-iterator.ts'
@@ -64,6 +65,11 @@ export class PrefixedTx extends TxBase {
     super()
     this.#tx = tx
     this.#prefix = new KeyPrefix(prefix)
+  }
+
+  override get [TX_SCOPE](): TxScope {
+    const { namespace = new Uint8Array(), hooks } = txScopeOf(this.#tx) ?? {}
+    return { namespace: new KeyPrefix(namespace).join(this.#prefix.bytes, 'a namespace'), tx: this, hooks }
   }
 
   async getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]> {

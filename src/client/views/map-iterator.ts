@@ -5,6 +5,7 @@
 export function mapIterator<From, To>(
   open: () => AsyncIterator<From>,
   map: (item: From) => To | Promise<To>,
+  skips?: (item: From) => boolean,
 ): AsyncIterableIterator<To> & AsyncDisposable {
   let source: AsyncIterator<From> | undefined
   let isOver = false
@@ -19,7 +20,8 @@ export function mapIterator<From, To>(
       if (isOver) return await end()
       try {
         source ??= open()
-        const step = await source.next()
+        let step = await source.next()
+        while (step.done !== true && skips?.(step.value)) step = await source.next()
         return step.done === true ? await end() : { done: false, value: await map(step.value) }
       } catch (error) {
         await end()

@@ -2,13 +2,12 @@
 import { LIMITS } from '../../base/index.ts'
 import { invalid, requireBound, toBytes, toList } from '../arguments.ts'
 import { onAbort } from '../http/transport/index.ts'
+import { CLIENT_SCOPE, type ClientScope, clientScopeOf } from '../locking/client-scope.ts'
 import { checkObject, toCallOptions } from '../options.ts'
 import type {
   AnyMachine,
   Bytes,
   Client,
-  Lock,
-  LockOptions,
   RepeatableOptions,
   Snapshot,
   TxnCondition,
@@ -39,7 +38,17 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
     scope.checkOpen()
     return await execute(prefix.join(inner, 'a namespace'), ...call)
   }
-  const client: Client = {
+  const client: Client & { [CLIENT_SCOPE](): ClientScope | undefined } = {
+    [CLIENT_SCOPE]() {
+      const outer = clientScopeOf(scope.parent)
+      return (
+        outer && {
+          ...outer,
+          namespace: new KeyPrefix(outer.namespace).join(prefix.bytes, 'a namespace'),
+          track: (options, acquire) => scope.track(options, (linked) => outer.track(linked, acquire)),
+        }
+      )
+    },
     admin: parent.admin,
     get: async (key, ...rest) => await scope.parent.get(prefix.key(key), ...rest),
     getEntry: async (key, ...rest) => {
@@ -65,7 +74,8 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
     count: async (options = {}) => await scope.parent.count(prefix.range(options)),
     deleteRange: async (options) => await scope.parent.deleteRange(prefix.range(requireBound(options))),
     snapshot: async (options = {}) => prefixSnapshot(prefix, await scope.parent.snapshot(prefix.range(options))),
-    lock: async (key, options) => await scope.lock(prefix.key(key), options),
+    lock: async (key, options) =>
+      (await scope.track(options, async (linked) => ({ lock: await parent.lock(prefix.key(key), linked) }))).lock,
     watch: (options = {}) =>
       mapIterator(
         () =>
@@ -114,21 +124,22 @@ class Scope {
     }
   }
 
-  async lock(key: Bytes, options: LockOptions): Promise<Lock> {
+  readonly track: ClientScope['track'] = async (options, acquire) => {
     const { signal, end } = this.#link(toCallOptions('lock', options).signal)
-    const lock = await this.#parent
-      .lock(key, { ...options, signal })
+    const held = await acquire({ ...options, signal })
       .finally(end)
       .catch((error: unknown) => {
         this.checkOpen()
         throw error
       })
+    const { lock } = held
+    if (lock === undefined) return held
     const release = (): Promise<void> => lock.release()
     if (this.#isClosed) await release()
     this.checkOpen()
     this.#cleanups.add(release)
     onAbort(lock.signal, () => this.#cleanups.delete(release))
-    return lock
+    return held
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,10 @@
 /** JSON and text views of clients, transactions and snapshots. */
+
+import { bytesToLatin1 } from '../../base/index.ts'
+import { TICKET_PREFIX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalid, toList } from '../arguments.ts'
+import { TX_SCOPE, txScopeOf } from '../internals.ts'
 import type {
   BatchOperation,
   BatchResult,
@@ -33,6 +37,7 @@ export function clientView<Value, Input>(client: Client, codec: Codec<Value, Inp
       mapIterator(
         () => client.watch(options),
         (event) => decodeEvent(codec, event),
+        (event) => 'key' in event && isTicket(event),
       ),
     transact: (run, options) => client.transact((tx) => run(txView(tx, codec)), options),
     async batch(operations, options) {
@@ -48,10 +53,12 @@ export function clientView<Value, Input>(client: Client, codec: Codec<Value, Inp
 export function txView<Value, Input>(tx: Tx, codec: Codec<Value, Input>): TxView<Value, Input> {
   return {
     ...pointReads(tx, codec),
+    ...{ [TX_SCOPE]: txScopeOf(tx) },
     scan: (options) =>
       mapIterator(
         () => tx.scan(options),
         (entry) => decodeEntry(codec, entry),
+        isTicket,
       ),
     put(key, value, options) {
       const text = codec.encode(value)
@@ -80,6 +87,7 @@ function readView<Value>(
       mapIterator(
         () => source.scan(options),
         (entry) => decodeEntry(codec, entry),
+        isTicket,
       ),
   }
 }
@@ -130,4 +138,9 @@ async function decodeResult<Value>(
     if (error instanceof FlotillaError) return { ok: false, error }
     throw error
   }
+}
+
+/** The waiters of semaphores and of older clients are stored as empty keys, which are not application data. */
+function isTicket({ key, value }: { readonly key: Uint8Array; readonly value?: Uint8Array }): boolean {
+  return !value?.length && key.includes(0) && bytesToLatin1(key).includes(TICKET_PREFIX)
 }

@@ -4,6 +4,7 @@
  */
 import { present } from '../../base/index.ts'
 import { CALLS_PATH } from '../../protocol/calls/index.ts'
+import { isOperationName } from '../../protocol/index.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { Middleware } from '../middleware/chain.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
@@ -16,7 +17,9 @@ export function isHotRoute(method: string | undefined, url: string): boolean {
 
 export function isDataRoute(method: string | undefined, url: string): boolean {
   if (url.startsWith('/kv/') || url.startsWith('/kv64/')) return KEY_METHODS.includes(method)
-  return method === 'POST' && (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url))
+  if (method !== 'POST') return false
+  if (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url)) return true
+  return url.startsWith('/') && isOperationName(url.slice(1))
 }
 
 export class HotRoutes {

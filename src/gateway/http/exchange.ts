@@ -96,6 +96,7 @@ export class Exchange implements BodySink, CallWitness {
   #chunkBytes = 0
   #closesConnection = false
   #isDelegated = false
+  #waitBeganMs: number | undefined
   #isTagged = false
   #stream: ResponseStream | undefined
   #bodyIsComing: boolean
@@ -219,6 +220,13 @@ export class Exchange implements BodySink, CallWitness {
   /** Frees the request's slot, so that waiting requests cannot lock out the small ones. */
   waitsForMemory(): void {
     this.releaseSlot()
+  }
+
+  /** Extends the deadline for a wait that the caller requested. It has no slot, and does not count as latency. */
+  beginWait(waitMs: number): void {
+    this.deadlineMs += waitMs
+    this.#waitBeganMs = this.services.clock.nowMs()
+    this.#leaveLimiter()
   }
 
   releaseSlot(): void {
@@ -508,7 +516,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#owner.remove(this)
     this.whenAnswered?.(status)
     if (this.span !== undefined) endRequestSpan(this.services, this.span, this, status)
-    const tookMs = this.services.clock.nowMs() - this.startedMs
+    const tookMs = (this.#waitBeganMs ?? this.services.clock.nowMs()) - this.startedMs
     const { slow } = this.services
     // Only data requests can count as slow, and not those that stream for as long as the client reads.
     if (tookMs >= slow.afterMs && (this.limiter !== undefined || this.#isTimed))

@@ -13,7 +13,7 @@ export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchan
   return (exchange, route) => {
     // The calls of a list are admitted individually.
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
-    if (limiter.enter(exchange.carrier.call?.isRenewal)) {
+    if (limiter.enter(exchange.carrier.call?.isRenewal === true || route.path.endsWith('/renew'))) {
       exchange.limiter = limiter
       return true
     }

@@ -16,6 +16,7 @@ import { driverRoutes } from './cluster/driver.ts'
 import { operatorRoutes } from './cluster/operator.ts'
 import { recoveryRoutes } from './cluster/recovery.ts'
 import { consoleRoutes } from './console/console.ts'
+import { coordinationRoutes } from './coordination/routes.ts'
 import { debugRoutes } from './diagnostics/debug.ts'
 import { eventRoutes } from './diagnostics/events.ts'
 import { historyRoutes } from './diagnostics/history.ts'
@@ -43,6 +44,7 @@ export function routeTable(
     ...batchRoutes(),
     ...transactionRoutes(),
     ...machineRoutes(),
+    ...coordinationRoutes(),
     callsRoute(set, dispatchCall),
     ...snapshotRoutes(),
     ...chunkRoutes(),

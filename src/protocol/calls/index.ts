@@ -36,3 +36,10 @@ export type WireCall = readonly [
   body: Uint8Array | null,
   flags: number,
 ]
+
+/** Starts an idempotency key that is not used again after a rejection, so that the cluster may make the rejection final. */
+export const SINGLE_USE_PREFIX = '!once/'
+
+export function isSingleUseKey(idempotencyKey: string | undefined): idempotencyKey is `!once/${string}` {
+  return idempotencyKey?.startsWith(SINGLE_USE_PREFIX) === true
+}

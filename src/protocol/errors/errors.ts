@@ -56,6 +56,7 @@ export type ErrorCode =
  * - `out-of-range`: the result of an increment would violate `min` or `max`, or not be a safe integer.
  * - `memory`: other requests hold the memory budget of a store or gateway.
  * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
+ * - `lease-lost`: a write required a lock or a job's delivery that is no longer held.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -65,6 +66,7 @@ export const ERROR_REASONS = [
   'out-of-range',
   'memory',
   'machine-fault',
+  'lease-lost',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]

@@ -1,98 +1,161 @@
-import { sleep, webTimers } from '../../client/http/transport/index.ts'
+import { LIMITS, present } from '../../base/index.ts'
 import {
   type Bytes,
+  base64,
+  bytesOf,
   type Client,
-  type EntryOf,
   invalid,
   type LockOptions,
   type RequestOptions,
+  rejectUnknownFields,
   type Tx,
+  toCallOptions,
+  toValue,
+  txScopeOf,
 } from '../../client/index.ts'
-import { requestOf, waitLinesOf, world } from '../coordination.ts'
-import { Counter } from '../counter.ts'
-import { Candidates } from './candidates.ts'
-import { Deliveries } from './deliveries.ts'
-import { Layout, numberIn, padded } from './layout.ts'
+import { decodeReceipt } from '../../protocol/coordination/index.ts'
+import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
+import type { Delivery } from './delivery.ts'
+import { ClientSideQueue } from './fallback/client-side-queue.ts'
+import { itemOf } from './item.ts'
+import { Layout } from './layout.ts'
+import { QueueLink } from './queue-link.ts'
 import { checkDelay, RetryPolicy } from './retry-policy.ts'
-import { appendOperations, promoteDue } from './schedule.ts'
-import type { DeadLetter, DelayOptions, Item, QueueCounts, QueueOptions } from './types.ts'
-
-/** How often a busy queue looks for due and abandoned items. */
-const MAINTENANCE_MS = 1_000
-/** Backoff while another worker moves the due items. */
-const PAUSE_MS_MIN = 10
-const PAUSE_MS_MAX = 500
+import type {
+  AnyTx,
+  DeadLetter,
+  DelayOptions,
+  Item,
+  PurgeOptions,
+  PushOptions,
+  PushResult,
+  QueueCounts,
+  QueueOptions,
+  WorkOptions,
+} from './types.ts'
+import { work } from './worker.ts'
 
 /**
- * A FIFO work queue with at-least-once delivery. A worker locks an item until it is done, so the item is redelivered if
- * the worker dies. The queue owns all keys under `<prefix>/`.
+ * A FIFO work queue with at-least-once delivery. A worker holds a lease on a job until it is done, so the job is
+ * redelivered if the worker dies. The queue owns all keys under `<prefix>/`.
  * @example
  * const queue = new Queue(db, 'mails', { maxAttempts: 5, backoff: 1000 })
  * await queue.push('to Ada')
- * const item = await queue.take({ ttl: 10, wait: 30_000 })
- * await item?.done()
+ * await queue.work((job) => sendMail(job.value), { concurrency: 10, signal })
  */
 export class Queue {
+  /** Orders the pushes of this process that have no `Queue` object. */
+  static readonly #unnamed = new Layout('')
   readonly #client: Client
   readonly #keys: Layout
-  readonly #last: Counter
-  readonly #candidates: Candidates
-  readonly #deliveries: Deliveries
-  #maintainAtMs = 0
+  readonly #link: QueueLink
+  readonly #policy: RetryPolicy
+  readonly #fallback: ClientSideQueue
 
   constructor(client: Client, prefix: string, options: QueueOptions = {}) {
+    if (typeof client?.lock !== 'function') throw new TypeError('a queue must have a client or a namespace, not a view')
     this.#client = client
-    this.#keys = new Layout(prefix)
-    this.#last = new Counter(client, this.#keys.last)
-    this.#candidates = new Candidates(client, this.#keys)
-    this.#deliveries = new Deliveries(client, this.#keys, this.#last, new RetryPolicy(options))
-  }
-
-  /** Appends an item of up to 1 MiB, now or after `delay`. */
-  async push(value: Bytes, options: RequestOptions & DelayOptions = {}): Promise<void> {
-    const { delay = 0, ...request } = options
-    const key =
-      checkDelay('delay', delay) > 0
-        ? this.#keys.scheduledKey(delay, 0)
-        : this.#keys.items + padded(await this.#last.add(1, request))
-    await this.#client.put(key, value, request)
+    this.#keys = new Layout(checkName(prefix))
+    this.#link = new QueueLink(client, prefix)
+    this.#policy = new RetryPolicy(options)
+    this.#fallback = new ClientSideQueue(client, this.#keys, this.#policy)
   }
 
   /**
-   * Appends an item if the transaction commits. It reads nothing, so concurrent producers do not conflict. `tx` must
-   * belong to a client with the same namespace as the queue's.
+   * Like the method `pushIn`, for a machine, which has no client. The queue is in the namespace of `tx`, and `delay` is
+   * measured on this process's clock.
    */
-  pushIn(tx: Pick<Tx, 'put'>, value: Bytes, { delay = 0 }: DelayOptions = {}): void {
-    tx.put(this.#keys.scheduledKey(checkDelay('delay', delay), 0), value)
+  static pushIn(tx: AnyTx, prefix: string, value: Bytes, options: DelayOptions = {}): void {
+    const delay = delayIn(options)
+    const key = checkName(prefix) + Queue.#unnamed.newScheduledKey(world, delay && world.clock.wallMs() + delay)
+    withoutCodec(tx).put(key, value)
+  }
+
+  /** Appends a job of up to 1 MiB, now or after `delay`. */
+  async push(value: Bytes, options: PushOptions = {}, ...extra: never[]): Promise<PushResult> {
+    rejectUnknownFields(options, 'push', ['id', 'delay', 'idempotencyKey', ...REQUEST_OPTIONS])
+    rejectArguments('push', extra)
+    const { id, delay, ...request } = options
+    const bytes = toValue(value)
+    const fields = { value: base64(bytes), id, delay: checkDelay('delay', delay) }
+    if (id !== undefined) checkId(id, LIMITS.jobIdCharsMax)
+    if (id !== undefined || (delay && request.idempotencyKey !== undefined))
+      return await this.#link.call('queues/push', fields, request)
+    return (
+      (await this.#link.tryCall('queues/push', fields, request)) ??
+      (await this.#fallback.push(bytes, delay ?? 0, request))
+    )
   }
 
   /**
-   * Takes the next item. Returns undefined if none is available within `wait` milliseconds, by default 0. If this
-   * process dies, the item is available again after `ttl` seconds.
+   * Appends a job if the transaction commits. It reads nothing, so concurrent producers do not conflict. The value is
+   * stored as given, even through a JSON view. The queue must lie within the namespace of `tx`.
+   */
+  pushIn(tx: AnyTx, value: Bytes, options: DelayOptions = {}): void {
+    const delay = delayIn(options)
+    const bytes = new Uint8Array(toValue(value))
+    const link = this.#link
+    const own = link.scope?.world ?? world
+    const put = (dueMs: number): void =>
+      withoutCodec(tx).put(link.within(tx, this.#keys.newScheduledKey(own, dueMs)), bytes)
+    const hooks = txScopeOf(tx)?.hooks
+    if (delay === 0 || hooks === undefined) put(delay && own.clock.wallMs() + delay)
+    else hooks.defer(this.#timeMs({}).then((nowMs) => put(nowMs + delay)))
+  }
+
+  /**
+   * Takes the next job. Returns undefined if none is available within `wait` milliseconds, by default 0. If this
+   * process dies, the job is available again after `ttl` seconds.
    */
   async take(options: LockOptions): Promise<Item | undefined> {
-    const request = requestOf(options)
+    toCallOptions('lock', options)
     if (options.ttl === undefined)
       throw invalid(
         'INVALID_ARGUMENT',
         'take must have a ttl: the seconds after which the item of a dead worker is redelivered',
       )
-    const { wait = 0 } = options
-    const attempt = (): Promise<Item | undefined> => this.#takeNow(options, request)
-    if (wait === 0) return await attempt()
-    const untilMs = webTimers.nowMs() + wait
-    // A busy worker bypasses the line of idle ones. The line retries a transient error and reports any other.
-    const item = await attempt().catch(() => undefined)
-    if (item !== undefined) return item
-    const resource = { base: this.#keys.base, end: '~', wakes: makesAvailable }
-    const waitMs = untilMs - webTimers.nowMs()
-    return (await waitLinesOf(this.#client).wait(resource, { request, waitMs, attempt })) ?? (await attempt())
+    const { scope } = this.#link
+    const taken = await (scope?.track(
+      options,
+      async (linked): Promise<Partial<Delivery>> => (await this.#take(linked)) ?? {},
+    ) ?? this.#fallback.take(options))
+    return taken?.lock && itemOf(taken as Delivery, this.#link, this.#keys, this.#fallback.deliveries)
   }
 
-  /** Counts the items in each state. The counts are not a snapshot. */
+  /**
+   * Runs `handler` for each job. The job is done if it returns, and given back if it throws. Waits out outages, and
+   * resolves once `signal` has aborted and the running handlers have finished.
+   */
+  work(handler: (job: Item) => unknown, options: WorkOptions = {}): Promise<void> {
+    return work((next) => this.take(next), handler, options)
+  }
+
+  /** Deletes the job with this id, in any state, and returns whether it existed. Its worker's delivery becomes stale. */
+  async cancel(id: string, options: RequestOptions = {}): Promise<boolean> {
+    rejectUnknownFields(options, 'cancel', REQUEST_OPTIONS)
+    checkId(id, LIMITS.keyBytesMax)
+    return (await this.#link.call('queues/cancel', { id }, options)).ok
+  }
+
+  /** Deletes all jobs, or those in one state, and returns their number. It is not atomic; `timeout` applies to each step. */
+  async purge(options: PurgeOptions = {}): Promise<number> {
+    rejectUnknownFields(options, 'purge', ['state', ...REQUEST_OPTIONS])
+    const { state, ...request } = options
+    // JSON would omit some other types, which would select all jobs.
+    if (state !== undefined && typeof state !== 'string') throw invalid('INVALID_ARGUMENT', 'state must be a string')
+    for (let total = 0, cursor: string | undefined; ; ) {
+      const { count, next } = await this.#link.call('queues/purge', { state, cursor }, request)
+      total += count
+      if (next === null) return total
+      cursor = next
+    }
+  }
+
+  /** Counts the jobs in each state. The counts are not a snapshot, and `timeout` applies to each step. */
   async counts(options: RequestOptions = {}): Promise<QueueCounts> {
+    rejectUnknownFields(options, 'counts', REQUEST_OPTIONS)
     const keys = this.#keys
-    const due = keys.dueRange()
+    const due = { start: keys.scheduled, end: keys.dueEnd(await this.#timeMs(options)) }
     const count = (range: object): Promise<number> => this.#client.count({ ...options, ...range })
     const [items, active, ready, delayed, dead] = await Promise.all([
       count({ prefix: keys.items }),
@@ -104,60 +167,70 @@ export class Queue {
     return { waiting: Math.max(0, items - active) + ready, active, delayed, dead }
   }
 
-  /** Iterates over the items that have used all their attempts, oldest first. */
-  async *deadLetters(options: RequestOptions = {}): AsyncIterableIterator<DeadLetter> {
-    for await (const entry of this.#client.scan({ ...options, prefix: this.#keys.dead })) {
-      const { key, value } = entry
-      yield { value, attempts: numberIn(key), retry: () => this.#retry(entry), remove: () => this.#client.del(key) }
+  /** Iterates over the jobs that have used all their attempts, oldest first. */
+  async *deadLetters(
+    options: RequestOptions & { readonly limit?: number; readonly reverse?: boolean } = {},
+  ): AsyncIterableIterator<DeadLetter> {
+    rejectUnknownFields(options, 'deadLetters', ['limit', 'reverse', ...REQUEST_OPTIONS])
+    const keys = this.#keys
+    for await (const entry of this.#client.scan({ ...options, prefix: keys.dead })) {
+      const key = new TextDecoder().decode(entry.key)
+      const { id, attempts } = keys.stateOf(key)
+      // Unlike the job's own id, this does not follow the job when it is retried.
+      const letter = { id: keys.publicId(key, undefined) }
+      yield {
+        id: id ?? letter.id,
+        value: new Uint8Array(entry.value),
+        attempts,
+        retry: async (...extra: unknown[]) => {
+          rejectArguments('retry', extra)
+          const result = await this.#link.tryCall('queues/retry', letter)
+          return result === undefined ? await this.#fallback.retry(entry) : result.count === 1
+        },
+        remove: async () => (await this.#link.tryCall('queues/cancel', letter))?.ok ?? (await this.#client.del(key)),
+      }
     }
   }
 
-  async #retry({ key, value, revision }: EntryOf): Promise<boolean> {
-    const then = [{ op: 'delete', key } as const, ...appendOperations(this.#keys, await this.#last.add(), value, 0)]
-    return (await this.#client.txn({ if: [{ key, revision }], then })).succeeded
+  async #timeMs(request: RequestOptions): Promise<number> {
+    return (await this.#link.tryCall('queues/time', {}, request))?.time ?? world.clock.wallMs()
   }
 
-  async #takeNow(options: LockOptions, request: RequestOptions): Promise<Item | undefined> {
-    let item = await this.#maintain(options, request)
-    for (let round = 0; item === undefined; round++) {
-      item = await this.#takeAtCursor(options, request)
-      if (item !== undefined) break
-      // Items only move from the schedule to the queue, so checking in this order misses none.
-      const schedule = await promoteDue(this.#client, this.#keys, this.#last, request)
-      if (schedule === 'moved') continue
-      const ids = await this.#candidates.unlocked('all', request)
-      // After a collision, a random choice keeps concurrent workers apart.
-      const id = ids[round === 0 ? 0 : world.random.below(Math.max(1, ids.length))]
-      if (id !== undefined) item = await this.#deliveries.claim(id, options)
-      else if (schedule === 'none') return undefined
-      else await sleep(webTimers, Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round), request.signal)
-    }
-    return item
-  }
-
-  async #takeAtCursor(options: LockOptions, request: RequestOptions): Promise<Item | undefined> {
-    for (;;) {
-      const id = await this.#candidates.draw(request)
-      if (id === undefined) return undefined
-      const item = await this.#deliveries.claim(id, options)
-      if (item !== undefined) return item
-      await this.#candidates.skipGap(id, request)
-    }
-  }
-
-  /** Keeps due and abandoned items from waiting until the backlog is empty. Returns an abandoned item, if any. */
-  async #maintain(options: LockOptions, request: RequestOptions): Promise<Item | undefined> {
-    if (webTimers.nowMs() < this.#maintainAtMs) return undefined
-    this.#maintainAtMs = webTimers.nowMs() + MAINTENANCE_MS
-    const schedule = await promoteDue(this.#client, this.#keys, this.#last, request)
-    const [id] = await this.#candidates.unlocked('passed', request)
-    const item = id === undefined ? undefined : await this.#deliveries.claim(id, options)
-    // There may be more of either.
-    if (item !== undefined || schedule === 'moved') this.#maintainAtMs = 0
-    return item
+  async #take(options: LockOptions): Promise<Delivery | undefined> {
+    const link = this.#link
+    const { locks } = present(link.scope, 'the scope of the client')
+    const { ttl, holder, wait = 0, ...request } = options
+    const untilMs = locks.nowMs() + wait
+    const fields = { ttl, holder: holder?.toWellFormed(), wait, ...this.#policy.fields }
+    const grant = await link.leader?.wait('queues/take', link.target, fields, request)
+    if (grant === undefined)
+      return await this.#fallback.take({ ...options, wait: Math.max(0, untilMs - locks.nowMs()) })
+    const [job] = grant.result.jobs
+    if (job === undefined) return undefined
+    const { id, attempts, receipt } = job
+    const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
+    const lock = locks.hold(link.absolute(this.#keys.taken + number), ttl, token, grant.leaseStartMs)
+    return { id, attempts, receipt, number, revision, lock, value: bytesOf(job.value, job.encoding) }
   }
 }
 
-function makesAvailable(name: string, { type, expired }: { readonly type: string; readonly expired?: true }): boolean {
-  return type === 'put' ? name.startsWith('items/') || name.startsWith('scheduled/') : expired === true
+function checkName(prefix: string): string {
+  if (typeof prefix !== 'string') throw new TypeError('the name of a queue must be a string')
+  return prefix
+}
+
+function checkId(id: string, charsMax: number): void {
+  if (typeof id !== 'string' || id === '' || id.length > charsMax)
+    throw invalid('INVALID_ARGUMENT', `id must be a string of 1 to ${charsMax} characters`)
+}
+
+function delayIn(options: DelayOptions): number {
+  rejectUnknownFields(options, 'pushIn', ['delay'])
+  return checkDelay('delay', options.delay) ?? 0
+}
+
+function withoutCodec(tx: AnyTx): Pick<Tx, 'put'> {
+  if (typeof tx?.put !== 'function' || 'transact' in tx)
+    throw invalid('INVALID_ARGUMENT', 'the first argument of pushIn must be a transaction')
+  return txScopeOf(tx)?.tx ?? (tx as Pick<Tx, 'put'>)
 }

@@ -1,39 +1,37 @@
 /** Validates and applies a queue's attempt limit and backoff. */
-import type { QueueOptions } from './types.ts'
 
-const DELAY_MS_MAX = 1e12
-const BACKOFF_MS_MAX_DEFAULT = 3_600_000
-/** Keeps the product finite. */
-const DOUBLINGS_MAX = 64
+import { LIMITS } from '../../base/index.ts'
+import { type Arguments, backoffMs } from '../../protocol/coordination/index.ts'
+import type { QueueOptions } from './types.ts'
 
 export class RetryPolicy {
   readonly maxAttempts: number
-  readonly #backoffMs: number
-  readonly #maxBackoffMs: number
+  /** The policy as arguments of a take. */
+  readonly fields: Pick<Arguments['queues/take'], keyof QueueOptions>
 
   constructor(options: QueueOptions) {
-    const {
-      maxAttempts = Number.POSITIVE_INFINITY,
-      backoff = 0,
-      maxBackoff = BACKOFF_MS_MAX_DEFAULT,
-      ...rest
-    } = options
+    if (typeof options !== 'object' || options === null) throw new TypeError('the options of a queue must be an object')
+    const { maxAttempts = Number.POSITIVE_INFINITY, backoff, maxBackoff, ...rest } = options
     const [unknown] = Object.keys(rest)
     if (unknown !== undefined)
       throw new TypeError(`${unknown} is not supported: a queue takes maxAttempts, backoff, maxBackoff`)
     if (maxAttempts !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(maxAttempts) && maxAttempts >= 1))
       throw new RangeError(`maxAttempts must be a positive integer, but is ${maxAttempts}`)
     this.maxAttempts = maxAttempts
-    this.#backoffMs = checkDelay('backoff', backoff)
-    this.#maxBackoffMs = checkDelay('maxBackoff', maxBackoff)
+    this.fields = {
+      maxAttempts: Number.isFinite(maxAttempts) ? maxAttempts : undefined,
+      backoff: checkDelay('backoff', backoff),
+      maxBackoff: checkDelay('maxBackoff', maxBackoff),
+    }
   }
 
   delayMsAfter(attempts: number): number {
-    return Math.min(this.#maxBackoffMs, this.#backoffMs * 2 ** Math.min(DOUBLINGS_MAX, attempts - 1))
+    return backoffMs(attempts, this.fields.backoff, this.fields.maxBackoff)
   }
 }
 
-export function checkDelay(name: string, delayMs: number): number {
-  if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return delayMs
-  throw new RangeError(`${name} must be a number of milliseconds from 0 to ${DELAY_MS_MAX}, but is ${delayMs}`)
+export function checkDelay(name: string, delayMs: number | undefined): number | undefined {
+  if (delayMs === undefined || (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= LIMITS.delayMsMax))
+    return delayMs
+  throw new RangeError(`${name} must be a number of milliseconds from 0 to ${LIMITS.delayMsMax}, but is ${delayMs}`)
 }

@@ -1,5 +1,5 @@
 /** The public types of `Queue`. */
-import type { Lock, OwnedBytes } from '../../client/index.ts'
+import type { Lock, OwnedBytes, RequestOptions, Signal } from '../../client/index.ts'
 
 /** The retry policy. Workers apply it, so they should all use the same one. */
 export interface QueueOptions {
@@ -12,22 +12,64 @@ export interface QueueOptions {
 }
 
 export interface DelayOptions {
-  /** Milliseconds until the item is available, up to 10^12. It is measured on the clients' wall clocks. */
+  /** Milliseconds until the item is available, up to 10^12. It is measured on the stores' wall clocks. */
   readonly delay?: number
+}
+
+export interface PushOptions extends RequestOptions, DelayOptions {
+  /** Up to 256 characters. The push has no effect while a job with this id exists in any state. */
+  readonly id?: string
+  /** A retry with the same key within ten minutes has no effect, even if the job is already done. */
+  readonly idempotencyKey?: string
+}
+
+export interface PushResult {
+  /** The given id, or a generated one. */
+  readonly id: string
+  /** False if a job with the id already exists. */
+  readonly added: boolean
+}
+
+export interface PurgeOptions extends RequestOptions {
+  /** Deletes only the jobs in this state. */
+  readonly state?: keyof QueueCounts
+}
+
+export interface WorkOptions {
+  /** The most jobs in progress, from 1 to 1,000. Defaults to 1. */
+  readonly concurrency?: number
+  /** Seconds after which the jobs of a dead worker are redelivered. Defaults to 30. */
+  readonly ttl?: number
+  readonly holder?: string
+  /** Stops taking jobs. Those in progress are finished. */
+  readonly signal?: Signal
+  /** Receives the errors of the handler, and of completing a job. Defaults to `console.error`. */
+  readonly onError?: (error: unknown, job: Item) => unknown
+}
+
+/** A transaction, or its JSON or text view. */
+export interface AnyTx {
+  put(key: never, value: never): void
 }
 
 /** An item that a worker has taken from a `Queue`. The worker holds a lock on it. */
 export interface Item {
+  readonly id: string
   readonly value: OwnedBytes
   /** The number of deliveries, including this one and those to workers that died. */
   readonly attempts: number
   /** Aborts when the worker loses its lock on the item. */
   readonly signal: Lock['signal']
   /**
-   * Removes the item. Returns false if it has already been removed or given back. If this rejects, the item may be
+   * Removes the item. Returns false, and changes nothing, if the delivery is stale. If this rejects, the item may be
    * delivered again.
    */
   done(): Promise<boolean>
+  /**
+   * Removes the item if the transaction commits, so that its writes happen exactly once. If the delivery is stale, the
+   * transaction rejects with PRECONDITION_FAILED and the `reason` `lease-lost`.
+   */
+  doneIn(tx: AnyTx): Promise<void>
   /**
    * Moves the item to the end of the queue after `delay`, which defaults to the backoff, or to the dead letters after
    * its last attempt. If the cluster is unreachable, the item keeps its position instead.
@@ -37,6 +79,7 @@ export interface Item {
 
 /** An item that has used all its attempts. Both methods return false if it is no longer a dead letter. */
 export interface DeadLetter {
+  readonly id: string
   readonly value: OwnedBytes
   readonly attempts: number
   /** Moves the item to the end of the queue and resets its attempts. */

@@ -110,17 +110,14 @@ export class Attempt {
   /** With `defersFinish`, leaders may batch the `finish` of a committed attempt with their store's next write. */
   constructor(context: RoutingContext, shared: Shared, partitions: readonly Partition[], defersFinish: boolean) {
     const { operations, checks, ranges } = shared.transaction
-    const { random, time } = context
     this.#context = context
     this.#shared = shared
     this.#partitions = partitions
     this.#defersFinish = defersFinish
-    let id = ''
-    while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
     this.#staged = receiptsToStage(shared, partitions)
     const instance = this.#staged === undefined ? shared.receipts?.instance : undefined
     const primaryKey = instance ?? operations[0]?.key ?? checks[0]?.key ?? ranges[0]?.start
-    this.#attempt = { id, home: present(primaryKey, 'a key'), deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
+    this.#attempt = newAttempt(context, present(primaryKey, 'a key'))
   }
 
   /**
@@ -335,6 +332,12 @@ function decide(attempt: KvAttempt, commit: KvCommit | undefined): Step {
 
 function fillIn(results: KvOperationResult[], { operations }: Partition, own: readonly KvOperationResult[]): void {
   for (let i = 0; i < operations.length; i++) results[operations[i] as number] = own[i] ?? UNKNOWN
+}
+
+export function newAttempt({ random, time }: RoutingContext, primaryKey: Key): KvAttempt {
+  let id = ''
+  while (id.length < ATTEMPT_ID_CHARS) id += fourChars(random.below(2 ** 32))
+  return { id, home: primaryKey, deadlineMs: time.nowMs + ATTEMPT_TTL_MS }
 }
 
 function fourChars(bits: number): string {

@@ -1,10 +1,10 @@
 /**
  * Commits a group of application commands together with its receipts. It always uses `decide`, even within one shard.
  */
-import { type ReceiptConflict, receiptConflictOf, transactionExcess } from '../../machine/index.ts'
+import { receiptConflictOf, transactionExcess } from '../../machine/index.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, CommitRequest, Receipts } from '../types.ts'
+import type { CommitRequest, Receipts, StoreRouter, WriteCallOptions } from '../types.ts'
 import { transactionTooLarge } from '../write-shapes.ts'
 import { commitCrossShard } from './cross-shard-commit.ts'
 
@@ -13,8 +13,8 @@ export async function commitReceipts(
   context: RoutingContext,
   transaction: CommitRequest,
   receipts: Receipts,
-  options: CallOptions,
-): Promise<(ReceiptConflict | undefined)[] | undefined> {
+  options: WriteCallOptions,
+): ReturnType<StoreRouter['commitReceipts']> {
   const excess = transactionExcess(transaction)
   if (excess !== undefined) throw transactionTooLarge(excess)
   const { results, isDeduplicated } = await commitCrossShard(context, {
@@ -23,9 +23,9 @@ export async function commitReceipts(
     options,
     deadlineMs: deadlineOf(context, options),
     retry: undefined,
-    wantsRevisions: false,
+    wantsRevisions: options.revisions === true,
     positions: transaction.operations.map((_, position) => position),
     findStoredResults: async () => undefined,
   })
-  return isDeduplicated ? results.map(receiptConflictOf) : undefined
+  return isDeduplicated ? { results: [], conflicts: results.map(receiptConflictOf) } : { results }
 }

@@ -312,7 +312,8 @@ export class RequestHandler {
     if (!this.#serves(call, replica, request.rangeEpoch)) return
     if (request.kind === 'write') {
       const refusal =
-        this.#unreadable(replica, request.command) ?? this.#store.reserve.refusal(replica, request.command)
+        this.#unreadable(replica, request.command) ??
+        (request.usesReserve ? undefined : this.#store.reserve.refusal(replica, request.command))
       if (refusal !== undefined) answerError(call, refusal)
       else if (this.#admitValues(replica, call, request.command)) this.#store.loop.submitWrite(replica, call)
     } else this.#store.loop.submitRead(replica, call)

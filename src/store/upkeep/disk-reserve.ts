@@ -3,7 +3,7 @@
  * a reserve. A store that reaches it notifies its peers, and leaders apply three rules:
  *
  * 1. Writes that add data are accepted only while the voters with free space form a quorum and the leader has half its
- *    reserve left. Otherwise they are rejected without effect. Reads and deletes continue.
+ *    reserve left. Otherwise they are rejected without effect. Reads, deletes and queue workers continue.
  * 2. A member that has used half its reserve receives no entries if the others form a quorum. It still receives
  *    heartbeats and votes, and lags instead of crashing. If the quorum needs it, it receives everything and rule 1
  *    applies.

@@ -1,8 +1,8 @@
 /** Mutants of the client's locks. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
-const HELD = 'src/client/held-lock.ts'
-const LOCKS = 'src/client/locks.ts'
+const HELD = 'src/client/locking/held-lock.ts'
+const LOCKS = 'src/client/locking/locks.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
@@ -25,15 +25,15 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     id: 'a lock does not count the sleep of its machine',
     area: 'locks',
     file: LOCKS,
-    before: '      nowMs: () => this.#passed.nowMs(),\n',
-    after: '      nowMs: () => this.#clock.nowMs(),\n',
+    before: '=> this.#passed.nowMs()',
+    after: '=> this.#world.clock.nowMs()',
     breaks: 'a holder detects an expired lease immediately after a suspension',
   },
   {
     id: 'release whatever lock is there',
     area: 'locks',
     file: HELD,
-    before: 'client.del(key, { ifRevision: this.token })',
+    before: 'client.del(key, { ifRevision: this.token, timeout })',
     after: 'client.del(key, {})',
     breaks: 'a client releases only its own lock',
   },

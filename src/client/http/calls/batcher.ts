@@ -81,8 +81,10 @@ export class Batcher {
     const nowMs = this.#timers.nowMs()
     let nextMs = Number.POSITIVE_INFINITY
     for (const [name, lane] of [...this.#lanes]) {
-      const readyAtMs = (): number => Math.max(lane.readyAtMs, this.#connections.availableAtMs(name))
+      const readyAtMs = (): number =>
+        Math.max(lane.readyAtMs, lane.pausedUntilMs, this.#connections.availableAtMs(name))
       while (lane.hasQueued && readyAtMs() <= nowMs) {
+        if (name === 'poll' && this.#displacePolls(lane, nowMs)) break
         const calls = lane.take(nowMs)
         if (calls.length > 0) void this.#run(name, lane, calls)
         this.#lanes.delete(name)
@@ -91,6 +93,17 @@ export class Batcher {
       if (lane.hasQueued) nextMs = Math.min(nextMs, readyAtMs())
     }
     this.#paceTimer = Number.isFinite(nextMs) ? this.#timers.after(Math.ceil(nextMs - nowMs), this.#flush) : undefined
+  }
+
+  #displacePolls(lane: Lane, nowMs: number): boolean {
+    const batch = this.#connections.displacedPolls
+    if (batch === undefined) return false
+    for (const call of batch.unanswered) this.#cancel(call, 'TIMEOUT')
+    batch.cancelled()
+    this.#connections.delete(batch)
+    // Gives the interrupted callers time to poll again.
+    lane.pausedUntilMs = nowMs + SWEEP_MS_MIN
+    return true
   }
 
   async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[]): Promise<void> {

@@ -78,7 +78,7 @@ export class CallSender {
     const abandonIf: HttpRequest['abandonIf'] =
       portable['idempotency-key'] === undefined ? ['not-ready'] : ['not-ready', 'unresponsive']
     const request = { ...call, headers, abandonIf }
-    return call.isRenewal === true ? this.#transport.sendNow(request) : this.#transport.send(request)
+    return call.isRenewal || call.isPoll ? this.#transport.sendNow(request) : this.#transport.send(request)
   }
 }
 

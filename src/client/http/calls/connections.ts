@@ -2,6 +2,9 @@
  * Divides a client's connections. An ordinary request keeps its connection until its slowest call ends. Two connections
  * are reserved for when such requests have stalled: one for new calls, and one for the slow lane. The gateway holds a
  * request on these only briefly, and then interrupts its calls.
+ *
+ * Long polls may use half of the other connections. Beyond that, the oldest request is interrupted, and its polls share
+ * the next one with the new polls.
  */
 import type { CallBatch } from './call-batch.ts'
 import type { LaneName, PendingCall } from './pending-call.ts'
@@ -10,6 +13,8 @@ const RESERVED = 2
 const STALLED_MS = 1_000
 const HOLD_MS = 250
 const HOLD_MS_MAX = 2_000
+/** A request of polls is interrupted only at this age, so that its polls are likely to be idle. */
+const POLL_AGE_MS = 200
 const NOW = Number.NEGATIVE_INFINITY
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -17,6 +22,8 @@ export class Connections {
   readonly #source: { readonly connectionLimit: number }
   /** Oldest first. */
   readonly #ordinary = new Set<CallBatch>()
+  /** Oldest first. */
+  readonly #polls = new Set<CallBatch>()
   readonly #reserved = new Map<CallBatch, LaneName>()
 
   constructor(source: { readonly connectionLimit: number }) {
@@ -26,7 +33,8 @@ export class Connections {
   /** The time from which the lane can have a connection, unless a request completes before. */
   availableAtMs(lane: LaneName): number {
     if (lane === 'renewal') return NOW
-    const limit = this.#source.connectionLimit
+    if (lane === 'poll') return (this.displacedPolls?.startedMs ?? NOW) + POLL_AGE_MS
+    const limit = this.#limit
     if (this.#ordinary.size + this.#reserved.size >= limit) return NEVER
     if (this.#hasOrdinary) return NOW
     // These cannot be interrupted, so they leave the last connection to the others.
@@ -34,6 +42,12 @@ export class Connections {
     if (lane === 'slow' && [...this.#reserved.values()].includes(lane)) return NEVER
     const [oldest] = this.#ordinary
     return (oldest?.startedMs ?? NOW) + STALLED_MS
+  }
+
+  /** The request that has to end before further polls can be sent. */
+  get displacedPolls(): CallBatch | undefined {
+    const [oldest] = this.#polls
+    return 2 * (this.#polls.size + 1) > this.#source.connectionLimit - RESERVED ? oldest : undefined
   }
 
   /** Undefined if the next request of the lane is an ordinary one. */
@@ -44,15 +58,20 @@ export class Connections {
 
   add(lane: LaneName, batch: CallBatch): void {
     if (batch.holdMs !== undefined) this.#reserved.set(batch, lane)
+    else if (lane === 'poll') this.#polls.add(batch)
     else if (lane !== 'renewal') this.#ordinary.add(batch)
   }
 
   delete(batch: CallBatch): void {
-    if (!this.#ordinary.delete(batch)) this.#reserved.delete(batch)
+    if (!this.#ordinary.delete(batch) && !this.#polls.delete(batch)) this.#reserved.delete(batch)
   }
 
   get #hasOrdinary(): boolean {
-    return this.#ordinary.size < Math.max(1, this.#source.connectionLimit - RESERVED)
+    return this.#ordinary.size < Math.max(1, this.#limit - RESERVED)
+  }
+
+  get #limit(): number {
+    return Math.max(1, this.#source.connectionLimit - this.#polls.size)
   }
 }
 

@@ -22,6 +22,7 @@ const BATCH_BYTES_MAX = 256 * 1024
 export class Lane {
   /** Oldest first. */
   readonly open: CallBatch[] = []
+  pausedUntilMs = Number.NEGATIVE_INFINITY
   #queue: PendingCall[] = []
   #head = 0
 

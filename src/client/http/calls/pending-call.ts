@@ -4,6 +4,8 @@ import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/inde
 export interface CallRequest extends HttpRequest {
   /** A lease renewal never waits for other calls. */
   readonly isRenewal?: boolean | undefined
+  /** A long poll for a lock or job, which its caller repeats after any interruption. */
+  readonly isPoll?: boolean | undefined
   /** The number of earlier attempts with an unknown outcome. */
   readonly lostAttempts?: number | undefined
 }
@@ -12,7 +14,7 @@ export interface CallRequest extends HttpRequest {
  * Calls share a request only within a lane. Reads are hedged, `keyed` writes may leave an unresponsive gateway, and
  * other writes may do neither. `slow` holds the calls that have stalled once.
  */
-export type LaneName = 'renewal' | 'read' | 'keyed' | 'write' | 'large' | 'slow'
+export type LaneName = 'renewal' | 'poll' | 'read' | 'keyed' | 'write' | 'large' | 'slow'
 
 const LARGE_BYTES = 64 * 1024
 
@@ -38,7 +40,8 @@ export class PendingCall {
     this.request = request
     this.deadlineMs = nowMs + request.timeoutMs
     this.bytes = request.path.length + (request.body?.length ?? 0)
-    this.isRepeatable = !request.isWrite || request.headers?.['idempotency-key'] !== undefined
+    this.isRepeatable =
+      !request.isWrite || request.isPoll === true || request.headers?.['idempotency-key'] !== undefined
     this.interruptions = request.lostAttempts ?? 0
     this.resolve = resolve
     this.reject = reject
@@ -46,6 +49,7 @@ export class PendingCall {
 
   get lane(): LaneName {
     if (this.request.isRenewal === true) return 'renewal'
+    if (this.request.isPoll === true) return 'poll'
     if (this.bytes > LARGE_BYTES) return 'large'
     if (this.interruptions > 0) return 'slow'
     if (!this.request.isWrite) return 'read'

@@ -46,7 +46,7 @@ export function callsRoute(set: ExchangeSet, dispatch: (call: Exchange) => void)
     summary: 'Run independent data requests, and stream their results as they complete',
     parameters: [timeout],
     body: {
-      description: `At most ${LIMITS.batchOpsMax} requests to /kv, /kv64, /batch, /txn and /machines`,
+      description: `At most ${LIMITS.batchOpsMax} requests to /kv, /kv64, /batch, /txn, /machines, /locks and /queues`,
       content: [{ type: CALLS_TYPE }],
     },
     responses: [
@@ -99,7 +99,7 @@ function unmetRequirement(call: unknown): string | undefined {
   // A range has two bounds and a cursor, each with up to three characters per byte.
   const isPath = typeof path === 'string' && path.length <= 2 * LIMITS.httpHeadBytesMax && PATH.test(path)
   if (!isPath || !(isDataRoute(method, path) || (path.startsWith('/kv?') && (method === 'GET' || method === 'DELETE'))))
-    return 'have the method and the percent-encoded path of a key, range, batch, transaction or machine route'
+    return 'have the method and the percent-encoded path of a key, range, batch, transaction, machine, lock or queue route'
   if (!isDuration(timeoutMs, 1)) return `have a timeout from 1 to ${LIMITS.requestTimeoutMsMax} milliseconds`
   if (headers !== null && !areCallHeaders(headers)) return `have only these text headers: ${CALL_HEADERS.join(', ')}`
   if (body !== null && !(body instanceof Uint8Array)) return 'have a binary body or nil'

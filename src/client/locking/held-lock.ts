@@ -1,6 +1,9 @@
-import { CLOCK_RATE_RATIO_MAX } from '../base/index.ts'
-import { FlotillaError } from '../protocol/error-api/index.ts'
-import type { Bytes, Client, Lock, Signal } from './types.ts'
+import { CLOCK_RATE_RATIO_MAX } from '../../base/index.ts'
+import { shownKey } from '../../protocol/coordination/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { LEASE, type Lease } from '../internals.ts'
+import type { Bytes, Client, Lock, Signal } from '../types.ts'
+import { type CleanUpTimers, cleanUp } from './clean-up.ts'
 
 /**
  * The holder's side of one lock: its lease and renewals. `Locks` polls it ten times per second.
@@ -11,8 +14,9 @@ import type { Bytes, Client, Lock, Signal } from './types.ts'
 export interface HeldLockOptions {
   readonly client: Client
   readonly key: Bytes
-  /** The key as shown in messages. */
-  readonly name: string
+  readonly timers: CleanUpTimers
+  /** Releases the lock through its leader. Resolves with undefined if the key has to be deleted instead. */
+  readonly handOver?: ((timeout: number) => Promise<unknown>) | undefined
   readonly ttlSeconds: number
   /** The revision of the write that acquired the lock. */
   readonly token: number
@@ -36,7 +40,9 @@ const RETRY_MS_MAX = 500
 export class HeldLock implements Lock {
   readonly token: number
   readonly #options: HeldLockOptions
-  readonly #ended = new AbortController()
+  /** Created on demand, because aborting costs more than the rest of a short hold. */
+  #controller: AbortController | undefined
+  #endReason: string | undefined
   /** The end of the lease, after which another client may hold the lock. */
   #untilMs: number
   #renewAtMs: number
@@ -50,14 +56,24 @@ export class HeldLock implements Lock {
     this.#renewAtMs = this.#nextRenewal(options.sentMs)
   }
 
+  get [LEASE](): Lease {
+    const forget = (): void => {
+      this.#released ??= Promise.resolve()
+      this.end('it was released')
+    }
+    return { key: this.#options.key, revision: this.token, forget }
+  }
+
   get signal(): Signal {
     this.poll()
-    return this.#ended.signal
+    this.#controller ??= new AbortController()
+    this.#abortIfEnded()
+    return this.#controller.signal
   }
 
   get isHeld(): boolean {
     this.poll()
-    return !this.#ended.signal.aborted
+    return this.#endReason === undefined
   }
 
   release(): Promise<void> {
@@ -71,7 +87,7 @@ export class HeldLock implements Lock {
 
   /** Ends an expired lease, or starts a renewal if one is due. */
   poll(): void {
-    if (this.#ended.signal.aborted) return
+    if (this.#endReason !== undefined) return
     const nowMs = this.#options.nowMs()
     if (nowMs >= this.#untilMs) this.end('it could not be renewed in time')
     else if (nowMs >= this.#renewAtMs && !this.#isRenewing) void this.#renew(nowMs)
@@ -79,10 +95,17 @@ export class HeldLock implements Lock {
 
   /** Marks the lock as lost and aborts its signal. */
   end(why: string): void {
-    if (this.#ended.signal.aborted) return
-    const message = `the lock ${this.#options.name} is lost: ${why}`
-    this.#ended.abort(new FlotillaError({ code: 'ABORTED', message, outcome: 'none', retryable: true }))
+    if (this.#endReason !== undefined) return
+    this.#endReason = why
+    this.#abortIfEnded()
     this.#options.ended(this)
+  }
+
+  #abortIfEnded(): void {
+    const why = this.#endReason
+    if (why === undefined || this.#controller?.signal.aborted !== false) return
+    const message = `the lock ${shownKey(this.#options.key)} is lost: ${why}`
+    this.#controller.abort(new FlotillaError({ code: 'ABORTED', message, outcome: 'none', retryable: true }))
   }
 
   /** Subtracts one polling interval, since expiry is noticed only at the next poll. */
@@ -121,10 +144,10 @@ export class HeldLock implements Lock {
   async #release(): Promise<void> {
     // Abort the signal before another client can acquire the lock.
     this.end('it was released')
-    const { client, key } = this.#options
-    await client.del(key, { ifRevision: this.token }).catch(() => {
-      // The key has a new owner, or will expire.
-    })
+    const { client, key, timers, ttlSeconds, handOver } = this.#options
+    const release = async (timeout: number) =>
+      (await handOver?.(timeout)) ?? (await client.del(key, { ifRevision: this.token, timeout }))
+    await cleanUp(timers, ttlSeconds, release)
   }
 }
 

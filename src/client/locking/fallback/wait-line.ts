@@ -5,16 +5,17 @@
  * Each client has one watch per line. Only its first waiter makes requests, and only when its predecessor leaves or the
  * resource changes, so a handoff costs the same number of requests for any number of waiters.
  */
-import { bytesToLatin1, type Clock, utf8Decode } from '../../base/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { toBytes } from '../arguments.ts'
-import { throwIfAborted } from '../options.ts'
-import type { Bytes, Client, RequestOptions } from '../types.ts'
-import { KeyPrefix } from '../views/key-prefix.ts'
-import { TICKET_PREFIX, Tickets } from './tickets.ts'
+import { bytesToLatin1, type Clock, utf8Decode } from '../../../base/index.ts'
+import { TICKET_PREFIX } from '../../../protocol/coordination/index.ts'
+import { FlotillaError } from '../../../protocol/error-api/index.ts'
+import { toBytes } from '../../arguments.ts'
+import { throwIfAborted } from '../../options.ts'
+import type { Bytes, Client, RequestOptions } from '../../types.ts'
+import { KeyPrefix } from '../../views/key-prefix.ts'
+import { Tickets } from './tickets.ts'
 import { ANY_TOPIC, Wakeup } from './wakeup.ts'
 
-interface LineWorld {
+export interface LineWorld {
   readonly clock: Clock
   /** Timers that keep the process alive. */
   readonly awaited: Pick<Clock, 'after'>

@@ -3,13 +3,15 @@
  * different number from a shared cursor. The cursor is only a hint: `unlocked` finds whatever it has passed, such as the
  * items of dead workers and slow producers.
  */
-import type { Client, RequestOptions, ScanOptions } from '../../client/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { isUnsupported } from '../counter.ts'
-import { type Layout, lastSegment, numberIn, padded } from './layout.ts'
+import type { Client, RequestOptions, ScanOptions } from '../../../client/index.ts'
+import { numberIn, padded } from '../../../protocol/coordination/index.ts'
+import { FlotillaError } from '../../../protocol/error-api/index.ts'
+import { isUnsupported } from '../../counter.ts'
+import type { Layout } from '../layout.ts'
 
 /** Enough for concurrent workers to choose different items. */
 const CANDIDATES = 500
+const SLASH = 0x2f
 
 export class Candidates {
   readonly #client: Client
@@ -76,4 +78,8 @@ export class Candidates {
       return numberIn(key)
     return 0
   }
+}
+
+function lastSegment(key: Uint8Array): string {
+  return new TextDecoder().decode(key.subarray(key.lastIndexOf(SLASH) + 1))
 }

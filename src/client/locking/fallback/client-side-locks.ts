@@ -1,29 +1,17 @@
-import { type Clock, SuspendAwareClock, type Timer, utf8Decode } from '../base/index.ts'
-import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalid, toKey } from './arguments.ts'
-import { HeldLock } from './held-lock.ts'
-import { decodeLock, encodeLock } from './lock-value.ts'
-import { throwIfAborted, toCallOptions } from './options.ts'
-import type { Bytes, Client, Lock, LockOptions, RequestOptions } from './types.ts'
-import { WaitLines } from './waiting/wait-line.ts'
-
 /**
- * Lease-based locks, built on the public client API. A lock is a key created with `ifAbsent` and a TTL that its holder
- * renews. The revision of that write is the fencing token. The value contains a unique id, by which the client
- * recognises its own write after a lost response. `WaitLines` orders the callers that have to wait.
+ * Acquires locks in clusters before release 0.4.0. The client creates the key with `ifAbsent`, and recognises its own
+ * write after a lost response by the id in the value. `WaitLines` orders the callers that have to wait.
  */
-export interface LocksOptions {
-  readonly clock: Clock
-  /** Timers that keep the process alive while a caller waits. */
-  readonly awaited: Pick<Clock, 'after'>
-  /** A unique name for this client. */
-  readonly name: string
-}
+import { decodeLock, encodeLock, lockHeld } from '../../../protocol/coordination/index.ts'
+import { FlotillaError } from '../../../protocol/error-api/index.ts'
+import { throwIfAborted } from '../../options.ts'
+import type { Bytes, Client, Lock, LockOptions, RequestOptions } from '../../types.ts'
+import { type LineWorld, WaitLines } from './wait-line.ts'
 
-/** Bounds the delay until a lost lock's signal aborts. */
-const POLL_MS = 100
-const WAIT_MS_DEFAULT = 10_000
-const SHOWN_CHARS_MAX = 100
+interface Leases {
+  nowMs(): number
+  hold(key: Bytes, ttlSeconds: number, token: number, sentMs: number): Lock
+}
 
 interface Acquisition {
   readonly key: Bytes
@@ -35,31 +23,22 @@ interface Acquisition {
   isPending: boolean
 }
 
-export class Locks {
+export class ClientSideLocks {
   readonly #client: Client
-  readonly #clock: Clock
+  readonly #leases: Leases
   readonly #lines: WaitLines
   readonly #name: string
-  readonly #passed: SuspendAwareClock
-  readonly #held = new Set<HeldLock>()
   #count = 0
-  #timer: Timer | undefined
 
-  constructor(client: Client, { clock, awaited, name }: LocksOptions) {
+  constructor(client: Client, world: LineWorld, leases: Leases) {
     this.#client = client
-    this.#clock = clock
-    this.#lines = new WaitLines(client, { clock, awaited, name })
-    this.#name = name
-    this.#passed = new SuspendAwareClock(clock)
+    this.#leases = leases
+    this.#lines = new WaitLines(client, world)
+    this.#name = world.name
   }
 
-  /** See `Client.lock`. */
-  async take(key: Bytes, options: LockOptions): Promise<Lock> {
-    toCallOptions('lock', options)
-    if (options.ttl === undefined)
-      throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
-    toKey(key)
-    const { ttl: _, wait = WAIT_MS_DEFAULT, holder: __, ...request } = options
+  async acquire(key: Bytes, options: LockOptions & { readonly wait: number }): Promise<Lock> {
+    const { ttl: _, wait, holder: __, ...request } = options
     const acquisition: Acquisition = {
       key,
       options,
@@ -78,11 +57,6 @@ export class Locks {
       if (acquisition.isPending) void this.#abandon(acquisition)
       throw error
     }
-  }
-
-  /** Stops renewing all locks and marks them as lost. */
-  close(): void {
-    for (const lock of [...this.#held]) lock.end('the client is closed')
   }
 
   #wait(acquisition: Acquisition, waitMs: number): Promise<Lock | undefined> {
@@ -108,20 +82,20 @@ export class Locks {
       if (made !== undefined) return made
       const entry = await this.#client.getEntry(key, request)
       if (entry === undefined) continue
-      if (decodeLock(entry.value)?.id !== id) return heldError(key, entry.value, entry.revision)
+      if (decodeLock(entry.value)?.id !== id) return lockHeld(key, decodeLock(entry.value)?.holder, entry.revision)
       const found = await this.#extend(acquisition, entry.revision)
       if (found !== undefined) return found
     }
   }
 
   /** Tries to create the key. Returns undefined if it exists or the outcome is unknown. */
-  async #write(acquisition: Acquisition): Promise<HeldLock | undefined> {
+  async #write(acquisition: Acquisition): Promise<Lock | undefined> {
     const { key, options, request, id } = acquisition
-    const sentMs = this.#passed.nowMs()
+    const sentMs = this.#leases.nowMs()
     const value = encodeLock({ holder: options.holder, id })
     try {
       const { revision } = await this.#client.put(key, value, { ...request, ttl: options.ttl, ifAbsent: true })
-      return this.#hold(acquisition, revision, sentMs)
+      return this.#leases.hold(key, options.ttl, revision, sentMs)
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
       if (error.code === 'PRECONDITION_FAILED') return undefined
@@ -133,42 +107,17 @@ export class Locks {
   }
 
   /** Adopts a key that an earlier write of this call created. A renewal establishes when its lease started. */
-  async #extend(acquisition: Acquisition, revision: number): Promise<HeldLock | undefined> {
+  async #extend(acquisition: Acquisition, revision: number): Promise<Lock | undefined> {
     const { key, options, request } = acquisition
-    const sentMs = this.#passed.nowMs()
+    const sentMs = this.#leases.nowMs()
     try {
       const isThere = await this.#client.touch(key, { ...request, ttl: options.ttl, ifRevision: revision })
-      return isThere ? this.#hold(acquisition, revision, sentMs) : undefined
+      return isThere ? this.#leases.hold(key, options.ttl, revision, sentMs) : undefined
     } catch (error) {
       // The key expired or changed owner after it was read.
       if (error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED') return undefined
       throw error
     }
-  }
-
-  #hold({ key, options }: Acquisition, token: number, sentMs: number): HeldLock {
-    const lock = new HeldLock({
-      client: this.#client,
-      key,
-      name: shown(key),
-      ttlSeconds: options.ttl,
-      token,
-      sentMs,
-      nowMs: () => this.#passed.nowMs(),
-      pollMs: POLL_MS,
-      ended: (ended) => this.#held.delete(ended),
-    })
-    this.#held.add(lock)
-    this.#arm()
-    return lock
-  }
-
-  #arm(): void {
-    this.#timer ??= this.#clock.after(POLL_MS, () => {
-      this.#timer = undefined
-      for (const lock of [...this.#held]) lock.poll()
-      if (this.#held.size > 0) this.#arm()
-    })
   }
 
   /**
@@ -183,15 +132,4 @@ export class Locks {
       // The key will expire.
     }
   }
-}
-
-function heldError(key: Bytes, value: Uint8Array, revision: number): FlotillaError {
-  const who = decodeLock(value)?.holder?.slice(0, SHOWN_CHARS_MAX) ?? 'another client'
-  const message = `the lock ${shown(key)} is held by ${who}`
-  return new FlotillaError({ code: 'PRECONDITION_FAILED', message, outcome: 'none', retryable: true, revision })
-}
-
-function shown(key: Bytes): string {
-  const text = typeof key === 'string' ? key : (utf8Decode(key) ?? '(binary key)')
-  return JSON.stringify(text.slice(0, SHOWN_CHARS_MAX))
 }

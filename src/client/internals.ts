@@ -1,0 +1,55 @@
+/**
+ * What recipes need from clients, transactions and locks beyond their public types. The symbols are global, because an
+ * application may load several copies of this package.
+ */
+import { FlotillaError } from '../protocol/error-api/index.ts'
+import { invalid } from './arguments.ts'
+import type { Bytes, Lock, Tx } from './types.ts'
+
+export const LEASE: unique symbol = Symbol.for('flotilla.lease')
+export const TX_SCOPE: unique symbol = Symbol.for('flotilla.tx')
+
+export interface Lease {
+  /** Includes any namespace. */
+  readonly key: Bytes
+  readonly revision: number
+  /** Stops renewing a lease whose key was deleted by other means. */
+  forget(): void
+}
+
+export interface TxScope {
+  readonly namespace: Uint8Array
+  /** The transaction in that namespace, without a codec. */
+  readonly tx: Tx
+  /** Undefined in a machine. */
+  readonly hooks?: CommitHooks | undefined
+}
+
+export interface CommitHooks {
+  /** Reads the keys, which include any namespace, and rejects unless they have these revisions. */
+  requireLease(...checks: Pick<Lease, 'key' | 'revision'>[]): Promise<void>
+  /** Makes the commit wait for `work`, and fail with it. */
+  defer(work: Promise<void>): void
+  readonly afterCommit: (() => void)[]
+}
+
+export function txScopeOf(tx: object): TxScope | undefined {
+  return (tx as { [TX_SCOPE]?: TxScope } | undefined)?.[TX_SCOPE]
+}
+
+export function leaseOf(lock: Lock): Lease {
+  const lease = (lock as { [LEASE]?: Lease })[LEASE]
+  if (lease === undefined) throw invalid('INVALID_ARGUMENT', 'ifHolding must be a lock that a client returned')
+  return lease
+}
+
+export function leaseLost(): FlotillaError {
+  const message = 'the lock or job is no longer held; nothing was written'
+  return new FlotillaError({
+    code: 'PRECONDITION_FAILED',
+    reason: 'lease-lost',
+    message,
+    outcome: 'none',
+    retryable: false,
+  })
+}

@@ -1,0 +1,146 @@
+/** Sends lock and queue operations to their leaders, and detects clusters that lack them. */
+import type { Key } from '../../../shard-map/index.ts'
+import { Cancellation, LIMITS } from '../../base/index.ts'
+import {
+  type Arguments,
+  abandonOf,
+  longPoll,
+  type OperationName,
+  type Results,
+  type WaitingName,
+} from '../../protocol/coordination/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { invalid } from '../arguments.ts'
+import { onAbort } from '../http/transport/index.ts'
+import { throwIfAborted } from '../options.ts'
+import type { RepeatableOptions, RequestOptions } from '../types.ts'
+import { type CleanUpTimers, cleanUp } from './clean-up.ts'
+
+export type SendOperation = (
+  name: OperationName,
+  target: Key,
+  fields: object,
+  options: RepeatableOptions,
+) => Promise<object>
+
+interface Grant<Name extends WaitingName> {
+  readonly result: Results[Name]
+  readonly leaseStartMs: number
+}
+
+/** After this time the leader is tried again, because the cluster may have been upgraded. */
+const FALLBACK_MS = 10_000
+/** A cancelled caller waits this long for its withdrawal, since it may end its process next. */
+const ABANDON_MS = 2_000
+
+export class LeaderOperations {
+  readonly #send: SendOperation
+  readonly #world: CleanUpTimers & { readonly name: string }
+  readonly #nowMs: () => number
+  readonly #waits = new Map<Cancellation, Promise<unknown>>()
+  #requests = 0
+  #fallbackUntilMs = Number.NEGATIVE_INFINITY
+  #isClosed = false
+
+  constructor(send: SendOperation, world: CleanUpTimers & { readonly name: string }, nowMs: () => number) {
+    this.#send = send
+    this.#world = world
+    this.#nowMs = nowMs
+  }
+
+  call<Name extends OperationName>(
+    name: Name,
+    target: Key,
+    fields: Arguments[Name],
+    options: RepeatableOptions,
+  ): Promise<Results[Name]> {
+    return this.#send(name, target, fields, options) as Promise<Results[Name]>
+  }
+
+  /** Resolves with undefined, and has no effect, if the cluster lacks the operation. */
+  async tryCall<Name extends OperationName>(
+    name: Name,
+    target: Key,
+    fields: Arguments[Name],
+    options: RepeatableOptions,
+  ): Promise<Results[Name] | undefined> {
+    return this.#usesFallback ? undefined : await this.call(name, target, fields, options).catch(this.#fallBack)
+  }
+
+  /** Like `tryCall`, for an operation that may wait. If it rejects, any grant is undone. */
+  async wait<Name extends WaitingName>(
+    name: Name,
+    target: Key,
+    fields: Arguments[Name],
+    options: RequestOptions,
+  ): Promise<Grant<Name> | undefined> {
+    if (this.#usesFallback) return undefined
+    const cancellation = new Cancellation()
+    const unsubscribe = onAbort(options.signal, () => cancellation.abort())
+    // Both backends need only the `CancelSignal` subset.
+    const grant = this.#poll(name, target, fields, { ...options, signal: cancellation as unknown as AbortSignal })
+    this.#waits.set(cancellation, grant)
+    try {
+      return await grant
+    } catch (error) {
+      if (this.#isClosed) throw invalid('CLOSED', 'the client is closed')
+      throwIfAborted(options.signal)
+      return this.#fallBack(error)
+    } finally {
+      unsubscribe()
+      this.#waits.delete(cancellation)
+    }
+  }
+
+  close(): Promise<unknown> | undefined {
+    this.#isClosed = true
+    for (const cancellation of this.#waits.keys()) cancellation.abort()
+    return this.#waits.size === 0 ? undefined : Promise.allSettled(this.#waits.values())
+  }
+
+  get #usesFallback(): boolean {
+    return this.#nowMs() < this.#fallbackUntilMs
+  }
+
+  readonly #fallBack = (error: unknown): undefined => {
+    const reason = error instanceof FlotillaError && error.outcome === 'none' ? error.reason : undefined
+    if (reason !== 'upgrade-required' && reason !== 'format-pending') throw error
+    this.#fallbackUntilMs = this.#nowMs() + FALLBACK_MS
+    return undefined
+  }
+
+  async #poll<Name extends WaitingName>(
+    name: Name,
+    target: Key,
+    fields: Arguments[Name],
+    options: RequestOptions,
+  ): Promise<Grant<Name>> {
+    const request = `${this.#world.name}.${++this.#requests}`
+    let isKnownToLeader = false
+    try {
+      const grant = await longPoll<Results[Name]>({
+        waitMs: fields.wait ?? 0,
+        timeoutMs: options.timeout ?? LIMITS.requestTimeoutMsDefault,
+        nowMs: this.#nowMs,
+        pause: (delayMs) => new Promise((resolve) => void this.#world.awaited.after(delayMs, resolve)),
+        send: async (poll, timeout) => {
+          const wasKnown = isKnownToLeader
+          isKnownToLeader = true
+          try {
+            return await this.#send(name, target, { ...fields, ...poll, request }, { ...options, timeout })
+          } catch (error) {
+            if (error instanceof FlotillaError && error.outcome === 'none')
+              isKnownToLeader = wasKnown && error.code !== 'PRECONDITION_FAILED'
+            throw error
+          }
+        },
+      })
+      throwIfAborted(options.signal)
+      return grant
+    } catch (error) {
+      const abandon = (timeout: number) => this.#send(abandonOf(name), target, { request }, { timeout })
+      if (isKnownToLeader) await cleanUp(this.#world, fields.ttl, abandon, ABANDON_MS)
+      throw error
+    }
+  }
+}

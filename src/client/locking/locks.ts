@@ -1,0 +1,99 @@
+/** Acquires a client's locks, and renews them and its job leases. A lock is a key with a TTL; its revision is the token. */
+import { type Clock, SuspendAwareClock, type Timer } from '../../base/index.ts'
+import { invalid, toKey } from '../arguments.ts'
+import { toCallOptions } from '../options.ts'
+import type { Bytes, Client, Lock, LockOptions } from '../types.ts'
+import { ClientSideLocks } from './fallback/client-side-locks.ts'
+import { HeldLock } from './held-lock.ts'
+import { LeaderOperations, type SendOperation } from './leader-operations.ts'
+
+export interface LocksOptions {
+  readonly clock: Clock
+  /** Timers that keep the process alive while a caller waits. */
+  readonly awaited: Pick<Clock, 'after'>
+  /** A unique name for this client. */
+  readonly name: string
+}
+
+/** Bounds the delay until a lost lock's signal aborts. */
+const POLL_MS = 100
+const WAIT_MS_DEFAULT = 10_000
+
+export class Locks {
+  readonly leader: LeaderOperations | undefined
+  readonly #client: Client
+  readonly #world: LocksOptions
+  readonly #fallback: ClientSideLocks
+  readonly #passed: SuspendAwareClock
+  readonly #held = new Set<HeldLock>()
+  #timer: Timer | undefined
+
+  /** Without `send`, only the client-side protocol is used. */
+  constructor(client: Client, world: LocksOptions, send?: SendOperation) {
+    this.#client = client
+    this.#world = world
+    this.#passed = new SuspendAwareClock(world.clock)
+    this.#fallback = new ClientSideLocks(client, world, this)
+    this.leader = send && new LeaderOperations(send, world, this.nowMs)
+  }
+
+  /** Includes time spent suspended. */
+  readonly nowMs = (): number => this.#passed.nowMs()
+
+  /** See `Client.lock`. */
+  async take(key: Bytes, options: LockOptions): Promise<Lock> {
+    toCallOptions('lock', options)
+    const { ttl, holder, wait = WAIT_MS_DEFAULT, ...request } = options
+    if (ttl === undefined)
+      throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
+    const target = toKey(key)
+    const untilMs = this.nowMs() + wait
+    const { leader } = this
+    const grant = await leader?.wait('locks/acquire', target, { ttl, holder: holder?.toWellFormed(), wait }, request)
+    if (grant === undefined)
+      return await this.#fallback.acquire(key, { ...options, wait: Math.max(0, untilMs - this.nowMs()) })
+    const { token } = grant.result
+    const handOver = async (timeout: number) => await leader?.tryCall('locks/release', target, { token }, { timeout })
+    return this.hold(key, ttl, token, grant.leaseStartMs, handOver)
+  }
+
+  /** Starts renewing a lease. */
+  hold(
+    key: Bytes,
+    ttlSeconds: number,
+    token: number,
+    sentMs: number,
+    handOver?: (timeout: number) => Promise<unknown>,
+  ): HeldLock {
+    const lock = new HeldLock({
+      client: this.#client,
+      timers: this.#world,
+      // The caller may reuse its buffer.
+      key: typeof key === 'string' ? key : new Uint8Array(key),
+      ttlSeconds,
+      token,
+      sentMs,
+      handOver,
+      nowMs: this.nowMs,
+      pollMs: POLL_MS,
+      ended: (ended) => this.#held.delete(ended),
+    })
+    this.#held.add(lock)
+    this.#arm()
+    return lock
+  }
+
+  /** Marks all locks as lost. If callers were waiting, returns a promise for their withdrawal. */
+  close(): Promise<unknown> | undefined {
+    for (const lock of [...this.#held]) lock.end('the client is closed')
+    return this.leader?.close()
+  }
+
+  #arm(): void {
+    this.#timer ??= this.#world.clock.after(POLL_MS, () => {
+      this.#timer = undefined
+      for (const lock of [...this.#held]) lock.poll()
+      if (this.#held.size > 0) this.#arm()
+    })
+  }
+}

@@ -1,0 +1,49 @@
+/** Counts the jobs of a queue. This runs outside its rounds, because it takes time in proportion to the backlog. */
+import type { Key } from '../../../../shard-map/index.ts'
+import type { QueueLayout, Results } from '../../../protocol/coordination/index.ts'
+import { errorValue, FlotillaError } from '../../../protocol/index.ts'
+import type { ExecutorContext } from '../../group.ts'
+import { Draft } from '../draft.ts'
+import { endOf } from './job-table.ts'
+
+export async function countJobs(
+  { router, clock }: ExecutorContext,
+  keys: QueueLayout,
+  deadlineMs: number,
+): Promise<Results['queues/counts']> {
+  const wallMs = Math.floor(clock.wallMs())
+  const count = async (from: Key, end = endOf(from)): Promise<number> => {
+    let total = 0
+    for (let start: Key | undefined = from; start !== undefined; ) {
+      const timeoutMs = deadlineMs - clock.nowMs()
+      if (timeoutMs < 1)
+        throw new FlotillaError(errorValue('TIMEOUT', 'the jobs could not be counted in time', { outcome: 'none' }))
+      const page = await router.count({ start, end, consistency: 'linearizable' }, { timeoutMs })
+      total += page.count
+      start = page.next
+    }
+    return total
+  }
+  const [items, active, due, delayed, dead, sinceMs] = await Promise.all([
+    count(keys.items),
+    count(keys.taken),
+    count(keys.scheduled, keys.dueEnd(wallMs)),
+    count(keys.dueEnd(wallMs), endOf(keys.scheduled)),
+    count(keys.dead),
+    oldestSinceMs(new Draft(router, {}), keys, wallMs),
+  ])
+  const oldestAge = sinceMs === 0 ? null : Math.max(0, wallMs - sinceMs)
+  return { waiting: Math.max(0, items - active) + due, active, delayed, dead, oldestAge }
+}
+
+/** Returns 0 if no job is waiting or active, or an older client pushed the first. */
+async function oldestSinceMs(draft: Draft, keys: QueueLayout, wallMs: number): Promise<number> {
+  const [due] = (await draft.list(keys.scheduled, keys.dueEnd(wallMs), 1)).items
+  const [item] = (await draft.list(keys.items, `${keys.items}:`, 1)).items
+  const dueMs = due && keys.stateOf(due.key).sinceMs
+  const number = item && keys.numberOf(item.key)
+  if (number === undefined) return dueMs ?? 0
+  await draft.fetch([keys.attempts + number])
+  const { sinceMs } = keys.stateOf(keys.items + number, draft.peek(keys.attempts + number)?.value)
+  return Math.min(sinceMs, dueMs ?? sinceMs)
+}

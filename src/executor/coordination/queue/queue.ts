@@ -1,0 +1,216 @@
+/** The rules of a queue: pushes, deliveries and their receipts. */
+import type { Key } from '../../../../shard-map/index.ts'
+import { AssertionFailure, fnv1a, LIMITS, present, utf8Encode } from '../../../base/index.ts'
+import {
+  backoffMs,
+  decodeLock,
+  decodeReceipt,
+  encodeJobState,
+  encodeLock,
+  type Operation,
+  type QueueLayout,
+} from '../../../protocol/coordination/index.ts'
+import type { ExecutorContext } from '../../group.ts'
+import type { Draft } from '../draft.ts'
+import type { Completion, Evaluation, Poll, Resource, StoredGrant } from '../resource.ts'
+import { listDeadLetters, purge, retryDeadLetters } from './bulk.ts'
+import { type Hints, JobFinder } from './job-finder.ts'
+import { endOf, JobTable } from './job-table.ts'
+
+type Sources = Pick<ExecutorContext, 'clock' | 'random'>
+type Take = Poll & { readonly name: 'queues/take' }
+
+export class QueueResource implements Resource {
+  readonly range: Resource['range']
+  readonly retentionMs = 5_000
+  readonly #keys: QueueLayout
+  readonly #sources: Sources
+  readonly #hints: Hints
+
+  constructor(keys: QueueLayout, sources: Sources) {
+    this.range = { start: keys.base, end: endOf(keys.base) }
+    this.#keys = keys
+    this.#sources = sources
+    this.#hints = { head: keys.items, behind: [], dueMs: 0, refreshAtMs: 0, isStale: true }
+  }
+
+  get isDue(): boolean {
+    return this.#sources.clock.wallMs() >= this.#hints.dueMs
+  }
+
+  invalidate(): void {
+    this.#hints.isStale = true
+  }
+
+  begin(draft: Draft, followsConflict: boolean): Evaluation {
+    const { clock, random } = this.#sources
+    const jobs = new JobTable(draft, this.#keys, Math.floor(clock.wallMs()), random, followsConflict)
+    return new QueueEvaluation(jobs, new JobFinder(jobs, this.#hints, clock), followsConflict)
+  }
+}
+
+class QueueEvaluation implements Evaluation {
+  readonly #jobs: JobTable
+  readonly #finder: JobFinder
+  readonly #followsConflict: boolean
+
+  constructor(jobs: JobTable, finder: JobFinder, followsConflict: boolean) {
+    this.#jobs = jobs
+    this.#finder = finder
+    this.#followsConflict = followsConflict
+  }
+
+  get isIncomplete(): boolean {
+    return this.#finder.isIncomplete
+  }
+
+  fetch(operations: readonly Operation[]): Promise<void> {
+    const { draft, keys } = this.#jobs
+    const keysOf = (operation: Operation): Key[] => {
+      if (operation.name === 'queues/push')
+        return operation.id === undefined ? [keys.last] : [keys.last, keys.idKey(operation.id)]
+      const number = 'receipt' in operation ? decodeReceipt(operation.receipt)?.number : undefined
+      return number === undefined ? [] : [keys.attempts + number, keys.taken + number]
+    }
+    return draft.fetch(operations.flatMap(keysOf))
+  }
+
+  async apply(operation: Operation): Promise<object> {
+    const jobs = this.#jobs
+    switch (operation.name) {
+      case 'queues/push': {
+        const { id, value, delay } = operation
+        if (id !== undefined && (await jobs.locate(id)) !== undefined) return { id, added: false }
+        const state = { id, attempts: 0, sinceMs: jobs.wallMs }
+        return { id: await jobs.add(Buffer.from(value, 'base64'), state, delay), added: true }
+      }
+      case 'queues/done':
+      case 'queues/renew':
+      case 'queues/give-back':
+        return { ok: await this.#applyReceipt(operation) }
+      case 'queues/cancel': {
+        const key = await jobs.locate(operation.id)
+        if (key !== undefined) jobs.remove(key)
+        return { ok: key !== undefined }
+      }
+      case 'queues/purge':
+        return await purge(jobs, operation)
+      case 'queues/retry':
+        return await retryDeadLetters(jobs, operation)
+      case 'queues/dead-letters':
+        return await listDeadLetters(jobs, operation)
+      default:
+        throw new AssertionFailure(`a round cannot apply ${operation.name}`)
+    }
+  }
+
+  async *grants(isRequired: boolean): AsyncIterable<StoredGrant> {
+    const { draft, keys } = this.#jobs
+    for (let start = isRequired ? keys.taken : undefined; start !== undefined; ) {
+      const page = await draft.scan(start, endOf(keys.taken), LIMITS.scanPageItemsMax)
+      for (const { key } of page.items) {
+        const lock = draft.peek(key)
+        const id = lock && decodeLock(lock.value)?.id
+        const number = keys.numberOf(keys.items + key.slice(keys.taken.length))
+        if (id !== undefined && number !== undefined) yield { id, undo: () => this.#undo(number) }
+      }
+      start = page.next
+    }
+  }
+
+  has(count: number, demand: number, isExact: boolean): Promise<boolean> {
+    return this.#finder.has(count, demand, isExact)
+  }
+
+  grant(poll: Take): Completion | undefined {
+    const { limit = 1, maxAttempts = Number.POSITIVE_INFINITY } = poll
+    const jobs = this.#jobs
+    const deliveries: Completion[] = []
+    while (deliveries.length < limit && jobs.draft.fill < 1) {
+      const key = this.#finder.ready.shift()
+      if (key === undefined) break
+      const [attempts, taken] = jobs.companionsOf(key) as [Key, Key]
+      jobs.draft.get(taken)
+      if (jobs.stateOf(key).attempts >= maxAttempts) jobs.bury(key)
+      else deliveries.push(this.#deliver(poll, key, attempts, taken))
+    }
+    if (deliveries.length === 0) return undefined
+    return (revisions) => {
+      const delivered = deliveries.map((complete) => complete(revisions))
+      return delivered.includes(undefined) ? undefined : { jobs: delivered }
+    }
+  }
+
+  unavailable(): Completion {
+    return () => ({ jobs: [] })
+  }
+
+  end(isCommitted: boolean): void {
+    this.#finder.end(isCommitted)
+  }
+
+  /** The attempt is counted before the work starts, so that a job that crashes its workers becomes a dead letter. */
+  #deliver(poll: Take, key: Key, attemptsKey: Key, takenKey: Key): Completion {
+    const { draft, keys } = this.#jobs
+    const { holder, grant: id, ttl } = poll
+    const item = present(draft.get(key), 'an available item')
+    const before = this.#jobs.stateOf(key)
+    const state = { ...before, attempts: before.attempts + 1 }
+    const backoff =
+      state.attempts === poll.maxAttempts ? undefined : backoffMs(state.attempts, poll.backoff, poll.maxBackoff)
+    draft.put(attemptsKey, encodeJobState(state))
+    draft.put(takenKey, utf8Encode(encodeLock({ holder, id, ttl, backoff })), ttl)
+    const job = this.#jobs.describe(key, item.value, state)
+    return (revisions) => {
+      const revision = revisions.get(key) ?? item.revision
+      const token = revisions.get(takenKey)
+      if (token === undefined || revision <= 0) return undefined
+      return { ...job, receipt: `${Number(keys.numberOf(key))}.${revision}.${token}.${fnv1a(id) >>> 0}` }
+    }
+  }
+
+  /** Returns an undelivered job and its attempt. */
+  async #undo(number: string): Promise<void> {
+    const { draft, keys } = this.#jobs
+    await draft.fetch([keys.attempts + number])
+    const state = this.#jobs.stateOf(keys.items + number)
+    if (state.attempts > 0)
+      draft.put(keys.attempts + number, encodeJobState({ ...state, attempts: state.attempts - 1 }))
+    this.#unlock(number)
+  }
+
+  #unlock(number: string): void {
+    const { draft, keys } = this.#jobs
+    draft.get(keys.taken + number)
+    draft.delete(keys.taken + number)
+    this.#finder.restore(keys.items + number)
+  }
+
+  /** A receipt is valid while both the lock and the item have its revisions. */
+  async #applyReceipt(operation: Operation<'queues/done' | 'queues/renew' | 'queues/give-back'>): Promise<boolean> {
+    const jobs = this.#jobs
+    const { draft, keys } = jobs
+    const receipt = decodeReceipt(operation.receipt)
+    if (receipt === undefined) return false
+    const { number, revision, token, hash } = receipt
+    const stored = draft.get(keys.taken + number)
+    const lock = stored?.revision === token ? decodeLock(stored.value) : undefined
+    if (lock?.ttl === undefined || fnv1a(lock.id) >>> 0 !== hash) return false
+    const key = keys.items + number
+    if (this.#followsConflict) await draft.revisionOf(key)
+    if (!draft.expect(key, revision)) {
+      // The item was replaced, and its successor must not wait for this lock to expire.
+      this.#unlock(number)
+      return false
+    }
+    if (operation.name === 'queues/done') jobs.remove(key)
+    else if (operation.name === 'queues/renew') draft.touch(keys.taken + number, operation.ttl ?? lock.ttl)
+    else {
+      await draft.fetch([key])
+      const { value } = present(draft.get(key), 'the item of a valid receipt')
+      if (lock.backoff === undefined) jobs.bury(key)
+      else await jobs.add(value, { ...jobs.remove(key), sinceMs: jobs.wallMs }, operation.delay ?? lock.backoff)
+    }
+    return true
+  }
+}

@@ -1,0 +1,142 @@
+/** Runs a lock or queue request. For a caller that does not repeat its own polls, the gateway does that. */
+import type { Key } from '../../../../shard-map/index.ts'
+import { LIMITS } from '../../../base/index.ts'
+import {
+  type Arguments,
+  abandonOf,
+  isQuery,
+  isWaiting,
+  longPoll,
+  type OperationName,
+  POLL_MS,
+  type WaitingName,
+} from '../../../protocol/coordination/index.ts'
+import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
+import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
+import { boundField, keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
+import { invalidArgument, refusal } from '../../failures.ts'
+import type { Exchange } from '../../http/exchange.ts'
+import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
+import { refuseConditions } from '../kv/conditions.ts'
+import { idempotencyKeyOf } from '../kv/idempotency.ts'
+
+const ARGUMENT_BYTES_MAX = 64 * 1024
+/** Waiting requests have no admission slot, and must leave room in the router for the others. */
+const WAITS_MAX = LIMITS.inflightRequestsMax / 2
+
+export async function runOperation(exchange: Exchange, name: OperationName, known: readonly string[]): Promise<void> {
+  const { router, limits } = exchange.services
+  refuseConditions(exchange, 'a lock or queue operation')
+  const idempotencyKey = isQuery(name) ? undefined : idempotencyKeyOf(exchange)
+  if (idempotencyKey !== undefined && isWaiting(name))
+    throw invalidArgument(`/${name} must not have an Idempotency-Key`, 'Use `request` and `sequence` to repeat it.')
+  const bytesMax = ARGUMENT_BYTES_MAX + (name === 'queues/push' ? JSON_BYTES_PER_BYTE * limits.valueBytesMax : 0)
+  const body = exchange.takeBody(bytesMax) ?? (await exchange.readBody(bytesMax, 'VALUE_TOO_LARGE'))
+  const fields = new Fields(
+    decodeDocument(body, documentTypeOf(exchange.requestHeaders['content-type'])),
+    'the body',
+    known,
+  )
+  const target = targetOf(exchange, name, fields)
+  const values = argumentsOf(name, fields, limits.valueBytesMax)
+  exchange.mayHaveWritten = !isQuery(name)
+  const result = isWaiting(name)
+    ? await wait(exchange, name, target, values as Arguments[WaitingName])
+    : await router.coordinate(name, target, values, {
+        idempotencyKey,
+        timeoutMs: exchange.remainingMs,
+        trace: exchange.span?.context,
+        signal: exchange.interruption,
+      })
+  exchange.sendJsonText(200, JSON.stringify(result))
+}
+
+function targetOf({ grant }: Exchange, name: OperationName, fields: Fields): Key {
+  if (name.startsWith('locks/')) {
+    const key = keyField(fields)
+    grant?.requireKey(key)
+    return key
+  }
+  const queue = boundField(fields, 'queue')
+  if (queue === undefined) throw fields.wrongType('queue', 'a string')
+  if (queue.length > LIMITS.queueNameBytesMax)
+    throw refusal('KEY_TOO_LARGE', `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes`)
+  grant?.requireRange(`${queue}/`, `${queue}0`)
+  return queue
+}
+
+/** The order of the fields is fixed, because their text is the fingerprint of an idempotent request. */
+function argumentsOf(name: OperationName, fields: Fields, valueBytesMax: number): object {
+  const values: Record<string, unknown> = {}
+  for (const field in OPERATION_FIELDS[name]) values[field] = fields.all[field]
+  if (name === 'queues/push') {
+    const value = valueBytes(fields)
+    if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
+    values.value = Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
+  }
+  const problem = invalidField(name, values)
+  if (problem !== undefined) throw invalidArgument(problem)
+  if (values.request === undefined && (values.sequence ?? values.waited) !== undefined)
+    throw invalidArgument('sequence and waited must be combined with request')
+  return values
+}
+
+async function wait(
+  exchange: Exchange,
+  name: WaitingName,
+  target: Key,
+  values: Arguments[WaitingName],
+): Promise<object> {
+  const { router, waits, isDraining } = exchange.services
+  const { signal, remainingMs: timeoutMs } = exchange
+  if (values.wait) {
+    if (isDraining()) throw new FlotillaError(draining())
+    if (waits.size >= WAITS_MAX) throw refusal('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
+    waits.add(exchange)
+    exchange.beginWait(values.request === undefined ? values.wait + POLL_MS : 0)
+  }
+  try {
+    if (values.request === undefined) return await pollForCaller(exchange, name, target, values, timeoutMs)
+    return await router.coordinate(name, target, values, { timeoutMs, signal, trace: exchange.span?.context })
+  } catch (error) {
+    // Any grant is being undone, so the caller can try another gateway.
+    throw signal.aborted && isDraining() ? new FlotillaError(draining()) : error
+  } finally {
+    waits.delete(exchange)
+  }
+}
+
+async function pollForCaller(
+  exchange: Exchange,
+  name: WaitingName,
+  target: Key,
+  values: Arguments[WaitingName],
+  timeoutMs: number,
+): Promise<object> {
+  const { router, clock, random } = exchange.services
+  const { signal, startedMs } = exchange
+  const request = Array.from({ length: 3 }, () => random.below(2 ** 32).toString(36)).join('-')
+  try {
+    const { result, leaseStartMs } = await longPoll({
+      waitMs: values.wait ?? 0,
+      timeoutMs,
+      nowMs: () => clock.nowMs(),
+      pause: (delayMs) => new Promise((resolve) => void clock.after(delayMs, resolve)),
+      send: (poll, limitMs) =>
+        router.coordinate(
+          name,
+          target,
+          { ...values, ...poll, request },
+          { timeoutMs: limitMs, signal, trace: exchange.span?.context },
+        ),
+    })
+    if (exchange.isAbandoned) throw refusal('CLOSED', 'the client closed the connection')
+    return { ...result, waited: Math.floor(leaseStartMs - startedMs) }
+  } catch (error) {
+    if (!(error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED')) {
+      // If this fails too, the grant expires.
+      router.coordinate(abandonOf(name), target, { request }, {}).catch(() => {})
+    }
+    throw error
+  }
+}

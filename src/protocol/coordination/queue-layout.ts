@@ -1,0 +1,150 @@
+/**
+ * The keys of a queue, relative to `<name>/`. Ids are percent-encoded, and times are Unix milliseconds.
+ *
+ *   last                                              the highest item number
+ *   items/<number>                                    the value of a waiting or active job
+ *   attempts/<number>                                 `[<time queued>/<id>/]<attempts>`
+ *   taken/<number>                                    the worker's lock
+ *   scheduled/<due time>/<unique>/[<id>/]<attempts>   the value of a delayed or transactional job
+ *   dead/<unique>/[<id>/]<attempts>                   the value of a dead letter
+ *   ids/<id>                                          the job's relative key, unless its id implies that
+ *
+ * Release 0.3.0 reads only the last segment of each, and does not maintain `ids/`. An entry there counts only if the job
+ * at that key has the id.
+ */
+import { bytesToLatin1, LIMITS } from '../../base/index.ts'
+
+/** Numbers are zero-padded, so that key order is numeric order. */
+const DIGITS = 16
+const BACKOFF_MS_MAX_DEFAULT = 3_600_000
+/** Keeps the product finite. */
+const DOUBLINGS_MAX = 64
+
+export interface JobState {
+  /** Undefined if a transaction or an older client wrote the job. */
+  readonly id: string | undefined
+  readonly attempts: number
+  /** When it became available, or 0 if that is unknown. */
+  readonly sinceMs: number
+}
+
+export class QueueLayout {
+  readonly base: string
+  readonly last: string
+  readonly items: string
+  readonly taken: string
+  readonly attempts: string
+  readonly scheduled: string
+  readonly dead: string
+
+  constructor(name: string) {
+    this.base = `${name}/`
+    this.last = `${name}/last`
+    this.items = `${name}/items/`
+    this.taken = `${name}/taken/`
+    this.attempts = `${name}/attempts/`
+    this.scheduled = `${name}/scheduled/`
+    this.dead = `${name}/dead/`
+  }
+
+  /** `unique` must start with the padded time of the push. */
+  scheduledKey(dueMs: number, unique: string, state: Omit<JobState, 'sinceMs'>): string {
+    return `${this.scheduled}${padded(Math.ceil(dueMs))}/${unique}/${suffixOf(state)}`
+  }
+
+  deadKey(unique: string, state: Omit<JobState, 'sinceMs'>): string {
+    return `${this.dead}${unique}/${suffixOf(state)}`
+  }
+
+  /** The end of the scheduled jobs that are due at `nowMs`. */
+  dueEnd(nowMs: number): string {
+    return this.scheduled + padded(Math.floor(nowMs) + 1)
+  }
+
+  idKey(id: string): string {
+    return `${this.base}ids/${encodeURIComponent(id)}`
+  }
+
+  /** A generated id starts with its first item number. The relative key of any other job also serves as an id. */
+  impliedKey(id: string): string | undefined {
+    const number = /^(\d{1,16})-/.exec(id)?.[1]
+    if (number !== undefined) return this.items + number.padStart(DIGITS, '0')
+    return /^(dead|scheduled)\/[!-~]+$/.test(id) ? this.base + id : undefined
+  }
+
+  /** The entry in `ids/` that the job at `key` needs, if any. */
+  indexKey(key: string, id: string | undefined): string | undefined {
+    return id === undefined || this.impliedKey(id) === key ? undefined : this.idKey(id)
+  }
+
+  /** The padded number of an item, or undefined for any other key. */
+  numberOf(key: string): string | undefined {
+    const number = key.slice(this.items.length)
+    return key.startsWith(this.items) && /^\d{16}$/.test(number) ? number : undefined
+  }
+
+  /** `attempts` is the value of an item's key in `attempts/`. */
+  stateOf(key: string, attempts?: Uint8Array): JobState {
+    const [kind, ...rest] = key.slice(this.base.length).split('/')
+    const fields = kind === 'items' ? (attempts === undefined ? '' : bytesToLatin1(attempts)).split('/') : rest
+    const hasId = fields.length === (kind === 'scheduled' ? 4 : 3)
+    const hasTime = kind !== 'dead' && fields.length > 1
+    return {
+      id: hasId ? idIn(fields.at(-2) ?? '') : undefined,
+      attempts: toCount(fields.at(-1)),
+      sinceMs: hasTime ? toCount(fields[0]) || (kind === 'items' ? 0 : toCount(fields[1]?.slice(0, DIGITS))) : 0,
+    }
+  }
+
+  /** The id by which callers know the job at `key`. */
+  publicId(key: string, id: string | undefined): string {
+    const number = id === undefined ? this.numberOf(key) : undefined
+    return id ?? (number === undefined ? key.slice(this.base.length) : `${Number(number)}-0`)
+  }
+}
+
+export function encodeJobState(state: JobState): string {
+  return `${Math.floor(state.sinceMs)}/${suffixOf(state)}`
+}
+
+/** A receipt is `<item number>.<item revision>.<lock revision>.<hash of the lock's id>`. */
+export function decodeReceipt(
+  receipt: string,
+): { number: string; revision: number; token: number; hash: number } | undefined {
+  if (!/^([1-9]\d{0,15}\.){3}\d{1,10}$/.test(receipt)) return undefined
+  const fields = receipt.split('.').map(Number)
+  const [number = 0, revision = 0, token = 0, hash = 0] = fields
+  return fields.every(Number.isSafeInteger) ? { number: padded(number), revision, token, hash } : undefined
+}
+
+export function backoffMs(attempts: number, backoff = 0, maxBackoff = BACKOFF_MS_MAX_DEFAULT): number {
+  return Math.min(maxBackoff, backoff * 2 ** Math.min(DOUBLINGS_MAX, attempts - 1))
+}
+
+export function padded(number: number): string {
+  return String(number).padStart(DIGITS, '0')
+}
+
+/** Reads a stored number, or the last segment of a key. Anything else counts as 0. */
+export function numberIn(bytes: Uint8Array | undefined): number {
+  return toCount(bytes && bytesToLatin1(bytes).split('/').at(-1))
+}
+
+function toCount(text: string | undefined): number {
+  const number = Number(text)
+  return Number.isInteger(number) && number > 0 && number < 2 ** 52 ? number : 0
+}
+
+function suffixOf({ id, attempts }: Omit<JobState, 'sinceMs'>): string {
+  return id === undefined ? String(attempts) : `${encodeURIComponent(id)}/${attempts}`
+}
+
+function idIn(segment: string): string | undefined {
+  try {
+    const id = decodeURIComponent(segment)
+    return id.length <= LIMITS.jobIdCharsMax ? id : undefined
+  } catch {
+    // The queue did not write this.
+    return undefined
+  }
+}
