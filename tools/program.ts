@@ -2,6 +2,7 @@
  * Assembles the CLI: global options, the command list and error reporting. All I/O goes through a `Context`, so tests
  * can run it in-process.
  */
+
 import { Command, CommanderError } from 'commander'
 import {
   asFileError,
@@ -14,10 +15,14 @@ import {
   wrapFor,
   write,
 } from './cli/index.ts'
+import type { GlobalFlags } from './cli/session.ts'
+import { withTarget } from './cli/suggestion.ts'
 import {
   type AddCommand,
   addBackup,
   addBackupCat,
+  addBackupList,
+  addBackupVerify,
   addBench,
   addCheck,
   addCompletion,
@@ -91,6 +96,8 @@ const COMMANDS: readonly AddCommand[] = [
   addMirror,
   addBackup,
   addRestore,
+  addBackupList,
+  addBackupVerify,
   addBackupCat,
   addShell,
   addManager,
@@ -182,12 +189,13 @@ function createProgram(context: Context, printed: Promise<void>[]): Command {
   return configure(program, context, printed)
 }
 
-/** Rejects paths with an unexpanded `~`, as in `--dir=~/data`, which would create a directory named `~`. */
+/** Rejects URLs, and paths with an unexpanded `~`, as in `--dir=~/data`, which would create a directory named `~`. */
 function refuseShellPaths(command: Command): void {
   const values = command.opts<Readonly<Record<string, unknown>>>()
   for (const option of command.options) {
     const value = values[option.attributeName()]
-    if (/<(?:file|path)>$/.test(option.flags) && typeof value === 'string') refuseShellPath(option.long ?? '', value)
+    if (!/<(?:file|path|paths\.\.\.)>$/.test(option.flags)) continue
+    for (const path of [value].flat()) if (typeof path === 'string') refuseShellPath(option.long ?? '', path)
   }
   command.registeredArguments.forEach((argument, index) => {
     const value: unknown = command.processedArgs[index]
@@ -234,7 +242,7 @@ async function handleError(
     return fileError.exitCode
   }
   if (error instanceof UsageError) await printError(context, await withSuggestion(error, program, words))
-  else if (error.exitCode !== EXIT.usage || error.next.length > 0) await printError(context, error)
+  else if (error.exitCode !== EXIT.usage || error.next.length > 0) await printError(context, error, program.opts())
   else {
     const { exitCode, code, message, hint } = error
     await printError(context, new CliError(exitCode, code, message, [helpCommand(program, words)], hint))
@@ -248,11 +256,17 @@ export async function reportError(error: CliError, context: Context): Promise<nu
   return error.exitCode
 }
 
-async function printError(context: Context, { code, message, hint, next }: CliError): Promise<void> {
+async function printError(
+  context: Context,
+  { code, message, hint, next }: CliError,
+  flags: GlobalFlags = {},
+): Promise<void> {
   // Escape text from the server, which could contain terminal control sequences.
   const advice = hint === undefined ? '' : `  hint: ${printable(hint)}\n`
   // Skip a suggestion that repeats the hint.
-  const tries = next.flatMap((command) => (hint === command ? [] : [`  try: ${command}\n`])).join('')
+  const tries = next
+    .flatMap((command) => (hint === command ? [] : [`  try: ${withTarget(command, flags, context.env)}\n`]))
+    .join('')
   await write(context.stderr, `error: ${printable(code)}: ${message}\n${advice}${tries}`)
 }
 

@@ -7,3 +7,8 @@
 export function needsShellExpansion(path: string): boolean {
   return /^(?:~[\w-]*|\$[A-Za-z_]\w+|\$\{\w+\}|%\w{2,}%)(?:[/\\]|$)/.test(path)
 }
+
+/** Returns the scheme if the path is really a URL, which would create a directory such as `s3:`. `C:/` is a path. */
+export function urlSchemeOf(path: string): string | undefined {
+  return /^([a-z][a-z0-9+.-]+):\//i.exec(path)?.[1]
+}

@@ -1,4 +1,5 @@
 /** Resuming a backup in another process: after a complete file, beside a live writer, and after a stalled one. */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, rmSync, statSync, truncateSync, utimesSync } from 'node:fs'
@@ -12,6 +13,7 @@ import { FILE_BYTES } from '../../tools/backup/file-series.ts'
 import { backupsIn, UNFINISHED } from '../../tools/backup/folders.ts'
 import { MANIFEST, readManifest } from '../../tools/backup/manifest.ts'
 import { readRecordFile } from '../../tools/backup/record-file.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { shellWord } from '../../tools/cli/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
@@ -40,10 +42,11 @@ async function set(key: string, value: string | undefined): Promise<void> {
 }
 
 async function assertWhole(backup: string): Promise<void> {
-  const { keys, files, changes = [] } = await readManifest(backup)
-  for (const file of [...files, ...changes]) assert.equal((await readRecordFile(backup, file)).damage, undefined)
+  const { keys, files, changes = [] } = await readManifest(new FolderStorage(backup))
+  for (const file of [...files, ...changes])
+    assert.equal((await readRecordFile(new FolderStorage(backup), file)).damage, undefined)
   const found: string[] = []
-  for await (const line of mergedLines(backup, files, changes)) {
+  for await (const line of mergedLines(new FolderStorage(backup), files, changes)) {
     const { key, value } = JSON.parse(line) as { key: string; value: string }
     assert.ok(value === contents.get(key), key)
     found.push(key)
@@ -60,7 +63,7 @@ async function slowWriter(t: TestContext, backups: string): Promise<{ writer: Ma
   ])
   t.after(() => writer.kill())
   const backup = await poll('it writes', WAIT_MS, async () => {
-    const [begun] = (await backupsIn(backups)).unfinished
+    const begun = (await backupsIn(new FolderStorage(backups))).unfinished[0]?.location
     return begun !== undefined && existsSync(path.join(begun, '000001.ndjson.gz')) && begun
   })
   return { writer, backup }
@@ -79,9 +82,9 @@ async function inTwoGoes(backups: string, firstFile: string): Promise<void> {
     isOver = true
   })
   let backup: string | undefined
-  while (!isOver && (backup === undefined || (await readCheckpoint(backup))?.files.length === 0)) {
+  while (!isOver && (backup === undefined || (await readCheckpoint(new FolderStorage(backup)))?.files.length === 0)) {
     await delay(1)
-    backup ??= (await backupsIn(backups)).unfinished[0]
+    backup ??= (await backupsIn(new FolderStorage(backups))).unfinished[0]?.location
   }
   interrupt()
   assert.equal((await first).exitCode, 130)

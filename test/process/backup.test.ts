@@ -1,4 +1,5 @@
 /** `flotilla backup` and `restore` on real clusters: point-in-time consistency, different cluster sizes and crashes. */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,6 +19,7 @@ import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { backupsIn } from '../../tools/backup/folders.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -195,7 +197,7 @@ test('an invalid backup is reported before anything is written', async () => {
   writeFileSync(file, Buffer.from(whole).fill(7, whole.length - 1_000, whole.length - 900))
   assert.match(
     await failure(),
-    /000001\.ndjson\.gz .*corrupt\D+\d+\D+\d+ keys.*\n {2}try: flotilla restore \S+ --salvage/,
+    /000001\.ndjson\.gz .*corrupt\D+\d+\D+\d+ keys.*\n {2}try: flotilla restore \S+ --overwrite --salvage/,
   )
   const salvaged = JSON.parse((await succeeded(fresh, 'restore', broken, '--overwrite', '--salvage')).stdout) as {
     keys: number
@@ -353,7 +355,7 @@ test('scheduled backups survive a cluster outage, and a restart adds none', asyn
   assert.equal((await often.ended(WAIT_MS)).code, 130)
   const newest = made().slice(-2)
   assert.deepEqual(
-    (await backupsIn(backups)).finished,
+    (await backupsIn(new FolderStorage(backups))).finished.map(({ backup }) => backup.location),
     newest.map(({ backup }) => backup),
   )
 

@@ -207,7 +207,10 @@ test('an import that is interrupted after every batch loses and repeats nothing'
     })
     parts++
     if (ran.exitCode === 130) {
-      assert.match(ran.stderr, /^error: ABORTED: interrupted after \d+ lines\n {2}try: flotilla import \S+ --resume\n$/)
+      assert.match(
+        ran.stderr,
+        /^error: ABORTED: interrupted after \d+ lines\n {2}try: flotilla import \S+ --resume -e \S+\n$/,
+      )
       assert.equal((await flotilla(['import', file])).exitCode, 2, 'starting over needs to be meant')
       continue
     }

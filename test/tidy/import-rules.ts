@@ -105,6 +105,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
 /** The components that may import each npm package. */
 export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   nats: ['transport', 'bench', 'tools'], // bench: the JetStream comparison; tools: migration from JetStream
+  '@aws-sdk/client-s3': ['tools'],
   ioredis: ['tools', 'bench'],
   '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
   'classic-level': ['storage', 'tools'], // tools: the migration ledger

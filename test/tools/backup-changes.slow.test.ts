@@ -1,6 +1,7 @@
 /**
  * Incremental backups: base plus delta equals the snapshot from any resume point, and salvage returns no old values.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import fc from 'fast-check'
 import { Comparison, mergedLines } from '../../tools/backup/changes.ts'
 import { type BackupFile, readManifest } from '../../tools/backup/manifest.ts'
 import { keyOfLine, RecordFileWriter } from '../../tools/backup/record-file.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { ROOT } from '../support/places.ts'
 
 /** Sorted by bytes, which differs from JavaScript string order. */
@@ -40,7 +42,7 @@ async function all(...sources: readonly AsyncIterable<string>[]): Promise<string
 async function written(folder: string, prefix: string, lines: readonly string[]): Promise<BackupFile[]> {
   const files: BackupFile[] = []
   for (let first = 0; first < lines.length; first += 3) {
-    const writer = await RecordFileWriter.create(folder, `${prefix}${first}`)
+    const writer = await RecordFileWriter.create(new FolderStorage(folder), `${prefix}${first}`)
     for (const line of lines.slice(first, first + 3)) await writer.write([line])
     files.push(await writer.finish())
   }
@@ -51,8 +53,13 @@ async function written(folder: string, prefix: string, lines: readonly string[])
 async function backUp(folder: string, before: readonly string[], now: readonly string[], done: number) {
   const base = await written(folder, 'base', before)
   const last = now.slice(0, done).at(-1)
-  const first = new Comparison(folder, base, undefined, async () => {})
-  const second = new Comparison(folder, base, last === undefined ? undefined : keyOfLine(last), async () => {})
+  const first = new Comparison(new FolderStorage(folder), base, undefined, async () => {})
+  const second = new Comparison(
+    new FolderStorage(folder),
+    base,
+    last === undefined ? undefined : keyOfLine(last),
+    async () => {},
+  )
   const lines = await all(first.changesUpTo(now.slice(0, done)), second.changesUpTo(now.slice(done)), second.rest())
   return { base, lines, changes: await written(folder, 'changes', lines) }
 }
@@ -63,7 +70,7 @@ test('the delta has one entry per changed key, and reproduces the snapshot', asy
     fc.asyncProperty(CHOICES, CHOICES, fc.nat(KEYS.length), async (before, now, done) => {
       const { base, lines, changes } = await backUp(folder, linesOf(before), linesOf(now), done)
       assert.equal(lines.length, now.filter((choice, i) => choice !== before[i]).length)
-      assert.deepEqual(await all(mergedLines(folder, base, changes)), linesOf(now))
+      assert.deepEqual(await all(mergedLines(new FolderStorage(folder), base, changes)), linesOf(now))
     }),
   )
 })
@@ -77,7 +84,7 @@ test('salvaging a corrupt or truncated delta returns only records of the snapsho
   for (let at = 0; at < whole.length; at++)
     for (const broken of [whole.subarray(0, at), Buffer.from(whole).fill(0x55, at, at + 1)]) {
       writeFileSync(file, broken)
-      const salvaged = await all(mergedLines(folder, base, changes))
+      const salvaged = await all(mergedLines(new FolderStorage(folder), base, changes))
       assert.deepEqual(
         salvaged,
         now.filter((line) => salvaged.includes(line)),
@@ -87,14 +94,14 @@ test('salvaging a corrupt or truncated delta returns only records of the snapsho
     }
   writeFileSync(file, whole)
   rmSync(path.join(folder, 'changes3'))
-  assert.deepEqual(await all(mergedLines(folder, base, changes)), now.slice(0, -3))
+  assert.deepEqual(await all(mergedLines(new FolderStorage(folder), base, changes)), now.slice(0, -3))
 })
 
 test('reads a format 2 backup', async () => {
   // Never regenerate this fixture: it represents existing backups.
   const kept = path.join(ROOT, 'test/tools/backup-format-2')
-  const { keys, files, changes = [] } = await readManifest(kept)
-  const records = (await all(mergedLines(kept, files, changes))).map(
+  const { keys, files, changes = [] } = await readManifest(new FolderStorage(kept))
+  const records = (await all(mergedLines(new FolderStorage(kept), files, changes))).map(
     (line) => JSON.parse(line) as Record<string, string>,
   )
   assert.deepEqual(

@@ -1,4 +1,5 @@
 /** Backup files: format compatibility, readability with gzip, and salvage of intact blocks. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,6 +9,7 @@ import zlib from 'node:zlib'
 import { encodeMember } from '../../src/chunks/index.ts'
 import { readManifest } from '../../tools/backup/manifest.ts'
 import { blocksOf, readRecordFile } from '../../tools/backup/record-file.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { ROOT } from '../support/places.ts'
 
 /** Never regenerate this fixture: it represents existing backups. */
@@ -29,10 +31,10 @@ async function linesOf(bytes: Buffer): Promise<string[]> {
 }
 
 test('reads a format 1 backup', async () => {
-  const manifest = await readManifest(KEPT)
+  const manifest = await readManifest(new FolderStorage(KEPT))
   assert.deepEqual([manifest.revision, manifest.keys, manifest.takenAt], [14, 4, '2026-12-20T03:00:00.000Z'])
   for (const [i, file] of manifest.files.entries()) {
-    const { damage, bytes } = await readRecordFile(KEPT, file)
+    const { damage, bytes } = await readRecordFile(new FolderStorage(KEPT), file)
     assert.equal(damage, undefined)
     assert.deepEqual(await linesOf(bytes), LINES[i])
     assert.equal(zlib.gunzipSync(bytes).toString(), `${LINES[i]?.join('\n')}\n`)
@@ -44,7 +46,10 @@ test('rejects a newer format and reports its version', async () => {
   try {
     const text = readFileSync(path.join(KEPT, 'manifest.json'), 'utf8')
     writeFileSync(path.join(folder, 'manifest.json'), text.replace('"format": 1', '"format": 4'))
-    await assert.rejects(readManifest(folder), { code: 'INVALID_ARGUMENT', message: /format 4\b.*\b3$/ })
+    await assert.rejects(readManifest(new FolderStorage(folder)), {
+      code: 'INVALID_ARGUMENT',
+      message: /format 4\b.*\b3$/,
+    })
   } finally {
     rmSync(folder, { recursive: true })
   }

@@ -63,7 +63,10 @@ test('a permanent failure ends the schedule', async () => {
 })
 
 test('intervals are whole seconds, minutes, hours or days', () => {
-  assert.deepEqual(['1s', '90m', '6h', '7d'].map(parseInterval), [1_000, 5_400_000, 21_600_000, 604_800_000])
+  assert.deepEqual(
+    ['1s', '90m', '6h', '7d'].map((text) => parseInterval(text)),
+    [1_000, 5_400_000, 21_600_000, 604_800_000],
+  )
   for (const text of ['', '6', '0h', '-1h', '500ms', '367d', 'daily', '0 3 * * *'])
     assert.throws(() => parseInterval(text), { code: 'INVALID_ARGUMENT', message: /--every.*366d/ }, text)
 })

@@ -141,7 +141,7 @@ test('keys are looked up as bytes', async () => {
 test('a missing resource exits with 3', async () => {
   const store = await flotilla('store show s9')
   assert.deepEqual([store.exitCode, store.stdout], [3, ''])
-  assert.match(store.stderr, /^error: STORE_NOT_FOUND: .*\n {2}try: flotilla store ls\n$/)
+  assert.match(store.stderr, /^error: STORE_NOT_FOUND: .*\n {2}try: flotilla store ls -e \S+\n$/)
   assert.equal((await flotilla('shard show 99')).exitCode, 3)
 })
 
@@ -166,7 +166,7 @@ test('a failed transfer exits with 1, and an unfinished one with 6', async () =>
   assert.deepEqual([failed.exitCode, failed.stdout], [1, ''])
   assert.match(
     failed.stderr,
-    /^error: ABORTED: operator o-1 has failed: the store is not up to date\n {2}try: flotilla shard show 2\n {2}.*flotilla operator show o-1\n$/,
+    /^error: ABORTED: operator o-1 has failed: the store is not up to date\n {2}try: flotilla shard show 2 -e \S+\n {2}.*flotilla operator show o-1 -e \S+\n$/,
   )
   gateway.operatorState = 'running'
   assert.equal((await flotilla('shard transfer-leader 2 s2 --wait=1s')).exitCode, 6)

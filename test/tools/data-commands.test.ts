@@ -83,7 +83,7 @@ test('export and import preserve the remaining TTL', async () => {
 test('a missing key exits with 3, and prints an error and a suggestion to standard error only', async () => {
   const { exitCode, stdout, stderr } = await flotilla(['get', 'nothing'])
   assert.deepEqual([exitCode, stdout], [3, ''])
-  assert.equal(stderr, 'error: KEY_NOT_FOUND: the key does not exist\n  try: flotilla scan\n')
+  assert.equal(stderr, `error: KEY_NOT_FOUND: the key does not exist\n  try: flotilla scan -e ${gateway.endpoint}\n`)
 })
 
 test('escapes terminal control characters', async () => {

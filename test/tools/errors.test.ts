@@ -128,11 +128,17 @@ test('the suggested command depends on the request', async () => {
   problem(400, 'INVALID_ARGUMENT')
   await refused(2, /no\n {2}try: flotilla shard move --help\n$/, 'shard', 'move', '2', 's1', 's9')
   problem(409, 'OPERATOR_CONFLICT')
-  await refused(1, /try: flotilla operator ls\n$/, 'shard', 'split', '2')
+  await refused(1, /try: flotilla operator ls -e \S+\n$/, 'shard', 'split', '2')
   problem(404, 'SCHEDULER_NOT_FOUND')
-  await refused(3, /try: flotilla scheduler ls\n$/, 'scheduler', 'resume', 'splitt')
+  await refused(3, /try: flotilla scheduler ls -e \S+\n$/, 'scheduler', 'resume', 'splitt')
   problem(504, 'TIMEOUT', { outcome: 'unknown' })
-  await refused(6, /it is not known whether that was done\n {2}try: flotilla operator ls\n$/, 'shard', 'split', '2')
+  await refused(
+    6,
+    /it is not known whether that was done\n {2}try: flotilla operator ls -e \S+\n$/,
+    'shard',
+    'split',
+    '2',
+  )
   await refused(6, /it is not known whether the write happened\n {2}try: flotilla get KEY/, 'put', 'k', 'v')
 })
 
@@ -142,8 +148,8 @@ test('a dry run never has an unknown outcome', async () => {
     return true
   }
   await refused(5, /^error: UNAVAILABLE: /, 'shard', 'split', '2', '--dry-run')
-  await refused(6, /try: flotilla operator ls\n$/, 'shard', 'split', '2')
-  await refused(6, /try: flotilla config history\n$/, 'config', 'set', 'placement.downAfter', '1m')
+  await refused(6, /try: flotilla operator ls -e \S+\n$/, 'shard', 'split', '2')
+  await refused(6, /try: flotilla config history -e \S+\n$/, 'config', 'set', 'placement.downAfter', '1m')
 })
 
 test('control characters in gateway messages are escaped', async () => {

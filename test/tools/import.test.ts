@@ -135,7 +135,7 @@ test('a failed or interrupted import prints a resume command, which completes it
     assert.deepEqual([stopped.exitCode, gateway.records.size], [1, 500])
     const next = `flotilla import '${file.replace("'", "'\\''")}' --resume`
     assert.match(stopped.stderr, /^error: PERMISSION_DENIED: .*; 500 lines /)
-    assert(stopped.stderr.endsWith(`try: ${next}\n`), stopped.stderr)
+    assert(stopped.stderr.endsWith(`try: ${next} -e ${gateway.endpoint}\n`), stopped.stderr)
     gateway.misbehaviour = undefined
     const resumed = await flotilla(['import', file, '--resume'])
     assert.deepEqual([resumed.exitCode, resumed.stderr, gateway.records.size], [0, '', 1300])
@@ -151,14 +151,14 @@ test('the checkpoint falls back to the state directory', async () => {
   mkdirSync(`${file}.progress.new`)
   refuseAfter(1)
   const stopped = await flotilla(['import', file])
-  assert.match(stopped.stderr, /; 500 lines .*\n {2}try: flotilla import \S+ --resume\n$/)
+  assert.match(stopped.stderr, /; 500 lines .*\n {2}try: flotilla import \S+ --resume -e \S+\n$/)
   assert.equal(existsSync(`${file}.progress`), false)
   const [note = ''] = readdirSync(path.join(folder, 'state/flotilla'))
   assert.equal(JSON.parse(readFileSync(path.join(folder, 'state/flotilla', note), 'utf8')).lines, 500)
   gateway.misbehaviour = undefined
   assert.match(
     (await flotilla(['import', file])).stderr,
-    /was interrupted at \d+ %\n {2}try: .* --resume\n {2}try: rm /,
+    /was interrupted at \d+ %\n {2}try: .* --resume -e \S+\n {2}try: rm /,
   )
   const resumed = await flotilla(['import', file, '--resume'])
   assert.deepEqual([resumed.exitCode, resumed.stderr, JSON.parse(resumed.stdout).keys], [0, '', 800])
@@ -173,13 +173,13 @@ test('without a writable checkpoint, the import warns, continues, and reports it
   const { exitCode, stderr } = await flotilla(['import', file], { env })
   assert.equal(exitCode, 1)
   assert.match(stderr, /^warning: .*all\.ndjson\.progress .*\nerror: PERMISSION_DENIED: .*; 1000 lines /)
-  assert(stderr.endsWith(`try: tail -n +1001 ${file} | flotilla import -\n`), stderr)
+  assert(stderr.endsWith(`try: tail -n +1001 ${file} | flotilla import - -e ${gateway.endpoint}\n`), stderr)
 })
 
 test('rejects a missing path and a path that is not a regular file', async () => {
   const folderRan = await flotilla(['import', folder])
   assert.deepEqual([folderRan.exitCode, folderRan.stdout], [1, ''])
-  assert.match(folderRan.stderr, /INVALID_ARGUMENT: .*\n {2}try: flotilla import - </)
+  assert.match(folderRan.stderr, /INVALID_ARGUMENT: .*\n {2}try: flotilla import - -e \S+ </)
   const missing = await flotilla(['import', path.join(folder, 'none')])
   assert.match(missing.stderr, /^error: INVALID_ARGUMENT: \S+none\b/)
   assert.equal(missing.exitCode, 1)

@@ -61,7 +61,10 @@ test('an interrupted export prints a resume command, which completes it', async 
   const { exitCode, stderr, stdout } = await flotilla(['export', 'k', '--file', file], { onSignal })
   gateway.misbehaviour = undefined
   assert.deepEqual([exitCode, stdout], [130, ''])
-  assert.match(stderr, /^error: ABORTED: interrupted after 2 keys\n {2}try: flotilla export k --file .* --resume\n$/)
+  assert.match(
+    stderr,
+    /^error: ABORTED: interrupted after 2 keys\n {2}try: flotilla export k --file .* --resume -e \S+\n$/,
+  )
   assert.equal((await flotilla(['export', 'k', '--file', file, '--resume'])).exitCode, 0)
   const keys = readFileSync(file, 'utf8')
     .trimEnd()
@@ -90,5 +93,5 @@ test('interrupting a wait reports that the operator continues', async () => {
     exit: () => {},
   })
   gateway.misbehaviour = undefined
-  assert.match(stderr, /operator 7 .*\n {2}try: flotilla operator wait 7\n/)
+  assert.match(stderr, /operator 7 .*\n {2}try: flotilla operator wait 7 -e \S+\n/)
 })

@@ -34,7 +34,7 @@ export interface RunOptions {
   readonly nowMs?: () => number
 }
 
-const clock: Clock = {
+export const clock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run) {

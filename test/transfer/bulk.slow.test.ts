@@ -1,5 +1,6 @@
 /** Chunked backup, ingestion and verification against a real store, with a proxy that observes and disturbs them. */
 // Runs in a process of its own: it takes much of the time limit of a process.
+
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { once } from 'node:events'
@@ -13,6 +14,7 @@ import { gunzipSync } from 'node:zlib'
 import { LIMITS } from '../../src/base/index.ts'
 import { encodeBlock, RecordPacker } from '../../src/chunks/index.ts'
 import { readManifest } from '../../tools/backup/manifest.ts'
+import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { keyOf } from '../../tools/transfer/keys.ts'
 import { startStore } from '../server/running-store.ts'
@@ -70,20 +72,20 @@ async function startSource(t: TestContext) {
 }
 
 for (const format of ['ndjson', 'binary']) {
-  test(`a parallel ${format} backup resumes at its point in time, and is verified without reading keys`, async (t) => {
+  test(`a parallel ${format} backup resumes at its point in time, and only keys with a TTL are read back`, async (t) => {
     const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
     const expected = await source.contents()
     // The first range fails after the second has been saved.
     const saved = (): string => readFileSync(path.join(folder, readdirSync(folder)[0] ?? '', 'unfinished.json'), 'utf8')
     const failing = await startProxy(t, source, async (url) => {
       if (!/chunk.*start=.*end=/.test(url)) return undefined
-      await poll('the second range is saved', WAIT_MS, () => saved().includes('range-1-1'))
+      await poll('the second range is saved', WAIT_MS, () => saved().includes('001000001'))
       return 'deny'
     })
     assert.notEqual((await run(['-e', failing.url, 'backup', folder, '--format', format])).exitCode, 0)
     await Promise.all([source.put('!key7', 'later'), source.delete('!key8')])
     const { backup, keys } = await flotilla(source, 'backup', folder, '--format', format)
-    const names = ['000001', '000002'].map((name) => name + (format === 'binary' ? '.chunks' : '.ndjson.gz'))
+    const names = ['000001', '001000001'].map((name) => name + (format === 'binary' ? '.chunks' : '.ndjson.gz'))
     assert.deepEqual([keys, readdirSync(backup).sort()], [604, [...names, 'manifest.json']])
 
     const files = names.map((name) => path.join(backup, name))
@@ -96,11 +98,16 @@ for (const format of ['ndjson', 'binary']) {
     if (format === 'ndjson')
       assert.ok(String(gunzipSync(Buffer.concat(files.map((file) => readFileSync(file))))) === stdout)
 
-    const observed = await startProxy(t, target)
+    const read: string[] = []
+    const observed = await startProxy(
+      t,
+      target,
+      (url, body) => url === '/batch' && read.push(...JSON.parse(String(body)).ops.map(keyOf)),
+    )
     await flotilla(observed, 'restore', folder)
     assert.deepEqual(await target.contents(), expected)
     await target.assertTtl('session', 600)
-    assert.deepEqual([observed.targets.includes('/ingest'), observed.targets.includes('/batch')], [true, false])
+    assert.deepEqual([observed.targets.includes('/ingest'), read], [true, ['session']])
   })
 }
 
@@ -160,7 +167,7 @@ test('stored backups of every format restore', async (t) => {
     const [target, folder] = [await startTarget(t), temporaryFolder(t)]
     cpSync(path.join(ROOT, `test/tools/backup-format-${format}`), folder, { recursive: true })
     await flotilla(target, 'restore', folder)
-    assert.equal(Object.keys(await target.contents()).length, (await readManifest(folder)).keys)
+    assert.equal(Object.keys(await target.contents()).length, (await readManifest(new FolderStorage(folder))).keys)
   }
 })
 

@@ -1,19 +1,15 @@
-/**
- * The base of an incremental backup is the file set of the last full backup. Every incremental backup hard-links those
- * files, so each backup directory can be deleted, copied or restored independently.
- */
-import { link } from 'node:fs/promises'
-import path from 'node:path'
-import { fileFailure, fileFailureCode } from '../../src/base/index.ts'
+/** The base of an incremental backup is the file set of the last full backup, which the two backups share. */
+
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { newestBackup } from './folders.ts'
 import { type BackupFile, bytesOf, formatOfFile } from './manifest.ts'
+import { type Storage, StorageError } from './storage/storage.ts'
 
 /** Changes are cumulative. Once they reach this fraction of the base, a new full backup saves space over time. */
 const CHANGED_SHARE_MAX = 0.5
 
 export interface Base {
-  readonly backup: string
+  readonly backup: Storage
   readonly files: readonly BackupFile[]
 }
 
@@ -21,7 +17,7 @@ export interface Base {
 export class UnusableBase extends Error {}
 
 /** Returns undefined if the next backup should be a full backup. */
-export async function chooseBase(folder: string, format: FileFormat): Promise<Base | undefined> {
+export async function chooseBase(folder: Storage, format: FileFormat): Promise<Base | undefined> {
   const newest = await newestBackup(folder)
   if (newest === undefined) return undefined
   const { files, changes = [] } = newest.manifest
@@ -29,15 +25,16 @@ export async function chooseBase(folder: string, format: FileFormat): Promise<Ba
   return bytesOf(changes) < CHANGED_SHARE_MAX * bytesOf(files) ? { backup: newest.backup, files } : undefined
 }
 
-/** Rejects with UnusableBase. */
-export async function linkBase(base: Base, backup: string): Promise<void> {
-  for (const { name } of base.files) {
-    const file = path.join(base.backup, name)
+/** Returns the base's files under their names in `backup`. Rejects with UnusableBase. */
+export async function shareBase(base: Base, backup: Storage): Promise<BackupFile[]> {
+  const files: BackupFile[] = []
+  for (const file of base.files) {
     try {
-      await link(file, path.join(backup, name))
+      files.push({ ...file, name: await backup.share(base.backup, file.name) })
     } catch (error) {
-      if (fileFailureCode(error) === undefined) throw error
-      throw new UnusableBase(`cannot create a hard link to ${file}: ${fileFailure(error)}`)
+      if (!(error instanceof StorageError)) throw error
+      throw new UnusableBase(`cannot create a hard link to ${base.backup.at(file.name).location}: ${error.message}`)
     }
   }
+  return files
 }

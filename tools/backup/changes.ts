@@ -5,9 +5,11 @@
  * The delta is computed by comparing whole records. A watch would miss TTL updates, and revisions cannot be compared if
  * the cluster was bootstrapped again.
  */
+
 import { UnusableBase } from './base.ts'
 import { type BackupFile, formatOfFile } from './manifest.ts'
 import { blocksAndGapsOf, blocksOf, keyOfLine, readRecordFile } from './record-file.ts'
+import type { Storage } from './storage/storage.ts'
 
 /** An ordinary record cannot have this suffix, because quotes in keys and values are escaped. */
 const TOMBSTONE_END = ',"deleted":true}'
@@ -19,7 +21,7 @@ export class Comparison {
   #next: IteratorResult<string, undefined> | undefined
 
   /** Resumes after the key `after`. Calls `onFile` before reading each base file. */
-  constructor(backup: string, base: readonly BackupFile[], after: Buffer | undefined, onFile: () => Promise<void>) {
+  constructor(backup: Storage, base: readonly BackupFile[], after: Buffer | undefined, onFile: () => Promise<void>) {
     this.#base = intactLines(backup, base, after, onFile)
   }
 
@@ -56,14 +58,15 @@ export class Comparison {
  * may be outdated, so they are omitted.
  */
 export async function* mergedLines(
-  backup: string,
+  backup: Storage,
   base: readonly BackupFile[],
   changes: readonly BackupFile[],
+  read = readRecordFile,
 ): AsyncGenerator<string> {
-  const olds = readableRecords(backup, base)
+  const olds = readableRecords(backup, base, read)
   let old = (await olds.next()).value
   let isInGap = false
-  for await (const change of linesAndGaps(backup, changes)) {
+  for await (const change of linesAndGaps(backup, changes, read)) {
     if (change === undefined) {
       isInGap = true
       continue
@@ -78,7 +81,7 @@ export async function* mergedLines(
 }
 
 async function* intactLines(
-  backup: string,
+  backup: Storage,
   files: readonly BackupFile[],
   after: Buffer | undefined,
   onFile: () => Promise<void>,
@@ -96,16 +99,22 @@ async function* intactLines(
 }
 
 async function* readableRecords(
-  backup: string,
+  backup: Storage,
   files: readonly BackupFile[],
+  read: typeof readRecordFile,
 ): AsyncGenerator<{ readonly key: Buffer; readonly line: string }, undefined> {
-  for await (const line of linesAndGaps(backup, files)) if (line !== undefined) yield { key: keyOfLine(line), line }
+  for await (const line of linesAndGaps(backup, files, read))
+    if (line !== undefined) yield { key: keyOfLine(line), line }
 }
 
 /** Yields undefined in place of unreadable lines. */
-async function* linesAndGaps(backup: string, files: readonly BackupFile[]): AsyncGenerator<string | undefined> {
+async function* linesAndGaps(
+  backup: Storage,
+  files: readonly BackupFile[],
+  read: typeof readRecordFile,
+): AsyncGenerator<string | undefined> {
   for (const file of files) {
-    const { bytes } = await readRecordFile(backup, file)
+    const { bytes } = await read(backup, file)
     for await (const lines of blocksAndGapsOf(bytes, formatOfFile(file))) yield* lines ?? [undefined]
     if (bytes.length < file.bytes) yield undefined
   }

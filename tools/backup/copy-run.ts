@@ -1,4 +1,5 @@
 /** The bookkeeping that the ranges of one backup share: ownership, progress, throttling and interruption. */
+
 import type { KeySpan } from '../../src/protocol/index.ts'
 import type { HttpClient, Session } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
@@ -6,12 +7,13 @@ import { pause } from '../cli/retry.ts'
 import { type Chunk, type FileFormat, readChunks } from '../transfer/bulk/read-chunks.ts'
 import { type BackupCheckpoint, renewOwnership } from './checkpoint.ts'
 import { keysOf } from './manifest.ts'
+import type { Storage } from './storage/storage.ts'
 import { type Pace, throttleDelayMs } from './throttle.ts'
 
 const ALIVE_EVERY_MS = 1_000
 
 export interface BackupInProgress {
-  readonly backup: string
+  readonly backup: Storage
   readonly state: BackupCheckpoint
 }
 
@@ -24,7 +26,7 @@ export interface CopyOptions extends Pace {
 
 export class CopyRun implements BackupInProgress {
   readonly session: Session
-  readonly backup: string
+  readonly backup: Storage
   readonly state: BackupCheckpoint
   readonly options: CopyOptions
   readonly progress: ProgressLine
@@ -51,7 +53,7 @@ export class CopyRun implements BackupInProgress {
   /** Rejects with CliError if another process has taken over. */
   heartbeat(): Promise<void> {
     this.#aliveMs = this.session.context.clock.wallMs()
-    this.#renewal = renewOwnership(this.backup, this.#aliveMs)
+    this.#renewal = renewOwnership(this.backup)
     return this.#renewal
   }
 

@@ -4,6 +4,7 @@ import { present } from '../../src/base/index.ts'
 import { decodeBlock, linesOfRecords } from '../../src/chunks/index.ts'
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import type { Session } from '../cli/index.ts'
+import { type RetryOptions, withRetries } from '../cli/retry.ts'
 import { estimateKeys } from '../cli/shard-ranges.ts'
 import { ALL_KEYS } from '../transfer/keys.ts'
 import { scanPages } from '../transfer/scan.ts'
@@ -66,6 +67,14 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
 }
 
 /** Extends the snapshot's idle timeout by reading from it. Rejects if the snapshot is lost. */
-export async function keepSnapshot(session: Session, snapshot: SnapshotDocument): Promise<void> {
-  await scanPages(session, { parameters: [`snapshot=${snapshot.id}`], limit: 1 }).next()
+export async function keepSnapshot(
+  session: Session,
+  snapshot: SnapshotDocument,
+  retries?: RetryOptions,
+): Promise<void> {
+  await scanPages(session, {
+    parameters: [`snapshot=${snapshot.id}`],
+    limit: 1,
+    retry: (read) => withRetries(session, read, retries),
+  }).next()
 }

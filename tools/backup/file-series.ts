@@ -1,6 +1,8 @@
 /** Writes lines to a backup's numbered files. Blocks are large enough to compress well, and files fit in memory. */
+
 import { type BackupFile, fileName } from './manifest.ts'
 import { RecordFileWriter } from './record-file.ts'
+import type { Storage } from './storage/storage.ts'
 
 /** Uncompressed file size. Bounds the work repeated after an interruption, and the memory that a restore needs. */
 export const FILE_BYTES = 64 * 1024 * 1024
@@ -8,7 +10,7 @@ const BLOCK_CHARS = 128 * 1024
 const BLOCK_LINES_MAX = 1_000
 
 export class FileSeries {
-  readonly #backup: string
+  readonly #backup: Storage
   readonly #prefix: string
   readonly #files: BackupFile[]
   #writer: RecordFileWriter | undefined
@@ -16,7 +18,7 @@ export class FileSeries {
   #blockChars = 0
 
   /** `prefix` starts each file name. `files` lists the files completed by an earlier attempt. */
-  constructor(backup: string, prefix: string, files: readonly BackupFile[]) {
+  constructor(backup: Storage, prefix: string, files: readonly BackupFile[]) {
     this.#backup = backup
     this.#prefix = prefix
     this.#files = [...files]

@@ -1,100 +1,102 @@
-/** The layout of a backup directory: one subdirectory per backup, named by timestamp so that names sort by age. */
-import { mkdir, readdir, rm, stat } from 'node:fs/promises'
-import path from 'node:path'
-import { fileFailureCode } from '../../src/base/index.ts'
-import { CliError, EXIT, fileError, shellWord } from '../cli/index.ts'
-import { MANIFEST, type Manifest, readManifest, syncFolder } from './manifest.ts'
+/** A folder of backups: one subfolder per backup, named after its time and ordered by its sequence number. */
+import { CliError } from '../cli/index.ts'
+import { sharesId } from '../transfer/identity.ts'
+import { MANIFEST, type Manifest, readManifest } from './manifest.ts'
+import { requestAll } from './storage/read-ahead.ts'
+import { type Storage, StorageError } from './storage/storage.ts'
 
 /** The checkpoint file of a backup that has no manifest yet. */
 export const UNFINISHED = 'unfinished.json'
 const NAME = /^[0-9]{8}T[0-9]{6}Z(?:-[0-9]+)?$/
 /** Numeric, so that the suffix -10 follows -9. */
-const BY_AGE = new Intl.Collator('en', { numeric: true }).compare
-
-export interface Backups {
-  /** Paths, oldest first. */
-  readonly finished: readonly string[]
-  readonly unfinished: readonly string[]
-}
-
-/** Lists backups, ignoring unrelated entries. A missing directory counts as empty. */
-export async function backupsIn(folder: string): Promise<Backups> {
-  const finished: string[] = []
-  const unfinished: string[] = []
-  for (const name of (await namesIn(folder)).filter((each) => NAME.test(each)).sort(BY_AGE)) {
-    const backup = path.join(folder, name)
-    if (await exists(path.join(backup, MANIFEST))) finished.push(backup)
-    else if (await exists(path.join(backup, UNFINISHED))) unfinished.push(backup)
-  }
-  return { finished, unfinished }
-}
+export const compareNames = new Intl.Collator('en', { numeric: true }).compare
 
 export interface Complete {
-  readonly backup: string
+  readonly backup: Storage
   readonly manifest: Manifest
 }
 
-/** Returns undefined if there is no backup, or if the newest has an unreadable manifest. */
-export async function newestBackup(folder: string): Promise<Complete | undefined> {
-  const backup = (await backupsIn(folder)).finished.at(-1)
-  return backup === undefined ? undefined : await readBackup(backup)
+export interface Backups {
+  /** Oldest first. */
+  readonly finished: readonly Complete[]
+  /** Backups whose manifest is corrupt, in a newer format, or in a folder that this user may not read. */
+  readonly unreadable: readonly { readonly backup: Storage; readonly error: CliError }[]
+  readonly unfinished: readonly Storage[]
 }
 
-/** Returns undefined if the manifest cannot be read. */
-export async function readBackup(backup: string): Promise<Complete | undefined> {
-  try {
-    return { backup, manifest: await readManifest(backup) }
-  } catch (error) {
-    if (!(error instanceof CliError)) throw error
-    return undefined
+/** Lists backups, ignoring unrelated entries. A missing folder counts as empty. */
+export async function backupsIn(folder: Storage): Promise<Backups> {
+  const names = (await folder.list()).filter((name) => NAME.test(name)).sort(compareNames)
+  const found = await requestAll(names, (name) => inspect(folder.at(name)))
+  return {
+    finished: inSequence(found.flatMap(({ backup, manifest }) => (manifest === undefined ? [] : { backup, manifest }))),
+    unreadable: found.flatMap(({ backup, error }) => (error === undefined ? [] : { backup, error })),
+    unfinished: found.flatMap(({ backup, isUnfinished }) => (isUnfinished === true ? backup : [])),
   }
 }
 
-/** Creates an empty, uniquely named directory for a backup. */
-export async function newBackup(folder: string, nowMs: number): Promise<string> {
+async function inspect(
+  backup: Storage,
+): Promise<{ backup: Storage; manifest?: Manifest; error?: CliError; isUnfinished?: boolean }> {
+  try {
+    const names = await backup.list()
+    if (names.includes(MANIFEST)) return { backup, manifest: await readManifest(backup) }
+    return { backup, isUnfinished: names.includes(UNFINISHED) }
+  } catch (error) {
+    if (!(error instanceof CliError) || (error instanceof StorageError && !backup.isLocal)) throw error
+    return { backup, error }
+  }
+}
+
+/**
+ * Orders backups, given in name order, without trusting the clock. Those of releases before 0.4.0 have no sequence
+ * number. They come first, unless their revisions show a different order.
+ */
+function inSequence(backups: readonly Complete[]): Complete[] {
+  const ordered = backups
+    .filter(({ manifest }) => manifest.sequence !== undefined)
+    .sort((one, other) => (one.manifest.sequence ?? 0) - (other.manifest.sequence ?? 0))
+  for (const legacy of backups.filter(({ manifest }) => manifest.sequence === undefined).reverse()) {
+    const before = ordered.findLastIndex(({ manifest }) => compareRevisions(manifest, legacy.manifest) < 0)
+    ordered.splice(before + 1, 0, legacy)
+  }
+  return ordered
+}
+
+type ClusterState = Pick<Manifest, 'cluster' | 'revision'>
+
+/** Negative if `one` is evidently the earlier state of the same cluster, positive if the later, and otherwise 0. */
+export function compareRevisions(one: ClusterState, other: ClusterState): number {
+  return sharesId(one.cluster ?? [], other.cluster ?? []) ? one.revision - other.revision : 0
+}
+
+export async function newestBackup(folder: Storage): Promise<Complete | undefined> {
+  return (await backupsIn(folder)).finished.at(-1)
+}
+
+export async function nextSequence(folder: Storage): Promise<number> {
+  const { finished } = await backupsIn(folder)
+  return finished.reduce((highest, { manifest }) => Math.max(highest, manifest.sequence ?? 0), 0) + 1
+}
+
+/** Creates an empty, uniquely named folder for a backup. */
+export async function newBackup(folder: Storage, nowMs: number): Promise<Storage> {
   const name = `${new Date(nowMs).toISOString().replace(/[-:]|\..*$/g, '')}Z`
-  await mkdir(folder, { recursive: true })
   // A lower number may be free after pruning, but would sort before older backups of the same second.
-  const used = (await readdir(folder)).filter((entry) => entry.startsWith(name))
+  const used = (await folder.list()).filter((entry) => entry.startsWith(name))
   const highest = Math.max(0, ...used.map((entry) => Number(/Z-(\d{1,6})$/.exec(entry)?.[1] ?? 1)))
   for (let number = highest + 1; ; number++) {
-    const backup = path.join(folder, number === 1 ? name : `${name}-${number}`)
-    try {
-      await mkdir(backup)
-      await syncFolder(folder)
-      return backup
-    } catch (error) {
-      if (fileFailureCode(error) !== 'EEXIST') throw error
-    }
+    const backup = folder.at(number === 1 ? name : `${name}-${number}`)
+    if (await backup.create()) return backup
   }
 }
 
-/** Returns `folder` if it is a backup, and otherwise the newest backup inside it. */
-export async function chooseBackup(folder: string): Promise<string> {
-  if (await exists(path.join(folder, MANIFEST))) return folder
-  const { finished, unfinished } = await backupsIn(folder)
-  const newest = finished.at(-1)
-  if (newest !== undefined) return newest
-  const isUnfinished = unfinished.length > 0 || (await exists(path.join(folder, UNFINISHED)))
-  const what = isUnfinished ? 'contains only an unfinished backup' : 'contains no backup'
-  throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `${folder} ${what}`, [`flotilla backup ${shellWord(folder)}`])
-}
-
-export async function removeBackup(backup: string): Promise<void> {
-  // Delete the manifest first, so that a partly deleted backup never appears complete.
-  await rm(path.join(backup, MANIFEST), { force: true })
-  await rm(backup, { recursive: true, force: true })
-}
-
-async function namesIn(folder: string): Promise<readonly string[]> {
-  try {
-    return await readdir(folder)
-  } catch (error) {
-    if (fileFailureCode(error) === 'ENOENT') return []
-    throw fileError('read', folder, error)
-  }
-}
-
-async function exists(file: string): Promise<boolean> {
-  return (await stat(file).catch(() => undefined)) !== undefined
+/** A partly deleted backup never appears complete. It appears unfinished, so the next backup deletes the rest. */
+export async function removeBackup(backup: Storage): Promise<void> {
+  // Deleting must also work on a full disk.
+  await backup.write(UNFINISHED, '').catch((error: unknown) => {
+    if (!(error instanceof StorageError) || error.code !== 'DISK_FULL') throw error
+  })
+  await backup.remove(MANIFEST)
+  await backup.removeAll()
 }

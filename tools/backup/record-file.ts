@@ -1,17 +1,15 @@
 /** Writes and reads the data files of a backup block by block, and detects corruption. */
+
 import { createHash, type Hash } from 'node:crypto'
-import { type FileHandle, open, readFile, rm } from 'node:fs/promises'
-import path from 'node:path'
-import { fileFailureCode } from '../../src/base/index.ts'
 import { encodeMember, linesOfRecords, readBlock, readMember } from '../../src/chunks/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
-import { fileError } from '../cli/index.ts'
 import type { Chunk, FileFormat } from '../transfer/bulk/read-chunks.ts'
-import { type BackupFile, sha256 } from './manifest.ts'
+import { type BackupFile, formatOfFile } from './manifest.ts'
+import { CorruptBackup, sha256 } from './metadata-file.ts'
+import type { Storage, Upload } from './storage/storage.ts'
 
 export class RecordFileWriter {
-  readonly #name: string
-  readonly #handle: FileHandle
+  readonly #upload: Upload
   readonly #hash: Hash = createHash('sha256')
   #bytes = 0
   #keys = 0
@@ -20,16 +18,12 @@ export class RecordFileWriter {
   /** Uncompressed bytes written. */
   rawBytes = 0
 
-  private constructor(name: string, handle: FileHandle) {
-    this.#name = name
-    this.#handle = handle
+  private constructor(upload: Upload) {
+    this.#upload = upload
   }
 
-  /** Replaces the file of an earlier attempt with a new one, because a stalled process may still have that open. */
-  static async create(folder: string, name: string): Promise<RecordFileWriter> {
-    const file = path.join(folder, name)
-    await rm(file, { force: true })
-    return new RecordFileWriter(name, await open(file, 'wx'))
+  static async create(folder: Storage, name: string): Promise<RecordFileWriter> {
+    return new RecordFileWriter(await folder.upload(name))
   }
 
   /** Writes one block, which must have at least one line. */
@@ -46,7 +40,7 @@ export class RecordFileWriter {
 
   /** Writes blocks that are already encoded. */
   async append({ bytes, rawBytes, keys, first, last }: Chunk): Promise<void> {
-    await this.#handle.appendFile(bytes)
+    await this.#upload.append(bytes)
     this.#hash.update(bytes)
     this.#bytes += bytes.length
     this.rawBytes += rawBytes
@@ -55,12 +49,10 @@ export class RecordFileWriter {
     this.#last = last
   }
 
-  /** Syncs and closes the file, and returns its manifest entry. */
+  /** Makes the file durable, and returns its manifest entry. */
   async finish(): Promise<BackupFile> {
-    await this.#handle.sync()
-    await this.#handle.close()
     return {
-      name: this.#name,
+      name: await this.#upload.finish(),
       bytes: this.#bytes,
       rawBytes: this.rawBytes,
       sha256: this.#hash.digest('hex'),
@@ -70,9 +62,9 @@ export class RecordFileWriter {
     }
   }
 
-  /** Closes the file without syncing it. */
+  /** Abandons the file. */
   close(): Promise<void> {
-    return this.#handle.close()
+    return this.#upload.abort()
   }
 }
 
@@ -88,6 +80,8 @@ function keyText(line: string | undefined): string {
   return line === undefined ? '' : keyOfLine(line).toString('base64')
 }
 
+export type StoredFile = Pick<BackupFile, 'name' | 'bytes' | 'sha256'>
+
 export interface ReadFile {
   /** Describes the corruption. Undefined if the file is intact. */
   readonly damage: string | undefined
@@ -95,18 +89,20 @@ export interface ReadFile {
 }
 
 /** Reports a missing, truncated or corrupt file in the result. Rejects with CliError on other I/O errors. */
-export async function readRecordFile(folder: string, file: BackupFile): Promise<ReadFile> {
-  const place = path.join(folder, file.name)
-  let bytes: Buffer
-  try {
-    bytes = await readFile(place)
-  } catch (error) {
-    if (fileFailureCode(error) !== 'ENOENT') throw fileError('read', place, error)
-    return { damage: `${place} is missing`, bytes: Buffer.alloc(0) }
-  }
+export async function readRecordFile(folder: Storage, file: StoredFile): Promise<ReadFile> {
+  const place = folder.at(file.name).location
+  const bytes = await folder.read(file.name)
+  if (bytes === undefined) return { damage: `${place} is missing`, bytes: Buffer.alloc(0) }
   if (bytes.length < file.bytes)
     return { damage: `${place} is truncated: it has ${bytes.length} of its ${file.bytes} bytes`, bytes }
   return { damage: sha256(bytes) === file.sha256 ? undefined : `${place} is corrupt`, bytes }
+}
+
+/** Like `readRecordFile`, but rejects with CorruptBackup unless the file is intact. */
+export async function readIntactFile(folder: Storage, file: StoredFile): Promise<ReadFile> {
+  const read = await readRecordFile(folder, file)
+  if (read.damage !== undefined) throw new CorruptBackup(read.damage)
+  return read
 }
 
 /** Yields the lines of each intact block. */
@@ -130,4 +126,10 @@ export async function* blocksAndGapsOf(
       offset = found.end
     }
   }
+}
+
+export async function countReadable(file: BackupFile, content: Buffer): Promise<number> {
+  let readable = 0
+  for await (const lines of blocksOf(content, formatOfFile(file))) readable += lines.length
+  return readable
 }

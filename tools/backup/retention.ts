@@ -1,7 +1,9 @@
 /** Retention for `backup --keep`. A backup is deleted only in favour of newer backups of the same cluster. */
+
 import { sharesId } from '../transfer/identity.ts'
-import { backupsIn, type Complete, readBackup, removeBackup } from './folders.ts'
+import { backupsIn, type Complete, removeBackup } from './folders.ts'
 import { isEmptyBackup, type Manifest } from './manifest.ts'
+import type { Storage } from './storage/storage.ts'
 
 export interface Pruned {
   readonly removed: number
@@ -9,16 +11,14 @@ export interface Pruned {
   readonly foreign: readonly string[]
 }
 
-/** Keeps `newest` and the `keep - 1` backups before it. Also deletes older unfinished backups. */
-export async function prune(folder: string, newest: Complete, keep: number): Promise<Pruned> {
-  const { finished, unfinished } = await backupsIn(folder)
-  // `newest` comes first whatever its name, because the clock may have been set back.
+/** Keeps `newest` and the `keep - 1` backups before it, and the full backups that these refer to. */
+export async function prune(folder: Storage, newest: Complete, keep: number): Promise<Pruned> {
+  const { finished, unreadable } = await backupsIn(folder)
   const own = [newest]
-  const foreign: string[] = []
+  const foreign = unreadable.map(({ backup }) => backup.location)
   const ids = new Set(newest.manifest.cluster)
-  for (const backup of finished.filter((each) => each !== newest.backup).reverse()) {
-    const older = await readBackup(backup)
-    if (older === undefined || !isSameCluster(older.manifest, [...ids], newest.manifest.revision)) foreign.push(backup)
+  for (const older of finished.filter(({ backup }) => backup.name !== newest.backup.name).reverse()) {
+    if (!isSameCluster(older.manifest, [...ids], newest.manifest.revision)) foreign.push(older.backup.location)
     else {
       own.push(older)
       // Stores are replaced over time, so each backup links the cluster to earlier ids.
@@ -26,9 +26,12 @@ export async function prune(folder: string, newest: Complete, keep: number): Pro
     }
   }
   const lastWithData = own.find(({ manifest }) => !isEmptyBackup(manifest))
-  const expired = own.slice(keep).filter((each) => each !== lastWithData)
-  const removed = [...expired.map(({ backup }) => backup), ...unfinished.filter((backup) => backup < newest.backup)]
-  for (const backup of removed) await removeBackup(backup)
+  const expired = new Set(own.slice(keep).filter((each) => each !== lastWithData))
+  const retainedFiles = finished.flatMap((each) => (expired.has(each) ? [] : each.manifest.files))
+  const needed = new Set(retainedFiles.map(({ name }) => /^\.\.\/([^/]+)/.exec(name)?.[1]))
+  // Newest first, so that an interruption leaves no incremental backup without its base.
+  const removed = [...expired].filter(({ backup }) => !needed.has(backup.name))
+  for (const { backup } of removed) await removeBackup(backup)
   return { removed: removed.length, foreign }
 }
 

@@ -24,11 +24,11 @@ export interface Schedule {
   readonly save: () => Promise<number>
 }
 
-/** Parses `--every` into milliseconds. Throws UsageError if it is invalid. */
-export function parseInterval(text: string): number {
+/** Parses an interval into milliseconds. Throws UsageError if it is invalid. */
+export function parseInterval(text: string, flag = '--every'): number {
   const everyMs = /^[0-9]{1,8}[smhd]$/.test(text) ? durationToMs(text) : 0
   if (everyMs > 0 && everyMs <= DAYS_MAX * DAY_MS) return everyMs
-  throw new UsageError(`--every must be from 1s to ${DAYS_MAX}d, such as 30m, 6h or 1d, but is ${JSON.stringify(text)}`)
+  throw new UsageError(`${flag} must be from 1s to ${DAYS_MAX}d, such as 30m, 6h or 1d, but is ${JSON.stringify(text)}`)
 }
 
 /** Runs until a signal or a permanent failure, such as a rejected token or a full disk, and then rejects. */
@@ -57,7 +57,7 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
   }
 }
 
-/** True if the cluster is unavailable, the snapshot was lost, or another process is writing to the directory. */
+/** True if the cluster or storage is unavailable, the snapshot was lost, or another process is writing. */
 function isTemporary(error: CliError): boolean {
   const { exitCode, code } = error
   return (

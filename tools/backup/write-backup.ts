@@ -3,82 +3,111 @@
  * killed backup resumes from its checkpoint if the snapshot still exists.
  */
 
-import { asFileError, CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
+import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
+import { CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { programVersion } from '../commands/version.ts'
-import { clusterIds } from '../transfer/identity.ts'
+import { clusterIds, isReplaced } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
-import { type Base, chooseBase, linkBase, UnusableBase } from './base.ts'
-import { readCheckpoint, removeCheckpoint, renewOwnership, writeCheckpoint, writerOf } from './checkpoint.ts'
+import { type Base, chooseBase, shareBase, UnusableBase } from './base.ts'
+import { type BackupCheckpoint, readCheckpoint, renewOwnership, writeCheckpoint } from './checkpoint.ts'
 import type { BackupInProgress, CopyOptions } from './copy-run.ts'
 import { copySnapshot, keepSnapshot } from './copy-snapshot.ts'
-import { backupsIn, type Complete, newBackup, removeBackup } from './folders.ts'
-import { writeManifest } from './manifest.ts'
+import { backupsIn, type Complete, newBackup, nextSequence, removeBackup, UNFINISHED } from './folders.ts'
+import { requireFreeLease } from './lease.ts'
+import { MANIFEST, writeManifest } from './manifest.ts'
 import { chooseCuts } from './ranges.ts'
+import { type Storage, StorageError } from './storage/storage.ts'
 
 /** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
 const SNAPSHOTS_MAX = 3
 
 export interface BackupOptions extends CopyOptions {
-  readonly folder: string
+  readonly folder: Storage
   /** Takes an incremental backup if the directory has a suitable base. */
   readonly isIncremental: boolean
+  /** Never resumes, so that the snapshot is later than the call. */
+  readonly isFresh?: boolean
 }
 
 export async function writeBackup(session: Session, options: BackupOptions): Promise<Complete> {
-  const { folder } = options
+  const warn = (text: string): Promise<void> => write(session.context.stderr, `warning: ${text}\n`)
   let { isIncremental } = options
   let resumed = await takeOver(session, options)
   for (let lost = 0; ; resumed = undefined) {
-    const base = resumed === undefined && isIncremental ? await chooseBase(folder, options.format) : undefined
+    const base = resumed === undefined && isIncremental ? await chooseBase(options.folder, options.format) : undefined
     const place = resumed ?? (await begin(session, options, base))
     try {
-      if (base !== undefined) await linkBase(base, place.backup)
-      return await complete(session, place, options)
+      return await complete(session, base === undefined ? place : await withBase(place, base), options)
     } catch (error) {
+      const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && ++lost < SNAPSHOTS_MAX)
+      if (!mayRestart) throw withResumeCommand(error, options)
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
-      if (error instanceof UnusableBase || error instanceof CliError)
-        await renewOwnership(place.backup, session.context.clock.wallMs())
+      await renewOwnership(place.backup)
+      // If the whole cluster is down, no new snapshot can be taken either, and the backup stays resumable.
+      const isInDoubt = error instanceof CliError && !isSnapshotLost(error)
+      if (isInDoubt && !(await canTakeSnapshot(session))) throw withResumeCommand(error, options)
       if (error instanceof UnusableBase) {
-        await write(session.context.stderr, `warning: ${error.message}; this backup will be a full one\n`)
+        await warn(`${error.message}; this backup will be a full one`)
         isIncremental = false
-      } else if (isSnapshotLost(error) && ++lost < SNAPSHOTS_MAX)
-        await write(session.context.stderr, 'warning: the snapshot was lost; restarting the backup\n')
-      else throw withResumeCommand(asFileError(error, place.backup) ?? error, options)
-      await abandon(session, place)
+      } else await warn('the snapshot was lost; restarting the backup')
+      await abandon(session, place.backup, place.state.snapshot)
     }
   }
 }
 
-/** Takes over the unfinished backup of a dead process. Returns undefined if there is none that can be resumed. */
-async function takeOver(
-  session: Session,
-  { folder, format, isIncremental }: BackupOptions,
-): Promise<BackupInProgress | undefined> {
-  const { unfinished } = await backupsIn(folder)
-  const backup = unfinished.at(-1)
-  if (backup === undefined) return undefined
-  const writer = await writerOf(backup, session.context.clock.wallMs())
-  if (writer !== undefined) {
-    const message = `process ${writer} is writing a backup to ${backup}`
-    throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', message, [`flotilla backup ANOTHER_FOLDER`])
-  }
-  const state = await readCheckpoint(backup)
-  if (state === undefined) return undefined
-  if ((state.incremental !== undefined && !isIncremental) || (state.fileFormat ?? 'ndjson') !== format) {
-    await abandon(session, { backup, state })
-    return undefined
-  }
+/** A store that stays down never reports that it has lost its part of a snapshot. Reads time out instead. */
+function isSnapshotUnreadable(error: unknown): boolean {
+  if (!(error instanceof CliError) || error instanceof StorageError) return false
+  return isSnapshotLost(error) || error.exitCode === EXIT.unavailable
+}
+
+async function canTakeSnapshot(session: Session): Promise<boolean> {
   try {
-    await keepSnapshot(session, state.snapshot)
-    // Take ownership only after checking the snapshot, so that an expired backup is deleted even on a full disk.
-    await writeCheckpoint(backup, state)
-    return { backup, state }
+    await closeSnapshot(session, await newSnapshot(session))
+    return true
   } catch (error) {
-    if (!isSnapshotLost(error)) throw asFileError(error, backup) ?? error
-    await removeBackup(backup)
-    return undefined
+    if (!(error instanceof CliError)) throw error
+    return false
   }
+}
+
+/** Takes over an unfinished backup of a dead process, and deletes those that cannot be resumed. */
+async function takeOver(session: Session, options: BackupOptions): Promise<BackupInProgress | undefined> {
+  const { finished, unfinished } = await backupsIn(options.folder)
+  for (const backup of unfinished) await requireFreeLease(backup, UNFINISHED, session.context.clock.wallMs())
+  for (const backup of unfinished) {
+    const state = await readCheckpoint(backup)
+    const isNewest = state !== undefined && state.sequence > (finished.at(-1)?.manifest.sequence ?? 0)
+    if (isNewest && (await canResume(session, state, options))) {
+      // Take ownership only after checking the snapshot, so that an expired backup is deleted even on a full disk.
+      await writeCheckpoint(backup, state)
+      return { backup, state }
+    }
+    await abandon(session, backup, state?.snapshot)
+  }
+  return undefined
+}
+
+async function canResume(session: Session, state: BackupCheckpoint, options: BackupOptions): Promise<boolean> {
+  if (options.isFresh === true || state.fileFormat !== options.format) return false
+  if (state.incremental !== undefined && !options.isIncremental) return false
+  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
+  if (isReplaced({ ids: state.cluster }, { ids })) return false
+  try {
+    await keepSnapshot(session, state.snapshot, { attemptsMax: 1 })
+    return true
+  } catch (error) {
+    if (!isSnapshotUnreadable(error)) throw error
+    return false
+  }
+}
+
+async function newSnapshot(session: Session): Promise<SnapshotDocument> {
+  const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
+  if (snapshot !== undefined) return snapshot
+  const message = 'snapshots are unavailable until all stores have been upgraded'
+  throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])
 }
 
 async function begin(
@@ -86,44 +115,60 @@ async function begin(
   { folder, format }: BackupOptions,
   base: Base | undefined,
 ): Promise<BackupInProgress> {
-  const snapshot = await takeSnapshot(session, new Uint8Array(0), 'backup')
-  if (snapshot === undefined) {
-    const message = 'snapshots are unavailable until all stores have been upgraded'
-    throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['flotilla store ls'])
-  }
+  const sequence = await nextSequence(folder)
+  const snapshot = await newSnapshot(session)
   const nowMs = session.context.clock.wallMs()
-  const cuts = base === undefined ? await chooseCuts(session, snapshot) : []
-  const backup = await newBackup(folder, nowMs)
-  // Record the base before linking it, so that a full backup never resumes in a directory with base files.
-  const incremental = base && { base: base.files, keys: 0, last: undefined }
-  const state = { takenAt: new Date(nowMs).toISOString(), snapshot, fileFormat: format, cuts, files: [], incremental }
-  await writeCheckpoint(backup, state)
-  return { backup, state }
+  try {
+    const state: BackupCheckpoint = {
+      takenAt: new Date(nowMs).toISOString(),
+      sequence,
+      snapshot,
+      // Reading the snapshot afterwards proves that these ids belong to its cluster.
+      cluster: await withRetries(session, (untilMs) => clusterIds(session, untilMs)),
+      fileFormat: format,
+      cuts: base === undefined ? await chooseCuts(session, snapshot) : [],
+      files: [],
+      // Record the base before linking it, so that a full backup never resumes in a directory with base files.
+      incremental: base && { base: base.files, keys: 0, last: undefined },
+    }
+    const backup = await newBackup(folder, nowMs)
+    await writeCheckpoint(backup, state)
+    return { backup, state }
+  } catch (error) {
+    await closeSnapshot(session, snapshot)
+    throw error
+  }
+}
+
+async function withBase({ backup, state }: BackupInProgress, base: Base): Promise<BackupInProgress> {
+  const shared = { ...state, incremental: { base: await shareBase(base, backup), keys: 0, last: undefined } }
+  await writeCheckpoint(backup, shared)
+  return { backup, state: shared }
 }
 
 async function complete(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Complete> {
   const { backup } = place
-  const { takenAt, snapshot } = place.state
-  // Reading the snapshot afterwards proves that these ids belong to its cluster.
-  const cluster = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
+  const { takenAt, snapshot, sequence, cluster } = place.state
   const contents = await copySnapshot(session, place, options)
-  const manifest = { version: programVersion(), takenAt, revision: snapshot.revision, cluster, ...contents }
+  const manifest = { version: programVersion(), sequence, takenAt, revision: snapshot.revision, cluster, ...contents }
   await writeManifest(backup, manifest)
-  await removeCheckpoint(backup)
+  await backup.remove(UNFINISHED)
   await closeSnapshot(session, snapshot)
   return { backup, manifest }
 }
 
-async function abandon(session: Session, { backup, state }: BackupInProgress): Promise<void> {
-  await removeBackup(backup)
-  await closeSnapshot(session, state.snapshot)
+async function abandon(session: Session, backup: Storage, snapshot: SnapshotDocument | undefined): Promise<void> {
+  // Another process may have completed the backup since it was listed.
+  if ((await backup.modifiedMs(MANIFEST)) === undefined) await removeBackup(backup)
+  await closeSnapshot(session, snapshot)
 }
 
 /** Adds the command that resumes the backup. */
-function withResumeCommand(error: unknown, { folder, format, isIncremental }: BackupOptions): unknown {
+function withResumeCommand(error: unknown, { folder, format, isIncremental, isFresh }: BackupOptions): unknown {
   if (!(error instanceof CliError) || isSnapshotLost(error)) return error
+  if (isFresh === true || error.code === 'OPERATOR_CONFLICT') return error
   const flags = `${isIncremental ? ' --incremental' : ''}${format === 'binary' ? ' --format binary' : ''}`
-  const command = `flotilla backup ${shellWord(folder)}${flags}`
+  const command = `flotilla backup ${shellWord(folder.location)}${flags}`
   const next = `${command}    resumes if run within a minute`
   return new CliError(error.exitCode, error.code, error.message, [next], error.hint)
 }

@@ -1,5 +1,5 @@
 /** Converts failures of files and standard streams to `CliError`. */
-import { fileFailure, fileFailureCode, needsShellExpansion } from '../../src/base/index.ts'
+import { fileFailure, fileFailureCode, needsShellExpansion, urlSchemeOf } from '../../src/base/index.ts'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 
 const CODES: Readonly<Record<string, string>> = {
@@ -29,8 +29,11 @@ export function asFileError(error: unknown, name?: string): CliError | undefined
   return fileError(isReading ? 'read' : 'written', name ?? path ?? 'a file', error)
 }
 
-/** Throws `UsageError` for a path with unexpanded shell syntax. `what` names the option or argument. */
-export function refuseShellPath(what: string, path: string): void {
+/** Throws `UsageError` for a URL, or a path with unexpanded shell syntax. `what` names the option or argument. */
+export function refuseShellPath(what: string, path: string, expected = 'a local path'): void {
+  const scheme = urlSchemeOf(path)
+  // Only the scheme is printed, because a URL may contain credentials.
+  if (scheme !== undefined) throw new UsageError(`${what} must be ${expected}; ${scheme}:// URLs are not supported`)
   if (!needsShellExpansion(path)) return
   throw new UsageError(`${what} ${JSON.stringify(path)} begins with unexpanded shell syntax; use the full path`)
 }

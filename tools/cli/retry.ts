@@ -16,7 +16,7 @@ export interface RetryOptions {
  * `work` receives that deadline for its requests.
  */
 export async function withRetries<Answer>(
-  { context, chosenTimeoutMs }: Pick<Session, 'context' | 'chosenTimeoutMs'>,
+  { context, chosenTimeoutMs }: Pick<Session, 'chosenTimeoutMs'> & { readonly context: Pick<Context, 'clock'> },
   work: (untilMs: number | undefined) => Promise<Answer>,
   { attemptsMax = ATTEMPTS_MAX, failed = () => {} }: RetryOptions = {},
 ): Promise<Answer> {
@@ -38,7 +38,7 @@ function pauseMs(attempt: number): number {
   return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** attempt)
 }
 
-export function pause({ clock }: Context, delayMs: number): Promise<void> {
+export function pause({ clock }: Pick<Context, 'clock'>, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     clock.after(delayMs, resolve)
   })

@@ -6,6 +6,7 @@ import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 import { HttpClient, type HttpClientOptions } from './http-client.ts'
 import { type Column, csvHeader, csvLine, FORMATS, type Format, formatJson } from './output.ts'
+import { withTarget } from './suggestion.ts'
 import { type ClientTls, readClientTls } from './tls-files.ts'
 
 /** The unparsed global options. */
@@ -48,6 +49,8 @@ export class Session {
   readonly client: HttpClient
   /** The value of `--timeout`, if given. */
   readonly chosenTimeoutMs: number | undefined
+  /** Adds this session's target to a suggested command. The commands of a CliError do not need it. */
+  readonly suggest: (command: string) => string
   readonly #options: HttpClientOptions
   readonly #others: HttpClient[] = []
 
@@ -56,6 +59,7 @@ export class Session {
     const flags = command.optsWithGlobals<GlobalFlags>()
     const { env } = context
     this.context = context
+    this.suggest = (suggestion) => withTarget(suggestion, flags, env)
     this.format = outputFormat(flags, context, pipeFormat)
     this.chosenTimeoutMs =
       flags.timeout === undefined ? undefined : parseDuration('--timeout', flags.timeout, TIMEOUT_MS_MAX)

@@ -3,7 +3,7 @@
  * error messages, and its formatter.
  */
 import { z } from 'zod'
-import { needsShellExpansion } from '../../base/index.ts'
+import { needsShellExpansion, urlSchemeOf } from '../../base/index.ts'
 import type { DiskAmount } from '../../storage/index.ts'
 import { isBrokerAddress, type Listen, parseListen } from './address.ts'
 import { formatBytes, formatDurationMs, formatPercent, parseBytes, parseDurationMs, parsePercent } from './units.ts'
@@ -158,6 +158,7 @@ export function writtenPath(): z.ZodType<string> {
     .string()
     .min(1)
     .refine((text) => !needsShellExpansion(text), { params: { expected: `a path ${WRITTEN_OUT}` } })
+    .refine((text) => urlSchemeOf(text) === undefined, { params: { expected: 'a local path, not a URL' } })
 }
 
 /** A structured value, written as YAML in environment variables and flags. */

@@ -120,7 +120,8 @@ export async function waitForOperator(
   const { clock, stderr, onSignal, exit } = session.context
   onSignal(() => {
     // A signal stops the wait but does not cancel the operator.
-    void write(stderr, `operator ${id} continues in the background\n  try: flotilla operator wait ${id}\n`).then(() =>
+    const next = session.suggest(`flotilla operator wait ${id}`)
+    void write(stderr, `operator ${id} continues in the background\n  try: ${next}\n`).then(() =>
       exit(EXIT.interrupted),
     )
   })

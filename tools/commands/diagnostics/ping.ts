@@ -81,7 +81,7 @@ export function addPing(parent: Command, registry: Registry): void {
           registry.exitCode = EXIT.unavailable
           await write(
             session.context.stderr,
-            'warning: some stores are unreachable or not ready\n  try: flotilla status\n',
+            `warning: some stores are unreachable or not ready\n  try: ${session.suggest('flotilla status')}\n`,
           )
         }
       })

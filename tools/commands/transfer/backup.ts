@@ -6,6 +6,8 @@ import { onInterruption } from '../../backup/interruption.ts'
 import { bytesOf, isEmptyBackup, keysOf } from '../../backup/manifest.ts'
 import { prune } from '../../backup/retention.ts'
 import { parseInterval, runSchedule } from '../../backup/schedule.ts'
+import { openStorage } from '../../backup/storage/open-storage.ts'
+import type { Storage } from '../../backup/storage/storage.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
@@ -51,7 +53,7 @@ export function addBackup(parent: Command, registry: Registry): void {
   parent
     .command('backup')
     .description('create a point-in-time backup')
-    .argument('<dir>', 'backup directory; each backup gets its own subdirectory')
+    .argument('<dir>', 'a directory or s3://BUCKET/PREFIX; each backup gets its own subdirectory')
     .option('--rate <bytes>', 'maximum bytes read per second, such as 100MiB (default: adapt to the load)')
     .option('--format <format>', 'ndjson, or binary, which is faster and needs release 0.3.0 to restore', 'ndjson')
     .option('--concurrency <n>', 'key ranges copied in parallel', CONCURRENCY_DEFAULT)
@@ -67,22 +69,26 @@ export function addBackup(parent: Command, registry: Registry): void {
         'flotilla restore /var/backups/flotilla -e http://elsewhere:8080',
       )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
     )
-    .action((folder: string, flags: BackupFlags, command: Command) => {
+    .action((location: string, flags: BackupFlags, command: Command) => {
       const options = copyOptionsOf(flags)
       const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
       const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
       const work = async (session: Session): Promise<void> => {
+        const folder = await openStorage(location, session.context)
         lowerPriority()
         const stopped =
           everyMs === undefined
-            ? `the backup to ${folder} was interrupted`
-            : `scheduled backups to ${folder} were stopped`
+            ? `the backup to ${location} was interrupted`
+            : `scheduled backups to ${location} were stopped`
         const interrupted = onInterruption(session.context, stopped)
         let count = 0
         const save = async (): Promise<number> => {
           const made = await writeBackup(session, { ...options, folder, interrupted })
           if (isEmptyBackup(made.manifest))
-            await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup} is empty\n`)
+            await write(
+              session.context.stderr,
+              `warning: the cluster has no keys, so ${made.backup.location} is empty\n`,
+            )
           await report(
             session,
             made,
@@ -111,10 +117,17 @@ export function addBackup(parent: Command, registry: Registry): void {
 function report(session: Session, { backup, manifest }: Complete, removed: number, isFirst: boolean): Promise<void> {
   const { takenAt, keys, files, changes } = manifest
   const bytes = bytesOf(changes ?? files)
-  const saved: Saved = { backup, takenAt, keys, bytes, removed, ...(changes && { changes: keysOf(changes) }) }
+  const saved: Saved = {
+    backup: backup.location,
+    takenAt,
+    keys,
+    bytes,
+    removed,
+    ...(changes && { changes: keysOf(changes) }),
+  }
   if (session.format === 'csv' && !isFirst) return write(session.context.stdout, `${csvLine(saved, COLUMNS)}\n`)
   const size = changes === undefined ? shortBytes(bytes) : `${saved.changes} changed, ${shortBytes(bytes)}`
-  const sentence = `saved ${keys} keys as of ${takenAt} to ${backup} (${size})`
+  const sentence = `saved ${keys} keys as of ${takenAt} to ${saved.backup} (${size})`
   return session.print({
     document: saved,
     items: [saved],
@@ -147,7 +160,7 @@ function parseRate(text: string): number {
 }
 
 /** Returns the number of deleted backups. */
-async function removeOld({ context }: Session, folder: string, made: Complete, keep: number): Promise<number> {
+async function removeOld({ context }: Session, folder: Storage, made: Complete, keep: number): Promise<number> {
   const { removed, foreign } = await prune(folder, made, keep)
   if (foreign.length > 0) {
     const kept = `${foreign.length} backups of another or unidentified cluster, such as ${foreign[0]}`

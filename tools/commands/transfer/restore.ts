@@ -1,91 +1,176 @@
-/** `flotilla restore DIR`: restores a backup into a cluster with any number of stores and shards. */
+/** `flotilla restore DIR`: restores a backup or restore point, or one prefix of it, into a cluster of any size. */
 
-import type { Command } from 'commander'
-import { backupsIn, type Complete, chooseBackup, readBackup } from '../../backup/folders.ts'
-import { isEmptyBackup, readManifest } from '../../backup/manifest.ts'
-import { type Restored, restoreBackup } from '../../backup/restore-backup.ts'
-import { CliError, type Column, EXIT, type Session, write } from '../../cli/index.ts'
+import { type Command, Option } from 'commander'
+import { type Catalog, chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
+import { isEmptyBackup } from '../../backup/manifest.ts'
+import { type Effect, type Restored, type RestoreMode, restoreBackup } from '../../backup/restore/restore-backup.ts'
+import { RestoreCheckpoint } from '../../backup/restore/restore-checkpoint.ts'
+import { isAge, restoreTimeOf } from '../../backup/restore/restore-time.ts'
+import { Selection } from '../../backup/restore/selection.ts'
+import { openStorage } from '../../backup/storage/open-storage.ts'
+import {
+  CliError,
+  type Column,
+  type Context,
+  confirm,
+  EXIT,
+  type Session,
+  shellWord,
+  UsageError,
+  write,
+} from '../../cli/index.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import { isReplaced } from '../../transfer/identity.ts'
+import { keyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface RestoreFlags {
   readonly concurrency: string
-  readonly resume?: true
+  readonly at?: string
+  readonly prefix?: string
+  readonly into?: string
+  readonly ifAbsent?: true
   readonly overwrite?: true
+  readonly replace?: true
+  readonly dryRun?: true
+  readonly resume?: true
   readonly salvage?: true
+  readonly yes?: true
 }
 
-type Result = Restored & { readonly backup: string; readonly takenAt: string }
+type Result = Restored & { readonly backup: string; readonly takenAt: string; readonly dryRun?: true }
 
-const COLUMNS: readonly Column<Result>[] = [
-  { name: 'backup', value: (result) => result.backup },
-  { name: 'takenAt', value: (result) => result.takenAt },
-  { name: 'keys', value: (result) => result.keys },
-  { name: 'lost', value: (result) => result.lost },
-  { name: 'different', value: (result) => result.different },
-]
+const EFFECTS = ['created', 'overwritten', 'kept', 'deleted'] as const
 
 export function addRestore(parent: Command, registry: Registry): void {
   parent
     .command('restore')
-    .description('restore a backup into a cluster')
-    .argument('<dir>', 'a backup, or a directory of backups (restores the newest)')
+    .description('restore a backup or restore point into a cluster')
+    .argument('<dir>', 'a backup, or a directory or s3:// URL with backups (restores the newest)')
+    .option('--at <time>', 'use the newest restore point up to this time or age, such as 2026-01-31T12:00:00Z or 15m')
+    .option('--prefix <prefix>', 'restore only the keys with this prefix')
+    .option('--into <prefix>', 'with --prefix: restore the keys under this prefix instead')
+    .addOption(new Option('--if-absent', 'restore only the keys that do not exist').conflicts(['overwrite', 'replace']))
+    .option('--overwrite', 'overwrite the keys that are in the backup, and keep the others')
+    .addOption(
+      new Option('--replace', 'with --prefix: overwrite, and delete the keys that the backup lacks').conflicts(
+        'salvage',
+      ),
+    )
+    .option('--dry-run', 'check the backup and count the affected keys, without writing')
     .option('--resume', 'resume an interrupted restore')
-    .option('--overwrite', 'allow a non-empty cluster: overwrite keys that are in the backup, and keep the others')
     .option('--salvage', 'restore the readable parts of a corrupt backup')
     .option('--concurrency <n>', 'files restored in parallel', CONCURRENCY_DEFAULT)
     .addHelpText(
       'after',
       `${examples(
         'flotilla restore /var/backups/flotilla',
-        'flotilla restore /var/backups/flotilla/20260131T030000Z --resume',
-      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Stop other writers during a restore.`,
+        'flotilla restore s3://bucket/prod --at 15m --prefix t/acme/ --if-absent',
+        'flotilla restore s3://bucket/prod --prefix t/acme/ --into recovered/acme/',
+      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Unless you use --if-absent, stop other writers of the restored keys.`,
     )
-    .action((folder: string, flags: RestoreFlags, command: Command) =>
-      withSession(registry, command, async (session) => {
-        const concurrency = parseConcurrency(flags.concurrency)
-        const backup = await chooseBackup(folder)
-        const manifest = await readManifest(backup)
-        await warnAboutChoice(session, folder, { backup, manifest })
-        const restored = await restoreBackup(session, {
-          backup,
-          manifest,
-          concurrency,
-          isResumed: flags.resume === true,
-          mayOverwrite: flags.overwrite === true,
-          isSalvage: flags.salvage === true,
-        })
-        const result: Result = { backup, takenAt: manifest.takenAt, ...restored }
-        const { keys, lost, different } = restored
-        const sentence = `restored ${keys} keys as of ${manifest.takenAt}${lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`}`
-        await session.print({
-          document: result,
-          items: [result],
-          columns: COLUMNS,
-          table: () => sentence,
-          raw: `${sentence}\n`,
-        })
-        if (different === 0) return
-        const message = `${different} keys differ from the backup, because another client wrote to them during the restore`
-        throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
-      }),
+    .action((location: string, _flags: unknown, command: Command) =>
+      withSession(registry, command, (session) => restore(session, location, command.optsWithGlobals<RestoreFlags>())),
     )
 }
 
+async function restore(session: Session, location: string, flags: RestoreFlags): Promise<void> {
+  const { context } = session
+  const concurrency = parseConcurrency(flags.concurrency)
+  const selection = selectionOf(flags)
+  const atMs = flags.at === undefined ? undefined : restoreTimeOf(flags.at, context.clock.wallMs())
+  const catalog = await readCatalog(await openStorage(location, context))
+  // An age, and the newest point, have moved since the interrupted attempt.
+  const isPinned = flags.resume === true && (flags.at === undefined || isAge(flags.at))
+  const begun = isPinned ? await new RestoreCheckpoint(catalog.log.folder, selection, context.env).read() : undefined
+  const source = await chooseSource(catalog, begun === undefined ? atMs : Date.parse(begun.takenAt))
+  if (atMs !== undefined || source.replay !== undefined)
+    await write(context.stderr, `using the restore point ${source.takenAt}\n`)
+  await warnAboutChoice(context, catalog, source)
+  const restored = await restoreBackup(session, {
+    source,
+    selection,
+    concurrency,
+    mode: modeOf(flags),
+    command: commandOf(source, flags),
+    isResumed: flags.resume === true,
+    isSalvage: flags.salvage === true,
+    isDryRun: flags.dryRun === true,
+    confirm: async (effect) => {
+      if (flags.yes === true || context.stdin.isTTY !== true || context.stderr.isTTY !== true) return
+      await confirm(context, false, `restore ${session.endpoints[0]} to ${source.takenAt}${describe(await effect())}`)
+    },
+  })
+  await report(session, {
+    backup: source.location,
+    takenAt: source.takenAt,
+    ...restored,
+    ...(flags.dryRun && { dryRun: true }),
+  })
+  if (restored.different === 0) return
+  const message = `${restored.different} keys differ from the backup, because another client wrote to them during the restore`
+  throw new CliError(EXIT.failed, 'PRECONDITION_FAILED', message, ['flotilla watch'])
+}
+
+function selectionOf({ prefix, into, replace }: RestoreFlags): Selection {
+  // An unset shell variable must not select the whole cluster.
+  if (prefix === '' || into === '') throw new UsageError(`${prefix === '' ? '--prefix' : '--into'} must not be empty`)
+  if (prefix !== undefined) return new Selection(keyOf({ key: prefix }), keyOf({ key: into ?? prefix }))
+  if (into !== undefined || replace === true)
+    throw new UsageError(`${replace ? '--replace' : '--into'} requires --prefix`)
+  return new Selection()
+}
+
+function modeOf({ ifAbsent, replace, overwrite }: RestoreFlags): RestoreMode {
+  if (ifAbsent === true) return 'if-absent'
+  if (replace === true) return 'replace'
+  return overwrite === true ? 'overwrite' : 'empty'
+}
+
+/** Names the chosen backup or point exactly, and keeps every option that determines what is written. */
+function commandOf({ location, takenAt, replay }: Source, flags: RestoreFlags): string {
+  const mode = modeOf(flags)
+  const words = [
+    location,
+    ...(replay === undefined ? [] : ['--at', takenAt]),
+    ...(flags.prefix === undefined ? [] : ['--prefix', flags.prefix]),
+    ...(flags.into === undefined ? [] : ['--into', flags.into]),
+    ...(mode === 'empty' ? [] : [`--${mode}`]),
+    ...(flags.salvage === true ? ['--salvage'] : []),
+    ...(flags.dryRun === true ? ['--dry-run'] : []),
+  ]
+  return `flotilla restore ${words.map(shellWord).join(' ')}`
+}
+
+function describe(effect: Partial<Effect>): string {
+  const counts = EFFECTS.flatMap((name) => (effect[name] === undefined ? [] : `${effect[name]} ${name}`))
+  return counts.length === 0 ? '' : ` (${counts.join(', ')})`
+}
+
+function report(session: Session, result: Result): Promise<void> {
+  const { keys, lost, takenAt, dryRun } = result
+  const losses = lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`
+  const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${describe(result)}${losses}`
+  const columns = Object.entries(result).map(([name, value]): Column<Result> => ({ name, value: () => value }))
+  return session.print({ document: result, items: [result], columns, table: () => sentence, raw: `${sentence}\n` })
+}
+
 /** The newest backup is the wrong choice if it was taken after the cluster had been emptied or bootstrapped again. */
-async function warnAboutChoice({ context }: Session, folder: string, { backup, manifest }: Complete): Promise<void> {
-  const isEmpty = isEmptyBackup(manifest)
-  if (isEmpty) await write(context.stderr, `warning: ${backup} is empty, so no keys will be restored\n`)
-  for (const other of (await backupsIn(folder)).finished.toReversed()) {
-    const older = (await readBackup(other))?.manifest
-    if (older === undefined || isEmptyBackup(older)) continue
-    const isForeign = isReplaced({ ids: older.cluster ?? [] }, { ids: manifest.cluster ?? [] })
-    if (!isEmpty && !isForeign) continue
+async function warnAboutChoice(
+  { stderr }: Context,
+  catalog: Catalog,
+  { location, manifest, replay }: Source,
+): Promise<void> {
+  for (const { error } of catalog.unreadable) await write(stderr, `warning: ${error.message}\n`)
+  const isEmpty = replay === undefined && isEmptyBackup(manifest)
+  if (isEmpty) await write(stderr, `warning: ${location} is empty, so no keys will be restored\n`)
+  for (const { backup, manifest: other } of catalog.finished.toReversed()) {
+    const isForeign = isReplaced({ ids: other.cluster ?? [] }, { ids: manifest.cluster ?? [] })
+    if (isEmptyBackup(other) || (!isEmpty && !isForeign)) continue
     const origin = isForeign ? ' from a different cluster' : ''
     return await write(
-      context.stderr,
-      `warning: ${other} has ${older.keys} keys${origin}; name it to restore it instead\n`,
+      stderr,
+      `warning: ${backup.location} has ${other.keys} keys${origin}; name it to restore it instead\n`,
     )
   }
 }

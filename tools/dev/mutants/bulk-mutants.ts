@@ -37,7 +37,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     id: 'checkpoint a restore beyond unacknowledged records',
     area: 'bulk',
-    file: 'tools/backup/load-segments.ts',
+    file: 'tools/backup/restore/load-partitions.ts',
     before: 'loads.find(',
     after: 'loads.findLast(',
     breaks: 'a resumed restore skips only records that were written',
@@ -45,7 +45,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     id: 'accept any range checksum',
     area: 'bulk',
-    file: 'tools/backup/verify-restore.ts',
+    file: 'tools/backup/restore/verify-restore.ts',
     before: '=== chunk.checksum',
     after: '!== undefined',
     breaks: 'a restore reports keys that differ from the backup',

@@ -1,25 +1,36 @@
-/** Reads a backup of any format as sorted chunks, in segments that can be restored in parallel. */
-import type { Key } from '../../shard-map/index.ts'
-import { CHUNK_BYTES, RecordCursor, RecordPacker, readBlock } from '../../src/chunks/index.ts'
-import type { EntryDocument } from '../../src/gateway/documents/index.ts'
-import { keyOf } from '../transfer/keys.ts'
-import { mergedLines } from './changes.ts'
-import { formatOfFile, type Manifest } from './manifest.ts'
-import { blocksOf, readRecordFile } from './record-file.ts'
+/** Reads a backup of any format as sorted chunks, in partitions that can be restored in parallel. */
+
+import type { Key } from '../../../shard-map/index.ts'
+import { CHUNK_BYTES, RecordCursor, RecordPacker, readBlock } from '../../../src/chunks/index.ts'
+import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
+import { keyOf } from '../../transfer/keys.ts'
+import { mergedLines } from '../changes.ts'
+import { type BackupFile, formatOfFile } from '../manifest.ts'
+import { blocksOf, type readRecordFile } from '../record-file.ts'
+import type { Storage } from '../storage/storage.ts'
 
 /** Yields packed records in key order. Every call yields the same chunks. */
-export type Segment = () => AsyncGenerator<Buffer>
+export type Partition = () => AsyncGenerator<Buffer>
 
-/** Each file of a full backup is a segment. An incremental backup is merged in one. */
-export function segmentsOf(backup: string, { files, changes }: Manifest): Segment[] {
-  if (changes !== undefined) return [() => packLines(mergedLines(backup, files, changes))]
+/** Each file of a full backup is a partition. An incremental backup is merged in one. */
+export function partitionsOf(
+  backup: Storage,
+  files: readonly BackupFile[],
+  changes: readonly BackupFile[] | undefined,
+  read: typeof readRecordFile,
+): Partition[] {
+  if (changes !== undefined) return [() => packLines(mergedLines(backup, files, changes, read))]
   return files.map(
     (file) =>
       async function* () {
-        const { bytes } = await readRecordFile(backup, file)
+        const { bytes } = await read(backup, file)
         yield* formatOfFile(file) === 'binary' ? joinBlocks(bytes) : packLines(blocksOf(bytes))
       },
   )
+}
+
+export async function* chunksOf(partitions: readonly Partition[]): AsyncGenerator<Buffer> {
+  for (const read of partitions) yield* read()
 }
 
 /** A backup that was taken under load has small blocks. */
@@ -55,12 +66,21 @@ async function* packLines(source: AsyncIterable<string | readonly string[]>): As
 }
 
 /** The records must not be empty. */
-export function extentOf(records: Buffer): { readonly keys: number; readonly first: Key; readonly last: Key } {
+export function extentOf(records: Buffer): {
+  readonly keys: number
+  readonly first: Key
+  readonly last: Key
+  readonly hasTtl: boolean
+} {
   const cursor = new RecordCursor(records)
   let keys = 0
   let first = ''
-  while (cursor.next()) if (keys++ === 0) first = cursor.key
-  return { keys, first, last: cursor.key }
+  let hasTtl = false
+  while (cursor.next()) {
+    if (keys++ === 0) first = cursor.key
+    hasTtl ||= cursor.expiresIn !== undefined
+  }
+  return { keys, first, last: cursor.key, hasTtl }
 }
 
 /** Omits the first `count` records, and those with one of the keys. */

@@ -1,0 +1,219 @@
+/**
+ * Writes a continuous backup: bases, segments and restore points. `takeBase` and `prune` may run beside the other
+ * methods, whose calls must not overlap.
+ */
+import { randomUUID } from 'node:crypto'
+import type { Timer } from '../../../src/base/index.ts'
+import { CliError, EXIT, type Session } from '../../cli/index.ts'
+import { thisProcess } from '../../cli/other-process.ts'
+import { withRetries } from '../../cli/retry.ts'
+import { clusterIds, isReplaced } from '../../transfer/identity.ts'
+import type { CopyOptions } from '../copy-run.ts'
+import { backupsIn, type Complete } from '../folders.ts'
+import { renewLease, requireFreeLease } from '../lease.ts'
+import { bytesOf } from '../manifest.ts'
+import type { Storage } from '../storage/storage.ts'
+import { writeBackup } from '../write-backup.ts'
+import type { Change } from './changes.ts'
+import { Log, type LogBase, type Point } from './log.ts'
+import { PendingChanges } from './pending-changes.ts'
+import { pruneLog } from './prune-log.ts'
+
+const LEASE = 'writer.json'
+const RENEW_MS = 10_000
+/** These bound the log that a restore replays. A log below `LOG_BYTES_MIN` may be larger than its base. */
+const LOG_BYTES_MIN = 256 * 1024 * 1024
+const LOG_POINTS_MAX = 10_000
+const BASE_AGE_MS_MAX = 86_400_000
+/** Pruning lists the whole log, so it runs only a few times per retention period, and at least hourly. */
+const PRUNES_PER_PERIOD = 10
+const PRUNE_EVERY_MS_MAX = 3_600_000
+
+type Cut = Pick<Point, 'base' | 'position' | 'revision' | 'timeMs'>
+type Published = Pick<Point, 'sequence' | 'timeMs'> & { readonly changes: number; readonly bytes: number }
+
+export class LogWriter {
+  readonly #session: Session
+  readonly #log: Log
+  readonly #id = randomUUID()
+  #cluster: readonly string[] = []
+  #newest: Point | undefined
+  #base: LogBase | undefined
+  #pending: PendingChanges
+  #running: { readonly stop: AbortController; readonly ended: Promise<unknown> } | undefined
+  #retainMs = Number.POSITIVE_INFINITY
+  #prunedMs = Number.NEGATIVE_INFINITY
+  #renewal: Timer | undefined
+
+  private constructor(session: Session, log: Log, sequence: number) {
+    this.#session = session
+    this.#log = log
+    this.#pending = new PendingChanges(log, sequence)
+  }
+
+  /** Rejects with CliError if the log has a live writer or belongs to another cluster. */
+  static async open(session: Session, repository: Storage): Promise<LogWriter> {
+    const log = new Log(repository)
+    await requireFreeLease(log.folder, LEASE, session.context.clock.wallMs())
+    const last = (await log.list()).all.at(-1)
+    const newest = last && (await log.read(last.name))
+    const { finished } = await backupsIn(log.bases)
+    const writer = new LogWriter(session, log, Math.max(last?.sequence ?? 0, await log.oldestRetained()) + 1)
+    writer.#cluster = (newest ?? finished.at(-1)?.manifest)?.cluster ?? []
+    await writer.#checkCluster()
+    // Without its last point or its base, the log continues after a gap.
+    if (finished.some(({ backup }) => backup.name === newest?.base.name)) {
+      writer.#newest = newest
+      writer.#base = newest?.base
+    }
+    await log.folder.write(LEASE, JSON.stringify({ ...thisProcess(), id: writer.#id }))
+    writer.#scheduleRenewal()
+    return writer
+  }
+
+  /** The point from which the change stream resumes. Undefined at the start and after a gap. */
+  get newest(): Point | undefined {
+    return this.#newest
+  }
+
+  /** The newest complete base. Read it before taking a cut, so that its snapshot precedes the cut. */
+  get base(): LogBase | undefined {
+    return this.#base
+  }
+
+  get needsBase(): boolean {
+    if (this.#running !== undefined && !this.#running.stop.signal.aborted) return false
+    const [base, newest] = [this.#base, this.#newest]
+    if (base === undefined) return true
+    if (newest?.base.name !== base.name) return false
+    const logBytes = newest.logBytes - base.logBytes
+    const isOld = logBytes > 0 && Math.abs(newest.timeMs - base.timeMs) > Math.min(BASE_AGE_MS_MAX, this.#retainMs)
+    return isOld || logBytes > Math.max(LOG_BYTES_MIN, base.rawBytes) || newest.sequence - base.after > LOG_POINTS_MAX
+  }
+
+  /** Whether changes were appended or a base was completed since the last point. */
+  get hasNews(): boolean {
+    return this.#pending.count > 0 || this.#base?.name !== this.#newest?.base.name
+  }
+
+  /** The stream's start position must already be fixed. Rejects with ABORTED after `recordGap` or `close`. */
+  takeBase(options: CopyOptions): Promise<Complete> {
+    const stop = new AbortController()
+    const interrupted = (): void => {
+      options.interrupted()
+      if (stop.signal.aborted) throw new CliError(EXIT.interrupted, 'ABORTED', 'the base backup was stopped')
+    }
+    const taken = this.#writeBase({ ...options, interrupted }, this.#running?.ended).finally(() => stop.abort())
+    this.#running = { stop, ended: Promise.allSettled([taken]) }
+    return taken
+  }
+
+  async #writeBase(options: CopyOptions, previous: Promise<unknown> | undefined): Promise<Complete> {
+    await previous
+    await this.#renew()
+    const start = { after: this.#pending.sequence - 1, logBytes: this.#newest?.logBytes ?? 0 }
+    const folder = this.#log.bases
+    const made = await writeBackup(this.#session, { ...options, folder, isIncremental: false, isFresh: true })
+    options.interrupted()
+    const { files, takenAt, cluster = [] } = made.manifest
+    this.#requireSameCluster(cluster)
+    const rawBytes = files.reduce((sum, file) => sum + (file.rawBytes ?? 0), 0)
+    this.#base = { name: made.backup.name, ...start, rawBytes, timeMs: Date.parse(takenAt) }
+    return made
+  }
+
+  /** The changes of each key must be in order, and none may be later than the next published cut. */
+  append(changes: Iterable<Change>): Promise<void> {
+    return this.#pending.append(changes)
+  }
+
+  /** Stores the appended changes, and then the point. `timeMs` must not precede the cut. */
+  async publish({ base, position, revision, timeMs }: Cut): Promise<Published> {
+    const { sequence, count, rawBytes } = this.#pending
+    const segments = await this.#pending.upload()
+    await Promise.all([this.#renew(), this.#checkCluster()])
+    this.#newest = await this.#log.writePoint({
+      sequence,
+      timeMs: Math.ceil(timeMs),
+      parent: this.#newest?.name,
+      base,
+      segments,
+      logBytes: (this.#newest?.logBytes ?? 0) + rawBytes,
+      revision,
+      cluster: this.#cluster,
+      position,
+    })
+    this.#pending = new PendingChanges(this.#log, sequence + 1)
+    return { sequence, timeMs: this.#newest.timeMs, changes: count, bytes: bytesOf(segments) }
+  }
+
+  /** Drops the unpublished changes. The stream must then restart from `newest`. */
+  rewind(): void {
+    this.#pending = new PendingChanges(this.#log, this.#pending.sequence)
+    if (this.#newest !== undefined) return
+    // The stream will start from a new cut, so an earlier base would miss the changes before that cut.
+    this.#running?.stop.abort()
+    this.#base = undefined
+  }
+
+  /** Records that history was lost. The next point needs a new base, and has no parent. */
+  recordGap(): void {
+    this.#newest = undefined
+    this.rewind()
+  }
+
+  /** Returns the number of points that expired. Does nothing if it ran recently. */
+  async prune(retainMs: number): Promise<number> {
+    const { clock } = this.#session.context
+    this.#retainMs = retainMs
+    if (clock.nowMs() - this.#prunedMs < Math.min(PRUNE_EVERY_MS_MAX, retainMs / PRUNES_PER_PERIOD)) return 0
+    this.#prunedMs = clock.nowMs()
+    await this.#renew()
+    return await pruneLog(this.#log, clock.wallMs() - retainMs)
+  }
+
+  /** Stops a running base and releases the lease, which otherwise expires. */
+  async close(): Promise<void> {
+    this.#running?.stop.abort()
+    await this.#running?.ended
+    this.#renewal?.cancel()
+    await this.#renew()
+      .then(() => this.#log.folder.remove(LEASE))
+      .catch(ignoreOperational)
+  }
+
+  #renew(): Promise<void> {
+    return renewLease(this.#log.folder, LEASE, this.#id)
+  }
+
+  #scheduleRenewal(): void {
+    this.#renewal = this.#session.context.clock.after(RENEW_MS, () => {
+      this.#scheduleRenewal()
+      // The next `publish` reports a lasting failure.
+      this.#renew().catch(ignoreOperational)
+    })
+  }
+
+  async #checkCluster(): Promise<void> {
+    const ids = await withRetries(this.#session, (untilMs) => clusterIds(this.#session, untilMs))
+    this.#requireSameCluster(ids)
+    // Stores are replaced over time, so each point records the current ids.
+    if (ids.length > 0) this.#cluster = ids
+  }
+
+  #requireSameCluster(ids: readonly string[]): void {
+    if (!isReplaced({ ids: this.#cluster }, { ids })) return
+    const message = `${this.#log.folder.location} holds the continuous backup of a different cluster`
+    throw new CliError(
+      EXIT.precondition,
+      'PRECONDITION_FAILED',
+      message,
+      [],
+      'check the endpoint, or use a new location',
+    )
+  }
+}
+
+function ignoreOperational(error: unknown): void {
+  if (!(error instanceof CliError)) throw error
+}

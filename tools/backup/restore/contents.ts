@@ -1,0 +1,135 @@
+/** Prepares the records of a restore. It checks every file that they come from, before anything is written. */
+import type { Key } from '../../../shard-map/index.ts'
+import type { Context } from '../../cli/index.ts'
+import { ProgressLine } from '../../cli/progress.ts'
+import { SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
+import { keyFromBase64 } from '../../transfer/keys.ts'
+import type { Source } from '../catalog.ts'
+import { FILE_BYTES } from '../file-series.ts'
+import { changesIn } from '../log/changes.ts'
+import { type BackupFile, keysOf } from '../manifest.ts'
+import { CorruptBackup } from '../metadata-file.ts'
+import { countReadable, readIntactFile, readRecordFile } from '../record-file.ts'
+import { readAhead } from '../storage/read-ahead.ts'
+import { extentOf, type Partition, partitionsOf } from './partitions.ts'
+import { replay } from './replay.ts'
+import type { Selection } from './selection.ts'
+import type { SortedChanges } from './sorted-changes.ts'
+
+export interface ContentOptions {
+  readonly source: Source
+  readonly selection: Selection
+  /** Restores the readable blocks of corrupt files instead of failing. */
+  readonly isSalvage: boolean
+  /** The command that repeats this restore, for suggestions. */
+  readonly command: string
+}
+
+export interface Contents {
+  readonly partitions: readonly Partition[]
+  /** The number of records in each partition. */
+  readonly counts: readonly number[]
+  readonly keys: number
+  /** The number of unreadable records. For a prefix or a point, some of them may not have been needed. */
+  readonly lost: number
+  readonly splitKeys: readonly Key[]
+}
+
+/** The partitions of a restore point read from `sorted`, which the caller closes. */
+export async function readContents(
+  context: Context,
+  options: ContentOptions,
+  sorted: SortedChanges,
+): Promise<Contents> {
+  const { source, selection, isSalvage } = options
+  const files = selection.filesOf(source.manifest.files)
+  const changes = source.manifest.changes && selection.filesOf(source.manifest.changes)
+  const needed = [...files, ...(changes ?? [])]
+  const readable = await checkFiles(context, options, needed)
+  const stored = partitionsOf(source.backup, files, changes, isSalvage ? readRecordFile : readIntactFile)
+  const partitions = (await withLog(stored, options, sorted)).map((read) => () => selection.apply(read()))
+  const isWholeBackup = selection.isEverything && source.replay === undefined
+  const counts = isWholeBackup && changes === undefined ? readable : await countRecords(context, partitions)
+  const keys = sum(counts)
+  const lost = isWholeBackup ? source.manifest.keys - keys : keysOf(needed) - sum(readable)
+  const splitKeys = splitKeysOf(files).flatMap((key) => (selection.has(key) ? selection.rename(key) : []))
+  return { partitions, counts, keys, lost, splitKeys }
+}
+
+async function withLog(
+  base: Partition[],
+  { source, selection }: ContentOptions,
+  sorted: SortedChanges,
+): Promise<Partition[]> {
+  if (source.replay === undefined) return base
+  const { log, point } = source.replay
+  for await (const { bytes } of readAhead(await log.segmentsUpTo(point), (file) => readIntactFile(log.segments, file)))
+    for await (const changes of changesIn(bytes)) await sorted.add(changes.filter(({ key }) => selection.has(key)))
+  return [() => replay(base, sorted, { baseMs: point.base.timeMs, pointMs: point.timeMs })]
+}
+
+/** Returns the number of readable records in each file. Unless salvaging, rejects with CliError at a corrupt one. */
+async function checkFiles(
+  context: Context,
+  { source, isSalvage, command }: ContentOptions,
+  files: readonly BackupFile[],
+): Promise<number[]> {
+  const counts: number[] = []
+  const progress = new ProgressLine(context, 'checked')
+  let bytes = 0
+  try {
+    for (const file of files) {
+      const { damage, bytes: content } = await readRecordFile(source.backup, file)
+      const readable = damage === undefined ? file.keys : await countReadable(file, content)
+      if (damage !== undefined && !isSalvage) {
+        const message = `${damage}; ${readable} of its ${file.keys} keys can still be read; nothing was restored`
+        throw new CorruptBackup(message, [`${command} --salvage    restore the readable records`])
+      }
+      counts.push(readable)
+      bytes += content.length
+      await progress.show({ keys: sum(counts), bytes, fraction: counts.length / files.length })
+    }
+    return counts
+  } finally {
+    await progress.clear()
+  }
+}
+
+async function countRecords(context: Context, partitions: readonly Partition[]): Promise<number[]> {
+  const counts: number[] = []
+  const progress = new ProgressLine(context, 'selected')
+  let keys = 0
+  let bytes = 0
+  try {
+    for (const read of partitions) {
+      const before = keys
+      for await (const records of read()) {
+        keys += extentOf(records).keys
+        bytes += records.length
+        await progress.show({ keys, bytes, fraction: undefined })
+      }
+      counts.push(keys - before)
+    }
+    return counts
+  } finally {
+    await progress.clear()
+  }
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0)
+}
+
+/** Groups the files into shards. Releases before 0.3.0 record no size, but fill every file except the last. */
+function splitKeysOf(files: readonly BackupFile[]): Key[] {
+  const cuts: Key[] = []
+  let gathered = 0
+  for (const { first, rawBytes = FILE_BYTES } of files) {
+    if (gathered > 0 && gathered + rawBytes > SHARD_BYTES) {
+      cuts.push(keyFromBase64(first))
+      gathered = 0
+    }
+    gathered += rawBytes
+  }
+  return cuts
+}

@@ -1,0 +1,191 @@
+/**
+ * Restores a backup or restore point: checks the target and the files, raises the cluster's revisions, pre-splits the
+ * target, writes the records, and verifies them. An interrupted restore resumes from its checkpoint.
+ */
+import type { Key } from '../../../shard-map/index.ts'
+import { CliError, EXIT, type Session, shellWord, write } from '../../cli/index.ts'
+import { withRetries } from '../../cli/retry.ts'
+import { splitBatches, writeBatch } from '../../transfer/batches.ts'
+import { presplit } from '../../transfer/bulk/presplit.ts'
+import { clusterIds, sharesId } from '../../transfer/identity.ts'
+import { displayKey, isUserKey, jsonKeyOf } from '../../transfer/keys.ts'
+import { raiseRevisions } from '../../transfer/raise-revisions.ts'
+import { hasKey } from '../../transfer/scan.ts'
+import { onInterruption } from '../interruption.ts'
+import { type ContentOptions, type Contents, readContents } from './contents.ts'
+import { existingKeys, feedKeys } from './existing-keys.ts'
+import { loadAbsent, loadPartitions } from './load-partitions.ts'
+import { type Progress, RestoreCheckpoint } from './restore-checkpoint.ts'
+import { SortedChanges } from './sorted-changes.ts'
+import { verifyRestore } from './verify-restore.ts'
+
+/** How a restore treats the keys in its target. `empty` requires that there are none. */
+export type RestoreMode = 'empty' | 'if-absent' | 'overwrite' | 'replace'
+
+export interface RestoreOptions extends ContentOptions {
+  readonly mode: RestoreMode
+  readonly concurrency: number
+  readonly isResumed: boolean
+  readonly isDryRun: boolean
+  /** Called before existing keys may be changed. Rejects to cancel. Computing the effect scans the target. */
+  readonly confirm: (effect: () => Promise<Effect>) => Promise<void>
+}
+
+/** Numbers of keys. */
+export interface Effect {
+  readonly created: number
+  readonly overwritten: number
+  /** Keys of the backup that exist, and that `--if-absent` leaves alone. */
+  readonly kept: number
+  readonly deleted: number
+}
+
+export interface Restored extends Partial<Effect> {
+  /** Number of selected records in the backup. */
+  readonly keys: number
+  /** Number of unreadable records in the backup. */
+  readonly lost: number
+  /** Number of records that were missing or different when read back. */
+  readonly different: number
+}
+
+interface Plan extends RestoreOptions, Contents {
+  readonly cluster: readonly string[]
+  readonly skipped: ReadonlySet<Key>
+  readonly checkpoint: RestoreCheckpoint
+  readonly resumed: Progress | undefined
+}
+
+export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
+  const { source, selection, mode } = options
+  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
+  const cluster = ids.length > 0 ? ids : session.endpoints
+  const checkpoint = new RestoreCheckpoint(source.replay?.log.folder ?? source.backup, selection, session.context.env)
+  const resumed = mode === 'if-absent' ? undefined : await progressToResume(checkpoint, cluster, options)
+  const skipped = await feedKeys(session)
+  if (mode === 'empty' && resumed === undefined) await requireEmptyTarget(session, options, skipped)
+  const sorted = new SortedChanges()
+  try {
+    const contents = await readContents(session.context, options, sorted)
+    const plan: Plan = { ...options, ...contents, cluster, skipped, checkpoint, resumed }
+    const { keys, lost } = contents
+    if (keys === 0 && !selection.isEverything)
+      await write(
+        session.context.stderr,
+        `warning: no key had the prefix ${displayKey(selection.prefix)} at ${source.takenAt}\n`,
+      )
+    if (options.isDryRun) return { keys, lost, different: 0, ...(await effectOf(session, plan)) }
+    if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => effectOf(session, plan))
+    return { keys, lost, different: 0, ...(await execute(session, plan)) }
+  } finally {
+    await sorted.close()
+  }
+}
+
+/** A checkpoint permits writes to a non-empty cluster, and skips records, so it must match exactly. */
+async function progressToResume(
+  checkpoint: RestoreCheckpoint,
+  cluster: readonly string[],
+  { source, command, isResumed, isDryRun }: RestoreOptions,
+): Promise<Progress | undefined> {
+  const progress = await checkpoint.read()
+  if (progress === undefined) return undefined
+  const isSameCluster = sharesId(progress.cluster, cluster)
+  if (!isSameCluster || progress.takenAt !== source.takenAt) {
+    if (!isResumed) return undefined
+    const difference = isSameCluster ? `is as of ${progress.takenAt}` : 'wrote to a different cluster'
+    const message = `the interrupted restore of ${source.location} ${difference}; nothing was restored`
+    const hint = `check ${isSameCluster ? '--at' : 'the endpoint'}, or omit --resume to start over`
+    throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
+  }
+  if (isResumed || isDryRun) return progress
+  const percent = Math.floor((100 * progress.done) / Math.max(1, progress.keys))
+  throw new CliError(
+    EXIT.usage,
+    'INVALID_ARGUMENT',
+    `a restore of ${source.location} was interrupted at ${percent} %`,
+    [`${command} --resume`, `rm ${shellWord(checkpoint.path)}    to start over`],
+  )
+}
+
+/** Restored and existing records would be hard to separate afterwards. */
+async function requireEmptyTarget(
+  session: Session,
+  { selection, command, isDryRun }: RestoreOptions,
+  skipped: ReadonlySet<Key>,
+): Promise<void> {
+  if (!(await hasKey(session, selection.target, (key) => isUserKey(key) && !skipped.has(key)))) return
+  const dryRun = isDryRun ? '' : ' --dry-run'
+  const [target, ...next] = selection.isEverything
+    ? [
+        'the cluster',
+        `${command} --overwrite${dryRun}    count the keys that --overwrite would revert, under all prefixes`,
+        `${command} --prefix PREFIX    restore one prefix, and leave the others alone`,
+      ]
+    : [
+        `the prefix ${displayKey(selection.into)}`,
+        `${command} --if-absent    restore only the missing keys`,
+        `${command} --replace${dryRun}    count the keys that --replace would revert and delete`,
+      ]
+  throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `${target} is not empty; nothing was restored`, next)
+}
+
+async function effectOf(session: Session, { selection, partitions, skipped, keys, mode }: Plan): Promise<Effect> {
+  let shared = 0
+  let extra = 0
+  for await (const page of existingKeys(session, selection.target, partitions, skipped)) {
+    shared += page.shared
+    extra += page.extra.length
+  }
+  const kept = mode === 'if-absent' ? shared : 0
+  return { created: keys - shared, overwritten: shared - kept, kept, deleted: mode === 'replace' ? extra : 0 }
+}
+
+async function execute(session: Session, plan: Plan): Promise<Partial<Restored>> {
+  const { source, selection, mode } = plan
+  const interrupted = onInterruption(session.context, 'interrupted')
+  const origin = source.replay?.point ?? source.manifest
+  // Raising revisions ends the watches of all prefixes, so a repair of a live cluster does not do it.
+  const isRepair = !selection.isEverything || (mode === 'if-absent' && sharesId(origin.cluster ?? [], plan.cluster))
+  if (!isRepair) await withRetries(session, (untilMs) => raiseRevisions(session, origin.revision, untilMs))
+  if (plan.resumed === undefined && (mode === 'empty' || !isRepair))
+    await presplit(session, plan.splitKeys, interrupted)
+  try {
+    if (mode !== 'if-absent') return await writeAll(session, plan, interrupted)
+    const created = await loadAbsent(session, { ...plan, interrupted })
+    return { created, kept: plan.keys - created }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    const saved = mode === 'if-absent' ? undefined : await plan.checkpoint.read()
+    const message = error.message + (saved === undefined ? '' : `; ${saved.done} of ${saved.keys} keys are restored`)
+    throw new CliError(error.exitCode, error.code, message, [`${plan.command} --resume`], error.hint)
+  }
+}
+
+async function writeAll(session: Session, plan: Plan, interrupted: () => void): Promise<Partial<Restored>> {
+  const { checkpoint, resumed, cluster, keys, source } = plan
+  const startedMs = resumed?.startedMs ?? session.context.clock.wallMs()
+  const save = (done: number) => checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done })
+  // The number of readable records changes if a file was damaged or repaired meanwhile.
+  const done = resumed?.keys === keys ? resumed.done : 0
+  if (!(await save(done)))
+    await write(
+      session.context.stderr,
+      'warning: this restore cannot be resumed; set XDG_STATE_HOME to a writable folder\n',
+    )
+  const loaded = await loadPartitions(session, { ...plan, done, save, interrupted })
+  const deletions = plan.mode === 'replace' ? { deleted: await deleteExtraKeys(session, plan, interrupted) } : {}
+  const different = await verifyRestore(session, loaded, { ...plan, startedMs, interrupted })
+  await checkpoint.remove()
+  return { different, ...deletions }
+}
+
+async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {
+  let deleted = 0
+  for await (const { extra } of existingKeys(session, plan.selection.target, plan.partitions, plan.skipped)) {
+    interrupted()
+    for (const batch of splitBatches(extra.map((key) => ({ op: 'delete' as const, ...jsonKeyOf(key) }))))
+      deleted += await writeBatch(session, batch, false)
+  }
+  return deleted
+}

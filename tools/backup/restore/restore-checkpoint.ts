@@ -1,0 +1,74 @@
+/** The progress of a restore, bound to its source, its options and the identity of the target cluster. */
+import path from 'node:path'
+import { isCount } from '../../../src/base/index.ts'
+import type { Context } from '../../cli/index.ts'
+import { stateFolder } from '../../cli/state-folder.ts'
+import { MANIFEST } from '../manifest.ts'
+import { readJson, sha256 } from '../metadata-file.ts'
+import { FolderStorage } from '../storage/folder-storage.ts'
+import { type Storage, StorageError } from '../storage/storage.ts'
+import type { Selection } from './selection.ts'
+
+export interface Progress {
+  /** The ids of the target or, for a release that has none, its endpoints. */
+  readonly cluster: readonly string[]
+  /** The time of the backup or restore point. */
+  readonly takenAt: string
+  /** The wall time before the first write. */
+  readonly startedMs: number
+  readonly keys: number
+  /** This many of the records, in key order, have been written. */
+  readonly done: number
+}
+
+export class RestoreCheckpoint {
+  /** The candidate files in order of preference: next to a local backup, and in the user's state folder. */
+  #files: Storage[]
+
+  /** `source` is a backup, or the folder of a log. Restores of different keys have separate checkpoints. */
+  constructor(source: Storage, { prefix, into, isEverything }: Selection, env: Context['env']) {
+    const location = source.isLocal ? path.resolve(source.location) : source.location
+    const name = `restore-${sha256(Buffer.from(JSON.stringify([location, prefix, into]))).slice(0, 16)}.progress`
+    const state = stateFolder(env)
+    this.#files = [
+      ...(source.isLocal ? [source.at(isEverything ? `${MANIFEST}.progress` : name)] : []),
+      ...(state === undefined ? [] : [new FolderStorage(state).at(name)]),
+    ]
+  }
+
+  get path(): string {
+    return this.#files[0]?.location ?? ''
+  }
+
+  /** Ignores the checkpoints of releases before 0.4.0, because they do not name their cluster. */
+  async read(): Promise<Progress | undefined> {
+    // A later candidate exists only if an earlier one became unwritable, and so stale.
+    for (const [index, file] of [...this.#files.entries()].reverse()) {
+      const progress = await readJson<Progress>(file, '.').catch(ignoreFailure)
+      if (!Array.isArray(progress?.cluster) || !isCount(progress.done)) continue
+      this.#files = this.#files.slice(index)
+      return progress
+    }
+    return undefined
+  }
+
+  /** Returns false if no candidate is writable. */
+  async write(progress: Progress): Promise<boolean> {
+    for (const file of [...this.#files]) {
+      if (await file.write('.', JSON.stringify(progress)).then(() => true, ignoreFailure)) return true
+      await this.remove()
+      this.#files.shift()
+    }
+    return false
+  }
+
+  async remove(): Promise<void> {
+    await this.#files[0]?.remove('.').catch(ignoreFailure)
+  }
+}
+
+/** A restore must work without a checkpoint, for example on a read-only file system. */
+function ignoreFailure(error: unknown): undefined {
+  if (!(error instanceof StorageError)) throw error
+  return undefined
+}

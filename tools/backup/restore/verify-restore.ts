@@ -1,0 +1,109 @@
+/**
+ * Verifies a restore by range checksum: the stores checksum the key range of each chunk, without sending its records. A
+ * chunk is read back key by key only if its checksum differs, which other keys in its range also cause, or if the
+ * cluster cannot compute it. Checksums omit keys with a TTL, so those are read back unless they may have expired.
+ */
+
+import type { Key } from '../../../shard-map/index.ts'
+import { latin1ToBytes } from '../../../src/base/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { CliError, EXIT, type HttpClient, type Session } from '../../cli/index.ts'
+import { ProgressLine } from '../../cli/progress.ts'
+import { missingOf } from '../../transfer/batches.ts'
+import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
+import { inParallel } from '../../transfer/bulk/parallel.ts'
+import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
+import type { Put } from '../../transfer/import/line.ts'
+import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
+import { type Partition, without } from './partitions.ts'
+import type { Selection } from './selection.ts'
+
+/** Allows for the difference between the cluster's time and this machine's. */
+const EXPIRY_MARGIN_MS = 2_000
+
+export interface RestoredChunk {
+  readonly span: KeySpan
+  readonly keys: number
+  readonly bytes: number
+  readonly checksum: number
+  readonly hasTtl: boolean
+}
+
+export interface RestoredPartition {
+  readonly read: Partition
+  readonly chunks: readonly RestoredChunk[]
+}
+
+interface VerifyOptions {
+  readonly selection: Selection
+  /** The wall time before the first write of the first attempt. */
+  readonly startedMs: number
+  readonly keys: number
+  readonly concurrency: number
+  readonly skipped: ReadonlySet<Key>
+  readonly interrupted: () => void
+}
+
+/** Returns the number of records that are missing or different in the cluster. */
+export async function verifyRestore(
+  session: Session,
+  partitions: readonly RestoredPartition[],
+  { keys: total, concurrency, skipped, selection, startedMs, interrupted }: VerifyOptions,
+): Promise<number> {
+  const progress = new ProgressLine(session.context, 'compared')
+  const snapshot = await takeSnapshot(session, latin1ToBytes(selection.into), 'export').catch((error: unknown) => {
+    if (!(error instanceof CliError)) throw error
+    return undefined
+  })
+  let keys = 0
+  let bytes = 0
+  let different = 0
+  const verified = (chunk: RestoredChunk): Promise<void> => {
+    keys += chunk.keys
+    bytes += chunk.bytes
+    return progress.show({ keys, bytes, fraction: keys / Math.max(1, total) })
+  }
+  const mustExist = ({ ttl }: Put): boolean =>
+    ttl === undefined || session.context.clock.wallMs() + EXPIRY_MARGIN_MS < startedMs + ttl * 1000
+  /** The chunks to read back, and whether their checksum matched. */
+  const suspects = new Map<RestoredChunk, boolean>()
+  try {
+    await inParallel(session, partitions, concurrency, async ({ chunks }, lane) => {
+      for (const chunk of chunks) {
+        lane.check()
+        interrupted()
+        const isMatch = snapshot !== undefined && (await matches(session, lane.client, snapshot.id, chunk))
+        if (isMatch && !chunk.hasTtl) await verified(chunk)
+        else suspects.set(chunk, isMatch)
+      }
+    }).finally(() => closeSnapshot(session, snapshot))
+    for (const { read, chunks } of partitions.filter((each) => each.chunks.some((chunk) => suspects.has(chunk)))) {
+      let index = 0
+      for await (const records of read()) {
+        const chunk = chunks[index++]
+        const isMatch = chunk && suspects.get(chunk)
+        if (chunk === undefined || !suspects.delete(chunk)) continue
+        interrupted()
+        const unverified = putsOfRecords(without(records, 0, skipped)).filter(
+          ({ ttl }) => !isMatch || ttl !== undefined,
+        )
+        different += (await missingOf(session, unverified)).filter(mustExist).length
+        await verified(chunk)
+      }
+    }
+    if (suspects.size > 0) throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', 'the backup is no longer readable')
+    return different
+  } finally {
+    await progress.clear()
+  }
+}
+
+async function matches(session: Session, client: HttpClient, snapshot: string, chunk: RestoredChunk): Promise<boolean> {
+  try {
+    return (await rangeChecksum(session, { client, snapshot, span: chunk.span })) === chunk.checksum
+  } catch (error) {
+    // A proxy may reject a URL with long keys, for example.
+    if (isSnapshotLost(error) || (error instanceof CliError && error.exitCode === EXIT.failed)) return false
+    throw error
+  }
+}

@@ -1,0 +1,131 @@
+/** The storage adapter for a file system. Shared files are hard links, so each backup folder is self-contained. */
+import { link, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises'
+import path from 'node:path'
+import { fileFailureCode } from '../../../src/base/index.ts'
+import { fileError } from '../../cli/index.ts'
+import { type Storage, StorageError, type Upload } from './storage.ts'
+
+export class FolderStorage implements Storage {
+  readonly location: string
+  readonly name: string
+  readonly isLocal = true
+
+  constructor(location: string) {
+    this.location = location
+    this.name = path.basename(location)
+  }
+
+  at(name: string): Storage {
+    return new FolderStorage(path.join(this.location, name))
+  }
+
+  async list(): Promise<string[]> {
+    return (await this.#reading('.', (folder) => readdir(folder)))?.sort() ?? []
+  }
+
+  read(name: string): Promise<Buffer | undefined> {
+    return this.#reading(name, (file) => readFile(file))
+  }
+
+  modifiedMs(name: string): Promise<number | undefined> {
+    return this.#reading(name, async (file) => (await stat(file)).mtimeMs)
+  }
+
+  touch(name: string): Promise<void> {
+    return this.#writing(name, (file) => utimes(file, new Date(), new Date()))
+  }
+
+  write(name: string, content: Buffer | string): Promise<void> {
+    return this.#writing(name, async (file) => {
+      await createFolder(path.dirname(file))
+      const temporary = `${file}.new`
+      const handle = await open(temporary, 'w')
+      try {
+        await handle.writeFile(content)
+        await handle.sync()
+      } finally {
+        await handle.close()
+      }
+      await rename(temporary, file)
+      await syncFolder(path.dirname(file))
+    })
+  }
+
+  async upload(name: string): Promise<Upload> {
+    // Use a new inode, because a stalled process may still have the old one open.
+    await this.remove(name)
+    const handle = await this.#writing(name, (file) => open(file, 'wx'))
+    return {
+      append: (bytes) => this.#writing(name, () => handle.appendFile(bytes)),
+      finish: () =>
+        this.#writing(name, async () => {
+          await handle.sync()
+          await handle.close()
+          await syncFolder(this.location)
+          return name
+        }),
+      abort: () => handle.close(),
+    }
+  }
+
+  async share(sibling: Storage, name: string): Promise<string> {
+    const own = path.basename(name)
+    await this.#writing(own, (file) => link(sibling.at(name).location, file))
+    return own
+  }
+
+  create(): Promise<boolean> {
+    return this.#writing('.', createFolder)
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#writing(name, (file) => rm(file, { force: true }))
+  }
+
+  removeAll(): Promise<void> {
+    return this.#writing('.', (folder) => rm(folder, { recursive: true, force: true }))
+  }
+
+  #reading<Result>(name: string, work: (file: string) => Promise<Result>): Promise<Result | undefined> {
+    const file = path.join(this.location, name)
+    return work(file).catch((error: unknown) => {
+      if (['ENOENT', 'ENOTDIR'].includes(fileFailureCode(error) ?? '')) return undefined
+      throw storageError('read', file, error)
+    })
+  }
+
+  #writing<Result>(name: string, work: (file: string) => Promise<Result>): Promise<Result> {
+    const file = path.join(this.location, name)
+    return work(file).catch((error: unknown) => {
+      throw storageError('written', file, error)
+    })
+  }
+}
+
+function storageError(action: 'read' | 'written', file: string, error: unknown): unknown {
+  if (fileFailureCode(error) === undefined) return error
+  const { exitCode, code, message } = fileError(action, file, error)
+  return new StorageError(exitCode, code, message)
+}
+
+/** Creates a folder and its parents durably. Returns false if it exists. */
+async function createFolder(folder: string): Promise<boolean> {
+  const absolute = path.resolve(folder)
+  const first = await mkdir(absolute, { recursive: true })
+  if (first === undefined) return false
+  for (let made = absolute; made.length >= first.length; made = path.dirname(made)) await syncFolder(path.dirname(made))
+  return true
+}
+
+/** Makes file creations and renames in a directory durable. */
+async function syncFolder(folder: string): Promise<void> {
+  const handle = await open(folder)
+  try {
+    await handle.sync()
+  } catch (error) {
+    // Some platforms do not support syncing a directory.
+    if (!['EINVAL', 'EISDIR', 'EPERM'].includes(fileFailureCode(error) ?? '')) throw error
+  } finally {
+    await handle.close()
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * The storage port: a folder of backup files, on a file system or in an object store. It has no renames and no
+ * conditional writes, so the formats above it use immutable files, and write the file that refers to them last.
+ */
+import { CliError } from '../../cli/index.ts'
+
+/** Names are relative POSIX paths, and `.` names the location itself. Methods reject with StorageError. */
+export interface Storage {
+  /** The path or URL, as the user would type it. */
+  readonly location: string
+  /** The last component of the location. */
+  readonly name: string
+  readonly isLocal: boolean
+  /** Returns a subfolder, which need not exist. */
+  at(name: string): Storage
+  /** Returns the sorted names of the files and subfolders. A missing folder is empty. */
+  list(): Promise<string[]>
+  /** Returns undefined if the file does not exist. */
+  read(name: string): Promise<Buffer | undefined>
+  /** Returns the time of the last write or `touch`, or undefined if the file does not exist. */
+  modifiedMs(name: string): Promise<number | undefined>
+  touch(name: string): Promise<void>
+  /** Creates or replaces a file atomically and durably. */
+  write(name: string, content: Buffer | string): Promise<void>
+  /** Streams a large file. An earlier upload of the same name, by a stalled process, cannot alter the result. */
+  upload(name: string): Promise<Upload>
+  /** Makes a file of a sibling folder readable from this one without copying it, and returns its name here. */
+  share(sibling: Storage, name: string): Promise<string>
+  /** Creates this folder. Returns false if it exists. In an object store, two concurrent calls may both succeed. */
+  create(): Promise<boolean>
+  /** Succeeds if the file does not exist. */
+  remove(name: string): Promise<void>
+  /** Deletes this folder with its contents and unfinished uploads. */
+  removeAll(): Promise<void>
+}
+
+export interface Upload {
+  append(bytes: Uint8Array): Promise<void>
+  /** Makes the file durable, and returns its name, which may have gained a suffix before its extensions. */
+  finish(): Promise<string>
+  /** Releases the resources of an unfinished upload. */
+  abort(): Promise<void>
+}
+
+/** A failure of the storage, as opposed to the cluster or the contents of a file. */
+export class StorageError extends CliError {}

@@ -1,0 +1,25 @@
+/** Keeps a suggested command on the cluster that the failed command used. */
+import type { Context } from './context.ts'
+import { shellWord } from './shell-word.ts'
+
+type TargetFlags = Partial<Record<'endpoint' | 'ca' | 'cert' | 'key', string>>
+
+/** Words, which may be quoted, separated by single spaces. More spaces start the explanation. */
+const INVOCATION = /(?<=^|\| |^\w+=\S+ )flotilla ([\w-]+)(?: (?:'[^']*'|\\.|[^\s'\\|<>])+)*/g
+const WITHOUT_ENDPOINT = /^(?:demo|start|gateway|init|mirror|completion|version|backup-.*)$/
+/** These name the endpoint even if a variable supplied it, because it may have been set for one command only. */
+const BULK_WRITERS = ['restore', 'import', 'migrate']
+
+/** Adds the endpoint and TLS options, but never the token, to each `flotilla` command that has no endpoint. */
+export function withTarget(suggestion: string, flags: TargetFlags, env: Context['env']): string {
+  return suggestion.replace(INVOCATION, (invocation, command: string) => {
+    const unquoted = invocation.replace(/\\.|'[^']*'/g, '')
+    if (WITHOUT_ENDPOINT.test(command) || / (?:-e|--endpoint|--help)(?: |$)/.test(unquoted)) return invocation
+    const endpoint = flags.endpoint ?? (BULK_WRITERS.includes(command) ? env.FLOTILLA_ENDPOINT : undefined)
+    const options = Object.entries({ '-e': endpoint, '--ca': flags.ca, '--cert': flags.cert, '--key': flags.key })
+    const added = options.flatMap(([flag, value]) =>
+      value && !unquoted.includes(` ${flag} `) ? [flag, shellWord(value)] : [],
+    )
+    return [invocation, ...added].join(' ')
+  })
+}
