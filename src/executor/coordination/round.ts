@@ -24,6 +24,7 @@ const UNDO_FILL = 0.95
  */
 const TRUSTED_WAIT_MS = 500
 const TRUSTED_TTL_SECONDS = 30
+const SUCCESSOR_POSITION = 3
 export const ABANDONED = { kind: 'result', json: '{"ok":true}' } as const
 
 export interface Queued {
@@ -75,6 +76,7 @@ export class Round {
     if (this.hasMore) return
     for (const each of abandons) this.applied.push({ ...each, outcome: ABANDONED })
     this.hasMore = !(await this.#serve())
+    if (this.served[0]?.open.poll.name === 'locks/acquire') this.#prepareSuccessor()
   }
 
   /**
@@ -169,6 +171,14 @@ export class Round {
       else if (open !== undefined) open.isParked = true
     }
     return true
+  }
+
+  /** Lets a waiter near the front poll again now, so that its handoff does not have to wait for that. */
+  #prepareSuccessor(): void {
+    const nowMs = this.#context.clock.nowMs()
+    const { waiter, open } = [...this.#polls.values()][SUCCESSOR_POSITION] ?? {}
+    if (open?.isParked !== true || !open.poll.wait || open.poll.ttl > TRUSTED_TTL_SECONDS) return
+    if (waiter?.open === open && nowMs - open.arrivedMs > 0.9 * TRUSTED_WAIT_MS) waiter.endPoll(nowMs)
   }
 
   #isPresent(waiter: Waiter, open: OpenPoll): boolean {
