@@ -1,0 +1,31 @@
+/** `flotilla queue` against a running store. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connect } from '../../src/index.ts'
+import { Queue } from '../../src/recipes/index.ts'
+import { startStore } from '../server/running-store.ts'
+import { run } from './run.ts'
+
+test('an operator inspects, retries and purges several pages of dead letters', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const queue = new Queue(db, 'mails', { maxAttempts: 1 })
+  const cli = (...words: string[]) => run(['queue', ...words, '-e', base])
+  const json = async (...words: string[]) => JSON.parse((await cli(...words)).stdout)
+  const ids = Array.from({ length: 450 }, (_, i) => `mail ${i}`)
+  const fail = (count: number) =>
+    Promise.all(Array.from({ length: count }, async () => (await queue.take({ ttl: 600 }))?.giveBack()))
+  await Promise.all(ids.map((id) => queue.push('text', { id })))
+  await fail(450)
+  assert.deepEqual(await json('mails'), { waiting: 0, active: 0, delayed: 0, dead: 450, oldestAge: null })
+  assert.equal((await json('dead', 'mails', '--limit', '3')).jobs.length, 3)
+  const retriedMs = Date.now()
+  assert.deepEqual(await json('retry', 'mails', '--id', 'mail 7'), { retried: 1 })
+  assert.equal((await cli('retry', 'mails', '--id', 'mail 7')).exitCode, 3)
+  assert.deepEqual(await json('retry', 'mails'), { retried: 449 })
+  await fail(400)
+  assert.equal((await cli('purge', 'mails')).exitCode, 2)
+  assert.deepEqual(await json('purge', 'mails', '-y'), { deleted: 400 })
+  const { waiting, oldestAge } = await json('show', 'mails')
+  assert.deepEqual([waiting, oldestAge > 0 && oldestAge <= Date.now() - retriedMs], [50, true])
+})
