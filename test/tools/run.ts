@@ -21,6 +21,8 @@ export interface Ran {
 
 export interface RunOptions {
   readonly isTerminal?: boolean
+  /** Standard input is a terminal too. */
+  readonly isInteractive?: boolean
   /** The terminal width. */
   readonly columns?: number
   readonly env?: Readonly<Record<string, string>>
@@ -32,6 +34,7 @@ export interface RunOptions {
   readonly exit?: Context['exit']
   /** Replaces the monotonic time. Timers stay real. */
   readonly nowMs?: () => number
+  readonly wallMs?: () => number
 }
 
 export const clock: Clock = {
@@ -50,10 +53,12 @@ export async function run(words: readonly string[], options: RunOptions = {}): P
   for (const { stream } of [stdout, stderr]) stream.on('data', (chunk) => options.onOutput?.(String(chunk)))
   const context: Context = {
     env: options.env ?? {},
-    stdin: Readable.from(options.stdin === undefined ? [] : [Buffer.from(options.stdin)]),
+    stdin: Object.assign(Readable.from(options.stdin === undefined ? [] : [Buffer.from(options.stdin)]), {
+      isTTY: options.isInteractive === true,
+    }),
     stdout: stdout.stream,
     stderr: stderr.stream,
-    clock: { ...clock, nowMs: options.nowMs ?? clock.nowMs },
+    clock: { ...clock, nowMs: options.nowMs ?? clock.nowMs, wallMs: options.wallMs ?? clock.wallMs },
     self: { argv: ['flotilla'], command: 'flotilla' },
     onSignal: options.onSignal ?? (() => {}),
     outliveReaders: () => {},

@@ -39,9 +39,9 @@ export async function readCatalog(repository: Storage): Promise<Catalog> {
 /** Chooses the newest backup or point that is not later than `atMs`. Rejects with CliError if the time is in a gap. */
 export async function chooseSource(catalog: Catalog, atMs = Number.POSITIVE_INFINITY): Promise<Source> {
   const { repository, log, finished, points } = catalog
-  const complete = finished.findLast(({ manifest }) => Date.parse(manifest.takenAt) <= atMs)
+  const complete = newestUpTo(finished, atMs, ({ manifest }) => Date.parse(manifest.takenAt))
   const completeMs = Date.parse(complete?.manifest.takenAt ?? '')
-  const named = points.findLast(({ timeMs }) => timeMs <= atMs)
+  const named = newestUpTo(points, atMs, ({ timeMs }) => timeMs)
   const gap = gapsOf(points).find(({ from }) => from === named && from.timeMs < atMs)
   if (gap !== undefined && completeMs !== atMs)
     throw noPoint(
@@ -69,6 +69,11 @@ export async function chooseSource(catalog: Catalog, atMs = Number.POSITIVE_INFI
     return { ...complete, location: complete.backup.location, takenAt: complete.manifest.takenAt }
   const [oldest] = [...finished.map(({ manifest }) => manifest.takenAt), ...points.map(timeOf)].sort()
   throw noPoint(catalog, atMs, `is before the oldest restore point, ${oldest}`)
+}
+
+/** An exact match wins, so that every listed time stays selectable after the clock was set back. */
+function newestUpTo<Item>(items: readonly Item[], atMs: number, msOf: (item: Item) => number): Item | undefined {
+  return items.findLast((item) => msOf(item) === atMs) ?? items.findLast((item) => msOf(item) < atMs)
 }
 
 function noPoint({ repository }: Catalog, timeMs: number, reason: string): CliError {

@@ -1,4 +1,5 @@
 /** The progress of a restore, bound to its source, its options and the identity of the target cluster. */
+import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
 import { isCount } from '../../../src/base/index.ts'
 import type { Context } from '../../cli/index.ts'
@@ -55,6 +56,8 @@ export class RestoreCheckpoint {
   /** Returns false if no candidate is writable. */
   async write(progress: Progress): Promise<boolean> {
     for (const file of [...this.#files]) {
+      // The state folder must be private. If it cannot be created, the write fails too.
+      await mkdir(path.dirname(file.location), { recursive: true, mode: 0o700 }).catch(() => {})
       if (await file.write('.', JSON.stringify(progress)).then(() => true, ignoreFailure)) return true
       await this.remove()
       this.#files.shift()

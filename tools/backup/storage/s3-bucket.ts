@@ -79,7 +79,7 @@ function storageError(
   if (status === 401 || status === 403 || ['CredentialsProviderError', 'ExpiredToken'].includes(name))
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
-  return isRejected && !['RequestTimeout', 'BadDigest'].includes(name)
+  return isRejected && !['RequestTimeout', 'BadDigest', 'NoSuchUpload'].includes(name)
     ? new StorageError(EXIT.failed, 'INVALID_ARGUMENT', text, [], ENDPOINT_HINT)
     : new StorageError(EXIT.unavailable, 'UNAVAILABLE', text)
 }

@@ -35,6 +35,7 @@ export type Area =
   | 'transactions'
   | 'snapshots'
   | 'bulk'
+  | 'backup'
   | 'transfer'
   | 'feeds'
 
@@ -90,6 +91,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/overlay-copies.test.ts',
     'test/store/pinned-views.test.ts',
   ],
+  backup: ['test/backup/restore.slow.test.ts', 'test/backup/log.slow.test.ts'],
   bulk: [
     'test/storage/data-store/worker-pool.test.ts',
     'test/transfer/bulk.slow.test.ts',

@@ -1,0 +1,61 @@
+/** A real store, and a log writer that a test feeds with changes in place of the change stream. */
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { Command } from 'commander'
+import type { Change } from '../../tools/backup/log/changes.ts'
+import { timeOf } from '../../tools/backup/log/log.ts'
+import { LogWriter } from '../../tools/backup/log/log-writer.ts'
+import { openStorage } from '../../tools/backup/storage/open-storage.ts'
+import { type Context, Session } from '../../tools/cli/index.ts'
+import { clock, type RunOptions, run } from '../tools/run.ts'
+import { temporaryFolder } from '../transfer/databases.ts'
+import { assertExit, startTarget } from '../transfer/target.ts'
+
+export const COPY = {
+  format: 'binary',
+  concurrency: 1,
+  isAdaptive: false,
+  bytesPerSecond: Number.POSITIVE_INFINITY,
+  interrupted: () => {},
+} as const
+export const STEP_MS = 1_000_000
+
+export function put(key: string, value: string, expiresAtMs?: number): Change {
+  return { kind: 'put', key, value: Buffer.from(value), expiresAtMs }
+}
+
+/** The writer's clock starts in the past, and advances by `STEP_MS` before each point. */
+export async function startLog(t: TestContext, s3?: { readonly url: string; readonly env: Record<string, string> }) {
+  const location = s3?.url ?? temporaryFolder(t)
+  const store = await startTarget(t)
+  const env = { ...s3?.env, XDG_STATE_HOME: temporaryFolder(t), FLOTILLA_ENDPOINT: store.url }
+  let nowMs = Date.parse('2020-01-01T00:00:00Z')
+  const context = { env, stdout: {}, stderr: {}, clock: { ...clock, wallMs: () => nowMs } } as unknown as Context
+  const session = new Session(new Command(), context)
+  t.after(() => session.close())
+  const storage = await openStorage(location, context)
+  const open = async (): Promise<LogWriter> => {
+    const writer = await LogWriter.open(session, storage)
+    t.after(() => writer.close())
+    return writer
+  }
+  const publish = async (writer: LogWriter, ...changes: Change[]): Promise<string> => {
+    assert.ok(writer.base)
+    nowMs += STEP_MS
+    await writer.append(changes)
+    return timeOf(await writer.publish({ base: writer.base, position: `at ${nowMs}`, revision: 1, timeMs: nowMs }))
+  }
+  const attempt = (command: string, flags: readonly string[] = [], options: RunOptions = {}) =>
+    run([command, location, ...flags], { env, ...options })
+  const flotilla = async (command: string, ...flags: string[]) => {
+    const ran = await attempt(command, flags)
+    assertExit(ran, 0)
+    return JSON.parse(ran.stdout)
+  }
+  /** Returns the store's contents after reverting the prefix `t/`. */
+  const revert = async (time: string) => {
+    await flotilla('restore', '--at', time, '--prefix', 't/', '--replace')
+    return await store.contents()
+  }
+  return { store, storage, open, publish, attempt, flotilla, revert, nowMs: () => nowMs }
+}
