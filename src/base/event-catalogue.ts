@@ -225,6 +225,8 @@ export const EVENT_CATALOGUE = {
     'One key, or a set of keys written together, receives most requests of a busy shard, so splitting would not help.',
     { keyShare: 'number', opsPerSecond: 'number' },
   ),
+  token_created: row('placement', 'info', 'An access token was created.', { name: 'text', role: 'text', by: 'text' }),
+  token_revoked: row('placement', 'info', 'An access token was revoked.', { name: 'text', role: 'text', by: 'text' }),
   config_changed: row('placement', 'info', 'Cluster-wide settings were changed over HTTP.', {
     version: 'number',
     by: 'text',

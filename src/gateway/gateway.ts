@@ -16,6 +16,7 @@ import { Authentication } from './middleware/authentication.ts'
 import { createMiddleware } from './middleware/chain.ts'
 import { LoadLimiter } from './middleware/load-limiter.ts'
 import type { GatewayLimits, GatewayOptions, GatewayTls } from './options.ts'
+import type { ClusterSettings } from './ports/settings-port.ts'
 import { routeTable } from './routes/route-table.ts'
 import type { Services } from './services.ts'
 
@@ -33,7 +34,11 @@ export interface Gateway {
   readonly handler: (incoming: IncomingMessage, outgoing: ServerResponse) => Promise<void>
   /** Applies to new requests. The header timeout keeps its initial value. */
   setLimits(limits: Partial<GatewayLimits>): void
-  /** Applies to new requests. Open streams continue. */
+  /** The load by token name. */
+  readonly usage: Authentication['usage']
+  /** Adopts the stored tokens. */
+  setClusterSettings(settings: ClusterSettings): void
+  /** The streams and waits of removed or changed tokens end within about a second. */
   setTokens(tokens: readonly AccessToken[]): void
   /** Applies to new connections. No effect if TLS is off. */
   setTls(tls: GatewayTls): void
@@ -81,6 +86,7 @@ class RunningGateway implements Gateway {
       isDraining: () => this.#draining,
       drains: new Set(),
       waits: new Set(),
+      configuredTokens: () => this.#authentication.configured,
     }
     this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)
     const [services, set] = [this.#services, this.#set]
@@ -131,6 +137,14 @@ class RunningGateway implements Gateway {
 
   setTokens(tokens: readonly AccessToken[]): void {
     this.#authentication.setTokens(tokens)
+  }
+
+  setClusterSettings(settings: ClusterSettings): void {
+    this.#authentication.setClusterSettings(settings)
+  }
+
+  get usage(): Gateway['usage'] {
+    return this.#authentication.usage
   }
 
   setTls(tls: GatewayTls): void {

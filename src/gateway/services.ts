@@ -4,6 +4,7 @@
 import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
+import type { AccessToken } from './middleware/access.ts'
 import type { GatewayLimits, GatewayMetrics } from './options.ts'
 
 export interface Services {
@@ -20,6 +21,7 @@ export interface Services {
   readonly nextRequestId: () => string
   /** Sixteen hex digits, not all zero. */
   readonly nextSpanId: () => string
+  readonly configuredTokens: () => readonly AccessToken[]
   readonly isDraining: () => boolean
   /** Called when draining starts, to end open streams. */
   readonly drains: Set<() => void>

@@ -3,7 +3,7 @@
  * themselves are made by a gateway through the placement driver.
  */
 import type { EventSink } from '../base/index.ts'
-import type { SettingsPlan, SettingsPort } from '../gateway/index.ts'
+import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
 import { FORMATS_SETTING, type JsonValue } from '../machine/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import {
@@ -33,7 +33,13 @@ export class DynamicSettings implements SettingsPort {
     cache.follow(({ version, settings }) => {
       this.#config = effectiveConfig(started, settings).config
       for (const follow of this.#followers) follow(this.#config)
-      const data = { version, settings: [...settings.keys()].sort().join(', ') }
+      const data = {
+        version,
+        settings: [...settings.keys()]
+          .filter((name) => !isTokenSetting(name))
+          .sort()
+          .join(', '),
+      }
       events.emit({ type: 'config_applied', data })
     })
   }
@@ -47,6 +53,11 @@ export class DynamicSettings implements SettingsPort {
   follow(take: (config: Config) => void): void {
     this.#followers.push(take)
     take(this.#config)
+  }
+
+  /** False until the placement driver has sent any settings. */
+  get isKnown(): boolean {
+    return this.#cache.config.version > 0
   }
 
   get cache(): ClusterSettings {

@@ -4,6 +4,7 @@ import { createSecureContext } from 'node:tls'
 import { bytesToLatin1, type EventSink, utf8Encode } from '../base/index.ts'
 import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
 import { type Config, digestOf } from './config/index.ts'
+import type { DynamicSettings } from './dynamic-settings.ts'
 import { readTextFile } from './runtime/read-text-file.ts'
 
 /** Reads the TLS files. Throws an error that names the setting if one is unusable. */
@@ -22,8 +23,15 @@ export function gatewaySettings(
   }
 }
 
-/** Applies the limits that can change at run time. */
-export function limitGateway(gateway: Gateway, { gateway: { limits } }: Config): void {
+/** Keeps the gateway's limits and stored tokens current. */
+export function followCluster(gateway: Gateway, settings: DynamicSettings): void {
+  settings.follow((now) => {
+    limitGateway(gateway, now)
+    if (settings.isKnown) gateway.setClusterSettings(settings.cache)
+  })
+}
+
+function limitGateway(gateway: Gateway, { gateway: { limits } }: Config): void {
   gateway.setLimits({
     valueBytesMax: limits.valueBytes,
     inflightMax: limits.inflight,
@@ -64,7 +72,8 @@ export function reloadGateway(
 }
 
 function accessTokens({ gateway }: Config): AccessToken[] {
-  return gateway.tokens.map(({ name, hash, role, prefixes }) => ({
+  return gateway.tokens.map(({ name, hash, role, prefixes, rate }) => ({
+    rate,
     name,
     digest: digestOf(hash),
     role,

@@ -19,10 +19,11 @@ import { readGatewayMetrics } from './diagnostics/read-metrics.ts'
 import { ReadinessEvents } from './diagnostics/readiness-events.ts'
 import { SlowRequests } from './diagnostics/slow-requests.ts'
 import { makeBundle } from './diagnostics/support-bundle.ts'
+import { tokenMetrics } from './diagnostics/token-metrics.ts'
 import { Tracing } from './diagnostics/tracing.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
-import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
+import { followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
 import { natsConnection } from './nats-connection.ts'
 import { keepHeapHeadroom } from './runtime/heap-headroom.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
@@ -192,6 +193,7 @@ async function openGateway(parts: {
   const metrics = createMetrics(
     () => ({
       ...certificates.metrics(),
+      ...tokenMetrics(gateway),
       ...readGatewayMetrics({
         router,
         transport,
@@ -236,6 +238,6 @@ async function openGateway(parts: {
     slow,
     recall: async (topic, query) => (topic === 'slow' ? slow.query(topic, query) : undefined),
   })
-  settings.follow((now) => limitGateway(gateway, now))
+  followCluster(gateway, settings)
   return gateway
 }

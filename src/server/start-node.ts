@@ -1,5 +1,5 @@
 import { invalidOption } from '../client/index.ts'
-import { describeSnapshots, type Gateway, startGateway } from '../gateway/index.ts'
+import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
@@ -11,9 +11,10 @@ import { openDiagnostics } from './diagnostics/open-diagnostics.ts'
 import { readMetrics, readStore } from './diagnostics/read-metrics.ts'
 import { ReadinessEvents } from './diagnostics/readiness-events.ts'
 import { makeBundle } from './diagnostics/support-bundle.ts'
+import { tokenMetrics } from './diagnostics/token-metrics.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
-import { gatewaySettings, limitGateway, reloadGateway } from './gateway-settings.ts'
+import { followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
 import { ModuleHost } from './machine-modules/module-host.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, type NodeOptions, openNode } from './node.ts'
@@ -119,7 +120,7 @@ function serviceOptions(
     ...world,
     events,
     tracer: tracing,
-    acceptsSetting,
+    acceptsSetting: (name, value) => isTokenSetting(name) || acceptsSetting(name, value),
     startsWithNewestFormat: true,
     queryDiagnostics: diagnostics.query,
     openRpcLog: async () => {
@@ -157,7 +158,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
   const certificates = new Certificates(config.transport.tls, () => gateway?.tls, clock)
   node.store.conditions.sources.push(() => certificates.conditions())
   const metrics = createMetrics(
-    () => ({ ...readMetrics(metered), ...certificates.metrics() }),
+    () => ({ ...readMetrics(metered), ...certificates.metrics(), ...tokenMetrics(gateway) }),
     served.host === undefined ? new LoopDelay(clock) : undefined,
   )
   const history = eventsPort(processEvents)
@@ -208,7 +209,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     recall: diagnostics.query,
   })
   gateway = opened
-  settings.follow((now) => limitGateway(opened, now))
+  followCluster(opened, settings)
   return opened
 }
 

@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import type { Clock, EventRecord } from '../../src/base/index.ts'
 import { refusal } from '../../src/gateway/failures.ts'
 import type { Exchange } from '../../src/gateway/http/exchange.ts'
-import { type AccessToken, Grant } from '../../src/gateway/middleware/access.ts'
+import { type AccessToken, Grant, TokenSet } from '../../src/gateway/middleware/access.ts'
 import { DenialAudit } from '../../src/gateway/middleware/denial-audit.ts'
 import type { RouteDefinition } from '../../src/gateway/openapi/route-definition.ts'
 import { checkProblem, type Harness, type Question, startHarness } from './harness.ts'
@@ -329,4 +329,38 @@ test('a flood of refused attempts does not fill the history', () => {
   audit.note(exchange, route, refusal('NO_LEADER', 'no'))
   audit.note(exchange, { ...route, tag: 'data' }, refusal('UNAUTHENTICATED', 'no'))
   assert.equal(untold.length, 21)
+})
+
+test('a reload ends the grants of removed and changed tokens only', () => {
+  const before = new TokenSet(TOKENS)
+  const grants = ['reader', 'writer', 'admin'].map((secret) => before.grantOf(`Bearer ${secret}`))
+  const after = new TokenSet([token('reader', 'read'), token('writer', 'read')], [], before)
+  assert.deepEqual(
+    grants.map((grant) => grant?.hasEnded({ wallMs: () => 0 })),
+    [false, true, true],
+  )
+  assert.equal(after.grantOf('Bearer writer')?.usage, grants[1]?.usage)
+})
+
+test('a stored token gets a retryable error until the gateway knows the stored tokens', async (t) => {
+  const { h } = await start(t)
+  checkProblem(await h.ask('/kv/a', as('flotilla.a.secret')), 503, 'NOT_READY')
+  h.gateway.setClusterSettings(new Map())
+  checkProblem(await h.ask('/kv/a', as('flotilla.a.secret')), 401, 'UNAUTHENTICATED')
+})
+
+test('without tokens, a browser is rejected under a foreign host name, but proxies and programs are not', async (t) => {
+  const h = await startHarness(t, { cors: { origins: ['http://dev.example'] } })
+  const program = { host: 'page.example:8080', connection: 'keep-alive' }
+  const browser = { ...program, 'accept-language': 'en', 'x-forwarded-for': '127.0.0.1' }
+  for (const path of ['/kv/a', '/admin/status'])
+    checkProblem(await h.ask(path, { headers: browser }), 403, 'PERMISSION_DENIED')
+  const hosts = ['localhost:1', '[::1]:1', '127.0.0.1', 'dev.example'].map((host) => ({ ...browser, host }))
+  for (const headers of [
+    program,
+    { ...browser, connection: 'close' },
+    { ...browser, 'sec-fetch-mode': 'cors' },
+    ...hosts,
+  ])
+    assert.equal((await h.ask('/kv/a', { headers })).status, 404)
 })

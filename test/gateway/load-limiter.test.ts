@@ -175,3 +175,12 @@ test('limit changes apply immediately', async (t) => {
   await new Promise((resolve) => setTimeout(resolve, 110))
   assert.equal(await round(), 0)
 })
+
+test('at the limit, a light token is admitted and the heaviest is not', () => {
+  const limiter = new LoadLimiter({ ...realClock, nowMs: () => 0 }, LIMITS)
+  const [heavy, light] = [{ inflight: 0 }, { inflight: 0 }]
+  for (const share of [heavy, light]) for (let i = 0; i < 5000; i++) limiter.enter(false, share)
+  assert.deepEqual([heavy.inflight, light.inflight], [2000, 1000])
+  for (const share of [heavy, light]) limiter.withdraw(share)
+  assert.deepEqual([limiter.enter(false, heavy), limiter.enter(false, light)], [false, true])
+})

@@ -36,6 +36,16 @@ function pair(path: string, good: Partial<Attempt>, badPath: string, bad: Omit<A
   return { good: { path, status: 200, ...good }, bad: { path: badPath, ...bad } }
 }
 
+/** This cluster has no authentication, so it stores no tokens. */
+const TOKEN_PAIRS = {
+  listTokens: always('/admin/tokens'),
+  createToken: pair('/admin/tokens', { body: { name: 'a', role: 'read' }, status: 412 }, '/admin/tokens', {
+    body: {},
+    ...INVALID,
+  }),
+  revokeToken: always('/admin/tokens/none', 404),
+}
+
 function coordinationPairs(): Record<string, Pair> {
   const both = (path: string, body: object): Pair =>
     pair(path, { body }, path, { body: { ...body, priority: 1 }, ...INVALID })
@@ -117,6 +127,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       ...INVALID,
     }),
     ...coordinationPairs(),
+    ...TOKEN_PAIRS,
     executeCommand: pair('/machines/tally/t', { body: '1' }, '/machines/none/t', {
       body: '1',
       status: 404,

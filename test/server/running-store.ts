@@ -52,8 +52,8 @@ export async function startStore(
   return { node, base, dir }
 }
 
-/** Has no series without TLS. `cluster-health.test.ts` covers it. */
-export const TLS_METRIC = 'flotilla_certificate_expiry_seconds'
+/** These have no series without TLS or tokens. `cluster-health.test.ts` and `stored-tokens.test.ts` cover them. */
+export const SECURITY_METRICS = /^flotilla_(certificate_expiry_seconds$|token_)/
 
 /** A store with a feed, a machine and a health finding, so that their metrics have series. */
 export async function startObservedStore(t: TestContext): Promise<RunningStore> {

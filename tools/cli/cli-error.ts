@@ -104,6 +104,7 @@ function exitCodeOf({ code, outcome }: Problem, status: number): ExitCode {
     case 'OPERATOR_NOT_FOUND':
     case 'SCHEDULER_NOT_FOUND':
     case 'MACHINE_NOT_FOUND':
+    case 'TOKEN_NOT_FOUND':
       return EXIT.notFound
     case 'PRECONDITION_FAILED':
     case 'COMMAND_REJECTED':
@@ -125,6 +126,8 @@ function nextOf({ code, outcome }: Problem, path: string): string[] {
       return ['flotilla shard ls']
     case 'OPERATOR_NOT_FOUND':
       return ['flotilla operator ls']
+    case 'TOKEN_NOT_FOUND':
+      return ['flotilla token ls']
     case 'SCHEDULER_NOT_FOUND':
       return ['flotilla scheduler ls']
     case 'OPERATOR_CONFLICT':

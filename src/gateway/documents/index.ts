@@ -43,3 +43,15 @@ export type HeatMapDocument = Given<typeof cluster.heatMap>
 export type FeedDocument = Given<typeof cluster.feed>
 export type StoreNetworkDocument = Given<typeof cluster.storeNetwork>
 export type FindingDocument = Given<typeof cluster.finding>
+
+/** An entry of `GET /admin/tokens`. */
+export interface TokenDocument {
+  readonly name: string
+  readonly source: 'cluster' | 'file'
+  readonly role: 'read' | 'write' | 'admin'
+  readonly prefixes: readonly string[]
+  readonly rate: number | null
+  readonly createdAt: string | null
+  readonly createdBy: string | null
+  readonly expiresAt: string | null
+}

@@ -1,6 +1,6 @@
 /**
- * The requests in progress of one gateway. A periodic sweep over all of them finds stalled bodies, passed deadlines and
- * clients that disconnected, which saves a timer per request.
+ * The requests in progress of one gateway. A periodic sweep over all of them finds stalled bodies, passed deadlines,
+ * revoked tokens and clients that disconnected, which saves a timer per request.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, LIMITS, type MemoryPool, present, type Timer } from '../../base/index.ts'
@@ -125,6 +125,8 @@ export class ExchangeSet {
       const isStalledCall = exchange.carrier.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
       if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
+      else if (this.#hasLostAccess(exchange) && exchange.services.waits.has(exchange))
+        exchange.sendError(refusal('UNAUTHENTICATED', 'the token was revoked or has expired'))
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
       else if (
         (exchange.phase === 'working' || exchange.phase === 'waiting') &&
@@ -135,12 +137,17 @@ export class ExchangeSet {
       }
     }
     if (this.#sweeps++ % SWEEPS_PER_STREAM === 0)
-      for (const exchange of [...this.#streaming]) if (exchange.isAbandoned) exchange.abandon()
+      for (const exchange of [...this.#streaming])
+        if (exchange.isAbandoned || this.#hasLostAccess(exchange)) exchange.abandon()
     for (const [exchange, sinceMs] of this.#unfinished) {
       if (exchange.hasUnreadBody && nowMs - sinceMs <= this.#limits.stallMsMax) continue
       exchange.destroyIfUnread()
       this.#unfinished.delete(exchange)
     }
+  }
+
+  #hasLostAccess({ grant }: Exchange): boolean {
+    return grant?.hasEnded(this.#clock) === true
   }
 
   /** An abandoned write counts until it completes, so that disconnecting cannot bypass the limit. */

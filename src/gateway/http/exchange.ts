@@ -37,6 +37,8 @@ import type { UnreadResponses } from './unread-responses.ts'
 export type Phase = 'waiting' | 'reading' | 'working' | 'streaming' | 'done'
 
 const JSON_CONTENT_TYPE = 'application/json'
+/** A missing key, a failed condition, and a client that has left. */
+const EXPECTED_STATUSES: readonly number[] = [404, 412, 499]
 const NOT_STORED = 'no-store'
 /** The number of shard calls tracked to find the slowest. Only very wide scans and batches exceed it. */
 const CALLS_MAX = 1_000
@@ -235,7 +237,7 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   #leaveLimiter(): void {
-    this.limiter?.withdraw()
+    this.limiter?.withdraw(this.grant?.usage)
     this.limiter = undefined
   }
 
@@ -456,6 +458,7 @@ export class Exchange implements BodySink, CallWitness {
     // Once the stream has ended, the connection may be carrying another response.
     if (this.isAbandoned || this.phase !== 'streaming') throw clientGone()
     this.#chunkBytes = chunk.length
+    this.#countSent(chunk.length)
     return present(this.#stream, 'the stream').write(chunk)
   }
 
@@ -506,8 +509,19 @@ export class Exchange implements BodySink, CallWitness {
     // Without 100 Continue, the client may or may not send its body, so the next request boundary is unknown.
     const bodyIsUncertain = carrier.expectsContinue && this.receivedBytes === 0 && !carrier.isComplete
     const isLast = this.#closesConnection || bodyIsUncertain || this.services.isDraining()
+    this.#countSent(body?.length ?? 0)
     this.#done(status)
     carrier.send(status, this.#headers, body, isLast)
+  }
+
+  #countSent(bytes: number): void {
+    if (this.grant !== undefined && !this.#isDelegated) this.grant.usage.sentBytes += bytes
+  }
+
+  #countUsage(status: number): void {
+    if (this.grant === undefined || this.#isDelegated) return
+    this.grant.usage.receivedBytes += this.receivedBytes
+    if (status >= 400 && !EXPECTED_STATUSES.includes(status)) this.grant.usage.errors++
   }
 
   #done(status: number): void {
@@ -521,7 +535,8 @@ export class Exchange implements BodySink, CallWitness {
     // Only data requests can count as slow, and not those that stream for as long as the client reads.
     if (tookMs >= slow.afterMs && (this.limiter !== undefined || this.#isTimed))
       slow.take(slowRequestOf(this, status, tookMs, slow.keepsKeys))
-    this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs)
+    this.limiter?.leave(this.method === 'GET' || this.isHead ? 'read' : 'write', status, tookMs, this.grant?.usage)
+    this.#countUsage(status)
     if (!this.#isDelegated) this.services.metrics?.observe(this.route, this.method, status, tookMs / 1000)
     this.#cancellation?.abort()
   }

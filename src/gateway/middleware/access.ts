@@ -3,9 +3,11 @@
  * Admission looks up a request's grant, and handlers check keys against it.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import type { Key } from '../../../shard-map/index.ts'
-import { bytesToLatin1, type KeyRange, latin1ToBytes, prefixEnd } from '../../base/index.ts'
+import { bytesToLatin1, type Clock, type KeyRange, latin1ToBytes, prefixEnd } from '../../base/index.ts'
 import { refusal } from '../failures.ts'
+import { RateLimit, TokenUsage } from './token-usage.ts'
 
 /** Each role includes the preceding ones. */
 export type Role = 'read' | 'write' | 'admin'
@@ -18,6 +20,9 @@ export interface AccessToken {
   readonly role: Role
   /** Empty allows all keys. */
   readonly prefixes: readonly Key[]
+  /** Operations per second on each gateway. */
+  readonly rate?: number | undefined
+  readonly expiresAtMs?: number | undefined
 }
 
 const RANK: Readonly<Record<Role, number>> = { read: 0, write: 1, admin: 2 }
@@ -27,11 +32,21 @@ export class Grant {
   readonly name: string
   /** Empty if all keys are allowed. */
   readonly prefixes: readonly Key[]
+  readonly token: AccessToken
+  readonly usage: TokenUsage
+  readonly limit: RateLimit | undefined
+  /** Renewals have a bucket of their own, so that a throttled tenant keeps its leases. */
+  readonly renewalLimit: RateLimit | undefined
+  #isRevoked = false
   readonly #rank: number
   /** Sorted and disjoint. Undefined if all keys are allowed. */
   readonly #ranges: readonly KeyRange[] | undefined
 
-  constructor(token: AccessToken) {
+  constructor(token: AccessToken, usage = new TokenUsage()) {
+    this.token = token
+    this.usage = usage
+    this.limit = token.rate === undefined ? undefined : new RateLimit(token.rate)
+    this.renewalLimit = token.rate === undefined ? undefined : new RateLimit(token.rate)
     this.name = token.name
     this.prefixes = token.prefixes
     this.#rank = RANK[token.role]
@@ -40,6 +55,15 @@ export class Grant {
 
   get isScoped(): boolean {
     return this.#ranges !== undefined
+  }
+
+  revoke(): void {
+    this.#isRevoked = true
+  }
+
+  hasEnded(clock: Pick<Clock, 'wallMs'>): boolean {
+    const { expiresAtMs } = this.token
+    return this.#isRevoked || (expiresAtMs !== undefined && clock.wallMs() >= expiresAtMs)
   }
 
   includes(role: Role): boolean {
@@ -102,10 +126,24 @@ function higherEnd(a: Key | undefined, b: Key | undefined): Key | undefined {
 
 /** An immutable set of tokens. */
 export class TokenSet {
-  readonly #entries: readonly { readonly digest: Uint8Array; readonly grant: Grant }[]
+  /** By name. A configured and a stored token with the same name share an entry. */
+  readonly usage = new Map<string, TokenUsage>()
+  readonly #configured: readonly Grant[]
+  readonly #stored: ReadonlyMap<string | undefined, Grant>
 
-  constructor(tokens: readonly AccessToken[]) {
-    this.#entries = tokens.map((token) => ({ digest: token.digest, grant: new Grant(token) }))
+  /** Takes over the unchanged grants of `previous`, and revokes its others. */
+  constructor(configured: readonly AccessToken[], stored: readonly AccessToken[] = [], previous?: TokenSet) {
+    const dropped = new Set(previous === undefined ? [] : [...previous.#configured, ...previous.#stored.values()])
+    const grantOf = (token: AccessToken): Grant => {
+      const usage = this.usage.get(token.name) ?? previous?.usage.get(token.name) ?? new TokenUsage()
+      this.usage.set(token.name, usage)
+      for (const grant of dropped)
+        if (grant.name === token.name && isDeepStrictEqual(grant.token, token) && dropped.delete(grant)) return grant
+      return new Grant(token, usage)
+    }
+    this.#configured = configured.map(grantOf)
+    this.#stored = new Map(stored.map((token) => [token.name, grantOf(token)]))
+    for (const grant of dropped) grant.revoke()
   }
 
   /** Returns undefined if the Authorization header has no known token. */
@@ -114,8 +152,14 @@ export class TokenSet {
     if (token === undefined) return undefined
     const offered = createHash('sha256').update(token, 'latin1').digest()
     let found: Grant | undefined
-    // Always compare against every token, so that timing reveals nothing.
-    for (const { digest, grant } of this.#entries) if (timingSafeEqual(digest, offered)) found = grant
-    return found
+    // Always compare against every configured token, so that timing reveals nothing.
+    for (const grant of this.#configured) if (timingSafeEqual(grant.token.digest, offered)) found = grant
+    const stored = this.#stored.get(storedNameOf(authorization))
+    return stored !== undefined && timingSafeEqual(stored.token.digest, offered) ? stored : found
   }
+}
+
+/** The name within a stored token. It is not secret. */
+export function storedNameOf(authorization: string | undefined): string | undefined {
+  return / flotilla\.([\w-]+)\./.exec(authorization ?? '')?.[1]
 }

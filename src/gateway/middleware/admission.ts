@@ -1,6 +1,7 @@
-/** Admission control: rejects data requests beyond the adaptive concurrency limit. */
+/** Admission control: rejects data requests beyond their token's rate or the adaptive concurrency limit. */
 import type { Clock } from '../../base/index.ts'
 import { CALLS_PATH } from '../../protocol/calls/index.ts'
+import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { refusal } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
@@ -10,14 +11,34 @@ import type { LoadLimiter } from './load-limiter.ts'
 export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
   const held = new DelayedRejections(clock)
   const overloaded = refusal('OVERLOADED', 'too many requests are in progress', 'Retry shortly, or use another store.')
+  const throttled = rateExceeded()
   return (exchange, route) => {
     // The calls of a list are admitted individually.
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
-    if (limiter.enter(exchange.carrier.call?.isRenewal === true || route.path.endsWith('/renew'))) {
+    const { grant } = exchange
+    const isRenewal = exchange.carrier.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
+    const isWithinRate =
+      (isRenewal && grant?.renewalLimit?.take(1, clock.nowMs())) || grant?.limit?.take(1, clock.nowMs()) !== false
+    if (isWithinRate && limiter.enter(isRenewal, grant?.usage)) {
       exchange.limiter = limiter
+      if (grant !== undefined) grant.usage.operations++
       return true
     }
-    held.hold(exchange, overloaded)
+    held.hold(exchange, isWithinRate ? overloaded : throttled)
     return false
   }
+}
+
+/** Counts an admitted request as `count` operations. Throws OVERLOADED if others have used up the rate meanwhile. */
+export function countOperations({ grant, services }: Exchange, count: number): void {
+  if (grant === undefined || count <= 1) return
+  grant.usage.operations--
+  grant.limit?.refund()
+  if (grant.limit?.take(count, services.clock.nowMs()) === false) throw rateExceeded()
+  grant.usage.operations += count
+}
+
+function rateExceeded(): FlotillaError {
+  const details = { reason: 'rate-limit', hint: 'Retry shortly, or use a token with a higher rate.' } as const
+  return new FlotillaError(errorValue('OVERLOADED', 'the token has exceeded its rate limit', details))
 }

@@ -4,15 +4,20 @@ import { refusal } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
+import type { ClusterSettings } from '../ports/settings-port.ts'
 import type { Services } from '../services.ts'
-import { type AccessToken, type Role, TokenSet } from './access.ts'
-import { rejectCrossSite } from './cors.ts'
+import { type AccessToken, type Role, storedNameOf, TokenSet } from './access.ts'
+import { rejectCrossSite, rejectRebinding } from './cors.ts'
 import { AUDIT_PATH_CHARS_MAX, DenialAudit } from './denial-audit.ts'
+import { storedTokensIn, toAccessToken } from './stored-tokens.ts'
 
 export class Authentication {
   readonly #services: Services
-  /** Undefined if no tokens are configured. */
-  #tokens: TokenSet | undefined
+  /** The tokens of the configuration. Without any, requests are not authenticated, whatever the cluster stores. */
+  configured: readonly AccessToken[] = []
+  /** Undefined until the cluster's settings are known. */
+  #stored: readonly AccessToken[] | undefined
+  #tokens = new TokenSet([])
   readonly #origins: readonly string[]
   readonly #allowsAnonymous: boolean
   readonly #refusals: DenialAudit
@@ -25,14 +30,23 @@ export class Authentication {
     this.#refusals = new DenialAudit(services.clock, services.events)
   }
 
-  /** Applies to subsequent requests. */
+  get usage(): TokenSet['usage'] {
+    return this.#tokens.usage
+  }
+
   setTokens(tokens: readonly AccessToken[]): void {
-    this.#tokens = tokens.length === 0 ? undefined : new TokenSet(tokens)
+    this.configured = tokens
+    this.#tokens = new TokenSet(tokens, tokens.length === 0 ? [] : this.#stored, this.#tokens)
+  }
+
+  setClusterSettings(settings: ClusterSettings): void {
+    this.#stored = [...storedTokensIn(settings)].map(toAccessToken)
+    this.setTokens(this.configured)
   }
 
   readonly check = (exchange: Exchange, route: RouteDefinition): boolean => {
     // Unlike a listener, a mounted gateway cannot know whether it is reachable from the network.
-    if (this.#tokens === undefined && exchange.isMounted && !this.#allowsAnonymous) {
+    if (this.configured.length === 0 && exchange.isMounted && !this.#allowsAnonymous) {
       const hint = 'Set gateway.tokens, or set gateway.allowAnonymous if the application authenticates its callers.'
       throw refusal('PERMISSION_DENIED', 'a mounted gateway requires gateway.tokens or gateway.allowAnonymous', hint)
     }
@@ -49,16 +63,19 @@ export class Authentication {
   }
 
   #identify(exchange: Exchange, route: RouteDefinition): void {
-    if (this.#tokens !== undefined) this.#authorize(exchange, route, this.#tokens)
+    if (this.configured.length > 0) this.#authorize(exchange, route, this.#tokens)
     else if (route.access === 'local' && !isLoopback(exchange.remoteAddress)) {
       throw refusal('PERMISSION_DENIED', 'this route requires a token or a loopback address')
-    }
+    } else if (!this.#allowsAnonymous) rejectRebinding(exchange, this.#origins)
     if (route.method === 'POST') rejectCrossSite(exchange, this.#origins)
   }
 
   #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
     const grant = exchange.carrier.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
-    if (grant === undefined) {
+    // After a restart, a 401 would make clients give up on a valid token.
+    if (grant === undefined && this.#stored === undefined && storedNameOf(exchange.requestHeaders.authorization))
+      throw refusal('NOT_READY', 'this gateway has not received the stored tokens yet')
+    if (grant === undefined || grant.hasEnded(this.#services.clock)) {
       exchange.header('WWW-Authenticate', 'Bearer')
       throw refusal('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
     }

@@ -22,8 +22,7 @@ export function createMiddleware(
 ): Middleware {
   return {
     beforeRouting: origins === undefined ? [deadline] : [cors(origins), deadline],
-    // Admission comes first, to keep the rejections of an overloaded gateway cheap.
-    beforeHandler: [admission(services.clock, limiter), authentication.check, queryNames],
+    beforeHandler: [authentication.check, admission(services.clock, limiter), queryNames],
   }
 }
 

@@ -7,6 +7,8 @@ const EXPOSED_HEADERS =
   'ETag, Request-Id, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
 const ALLOWED_HEADERS =
   'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Flotilla-Revisions, Flotilla-Attempt-Id, Idempotency-Key, Last-Event-ID, traceparent'
+/** Hosts that DNS cannot redirect. */
+const FIXED_HOST = /^(localhost|[\d.]+|\[[\da-f:.]+\])(:\d+)?$/i
 /** A browser may cache a preflight for ten minutes. */
 const PREFLIGHT_SECONDS = 600
 
@@ -41,6 +43,23 @@ export function rejectCrossSite({ requestHeaders, isMounted }: Exchange, origins
     'PERMISSION_DENIED',
     'cross-origin requests from this origin are not allowed',
     'Add the origin to gateway.cors.origins.',
+  )
+}
+
+/**
+ * A page can point its own host name at loopback, and then counts as same-origin. Such a request comes directly from a
+ * browser in an insecure context: it has `Connection: keep-alive`, and neither `Sec-Fetch-Mode` nor `Via`. Scripts cannot
+ * change these three headers, nor remove `Accept-Language`. Proxies and other clients differ in at least one.
+ */
+export function rejectRebinding({ requestHeaders: headers }: Exchange, origins: readonly string[]): void {
+  const isBrowser = headers['accept-language'] !== undefined || headers['user-agent']?.startsWith('Mozilla/') === true
+  if (!isBrowser || headers.connection !== 'keep-alive' || (headers['sec-fetch-mode'] ?? headers.via) !== undefined)
+    return
+  if (FIXED_HOST.test(headers.host ?? '') || isAllowed(`http://${headers.host}`, origins)) return
+  throw refusal(
+    'PERMISSION_DENIED',
+    'a gateway without tokens serves browsers only as localhost or by its IP address',
+    'Configure gateway.tokens, or add this origin to gateway.cors.origins.',
   )
 }
 

@@ -3,6 +3,8 @@
  * Delay", 2012): the minimum latency per interval, which a standing queue raises but a burst does not. It adjusts a
  * limit rather than a drop rate, so that requests are rejected on arrival. Reads and writes are measured separately,
  * because fast local reads would hide a write queue.
+ *
+ * At the limit, a token that holds less than an equal share is still admitted, so rejections fall on the heaviest ones.
  */
 import { assert, type Clock } from '../../base/index.ts'
 
@@ -13,6 +15,11 @@ export interface LoadLimits {
   readonly inflightMin: number
   /** The target for the minimum latency per interval. */
   readonly queueDelayMs: number
+}
+
+/** The slots of one token. */
+interface Share {
+  inflight: number
 }
 
 export type LoadKind = 'read' | 'write'
@@ -42,6 +49,8 @@ export class LoadLimiter {
   #limit: number
   #inflight = 0
   #refused = 0
+  /** The tokens that hold a slot. */
+  #holders = 0
   #intervalStartMs: number
   /** Completions per second, if known. */
   #rate: number | undefined
@@ -69,19 +78,23 @@ export class LoadLimiter {
   }
 
   /** Returns true if the request is admitted. The caller must then call `leave`. Renewals have reserved slots. */
-  enter(isRenewal = false): boolean {
+  enter(isRenewal = false, share?: Share): boolean {
     this.#adjustLimit(this.#clock.nowMs())
-    if (this.#inflight >= (isRenewal ? this.#limits.inflightMax + this.#limits.inflightMin : this.limit)) {
+    const { inflightMax, inflightMin } = this.#limits
+    const isLight = share !== undefined && share.inflight * this.#holders < this.limit
+    const reserve = isLight ? 2 * this.limit : 0
+    if (this.#inflight >= Math.max(this.limit, reserve, isRenewal ? inflightMax + inflightMin : 0)) {
       this.#refused++
       return false
     }
     this.#inflight++
+    if (share !== undefined && share.inflight++ === 0) this.#holders++
     return true
   }
 
   /** Releases a slot and records the latency. */
-  leave(kind: LoadKind, status: number, tookMs: number): void {
-    this.withdraw()
+  leave(kind: LoadKind, status: number, tookMs: number, share?: Share): void {
+    this.withdraw(share)
     // Rejected requests never queued, so their latency is ignored.
     if (status >= 400 && !QUEUED_FAILURES.includes(status)) return
     this.#ended[kind]++
@@ -89,9 +102,10 @@ export class LoadLimiter {
   }
 
   /** Releases a slot without a sample. For streams, which are paced by their reader. */
-  withdraw(): void {
+  withdraw(share?: Share): void {
     assert(this.#inflight > 0, 'more requests were released than admitted')
     this.#inflight--
+    if (share !== undefined && --share.inflight === 0) this.#holders--
   }
 
   #adjustLimit(nowMs: number): void {

@@ -15,6 +15,7 @@ import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
 import { operatorRoutes } from './cluster/operator.ts'
 import { recoveryRoutes } from './cluster/recovery.ts'
+import { tokenRoutes } from './cluster/tokens.ts'
 import { consoleRoutes } from './console/console.ts'
 import { coordinationRoutes } from './coordination/routes.ts'
 import { debugRoutes } from './diagnostics/debug.ts'
@@ -55,6 +56,7 @@ export function routeTable(
     ...driverRoutes(),
     ...recoveryRoutes(),
     ...configRoutes(options),
+    ...tokenRoutes(options),
     ...processRoutes(options, set, limiter),
     ...debugRoutes(options),
     ...eventRoutes(options),

@@ -36,6 +36,10 @@ function machineCounter(help: string) {
   return { ...counter('client', help), labels: ['machine'] } as const
 }
 
+function tokenCounter(help: string) {
+  return { ...counter('gateway', help), labels: ['token'] } as const
+}
+
 function histogram(owner: MetricOwner, help: string, labels: readonly string[] = []) {
   return { type: 'histogram', owner, help, unit: 'seconds', labels } as const
 }
@@ -123,6 +127,10 @@ export const METRICS = {
     ['route', 'method', 'status'],
   ),
   flotilla_http_requests_in_progress: gauge('gateway', 'HTTP requests in progress'),
+  flotilla_token_operations_total: tokenCounter('Admitted data operations, counting each one of a batch'),
+  flotilla_token_received_bytes_total: tokenCounter('Bytes of request bodies'),
+  flotilla_token_sent_bytes_total: tokenCounter('Bytes of response bodies and streams'),
+  flotilla_token_errors_total: tokenCounter('Failed or rejected requests, except missing keys and failed conditions'),
   flotilla_reads_total: counter('client', 'Linearizable reads served by leaders of this store'),
   flotilla_router_calls_total: counter('client', 'Requests received by the router'),
   flotilla_router_attempts_total: counter('client', 'Router attempts, including retries'),

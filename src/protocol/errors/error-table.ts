@@ -86,6 +86,14 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'No operator has this id, or it has been dropped from the history.',
     'Try `flotilla operator ls`.',
   ),
+  TOKEN_NOT_FOUND: meaning(
+    404,
+    3,
+    'final',
+    'No such token',
+    'The cluster stores no token with this name.',
+    'Try `flotilla token ls`.',
+  ),
   SCHEDULER_NOT_FOUND: meaning(
     404,
     3,

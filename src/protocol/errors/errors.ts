@@ -14,6 +14,7 @@ export type ErrorCode =
   | 'OPERATOR_NOT_FOUND'
   | 'SCHEDULER_NOT_FOUND'
   | 'MACHINE_NOT_FOUND'
+  | 'TOKEN_NOT_FOUND'
   | 'COMMAND_REJECTED'
   | 'INVALID_VALUE'
   | 'ROUTE_NOT_FOUND'
@@ -57,6 +58,7 @@ export type ErrorCode =
  * - `memory`: other requests hold the memory budget of a store or gateway.
  * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
  * - `lease-lost`: a write required a lock or a job's delivery that is no longer held.
+ * - `rate-limit`: the token has exceeded its rate.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -67,6 +69,7 @@ export const ERROR_REASONS = [
   'memory',
   'machine-fault',
   'lease-lost',
+  'rate-limit',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]

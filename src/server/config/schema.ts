@@ -316,7 +316,7 @@ const gateway = z.strictObject({
   ),
   tokens: setting(
     tokens(),
-    'access tokens, each with `name`, `role`, `hash` and optional `prefixes`; see [security.md](../operations/security.md)',
+    'access tokens, each with `name`, `role`, `hash` and optional `prefixes` and `rate`; see [security.md](../operations/security.md)',
     { default: [], secret: 'value' },
   ),
   allowAnonymous: setting(

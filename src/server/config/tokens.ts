@@ -20,6 +20,8 @@ const tokenSchema = z.strictObject({
   role: z.literal(['read', 'write', 'admin']),
   /** Restricts access to these UTF-8 key prefixes. If absent, all keys are accessible. */
   prefixes: z.array(prefix).min(1).max(PREFIXES_MAX).exactOptional(),
+  /** Operations per second on each gateway. */
+  rate: z.int().min(1).exactOptional(),
 })
 
 type TokenSetting = z.output<typeof tokenSchema>
@@ -28,7 +30,7 @@ type AsRead = Pick<TokenSetting, 'name' | 'hash' | 'role'> & { readonly prefixes
 export function tokens(): Leaf<TokenSetting[]> {
   return document(
     z.array(tokenSchema).max(TOKENS_MAX),
-    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?}, without plaintext tokens; generate a hash with flotilla token new or flotilla token hash`,
+    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?, rate?}, without plaintext tokens; generate a hash with flotilla token new or flotilla token hash`,
     Object.keys(tokenSchema.shape),
   )
 }

@@ -18,7 +18,7 @@ export interface MeteredParts {
   readonly inflight: () => number
 }
 
-type NodeReading = Omit<PartReading, 'flotilla_certificate_expiry_seconds'>
+type NodeReading = Omit<PartReading, 'flotilla_certificate_expiry_seconds' | `flotilla_token_${string}`>
 
 /** Omits the per-group series, which require sorting all groups. */
 export type StoreReading = Omit<NodeReading, keyof ReturnType<typeof readGroups>>

@@ -70,6 +70,7 @@ export interface StoreSettings {
       readonly hash: string
       readonly role: 'read' | 'write' | 'admin'
       readonly prefixes?: readonly string[]
+      readonly rate?: number
     }[]
     allowAnonymous: boolean
     fastPath: boolean

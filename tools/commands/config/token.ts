@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import { type Column, outputFormat, printResult, UsageError } from '../../cli/index.ts'
 import { examples, type Registry } from '../registry.ts'
+import { addStoredTokens } from './stored-tokens.ts'
 
 interface HashedToken {
   readonly token?: string
@@ -20,10 +21,11 @@ const TOKEN_CHARS_MAX = 1024
 const TOKEN_FORM = /^[A-Za-z0-9._~+/-]+=*$/
 
 export function addToken(parent: Command, registry: Registry): void {
-  const token = parent.command('token').description('generate and hash access tokens for gateway.tokens')
+  const token = parent.command('token').description('manage access tokens')
+  addStoredTokens(token, registry)
   token
     .command('new')
-    .description('generate a token and its hash; the token is not stored')
+    .description('generate a token and its hash for gateway.tokens')
     .addHelpText(
       'after',
       examples('flotilla token new', 'gateway: { tokens: [{ name: shop, hash: "sha256:...", role: write }] }'),

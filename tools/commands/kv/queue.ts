@@ -27,16 +27,16 @@ export function addQueue(parent: Command, registry: Registry): void {
       .description(description)
       .argument('<queue>', 'queue name, including any namespace')
       .addHelpText('after', examples(`flotilla queue ${usage} mails`))
-      .action((name: string, flags: Flags, command: Command) => {
+      .action((name: string, _flags: object, command: Command) => {
         if (name === '') throw new UsageError('the queue name must not be empty')
-        return withSession(registry, command, (session) => run(session, name, flags))
+        return withSession(registry, command, (session) => run(session, name, command.optsWithGlobals() as Flags))
       })
   add('show', 'count the jobs, and show the age of the oldest', show)
   add('dead', 'list the oldest dead letters', listDead).option('--limit <n>', 'the most to list', '100')
   add('retry', 'queue the dead letters again', retry).option('--id <id>', 'only the dead letter with this id')
-  add('purge', 'delete the dead letters, or other jobs', purge)
-    .addOption(new Option('--state <state>', 'the jobs to delete').choices([...STATES, 'all']).default('dead'))
-    .option('-y, --yes', 'do not ask for confirmation')
+  add('purge', 'delete the dead letters, or other jobs', purge).addOption(
+    new Option('--state <state>', 'the jobs to delete').choices([...STATES, 'all']).default('dead'),
+  )
 }
 
 async function show(session: Session, queue: string): Promise<void> {

@@ -5,6 +5,7 @@ import { decodeBlock, RecordCursor } from '../../../chunks/index.ts'
 import type { Router } from '../../../router/index.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { countOperations } from '../../middleware/admission.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { refuseConditions } from '../kv/conditions.ts'
 import { idempotencyKeyOf } from '../kv/idempotency.ts'
@@ -54,6 +55,7 @@ async function ingest(exchange: Exchange): Promise<void> {
   }
   if (!cursor.isAtEnd)
     throw invalidArgument(`record ${puts.length} must be complete, and within the limits for keys, values and TTLs`)
+  countOperations(exchange, puts.length)
   exchange.mayHaveWritten = true
   const { remainingMs: timeoutMs, signal, services } = exchange
   await services.router.ingest(puts, { timeoutMs, signal })

@@ -8,6 +8,7 @@ import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
 import { invalidArgument, refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { ADMIN_BODY_BYTES_MAX } from '../../limits.ts'
+import { isTokenSetting } from '../../middleware/stored-tokens.ts'
 import { dryRunParameter, json, operating } from '../../openapi/admin-definitions.ts'
 import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
@@ -151,14 +152,16 @@ export function showConfigHistory(port: SettingsPort | undefined): Handler {
     }
     const safe = (name: string, value: unknown): unknown => (value === null ? null : settings.display(name, value))
     exchange.sendJson(200, {
-      changes: changes.map((each) => ({
-        ...each,
-        settings: each.settings.map(({ name, before, after }) => ({
-          name,
-          before: safe(name, before),
-          after: safe(name, after),
+      changes: changes
+        .filter((each) => !each.settings.some(({ name }) => isTokenSetting(name)))
+        .map((each) => ({
+          ...each,
+          settings: each.settings.map(({ name, before, after }) => ({
+            name,
+            before: safe(name, before),
+            after: safe(name, after),
+          })),
         })),
-      })),
     })
   }
 }
@@ -171,7 +174,7 @@ interface Kept {
   readonly unreached: readonly string[]
 }
 
-function kept(document: unknown): Kept {
+export function kept(document: unknown): Kept {
   const {
     version,
     settings,

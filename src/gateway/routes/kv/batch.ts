@@ -17,6 +17,7 @@ import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
+import { countOperations } from '../../middleware/admission.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvOperation, KvOperationResult } from '../../ports/router-types.ts'
 import { refuseConditions } from './conditions.ts'
@@ -73,6 +74,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     return
   }
   if (exchange.grant !== undefined) authorizeOperations(exchange.grant, 'ops', batch.operations)
+  countOperations(exchange, batch.operations.length)
   if (batch.snapshot !== undefined || batch.lifetimes) {
     const found = await read(exchange, batch)
     const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES

@@ -18,6 +18,7 @@ import type { Exchange } from '../../http/exchange.ts'
 import { parseRevisions } from '../../http/request-headers.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import { type Grant, outOfScope } from '../../middleware/access.ts'
+import { countOperations } from '../../middleware/admission.ts'
 import type { ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { refuseConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
@@ -90,6 +91,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (exchange.grant !== undefined) authorize(exchange.grant, request)
+  countOperations(exchange, Math.max(request.whenTrue.length, request.whenFalse.length))
   const firstWrite = request.whenTrue.find(isWrite) ?? request.whenFalse.find(isWrite)
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined

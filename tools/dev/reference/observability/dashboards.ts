@@ -51,6 +51,15 @@ const OVERVIEW: Dashboard = {
   scope: 'cluster',
   rows: [
     {
+      title: 'Tokens',
+      panels: [
+        'flotilla_token_operations_total',
+        'flotilla_token_errors_total',
+        'flotilla_token_received_bytes_total',
+        'flotilla_token_sent_bytes_total',
+      ],
+    },
+    {
       title: 'State machines',
       panels: ['flotilla_machine_commands_total', 'flotilla_machine_rejections_total', 'flotilla_machine_faults_total'],
     },

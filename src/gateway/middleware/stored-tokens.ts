@@ -1,0 +1,49 @@
+/**
+ * The tokens that the placement group stores. Each is an internal cluster setting, `tokens.<name>`, so it reaches every
+ * gateway as settings do. Every release preserves such settings and never shows their values. The token itself is
+ * `flotilla.<name>.<secret>`, so that a request needs only one comparison.
+ */
+import { z } from 'zod'
+import { bytesToLatin1, utf8Encode } from '../../base/index.ts'
+import type { ClusterSettings } from '../ports/settings-port.ts'
+import type { AccessToken } from './access.ts'
+
+export const TOKEN_SETTING_PREFIX = 'tokens.'
+
+const storedToken = z.strictObject({
+  /** SHA-256 in hex. */
+  hash: z.string().regex(/^[0-9a-f]{64}$/),
+  role: z.enum(['read', 'write', 'admin']),
+  prefixes: z.array(z.string()),
+  rate: z.number().positive().nullable(),
+  createdAtMs: z.number(),
+  createdBy: z.string(),
+  expiresAtMs: z.number().nullable(),
+})
+
+export type StoredToken = z.output<typeof storedToken>
+
+export function isTokenSetting(name: string): boolean {
+  return name.startsWith(TOKEN_SETTING_PREFIX)
+}
+
+/** Omits a token with unknown fields, since they may be restrictions. */
+export function storedTokensIn(settings: ClusterSettings): Map<string, StoredToken> {
+  const tokens = new Map<string, StoredToken>()
+  for (const [name, value] of settings) {
+    const token = isTokenSetting(name) ? storedToken.safeParse(value).data : undefined
+    if (token !== undefined) tokens.set(name.slice(TOKEN_SETTING_PREFIX.length), token)
+  }
+  return tokens
+}
+
+export function toAccessToken([name, { hash, role, prefixes, rate, expiresAtMs }]: [string, StoredToken]): AccessToken {
+  return {
+    name,
+    digest: Buffer.from(hash, 'hex'),
+    role,
+    prefixes: prefixes.map((prefix) => bytesToLatin1(utf8Encode(prefix))),
+    rate: rate ?? undefined,
+    expiresAtMs: expiresAtMs ?? undefined,
+  }
+}

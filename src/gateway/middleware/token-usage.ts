@@ -1,0 +1,36 @@
+/** The load that one token causes on this gateway, and its rate limit. */
+
+export class TokenUsage {
+  operations = 0
+  receivedBytes = 0
+  sentBytes = 0
+  /** Failed requests, except missing keys and failed conditions. */
+  errors = 0
+  /** The admission slots that it holds. */
+  inflight = 0
+}
+
+/** A token bucket that holds one second of operations. A batch may overdraw it, which delays later requests. */
+export class RateLimit {
+  readonly perSecond: number
+  #credit: number
+  #refilledMs = Number.NEGATIVE_INFINITY
+
+  constructor(perSecond: number) {
+    this.perSecond = perSecond
+    this.#credit = perSecond
+  }
+
+  /** Returns false, and takes nothing, if the bucket is empty. */
+  take(operations: number, nowMs: number): boolean {
+    this.#credit = Math.min(this.perSecond, this.#credit + ((nowMs - this.#refilledMs) * this.perSecond) / 1000)
+    this.#refilledMs = nowMs
+    if (this.#credit <= 0) return false
+    this.#credit -= operations
+    return true
+  }
+
+  refund(): void {
+    this.#credit++
+  }
+}

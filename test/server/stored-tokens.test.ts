@@ -1,0 +1,94 @@
+/** Stored tokens from creation to revocation, with their rates and metrics. */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { connect } from '../../src/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { run } from '../tools/run.ts'
+import { startStore } from './running-store.ts'
+
+const ROOT = 'root-token-0123456789abcdef'
+const DENIED = { code: 'UNAUTHENTICATED' }
+const hashOf = (token: string): string => createHash('sha256').update(token).digest('hex')
+
+async function start(t: TestContext) {
+  const { base } = await startStore(t, {
+    'gateway.tokens': `[{ name: root, role: admin, hash: "sha256:${hashOf(ROOT)}" }]`,
+  })
+  const cli = (...words: string[]) => run(['token', ...words, '-e', base, '--token', ROOT, '--timeout', '60s'])
+  const create = async (name: string, ...flags: string[]): Promise<string> =>
+    JSON.parse((await cli('create', name, '--role', 'write', ...flags)).stdout).token
+  const send = (path: string, token = ROOT, body?: object) =>
+    fetch(base + path, {
+      headers: { authorization: `Bearer ${token}` },
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    })
+  return { base, cli, create, send }
+}
+
+test('a stored token has only its rights, and revocation ends its watches and waits', async (t) => {
+  const { base, cli, create, send } = await start(t)
+  const token = await create('acme', '--prefix', 'a/')
+  await using db = await connect(base, { token })
+  await db.lock('a/lock', { ttl: 3600 })
+  await assert.rejects(db.get('b/1'), { code: 'PERMISSION_DENIED' })
+  assert.deepEqual(
+    [(await send('/admin/tokens', token)).status, (await send('/kv/a/lock', `${token}x`)).status],
+    [403, 401],
+  )
+  const watch = db.watch({ prefix: 'a/' })
+  await watch.next()
+  const waiting = send('/locks/acquire', token, { key: 'a/lock', ttl: 5, wait: 3_600_000 })
+  for (const name of ['acme', 'root']) assert.equal((await cli('create', name, '--role', 'read')).exitCode, 4)
+  assert.deepEqual([(await cli('revoke', 'acme')).exitCode, (await cli('revoke', 'acme')).exitCode], [0, 3])
+  await assert.rejects(db.get('a/1'), DENIED)
+  await assert.rejects(async () => {
+    for await (const { type } of watch) assert.equal(type, 'progress')
+  }, DENIED)
+  assert.equal((await waiting).status, 401)
+})
+
+test('concurrent creations all succeed, tokens expire, and no page shows a hash', async (t) => {
+  const { cli, create, send } = await start(t)
+  const tokens = await Promise.all(Array.from({ length: 10 }, (_, i) => create(`t${i}`, '--expires', i ? '90d' : '1s')))
+  await poll('the token expires', 60_000, async () => (await send('/kv/k', tokens[0])).status === 401)
+  assert.equal((await send('/kv/k', tokens[1])).status, 404)
+  assert.equal(JSON.parse((await cli('ls')).stdout).tokens.length, 11)
+  for (const path of [
+    '/admin/tokens',
+    '/admin/config',
+    '/admin/config/history',
+    '/events',
+    '/debug/raft/1',
+    '/debug/bundle',
+  ]) {
+    const response = await send(path)
+    const bytes = Buffer.from(await response.arrayBuffer())
+    const page = path.endsWith('bundle') ? gunzipSync(bytes) : bytes
+    assert.deepEqual(
+      [response.status, tokens.some((each) => page.includes(hashOf(each)) || page.includes(each))],
+      [200, false],
+      path,
+    )
+  }
+})
+
+test('a rate counts each operation of a batch, spares renewals, and shows in the metrics', async (t) => {
+  const { create, send } = await start(t)
+  const token = await create('slow', '--rate', '1')
+  const ops = Array.from({ length: 1000 }, () => ({ op: 'get', key: 'k' }))
+  assert.equal((await send('/batch', token, { ops })).status, 200)
+  assert.equal(Object(await (await send('/kv/k', token)).json()).reason, 'rate-limit')
+  assert.equal((await send('/locks/renew', token, { key: 'k', token: 1 })).status, 200)
+  const page = await (await send('/metrics')).text()
+  const metric = (name: string) =>
+    Number(new RegExp(`^flotilla_token_${name}_total{token="slow"} (.*)`, 'm').exec(page)?.[1])
+  assert.deepEqual([metric('operations'), metric('errors')], [1001, 1])
+  assert(metric('received_bytes') > 20_000 && metric('sent_bytes') > 20_000)
+})
+
+test('a gateway without authentication creates no token', async (t) => {
+  const { base } = await startStore(t)
+  assert.equal((await run(['token', 'create', 'a', '--role', 'admin', '-e', base])).exitCode, 4)
+})
