@@ -29,6 +29,7 @@ import {
   type ScaleOptions,
   scaleCommand,
 } from './scale/index.ts'
+import { addTenants } from './tenants/index.ts'
 
 export const NPM_COMMAND = 'npm run bench --'
 const EXIT_FAILED = 1
@@ -106,6 +107,7 @@ export async function runProgram(words: readonly string[], context: ProgramConte
   })
   addBulk(program, (options) => bulkCommand(options, context.print))
   addPrimitives(program, context.print)
+  addTenants(program, context.print)
   addOverload(program, async (flags) => {
     exitCode = await overloadCommand(parseOverloadFlags(flags), context.clock, context.print)
   })

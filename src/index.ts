@@ -65,11 +65,13 @@ export {
   createCluster,
   createEvents,
   type EmbeddedStore,
+  type Latency,
   type LocalShard,
   type OpenStoreOptions,
   openStore,
   type StartStoreOptions,
   type StoreSettings,
+  type StoreStats,
   startStore,
   type TracingOptions,
 } from './server/index.ts'

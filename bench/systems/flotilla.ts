@@ -43,6 +43,8 @@ export interface FlotillaShape {
   readonly readyMs?: number
   /** Paths of modules that export state machines. */
   readonly machines?: readonly string[]
+  /** The `gateway` section of the configuration. */
+  readonly gateway?: object
 }
 
 export interface RunningFlotilla extends RunningSystem {
@@ -155,11 +157,12 @@ function slowDiskFlags({ slowSyncMs }: FlotillaShape): string[] {
   return slowSyncMs === undefined ? [] : ['--import', new URL(`./slow-disk.js?ms=${slowSyncMs}`, import.meta.url).href]
 }
 
-function sectionsOf({ engine, machines, splitsByLoad = true }: FlotillaShape) {
+function sectionsOf({ engine, machines, gateway, splitsByLoad = true }: FlotillaShape) {
   return {
     placement: splitsByLoad ? undefined : { split: { opsPerSecond: UNREACHABLE_OPS_PER_SECOND } },
     storage: engine === undefined ? undefined : { engine },
     machines,
+    gateway,
   }
 }
 

@@ -17,8 +17,20 @@ export interface TraceContext {
  * - `replicate`: until a follower acknowledges it.
  * - `read_index`: until a quorum confirms the leader.
  * - `apply` and `read`: execution against the state machine.
+ * - `election`, `raft_snapshot` and `operator`: background work, each in a trace of its own.
  */
-export type SpanName = 'request' | 'route' | 'propose' | 'append' | 'replicate' | 'apply' | 'read_index' | 'read'
+export type SpanName =
+  | 'request'
+  | 'route'
+  | 'propose'
+  | 'append'
+  | 'replicate'
+  | 'apply'
+  | 'read_index'
+  | 'read'
+  | 'election'
+  | 'raft_snapshot'
+  | 'operator'
 
 export interface SpanRecord {
   readonly name: SpanName

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { assert, DEFAULTS, type EventSink, type Logger, silentEvents, silentLogger } from '../base/index.ts'
+import { assert, DEFAULTS, type Logger, silentEvents, silentLogger } from '../base/index.ts'
 import { type AnyMachine, type Client, checkOptions, RouterClient } from '../client/index.ts'
 import { toMachineTable } from '../executor/index.ts'
 import type { EventBus } from '../observe/index.ts'
@@ -9,6 +9,7 @@ import { createRouter } from '../router/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../store/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../transport/index.ts'
 import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './diagnostics/embedded-tracing.ts'
+import { withSpans } from './diagnostics/event-spans.ts'
 import { LocalAdmin } from './local-admin.ts'
 import { type Node, openNode } from './node.ts'
 import { runAll } from './runtime/closers.ts'
@@ -223,7 +224,7 @@ async function openEmbedded(
   traces: EmbeddedTracer,
 ): Promise<Node> {
   const { logger = silentLogger } = options
-  const events: EventSink = options.events?.of(id) ?? silentEvents
+  const events = withSpans(options.events?.of(id) ?? silentEvents, traces.tracer, systemClock, systemRandom)
   const release = keepAlive()
   try {
     const node = await openNode({

@@ -4,12 +4,14 @@ import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
 import { Certificates } from './diagnostics/certificates.ts'
+import { withSpans } from './diagnostics/event-spans.ts'
 import { eventsPort } from './diagnostics/events.ts'
 import { logFormat } from './diagnostics/log-format.ts'
 import { LoopDelay } from './diagnostics/loop-delay.ts'
 import { openDiagnostics } from './diagnostics/open-diagnostics.ts'
 import { readMetrics, readStore } from './diagnostics/read-metrics.ts'
 import { ReadinessEvents } from './diagnostics/readiness-events.ts'
+import { StatsWindow } from './diagnostics/stats-window.ts'
 import { makeBundle } from './diagnostics/support-bundle.ts'
 import { tokenMetrics } from './diagnostics/token-metrics.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
@@ -75,11 +77,24 @@ export async function startNode(
     const phase: Phase = { isStopping: false }
     const settings = new DynamicSettings({ config, sources }, opened.store.settings, events)
     let feeds: Feeds | undefined
-    const served = { config, services, node: opened, settings, phase, host, feeds: () => feeds?.describe() ?? [] }
+    const described = () => feeds?.describe() ?? []
+    const metered = {
+      node: opened,
+      events,
+      rpcLog: services.rpcLog,
+      feeds: described,
+      inflight: () => gateway?.inflight ?? 0,
+    }
+    const { loop } = opened.store
+    const window = new StatsWindow(systemClock, () => readStore(metered), {
+      write: loop.slow.seconds,
+      sync: loop.stats.syncSeconds,
+    })
+    const served = { config, services, node: opened, settings, phase, host, metered, window }
     gateway = await openGateway(served, gatewayOptions)
     feeds = await startFeeds(config, opened.router, systemClock, services.logger)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
-    return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase })
+    return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase, window })
   } catch (error) {
     readiness?.stop()
     modules?.close()
@@ -118,7 +133,7 @@ function serviceOptions(
   const connection = natsConnection(config, logger)
   return {
     ...world,
-    events,
+    events: withSpans(events, tracing, systemClock, systemRandom),
     tracer: tracing,
     acceptsSetting: (name, value) => isTokenSetting(name) || acceptsSetting(name, value),
     startsWithNewestFormat: true,
@@ -140,7 +155,8 @@ function serviceOptions(
 
 interface Served {
   readonly host: Host | undefined
-  readonly feeds: Feeds['describe']
+  readonly metered: Parameters<typeof readStore>[0]
+  readonly window: StatsWindow
   readonly config: Config
   readonly services: ProcessServices
   readonly node: Node
@@ -150,11 +166,10 @@ interface Served {
 
 /** Subscribes the components to dynamic settings, and starts the HTTP server. */
 async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gatewaySettings>): Promise<Gateway> {
-  const { config, services, node, settings, phase, feeds } = served
+  const { config, services, node, settings, phase, metered, window } = served
   const { logger, events, processEvents, rpcLog, tracing, diagnostics } = services
   const clock = systemClock
   let gateway: Gateway | undefined
-  const metered = { node, events, rpcLog, feeds, inflight: () => gateway?.inflight ?? 0 }
   const certificates = new Certificates(config.transport.tls, () => gateway?.tls, clock)
   node.store.conditions.sources.push(() => certificates.conditions())
   const metrics = createMetrics(
@@ -169,7 +184,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     node,
     settings,
     metrics,
-    read: () => readStore(metered),
+    read: () => window.advance(),
     history,
   })
   const network = () => node.store.options.transport.selector?.report()
@@ -183,7 +198,8 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     version: VERSION,
     commit: COMMIT,
     network,
-    feeds,
+    feeds: metered.feeds,
+    stats: () => ({ ...window.stats }),
     readiness: () => {
       const causes = phase.isStopping
         ? [{ code: 'not-running', message: 'the store is stopping' }]
@@ -229,6 +245,7 @@ interface RunningParts {
   readonly readiness: ReadinessEvents
   readonly gateway: Gateway
   readonly feeds: Feeds
+  readonly window: StatsWindow
   readonly phase: Phase
 }
 

@@ -90,8 +90,8 @@ export class ClusterLauncher<Process extends ServerProcess> {
         bootstrap: { stores: this.ids, replicas: Math.min(REPLICAS, this.ids.length), shards },
       },
       transport: { servers: [brokerUrlOf(id)], embedded: false },
-      gateway: { listen: this.address(id) },
       ...overrides,
+      gateway: { listen: this.address(id), ...(overrides.gateway as object | undefined) },
       store: { ...(overrides.store as object | undefined), id, dir: this.directory(id) },
     }
   }

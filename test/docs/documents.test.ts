@@ -127,7 +127,7 @@ describe('Python examples', {
 }, () => {
   it('print the documented output', async () => {
     const scripts = codeBlocks(textOf('docs/guides/python.md'), 'python')
-    assert.equal(scripts.length, 2)
+    assert.equal(scripts.length, 3)
     const options = { timeout: 60_000, env: { ...process.env, no_proxy: '127.0.0.1' } }
     for (const script of scripts) {
       const { stdout } = await run(PYTHON, ['-c', withAddresses(script)], options)

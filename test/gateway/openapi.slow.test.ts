@@ -61,6 +61,7 @@ test('/openapi.json describes every route, and only routes', async (t) => {
     module: 'action.js',
     id: 'AAAA',
     name: 'stock',
+    token: 'acme',
   }
   for (const line of described) {
     const [method = '', template = ''] = line.split(' ')

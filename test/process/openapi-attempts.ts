@@ -46,6 +46,11 @@ const TOKEN_PAIRS = {
   revokeToken: always('/admin/tokens/none', 404),
 }
 
+const ALIAS_PAIRS = {
+  showStatusAlias: always('/status'),
+  takeSnapshotsAlias: pair('/snapshot?dry_run=true', { body: {} }, '/snapshot', { body: { shard: 'x' }, ...INVALID }),
+}
+
 function coordinationPairs(): Record<string, Pair> {
   const both = (path: string, body: object): Pair =>
     pair(path, { body }, path, { body: { ...body, priority: 1 }, ...INVALID })
@@ -128,6 +133,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     }),
     ...coordinationPairs(),
     ...TOKEN_PAIRS,
+    ...ALIAS_PAIRS,
     executeCommand: pair('/machines/tally/t', { body: '1' }, '/machines/none/t', {
       body: '1',
       status: 404,

@@ -31,7 +31,10 @@ test('a call on an embedded store continues the trace of its caller', async (t) 
   await assert.rejects(db.put('hidden-key', 'other', { ifAbsent: true, traceparent }), { code: 'PRECONDITION_FAILED' })
   // Closing flushes the queued spans.
   await db.close()
-  assert.ok(spans.every(({ traceId }) => traceId === TRACE))
+  assert.deepEqual(
+    new Set(spans.filter(({ traceId }) => traceId !== TRACE).map(({ name }) => name)),
+    new Set(['election']),
+  )
   const [request] = named(spans, 'request')
   assert.ok(request !== undefined)
   assert.deepEqual(

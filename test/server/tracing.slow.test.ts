@@ -117,7 +117,10 @@ test('a traced write has spans for the gateway, router, leader and followers', a
     ),
   )
   assert.deepEqual(
-    spans.filter(({ traceId }) => traceId !== readTrace && !traces.includes(traceId)),
+    spans.filter(
+      ({ traceId, name }) =>
+        !['election', 'operator'].includes(name) && traceId !== readTrace && !traces.includes(traceId),
+    ),
     [],
   )
 })

@@ -60,7 +60,7 @@ test('expands aliases and passes other commands through', () => {
   const store = storeDialect('s1')
   assert.deepEqual(expandAlias(store, ['set', 'k', 'v', '--if-absent']).words, ['put', 'k', 'v', '--if-absent'])
   assert.deepEqual(expandAlias(store, ['all']).words, ['scan'])
-  assert.deepEqual(expandAlias(store, ['log', '2']).words, ['debug', 'log', '--store', 's1', '2'])
+  assert.deepEqual(expandAlias(store, ['log', '2']).words, ['debug', 'log', '--store', 's1', '--shard-or-entries', '2'])
   assert.deepEqual(expandAlias(store, ['shard', 'ls']).words, ['shard', 'ls'])
   const cluster = (...words: string[]): unknown => expandAlias(CLUSTER_DIALECT, words)
   assert.deepEqual(cluster('cluster', 'status'), { words: ['status'], file: undefined })

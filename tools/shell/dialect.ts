@@ -7,8 +7,8 @@ export interface Alias {
   readonly rest: string
   readonly description: string
   readonly command: readonly string[]
-  /** Treats the first argument as an output file or an option value. By default, it is appended to the command. */
-  readonly restIs?: { readonly kind: 'file' } | { readonly kind: 'value'; readonly option: string }
+  /** Converts arguments that do not start with an option. By default, they are appended to the command. */
+  readonly expand?: (command: readonly string[], first: string, others: readonly string[]) => Partial<Expansion>
 }
 
 export interface Dialect {
@@ -28,9 +28,21 @@ function alias(
   rest: string,
   description: string,
   command: readonly string[],
-  restIs?: Alias['restIs'],
+  expand?: Alias['expand'],
 ): Alias {
-  return { words: words.split(' '), rest, description, command, ...(restIs === undefined ? {} : { restIs }) }
+  return { words: words.split(' '), rest, description, command, ...(expand === undefined ? {} : { expand }) }
+}
+
+const RPC_TYPES = /^((RequestVote|PreVote|AppendEntries|InstallSnapshot|TimeoutNow)(,|$))+$/
+
+function asOption(option: string): NonNullable<Alias['expand']> {
+  return (command, first, others) => ({ words: [...command, option, first, ...others] })
+}
+
+/** Stores exchange RPCs through the broker, so an RPC address before the HTTP address has no use. */
+const withoutRpcAddress: Alias['expand'] = (command, id, others) => {
+  const hasBoth = others.length >= 2 && others.slice(0, 2).every((word) => /^[^=-][^=]*:\d+$/.test(word))
+  return { words: [...command, id, ...others.slice(hasBoth ? 1 : 0)] }
 }
 
 /** The aliases of `flotilla shell`. */
@@ -44,7 +56,13 @@ export function storeDialect(store: string): Dialect {
       alias('delete', 'KEY', 'delete a key', ['del']),
       alias('all', '[PREFIX]', 'list keys and values', ['scan']),
       alias('status', '', 'show this store', ['store', 'show', store]),
-      alias('log', '[SHARD]', 'show the Raft logs of this store', ['debug', 'log', '--store', store]),
+      alias(
+        'log',
+        '[N]',
+        'show the Raft logs and their last N entries; if shard N exists, only its log',
+        ['debug', 'log', '--store', store],
+        asOption('--shard-or-entries'),
+      ),
     ],
   }
 }
@@ -57,21 +75,37 @@ export const CLUSTER_DIALECT: Dialect = {
     alias('cluster status', '', 'show cluster health', ['status']),
     alias('nodes list', '', 'list stores', ['store', 'ls']),
     alias('node status', 'ID', 'show a store', ['store', 'show']),
-    alias('node register', 'ID HOST:PORT', 'register a store before it joins', ['store', 'register']),
+    alias(
+      'node register',
+      'ID [RPC_ADDRESS] HTTP_ADDRESS',
+      'register a store before it joins',
+      ['store', 'register'],
+      withoutRpcAddress,
+    ),
     alias('node unregister', 'ID', 'delete the record of a store that never joined or has been removed', [
       'store',
       'forget',
     ]),
-    alias('events list', '', 'list events', ['events']),
-    alias('events filter', 'TYPES', 'list events of these types', ['events'], { kind: 'value', option: '--type' }),
-    alias('events stats', '', 'count events by type', ['events', '--stats']),
-    alias('events export', '[FILE]', 'export events as CSV', ['events', '--limit', '1000', '-o', 'csv'], {
-      kind: 'file',
-    }),
+    alias('events list', '[N]', 'list events', ['events'], asOption('--limit')),
+    alias('events filter', 'TYPES', 'list events or Raft RPCs of these types', ['events'], (command, types, others) =>
+      asOption('--type')(RPC_TYPES.test(types) ? ['rpc-log', 'query'] : command, types, others),
+    ),
+    alias('events stats', '', 'count events by type, and show RPC latencies and errors', [
+      'events',
+      '--stats',
+      '--rpcs',
+    ]),
+    alias(
+      'events export',
+      '[FILE]',
+      'export events as CSV',
+      ['events', '--limit', '1000', '-o', 'csv'],
+      (command, file, others) => ({ words: [...command, ...others], file }),
+    ),
     alias('health check', '', 'check that every store is reachable and ready', ['ping']),
     alias('replication status', '[SHARD]', 'show the progress of each replica', ['debug', 'log']),
     alias('latency stats', '', 'measure read latency', ['latency']),
-    alias('log', '', 'list the last 20 events', ['events', '--limit', '20']),
+    alias('log', '[N]', 'list the last 20 events, or the last N', ['events', '--limit', '20'], asOption('--limit')),
   ],
 }
 
@@ -81,14 +115,9 @@ export function expandAlias({ aliases }: Dialect, words: readonly string[]): Exp
   if (found === undefined) return { words, file: undefined }
   const rest = words.slice(found.words.length)
   const [first, ...others] = rest
-  if (found.restIs === undefined || first === undefined || first.startsWith('-'))
-    return { words: [...found.command, ...rest], file: undefined }
-  switch (found.restIs.kind) {
-    case 'file':
-      return { words: [...found.command, ...others], file: first }
-    case 'value':
-      return { words: [...found.command, found.restIs.option, first, ...others], file: undefined }
-  }
+  const expanded =
+    first === undefined || first.startsWith('-') ? undefined : found.expand?.(found.command, first, others)
+  return { words: [...found.command, ...rest], file: undefined, ...expanded }
 }
 
 /** Returns whether the line starts with an option, an alias or one of `commands`. */

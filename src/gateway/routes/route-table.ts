@@ -66,6 +66,7 @@ export function routeTable(
     ...rpcLogRoutes(options),
     ...consoleRoutes(),
   ]
+  routes.push(...routes.filter(({ path }) => path === '/admin/status' || path === '/admin/snapshot').map(shortAlias))
   let openApi: string | undefined
   routes.push(
     documentRoute(() => {
@@ -75,6 +76,16 @@ export function routeTable(
     docsRoute,
   )
   return routes
+}
+
+function shortAlias(route: RouteDefinition): RouteDefinition {
+  const { path, operationId } = route
+  return {
+    ...route,
+    path: path.replace('/admin', ''),
+    operationId: `${operationId}Alias`,
+    summary: `An alias of ${path}`,
+  }
 }
 
 /** The document is built lazily, because it would dominate startup time. It includes this route. */

@@ -113,6 +113,7 @@ function toEmbeddedStore(running: RunningStore, release: () => void): EmbeddedSt
     address: running.address || undefined,
     fetch: (request: Request, bindings?: unknown) => gateway.fetch(request, bindings),
     handler: gateway.handler as EmbeddedStore['handler'],
+    stats: () => running.parts.window.stats,
     localShards: () => shards.list(),
     onShardsChanged: shards.subscribe.bind(shards),
     closed,

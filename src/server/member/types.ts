@@ -29,6 +29,26 @@ export interface LocalShard {
   readonly role: 'leader' | 'follower' | 'learner'
 }
 
+/** Percentiles in milliseconds, estimated from a histogram. They are null without samples. */
+export interface Latency {
+  readonly p50: number | null
+  readonly p99: number | null
+}
+
+/** The recent work of one store, for all its clients. A batch counts as one request for each shard. */
+export interface StoreStats {
+  /** The period that the figures cover: the last 10 to 20 seconds, or less after the start. */
+  readonly windowSeconds: number
+  /** Linearizable reads served, and writes proposed. */
+  readonly throughput: { readonly readsPerSecond: number; readonly writesPerSecond: number }
+  /** `write` runs from the arrival at this leader to apply, and `sync` is one write to the Raft log. */
+  readonly latencyMs: { readonly write: Latency; readonly sync: Latency }
+  /** Entries applied by all local replicas. */
+  readonly commitsPerSecond: number
+  /** The mean number of entries per write to the Raft log, or null if there was none. */
+  readonly batchSize: number | null
+}
+
 /** A cluster member inside the application's process, and a client of that cluster. */
 export interface EmbeddedStore extends Client {
   readonly id: string
@@ -60,6 +80,12 @@ export interface EmbeddedStore extends Client {
    * const unsubscribe = store.onShardsChanged((shards) => console.log(shards.length))
    */
   onShardsChanged(listener: (shards: LocalShard[]) => unknown): () => void
+  /**
+   * Returns the store statistics of `GET /stats`.
+   * @example
+   * const { commitsPerSecond } = store.stats()
+   */
+  stats(): StoreStats
   /** Transfers leadership, finishes pending requests, flushes, and releases the data directory. */
   close(): Promise<void>
   /** Resolves after `close`. Rejects after a fatal error, once the store has released its resources. */

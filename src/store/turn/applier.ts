@@ -238,6 +238,7 @@ export class Applier {
     if (request.kind === 'write' && request.trace !== undefined)
       this.#traces.applied(replica, entry.index, call, committedMs)
     const timing = { raftMs: committedMs - call.arrivedMs, applyMs: Math.max(0, startedMs - committedMs) }
+    this.#slow.seconds.observe((timing.raftMs + timing.applyMs) / 1000)
     if (timing.raftMs >= this.#slow.afterMs) this.#slow.keep(replica.group, call, committedMs, timing)
     call.answer({ kind: 'write', result: withResumeKey(call, result), timing, epoch: replica.shard.epoch })
   }

@@ -2,7 +2,7 @@
  * A ring buffer of latency breakdowns for slow writes, kept on the leader until the gateway fetches them for its
  * slow-request log. A fast write costs one comparison.
  */
-import { LIMITS } from '../../base/index.ts'
+import { Histogram, LIMITS, SECONDS_BOUNDS } from '../../base/index.ts'
 import type { RequestTiming } from '../../protocol/index.ts'
 import type { Call } from '../replica/call.ts'
 
@@ -21,6 +21,8 @@ const RETAINED_MAX = LIMITS.inflightRequestsMax
 const WIDTH = 6
 
 export class SlowWrites {
+  /** The latency of all writes at this leader, from arrival to apply. */
+  readonly seconds = new Histogram(SECONDS_BOUNDS)
   /** Writes that take at least this long are recorded. */
   afterMs = Number.POSITIVE_INFINITY
   /** Rows of shard, raftMs, applyMs, waitMs, logMs, replicateMs. Allocated on first use. */

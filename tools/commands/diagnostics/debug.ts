@@ -1,5 +1,5 @@
 /** `flotilla debug log [SHARD]`: shows each replica's Raft log bounds and its commit, applied and flushed indexes. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { HttpClient, Session } from '../../cli/index.ts'
 import {
   CliError,
@@ -7,6 +7,7 @@ import {
   EXIT,
   formatTable,
   parseAnswer,
+  parseWhole,
   percentEncode,
   printable,
   shortBytes,
@@ -32,7 +33,22 @@ interface ReplicaLog {
   /** The shard's highest commit index minus this replica's applied index. */
   readonly lag: number | null
   readonly error: string | null
+  /** The last entries, if they were requested. */
+  readonly logTail?: readonly Entry[] | undefined
 }
+
+type Entry = Readonly<Record<'index' | 'term' | 'type' | 'bytes', string | number>>
+
+interface LogFlags {
+  readonly store?: string
+  readonly entries?: string
+  readonly shardOrEntries?: string
+}
+
+const ENTRY_COLUMNS = (['shard', 'store', 'index', 'term', 'type', 'bytes'] as const).map((name) => ({
+  name,
+  value: (entry: Entry & Pick<ReplicaLog, 'shard' | 'store'>) => entry[name],
+}))
 
 type Described = Omit<ReplicaLog, 'shard' | 'store' | 'lag' | 'error'>
 
@@ -77,19 +93,30 @@ export function addDebug(parent: Command, registry: Registry): void {
     .description('show the Raft log indexes of every replica')
     .argument('[shard]', 'show only this shard')
     .option('--store <id>', 'show only this store')
+    .option('--entries <n>', 'also show the last entries of each log, at most 16')
+    // In the store shell, `log N` has both meanings.
+    .addOption(new Option('--shard-or-entries <n>').hideHelp())
     .addHelpText(
       'after',
       examples('flotilla debug log', 'flotilla debug log 2', 'flotilla debug log --store s1 -o csv'),
     )
-    .action((shard: string | undefined, flags: { readonly store?: string }, command: Command) => {
+    .action((shard: string | undefined, flags: LogFlags, command: Command) => {
       const id = shard === undefined ? undefined : parseShardId(shard)
+      const either = flags.shardOrEntries === undefined ? undefined : parseShardId(flags.shardOrEntries)
+      const count = flags.entries === undefined ? either : parseWhole('--entries', flags.entries, 1, 16)
       return withSession(registry, command, async (session) => {
-        const logs = await describeLogs(session, id, flags.store)
+        const isShard = either !== undefined && (await allShards(session.client)).some((each) => each.id === either)
+        const described = await describeLogs(session, isShard ? either : id, flags.store)
+        const logs = described.map((log) => ({ ...log, logTail: count ? log.logTail?.slice(-count) : undefined }))
+        const entries = logs.flatMap(({ shard, store, logTail = [] }) =>
+          logTail.map((entry) => ({ shard, store, ...entry })),
+        )
         await session.print({
           document: { logs },
           items: logs,
           columns: COLUMNS,
-          table: () => formatTable(logs, COLUMNS),
+          table: () =>
+            formatTable(logs, COLUMNS) + (entries.length === 0 ? '' : `\n\n${formatTable(entries, ENTRY_COLUMNS)}`),
           raw: logs.map((log) => `${JSON.stringify(log)}\n`).join(''),
         })
       })
@@ -138,8 +165,19 @@ async function describe(
       path: `/debug/raft/${shard}?store=${percentEncode(Buffer.from(store, 'utf8'))}`,
     })
     const { replica } = parseAnswer<{ readonly replica: Described }>(body.toString('utf8'))
-    const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes } = replica
-    return { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes, error: null }
+    const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes, logTail } = replica
+    return {
+      role,
+      term,
+      firstIndex,
+      lastIndex,
+      commitIndex,
+      appliedIndex,
+      flushedIndex,
+      logBytes,
+      logTail,
+      error: null,
+    }
   } catch (error) {
     // An unreachable store is a result to display, and must not fail the command.
     if (error instanceof CliError && error.exitCode !== EXIT.usage) return { ...UNKNOWN, error: error.message }

@@ -1,11 +1,12 @@
 /** `flotilla events [-f]`: lists cluster events, newest first, or streams them. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { EventDocument, MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
-import { type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
+import { CliError, type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { follow, type HistoryFlags, queryOf, warnAboutMissingStores } from './history-query.ts'
+import { STATISTICS_COLUMNS, type Stats } from './rpc-log.ts'
 
 /** Release 0.1.0 omits `data` if it is empty. */
 type Event = Older<EventDocument, 'data'>
@@ -18,6 +19,7 @@ interface Answer {
 interface EventsFlags extends HistoryFlags {
   readonly follow?: true
   readonly stats?: true
+  readonly rpcs?: true
   readonly level?: string
   readonly store?: string
 }
@@ -47,6 +49,7 @@ export function addEvents(parent: Command, registry: Registry): void {
     .description('show cluster events: elections, membership changes, snapshots and failures')
     .option('-f, --follow', 'stream new events')
     .option('--stats', 'count recent events by type')
+    .addOption(new Option('--rpcs', 'like --stats, and add the statistics of the RPC log').implies({ stats: true }))
     .option('--type <types>', 'event types, separated by commas, such as leader_changed')
     .option('--level <level>', 'minimum level: debug, info, warn or error')
     .option('--group <id>', 'show only events of this shard')
@@ -117,9 +120,21 @@ async function printCounts(session: Session, flags: EventsFlags): Promise<void> 
     counts.set(event.type, { type: event.type, count: count + 1, last })
   }
   const items = [...counts.values()].sort((left, right) => right.count - left.count)
-  const table = (): string => (items.length === 0 ? 'no events' : formatTable(items, COUNT_COLUMNS))
-  await session.print({ document: { types: items }, items, columns: COUNT_COLUMNS, table, raw: text })
+  const rpcs = flags.rpcs && (await rpcStatistics(session, flags))
+  const rpcTable = rpcs?.figures.length ? `\n\n${formatTable(rpcs.figures, STATISTICS_COLUMNS)}` : ''
+  const table = (): string => (items.length === 0 ? 'no events' : formatTable(items, COUNT_COLUMNS)) + rpcTable
+  await session.print({ document: { types: items, rpcs }, items, columns: COUNT_COLUMNS, table, raw: text })
   await warnAboutMissingStores(session, document.missing)
+}
+
+/** Returns undefined if the gateway has no RPC log. */
+async function rpcStatistics(session: Session, { group, peer, since }: EventsFlags): Promise<Stats | undefined> {
+  try {
+    return (await session.getJson<Stats>(`/rpc-log/stats${queryOf({ group, peer, since })}`)).document
+  } catch (error) {
+    if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return undefined
+    throw error
+  }
 }
 
 function lineOf(event: Event): string {

@@ -16,7 +16,7 @@ interface RpcStatistics {
   readonly latencyMs: { readonly p50: number; readonly p95: number; readonly p99: number; readonly max: number } | null
 }
 
-interface Stats {
+export interface Stats {
   readonly calls: number
   readonly errors: number
   readonly figures: readonly RpcStatistics[]
@@ -42,7 +42,7 @@ const COLUMNS: readonly Column<CallDocument>[] = [
   { name: 'error', value: (call) => call.error },
 ]
 
-const STATISTICS_COLUMNS: readonly Column<RpcStatistics>[] = [
+export const STATISTICS_COLUMNS: readonly Column<RpcStatistics>[] = [
   { name: 'type', value: typeText },
   { name: 'to', value: (figures) => printable(figures.to) },
   { name: 'calls', value: (figures) => figures.calls, align: 'right' },

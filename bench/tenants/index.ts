@@ -1,0 +1,2 @@
+/** `bench tenants`: measures a light tenant beside a flooding one. */
+export { addTenants } from './tenants-command.ts'

@@ -1,0 +1,85 @@
+/** Both tenants use the HTTP client, the same gateway and the same shard. The light one sends puts in an open loop. */
+import { createHash, randomUUID } from 'node:crypto'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Worker } from 'node:worker_threads'
+import type { Command } from 'commander'
+import { type Client, connect } from '../../src/index.ts'
+import { markdownTable } from '../markdown-table.ts'
+import { OperatingError } from '../operating-error.ts'
+import { whole } from '../run/index.ts'
+import { FlotillaSystem, packageRoot, withServersAndData } from '../systems/index.ts'
+
+const INTERVAL_MS = 20
+const SETTLE_MS = 2_000
+
+type Flags = Record<'callers' | 'rate' | 'seconds', string>
+
+export function addTenants(program: Command, print: (line: string) => void): void {
+  program
+    .command('tenants')
+    .description('measure a light tenant beside a flooding one, with and without a rate limit')
+    .option('--callers <n>', 'concurrent callers of the flooding tenant', '4000')
+    .option('--rate <n>', 'its rate limit in the last measurement', '2000')
+    .option('--seconds <n>', 'duration of the warm-up and of each measurement', '15')
+    .action((flags: Flags) => run(flags, print))
+}
+
+async function run(flags: Flags, print: (line: string) => void): Promise<void> {
+  const callers = whole('--callers', flags.callers, 1, 100_000)
+  const rate = whole('--rate', flags.rate, 1, 1_000_000)
+  const durationMs = 1000 * whole('--seconds', flags.seconds, 1, 3_600)
+  const secret = randomUUID()
+  const tokens = [{ name: 'light' }, { name: 'unlimited' }, { name: 'limited', rate }].map((token) => {
+    const hash = `sha256:${createHash('sha256')
+      .update(token.name + secret)
+      .digest('hex')}`
+    return { ...token, role: 'write', hash }
+  })
+  await withServersAndData(tmpdir(), async (children, directory) => {
+    const system = new FlotillaSystem(children, { gateway: { tokens }, splitsByLoad: false })
+    const missing = system.missing()
+    if (missing !== undefined) throw new OperatingError(missing)
+    const running = await system.start(directory)
+    const url = new URL(running.metricsUrls[0] ?? '').origin
+    await using light = await connect(url, { token: `light${secret}` })
+    const rows: string[][] = []
+    for (const flood of ['unlimited', 'none', 'unlimited', 'limited']) {
+      const completed = new Int32Array(new SharedArrayBuffer(4))
+      const workerData = { url, token: flood + secret, callers: flood === 'none' ? 0 : callers, completed }
+      const worker = new Worker(join(packageRoot(), 'dist/bench/tenants/flood.js'), { workerData })
+      await sleep(SETTLE_MS)
+      Atomics.store(completed, 0, 0)
+      const figures = await measure(light, durationMs)
+      rows.push([flood, ((1000 * Atomics.load(completed, 0)) / durationMs).toFixed(0), ...figures])
+      await worker.terminate()
+    }
+    await running.stop()
+    // The first round is the warm-up.
+    print(
+      markdownTable([['Flood', 'Its puts/s', 'Light p50 ms', 'Light p99 ms', 'Light errors'], ...rows.slice(1)]).join(
+        '\n',
+      ),
+    )
+  })
+}
+
+async function measure(db: Client, durationMs: number): Promise<string[]> {
+  const puts: Promise<number>[] = []
+  let errors = 0
+  for (const untilMs = performance.now() + durationMs; performance.now() < untilMs; await sleep(INTERVAL_MS)) {
+    const sentMs = performance.now()
+    puts.push(
+      db
+        .put('light', 'value')
+        .catch(() => errors++)
+        .then(() => performance.now() - sentMs),
+    )
+  }
+  const latencies = (await Promise.all(puts)).sort((a, b) => a - b)
+  return [
+    ...[0.5, 0.99].map((share) => latencies[Math.floor(share * latencies.length)]?.toFixed(1) ?? ''),
+    String(errors),
+  ]
+}
