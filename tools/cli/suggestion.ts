@@ -8,14 +8,14 @@ type TargetFlags = Partial<Record<'endpoint' | 'ca' | 'cert' | 'key', string>>
 const INVOCATION = /(?<=^|\| |^\w+=\S+ )flotilla ([\w-]+)(?: (?:'[^']*'|\\.|[^\s'\\|<>])+)*/g
 const WITHOUT_ENDPOINT = /^(?:demo|start|gateway|init|mirror|completion|version|backup-.*)$/
 /** These name the endpoint even if a variable supplied it, because it may have been set for one command only. */
-const BULK_WRITERS = ['restore', 'import', 'migrate']
+const TRANSFERS = ['restore', 'import', 'export', 'migrate']
 
 /** Adds the endpoint and TLS options, but never the token, to each `flotilla` command that has no endpoint. */
 export function withTarget(suggestion: string, flags: TargetFlags, env: Context['env']): string {
   return suggestion.replace(INVOCATION, (invocation, command: string) => {
     const unquoted = invocation.replace(/\\.|'[^']*'/g, '')
     if (WITHOUT_ENDPOINT.test(command) || / (?:-e|--endpoint|--help)(?: |$)/.test(unquoted)) return invocation
-    const endpoint = flags.endpoint ?? (BULK_WRITERS.includes(command) ? env.FLOTILLA_ENDPOINT : undefined)
+    const endpoint = flags.endpoint ?? (TRANSFERS.includes(command) ? env.FLOTILLA_ENDPOINT : undefined)
     const options = Object.entries({ '-e': endpoint, '--ca': flags.ca, '--cert': flags.cert, '--key': flags.key })
     const added = options.flatMap(([flag, value]) =>
       value && !unquoted.includes(` ${flag} `) ? [flag, shellWord(value)] : [],

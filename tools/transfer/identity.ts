@@ -1,5 +1,6 @@
 /** Recognises a database independently of its address, so that an empty replacement is not taken for the original. */
 import { CliError, type Session } from '../cli/index.ts'
+import { withRetries } from '../cli/retry.ts'
 
 export interface Identity {
   /** Two observations of the same database share at least one id. Empty if the database reports none. */
@@ -28,4 +29,10 @@ export async function clusterIds(session: Session, untilMs?: number): Promise<re
     if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return []
     throw error
   }
+}
+
+/** Returns the ids to which a checkpoint is bound. A cluster that reports none is known by its addresses. */
+export async function checkpointIds(session: Session): Promise<readonly string[]> {
+  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
+  return ids.length > 0 ? ids : session.endpoints
 }

@@ -7,7 +7,7 @@ import { CliError, EXIT, type Session, shellWord, write } from '../../cli/index.
 import { withRetries } from '../../cli/retry.ts'
 import { splitBatches, writeBatch } from '../../transfer/batches.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
-import { clusterIds, sharesId } from '../../transfer/identity.ts'
+import { checkpointIds, sharesId } from '../../transfer/identity.ts'
 import { displayKey, isUserKey, jsonKeyOf } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
@@ -58,8 +58,7 @@ interface Plan extends RestoreOptions, Contents {
 
 export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
   const { source, selection, mode } = options
-  const ids = await withRetries(session, (untilMs) => clusterIds(session, untilMs))
-  const cluster = ids.length > 0 ? ids : session.endpoints
+  const cluster = await checkpointIds(session)
   const checkpoint = new RestoreCheckpoint(source.replay?.log.folder ?? source.backup, selection, session.context.env)
   const resumed = mode === 'if-absent' ? undefined : await progressToResume(checkpoint, cluster, options)
   const skipped = await feedKeys(session)

@@ -20,6 +20,7 @@ import {
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
+import { removeSource, requireSameSource, saveSource } from '../../transfer/export-source.ts'
 import { lastWholeLine } from '../../transfer/import/line-file.ts'
 import { keyOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
@@ -80,7 +81,7 @@ export function addExport(parent: Command, registry: Registry): void {
         (session) =>
           flags.file === undefined
             ? exportToStream(session, prefixBytes, linesOf(registry, flags))
-            : exportToFile(session, prefixBytes, flags.file, flags.resume === true, linesOf(registry, flags)),
+            : exportToFile(session, prefixBytes, flags.file, flags, linesOf(registry, flags)),
         'ndjson',
       )
     })
@@ -113,10 +114,12 @@ async function exportToFile(
   session: Session,
   prefix: Uint8Array,
   path: string,
-  isResumed: boolean,
+  { resume, stale }: ExportFlags,
   exportAll: ExportLines,
 ): Promise<void> {
-  const file = await openFile(path, isResumed)
+  const isResumed = resume === true
+  if (isResumed) await requireSameSource(session, path)
+  const file = await openFile(path, prefix, isResumed)
   let exported: Exported
   let isInterrupted = false
   session.context.onSignal(() => {
@@ -128,12 +131,15 @@ async function exportToFile(
   }
   try {
     const lastKey = isResumed ? await truncatePartialLine(file, path, prefix) : undefined
+    // A stale export must work without a quorum.
+    if (stale !== true) await saveSource(session, path)
     const append = async (text: string): Promise<void> => void (await file.appendFile(text))
     exported = {
       file: path,
       ...(await exportAll(session, prefix, { lastKey, append, isShown: true, throwIfInterrupted })),
     }
     await file.sync()
+    await removeSource(path)
   } catch (error) {
     if (error instanceof UsageError) throw error
     const failure = error instanceof CliError ? error : asFileError(error, path)
@@ -157,7 +163,7 @@ async function exportToFile(
   })
 }
 
-async function openFile(path: string, isResumed: boolean): Promise<FileHandle> {
+async function openFile(path: string, prefix: Uint8Array, isResumed: boolean): Promise<FileHandle> {
   try {
     const status = await stat(path).catch(() => undefined)
     // Only regular files can be truncated and resumed.
@@ -167,7 +173,7 @@ async function openFile(path: string, isResumed: boolean): Promise<FileHandle> {
   } catch (error) {
     if (fileFailureCode(error) !== 'EEXIST') throw asFileError(error, path) ?? error
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [
-      `flotilla export --file ${shellWord(path)} --resume    resume the export`,
+      `${resumeCommand(prefix, shellWord(path))}    resume the export`,
     ])
   }
 }

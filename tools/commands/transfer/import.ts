@@ -11,6 +11,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
 import { Ingester } from '../../transfer/bulk/ingester.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
+import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
@@ -88,6 +89,7 @@ interface Source {
   readonly lines: AsyncIterable<Line>
   readonly size: number | undefined
   readonly checkpoint: CheckpointFile | undefined
+  readonly cluster: readonly string[]
   /** Lines imported by an earlier run. */
   readonly linesBefore: number
 }
@@ -96,13 +98,13 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
   try {
     const { form, chunks } = await beginStream(session.context.stdin)
     const lines = linesOf(chunks, { form, offset: form.markBytes, number: 1 })
-    const source = { file: '-', lines, size: undefined, checkpoint: undefined, linesBefore: 0 }
+    const source = { file: '-', lines, size: undefined, checkpoint: undefined, cluster: [], linesBefore: 0 }
     return await putLines(session, source, options)
   } catch (error) {
     if (!(error instanceof InvalidLineError)) throw error
     const rest = error.number > 1 ? '; all preceding lines were imported' : ''
     throw lineError(error, rest, 'FILE', [
-      `tail -n +${error.number} FILE | flotilla import -    resume after fixing the line`,
+      `tail -n +${error.number} FILE | ${importCommand('-', options.ifAbsent)}    resume after fixing the line`,
     ])
   }
 }
@@ -111,11 +113,21 @@ async function importFile(session: Session, file: string, options: ImportOptions
   const size = await sizeOf(file)
   const checkpoint = new CheckpointFile(file, size, session.context.env)
   const saved = await checkpoint.read()
+  if (saved !== undefined && isReplaced({ ids: saved.cluster }, { ids: await checkpointIds(session) })) {
+    const message = `the interrupted import of ${file} wrote to a different cluster; nothing was stored`
+    throw new CliError(
+      EXIT.precondition,
+      'PRECONDITION_FAILED',
+      message,
+      [],
+      `check the endpoint, or delete ${checkpoint.path} to start over`,
+    )
+  }
   if (saved !== undefined && !options.isResumed) {
     const percent = Math.floor((100 * saved.offset) / Math.max(1, size))
     const sentence = `an import of ${file} was interrupted at ${percent} %`
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [
-      resumeCommand(file),
+      `${importCommand(file, options.ifAbsent)} --resume`,
       `rm ${shellWord(checkpoint.path)}                    to start over`,
     ])
   }
@@ -125,8 +137,9 @@ async function importFile(session: Session, file: string, options: ImportOptions
     const read = (): AsyncGenerator<Line> =>
       linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
     const sample = await check(session, read(), size)
+    const cluster = await checkpointIds(session)
     if (saved === undefined) await presplit(session, sample.cuts())
-    return await putLines(session, { file, lines: read(), size, checkpoint, linesBefore }, options)
+    return await putLines(session, { file, lines: read(), size, checkpoint, cluster, linesBefore }, options)
   } catch (error) {
     if (error instanceof InvalidLineError) throw lineError(error, '; nothing was stored', shellWord(file), [])
     if (error instanceof CliError || fileFailureCode(error) === undefined) throw error
@@ -155,7 +168,7 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
 
 async function putLines(
   session: Session,
-  { file, lines, size, checkpoint, linesBefore }: Source,
+  { file, lines, size, checkpoint, cluster, linesBefore }: Source,
   { ifAbsent, isResumed }: ImportOptions,
 ): Promise<Imported> {
   const progress = new ProgressLine(session.context, 'imported')
@@ -182,7 +195,10 @@ async function putLines(
       bytes += batch.bytes
       linesDone = batch.last.number
       const { endOffset } = batch.last
-      if (isCheckpointed && (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys })) === false) {
+      if (
+        isCheckpointed &&
+        (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys, cluster })) === false
+      ) {
         isCheckpointed = false
         await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.writeError}\n`)
       }
@@ -193,8 +209,8 @@ async function putLines(
   } catch (error) {
     if (!(error instanceof CliError) || linesDone === 0) throw error
     const next = isCheckpointed
-      ? resumeCommand(file)
-      : `tail -n +${linesDone + 1} ${sourceName(file)} | flotilla import -`
+      ? `${importCommand(file, ifAbsent)} --resume`
+      : `tail -n +${linesDone + 1} ${sourceName(file)} | ${importCommand('-', ifAbsent)}`
     const done = error.exitCode === EXIT.interrupted ? '' : `; ${linesDone} lines were imported`
     throw new CliError(error.exitCode, error.code, `${error.message}${done}`, [next], error.hint)
   } finally {
@@ -214,8 +230,8 @@ function warnOncePerField({ context }: Session): (field: string) => void {
   }
 }
 
-function resumeCommand(file: string): string {
-  return `flotilla import ${shellWord(file)} --resume`
+function importCommand(file: string, ifAbsent: boolean): string {
+  return `flotilla import ${shellWord(file)}${ifAbsent ? ' --if-absent' : ''}`
 }
 
 function sourceName(file: string): string {

@@ -1,7 +1,7 @@
 /** `flotilla mirror FROM TO`: replicates a cluster asynchronously to a standby cluster. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
-import { CliError, EXIT, readClientTls, Session, UsageError } from '../../cli/index.ts'
+import { CliError, EXIT, readClientTls, Session, shellWord, UsageError } from '../../cli/index.ts'
 import { StopRequest } from '../../cli/stop-request.ts'
 import { examples, type Registry } from '../registry.ts'
 
@@ -73,11 +73,21 @@ async function mirror(
     const { runMirror } = await import('../../transfer/mirror/run-mirror.ts')
     await runMirror({ source, target, prefix: flags.prefix, interrupted }, flags)
   } catch (error) {
+    if (!(error instanceof CliError)) throw error
     // A signal is the normal way to stop a mirror, so print no error.
-    if (!(error instanceof CliError) || error.exitCode !== EXIT.interrupted) throw error
+    if (error.exitCode !== EXIT.interrupted) throw withArguments(error, from, to, flags.prefix)
     registry.exitCode = EXIT.interrupted
   } finally {
     source.close()
     target.close()
   }
+}
+
+/** Completes the suggested commands. Without its prefix, `--replace` would apply to the whole target. */
+function withArguments(error: CliError, from: string, to: string, prefix: string): CliError {
+  const next = error.next.map((line) => {
+    const scope = prefix === '' || line.includes(' --prefix ') ? [] : ['--prefix', prefix]
+    return line.replace('FROM TO', () => [from, to, ...scope].map(shellWord).join(' '))
+  })
+  return new CliError(error.exitCode, error.code, error.message, next, error.hint)
 }

@@ -17,6 +17,8 @@ export interface Checkpoint {
   readonly offset: number
   readonly lines: number
   readonly keys: number
+  /** The ids of the target. Releases before 0.4.0 saved none. */
+  readonly cluster: readonly string[]
 }
 
 export class CheckpointFile {
@@ -108,9 +110,9 @@ async function readIfThere(file: string): Promise<string | undefined> {
 
 function parse(text: string): Checkpoint | undefined {
   try {
-    const { size, offset, lines, keys } = JSON.parse(text) as Partial<Record<keyof Checkpoint, unknown>>
+    const { size, offset, lines, keys, cluster = [] } = JSON.parse(text) as Partial<Record<keyof Checkpoint, unknown>>
     if (!isCount(size) || !isCount(offset) || !isCount(lines) || !isCount(keys)) return undefined
-    return { size, offset, lines, keys }
+    return Array.isArray(cluster) ? { size, offset, lines, keys, cluster } : undefined
   } catch {
     // The file is not a checkpoint.
     return undefined

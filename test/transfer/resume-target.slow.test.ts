@@ -1,0 +1,32 @@
+/** Checkpoints and suggested commands stay with their cluster. */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { type RunOptions, run } from '../tools/run.ts'
+import { temporaryFolder } from './databases.ts'
+import { assertExit, startTarget } from './target.ts'
+
+const INTERRUPTED: RunOptions = { onSignal: (stop) => stop('SIGINT') }
+
+test('an import and an export resume only on their own cluster', async (t) => {
+  const [own, other, folder] = [await startTarget(t), await startTarget(t), temporaryFolder(t)]
+  writeFileSync(`${folder}/in`, Array.from({ length: 3_000 }, (_, i) => `{"key":"k${i}","value":"v"}\n`).join(''))
+  for (const words of [
+    ['import', `${folder}/in`, '--if-absent'],
+    ['export', 'k', '--file', `${folder}/out`],
+  ]) {
+    const { stderr } = await run(words, { ...INTERRUPTED, env: { FLOTILLA_ENDPOINT: own.url } })
+    assert.ok(stderr.includes(`${words.join(' ')} --resume -e ${own.url}`), stderr)
+    assertExit(await run([...words, '--resume', '-e', other.url]), 4)
+    assertExit(await run([...words, '--resume', '-e', own.url]), 0)
+  }
+  assert.deepEqual(await other.contents(), {})
+  assert.equal(readFileSync(`${folder}/out`, 'utf8').trim().split('\n').length, 3_000)
+})
+
+test('the advice of a mirror keeps its clusters and prefix', async (t) => {
+  const [from, to] = [await startTarget(t), await startTarget(t)]
+  await to.put('t/a', '1')
+  const { stderr } = await to.copy(from, '--prefix', 't/')
+  assert.ok(stderr.includes(`mirror ${from.url} ${to.url} --prefix t/ --replace`), stderr)
+})
