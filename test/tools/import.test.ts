@@ -85,8 +85,13 @@ test('invalid UTF-8 is reported with its line number, and nothing is stored', as
 test('diagnoses invalid lines before storing anything', async () => {
   const cases: readonly (readonly [text: string, why: RegExp])[] = [
     [`\`\`\`json\n${TEXT}\`\`\`\n`, /line 1 .*Markdown/],
-    [`[${LINES.join(',')}]`, /line 1 .*array.* jq -c "\.\[\]"/],
-    [`[\n${LINES.join(',\n')}\n]`, /line 1 .*array/],
+    [`[${LINES.join(',')}]`, /entry 1 .*ambiguous.* jq -c "\.\[\]"/],
+    [`[\n${LINES.join(',\n')}\n]`, /entry 1 .*ambiguous/],
+    ['[{"key":"a","flags":0,"value":""},{"key"', /entry 2 .*truncated/],
+    ['[{"key":"a","flags":0,"value":""},3]', /not a JSON object/],
+    ['{"kvs":[{"key":"YQ==","mod_revision":1}]}', /--keys-only/],
+    ['{"kvs":[],"more":true}', /--limit/],
+    ['{"key":"a","mod_revision":1,"value":"b"}', /line 1 .*ambiguous/],
     [LINES.join(',\n'), /line 1 .*comma/],
     [LINES.join('\r'), /line 1 .*\bCR\b/],
     [`${TEXT}# the end\n`, /line 4 .*comment/],
@@ -183,4 +188,34 @@ test('rejects a missing path and a path that is not a regular file', async () =>
   const missing = await flotilla(['import', path.join(folder, 'none')])
   assert.match(missing.stderr, /^error: INVALID_ARGUMENT: \S+none\b/)
   assert.equal(missing.exitCode, 1)
+})
+
+test('decodes the exports of etcdctl and Consul, and resumes them', async () => {
+  const pairs = MANY.map((_, i) => [`k"}]\\${i}`, 'v'.repeat(i % 90)] as const)
+  const kvs = pairs.map(([key, value]) => ({ key: btoa(key), mod_revision: 3, value: btoa(value) || undefined }))
+  for (const text of [
+    JSON.stringify({ header: { cluster_id: 1 }, kvs, count: kvs.length }),
+    kvs.map((entry) => JSON.stringify(entry)).join('\n'),
+    JSON.stringify(
+      pairs.map(([key, value]) => ({ key, flags: 0, value: btoa(value) })),
+      null,
+      '\t',
+    ),
+  ]) {
+    gateway.records.clear()
+    const file = saved(text)
+    refuseAfter(1)
+    await flotilla(['import', file])
+    gateway.misbehaviour = undefined
+    assert.equal(JSON.parse((await flotilla(['import', file, '--resume'])).stdout).keys, 800)
+    assert.deepEqual(stored(), Object.fromEntries(pairs))
+    gateway.records.clear()
+    const { stderr } = await flotilla(['import', '-'], { stdin: text })
+    assert.deepEqual([stderr, stored()], ['', Object.fromEntries(pairs)])
+  }
+})
+
+test('warns about a line whose value may be base64', async () => {
+  assert.match((await flotilla(['import', saved('{"key":"a","value":"ODA="}')])).stderr, /^warning: .*base64/)
+  assert.deepEqual(stored(), { a: 'ODA=' })
 })

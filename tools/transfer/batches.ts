@@ -52,13 +52,13 @@ const BYTES_MAX = 1024 * 1024
  */
 export async function* batchesOf(
   lines: AsyncIterable<Line>,
-  onIgnored?: (field: string) => void,
+  warn?: (message: string) => void,
   putsMax = OPS_MAX,
 ): AsyncGenerator<Batch> {
   let fault: InvalidLineError | undefined
   async function* sound(): AsyncGenerator<{ readonly line: Line; readonly put: Put | undefined }> {
     try {
-      for await (const line of lines) yield { line, put: putOfLine(line, onIgnored) }
+      for await (const line of lines) yield { line, put: putOfLine(line, warn) }
     } catch (error) {
       if (!(error instanceof InvalidLineError)) throw error
       fault = error

@@ -13,9 +13,17 @@ import { Ingester } from '../../transfer/bulk/ingester.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
+import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json-export.ts'
 import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
-import { beginStream, formOfFile, InvalidLineError, type Line, linesOf } from '../../transfer/import/line-file.ts'
+import {
+  beginStream,
+  formOf,
+  headOfFile,
+  InvalidLineError,
+  type Line,
+  linesOf,
+} from '../../transfer/import/line-file.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
@@ -50,7 +58,7 @@ export function addImport(parent: Command, registry: Registry): void {
   parent
     .command('import')
     .description('import keys and values from an export')
-    .argument('<file>', 'newline-delimited JSON file, or - for standard input')
+    .argument('<file>', 'export of Flotilla, etcd or Consul, or - for standard input')
     .option('--resume', 'resume an interrupted import of this file')
     .option('--if-absent', 'skip keys that already exist')
     .addHelpText(
@@ -59,7 +67,7 @@ export function addImport(parent: Command, registry: Registry): void {
         'flotilla import all.ndjson',
         'flotilla import all.ndjson --resume',
         'gzip -dc all.ndjson.gz | flotilla import - --if-absent',
-      )}\n\nEach line is {"key", "value"}. Set "keyEncoding" or "encoding" to "base64" for binary data, and "ttl" or "expiresIn" to the TTL in seconds. Entries of a Consul export are decoded; other fields cause a warning.\nProgress is saved in FILE.progress, or in ~/.local/state/flotilla if that is not writable. Repeating an import writes the same values again.`,
+      )}\n\nEach line is {"key", "value"}. Set "keyEncoding" or "encoding" to "base64" for binary data, and "ttl" or "expiresIn" to the TTL in seconds. Other fields cause a warning. The output of etcdctl get -w json and consul kv export is also accepted.\nProgress is saved in FILE.progress, or in ~/.local/state/flotilla if that is not writable. Repeating an import writes the same values again.`,
     )
     .action((file: string, flags: ImportFlags, command: Command) =>
       withSession(registry, command, async (session) => {
@@ -89,19 +97,26 @@ interface Source {
   readonly lines: AsyncIterable<Line>
   readonly size: number | undefined
   readonly checkpoint: CheckpointFile | undefined
+  /** If set, `lines` are the entries of one JSON document. */
+  readonly exporter: Exporter | undefined
   readonly cluster: readonly string[]
   /** Lines imported by an earlier run. */
   readonly linesBefore: number
 }
 
 async function importStream(session: Session, options: ImportOptions): Promise<Imported> {
+  let exporter: Exporter | undefined
   try {
-    const { form, chunks } = await beginStream(session.context.stdin)
-    const lines = linesOf(chunks, { form, offset: form.markBytes, number: 1 })
-    const source = { file: '-', lines, size: undefined, checkpoint: undefined, cluster: [], linesBefore: 0 }
+    const { form, head, chunks } = await beginStream(session.context.stdin)
+    exporter = exporterOf(head, form)
+    const lines = exporter
+      ? entriesOf(chunks, form, exporter)
+      : linesOf(chunks, { form, offset: form.markBytes, number: 1 })
+    const source = { file: '-', lines, size: undefined, checkpoint: undefined, exporter, cluster: [], linesBefore: 0 }
     return await putLines(session, source, options)
   } catch (error) {
     if (!(error instanceof InvalidLineError)) throw error
+    if (exporter) throw entryError(error, 'earlier entries may have been imported')
     const rest = error.number > 1 ? '; all preceding lines were imported' : ''
     throw lineError(error, rest, 'FILE', [
       `tail -n +${error.number} FILE | ${importCommand('-', options.ifAbsent)}    resume after fixing the line`,
@@ -131,17 +146,25 @@ async function importFile(session: Session, file: string, options: ImportOptions
       `rm ${shellWord(checkpoint.path)}                    to start over`,
     ])
   }
+  let exporter: Exporter | undefined
   try {
-    const form = await formOfFile(file)
+    const head = await headOfFile(file)
+    const form = formOf(head)
+    exporter = exporterOf(head, form)
     const { offset, lines: linesBefore } = saved ?? { offset: form.markBytes, lines: 0 }
     const read = (): AsyncGenerator<Line> =>
-      linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
+      exporter
+        ? entriesOf(createReadStream(file), form, exporter, linesBefore)
+        : linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
     const sample = await check(session, read(), size)
     const cluster = await checkpointIds(session)
     if (saved === undefined) await presplit(session, sample.cuts())
-    return await putLines(session, { file, lines: read(), size, checkpoint, cluster, linesBefore }, options)
+    return await putLines(session, { file, lines: read(), size, checkpoint, exporter, cluster, linesBefore }, options)
   } catch (error) {
-    if (error instanceof InvalidLineError) throw lineError(error, '; nothing was stored', shellWord(file), [])
+    if (error instanceof InvalidLineError)
+      throw exporter
+        ? entryError(error, 'nothing was stored')
+        : lineError(error, '; nothing was stored', shellWord(file), [])
     if (error instanceof CliError || fileFailureCode(error) === undefined) throw error
     throw fileError('read', file, error)
   }
@@ -168,7 +191,7 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
 
 async function putLines(
   session: Session,
-  { file, lines, size, checkpoint, cluster, linesBefore }: Source,
+  { file, lines, size, checkpoint, exporter, cluster, linesBefore }: Source,
   { ifAbsent, isResumed }: ImportOptions,
 ): Promise<Imported> {
   const progress = new ProgressLine(session.context, 'imported')
@@ -186,7 +209,7 @@ async function putLines(
   let isCompared = isResumed
   const ingester = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES ? new Ingester(session) : undefined
   try {
-    for await (const batch of batchesOf(lines, warnOncePerField(session), ingester && CHUNK_PUTS_MAX)) {
+    for await (const batch of batchesOf(lines, warnOnce(session), ingester && CHUNK_PUTS_MAX)) {
       const puts = isCompared ? await missingOf(session, batch.puts) : batch.puts
       isCompared = false
       const written = await (ingester?.writePuts(puts) ?? writeBatch(session, puts, ifAbsent))
@@ -208,9 +231,10 @@ async function putLines(
     }
   } catch (error) {
     if (!(error instanceof CliError) || linesDone === 0) throw error
-    const next = isCheckpointed
-      ? `${importCommand(file, ifAbsent)} --resume`
+    const again = exporter
+      ? importCommand(file, ifAbsent)
       : `tail -n +${linesDone + 1} ${sourceName(file)} | ${importCommand('-', ifAbsent)}`
+    const next = isCheckpointed ? `${importCommand(file, ifAbsent)} --resume` : again
     const done = error.exitCode === EXIT.interrupted ? '' : `; ${linesDone} lines were imported`
     throw new CliError(error.exitCode, error.code, `${error.message}${done}`, [next], error.hint)
   } finally {
@@ -220,13 +244,12 @@ async function putLines(
   return { file, lines: linesDone, keys, skipped }
 }
 
-function warnOncePerField({ context }: Session): (field: string) => void {
+function warnOnce({ context }: Session): (message: string) => void {
   const reported = new Set<string>()
-  return (field) => {
-    if (reported.has(field) || reported.size === WARNINGS_MAX) return
-    reported.add(field)
-    const hint = field === 'mod_revision' ? '; etcdctl writes base64, so use flotilla migrate etcd instead' : ''
-    context.stderr.write(`warning: the field "${printable(field)}" is not imported${hint}\n`)
+  return (message) => {
+    if (reported.has(message) || reported.size === WARNINGS_MAX) return
+    reported.add(message)
+    context.stderr.write(`warning: ${printable(message)}\n`)
   }
 }
 
@@ -244,6 +267,10 @@ function lineError(fault: InvalidLineError, rest: string, file: string, next: re
     ? `iconv -f WINDOWS-1252 -t UTF-8 ${file} > NEW_FILE    if the file is in Windows-1252`
     : 'flotilla export | head -1                show the expected format'
   return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `line ${fault.number} ${fault.message}${rest}`, [hint, ...next])
+}
+
+function entryError({ number, message }: InvalidLineError, rest: string): CliError {
+  return new CliError(EXIT.usage, 'INVALID_ARGUMENT', `entry ${number} ${message}; ${rest}`, ['flotilla import --help'])
 }
 
 async function sizeOf(file: string): Promise<number> {

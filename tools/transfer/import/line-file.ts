@@ -35,10 +35,12 @@ export interface ReadPosition {
   readonly number: number
 }
 
+/** Enough to detect the encoding and the format. */
+const HEAD_BYTES = Math.max(256, TEXT_HEAD_BYTES)
 const NEWLINE = 0x0a
 const BLOCK_BYTES = 64 * 1024
 /** A maximum-size value takes 12 MiB when fully escaped and encoded as UTF-16. */
-const LINE_BYTES_MAX = 16 * 1024 * 1024
+export const LINE_BYTES_MAX = 16 * 1024 * 1024
 
 /** Detects the encoding from the first bytes. Throws InvalidLineError if they are not text. */
 export function formOf(head: Uint8Array): TextForm {
@@ -47,12 +49,12 @@ export function formOf(head: Uint8Array): TextForm {
   return form
 }
 
-/** Detects a file's encoding. Rejects with InvalidLineError or a system error. */
-export async function formOfFile(path: string): Promise<TextForm> {
+/** Returns the first bytes of a file. Rejects with a system error. */
+export async function headOfFile(path: string): Promise<Buffer> {
   const file = await open(path)
   try {
-    const { bytesRead, buffer } = await file.read(Buffer.alloc(TEXT_HEAD_BYTES), 0, TEXT_HEAD_BYTES, 0)
-    return formOf(buffer.subarray(0, bytesRead))
+    const { bytesRead, buffer } = await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0)
+    return buffer.subarray(0, bytesRead)
   } finally {
     await file.close()
   }
@@ -61,10 +63,10 @@ export async function formOfFile(path: string): Promise<TextForm> {
 /** Detects a stream's encoding, and returns its content without the byte order mark. */
 export async function beginStream(
   stream: AsyncIterable<Buffer>,
-): Promise<{ readonly form: TextForm; readonly chunks: AsyncIterable<Buffer> }> {
+): Promise<{ readonly form: TextForm; readonly head: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
   const iterator = stream[Symbol.asyncIterator]()
   let head = Buffer.alloc(0)
-  while (head.length < TEXT_HEAD_BYTES) {
+  while (head.length < HEAD_BYTES) {
     const next = await iterator.next()
     if (next.done === true) break
     head = Buffer.concat([head, next.value])
@@ -74,7 +76,7 @@ export async function beginStream(
     yield head.subarray(form.markBytes)
     yield* { [Symbol.asyncIterator]: () => iterator }
   }
-  return { form, chunks: all() }
+  return { form, head, chunks: all() }
 }
 
 /** Yields all lines, including an unterminated last one. `chunks` must start at `offset`. Throws InvalidLineError. */

@@ -12,22 +12,21 @@ export interface Put {
 }
 
 const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
+const ETCD_COUNTERS = new Set(['create_revision', 'mod_revision', 'version'])
 const CONSUL_FIELDS = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
-/** Returns undefined for an empty line, and reports each field that is not imported. Throws `InvalidLineError`. */
-export function putOfLine({ text, number }: Line, onIgnored?: (field: string) => void): Put | undefined {
+/** Returns undefined for an empty line, and reports ignored fields and ambiguous values. Throws `InvalidLineError`. */
+export function putOfLine({ text, number }: Line, warn?: (message: string) => void): Put | undefined {
   if (text.trim() === '') return undefined
   const refuse = (why: string): InvalidLineError => new InvalidLineError(number, why)
-  const line = parse(text, refuse)
+  const line = fromEtcd(parse(text, refuse), refuse)
   if (line.error !== undefined) throw refuse('is an error record from a failed export')
   const { key, value } = line
   if (typeof key !== 'string' || key === '') throw refuse('must have a non-empty string "key"')
   if (typeof value !== 'string') throw refuse('must have a string "value"')
   // `consul kv export` writes exactly these fields, with the value in base64.
   const isConsul = typeof line.flags === 'number' && Object.keys(line).every((field) => CONSUL_FIELDS.has(field))
-  if (onIgnored !== undefined)
-    for (const [field, content] of Object.entries(line))
-      if (!FIELDS.has(field) && !(isConsul && content === 0)) onIgnored(field)
+  if (warn !== undefined) warnAbout(line, isConsul, warn)
   const isKeyBase64 = isBase64(line.keyEncoding, key, refuse)
   const isValueBase64 = isBase64(isConsul ? 'base64' : line.encoding, value, refuse)
   if (Buffer.byteLength(key, isKeyBase64 ? 'base64' : 'utf8') > LIMITS.keyBytesMax)
@@ -43,6 +42,32 @@ export function putOfLine({ text, number }: Line, onIgnored?: (field: string) =>
     ...(isValueBase64 ? { encoding: 'base64' } : {}),
     ...(ttl === undefined ? {} : { ttl }),
   }
+}
+
+function warnAbout(line: Fields, isConsul: boolean, warn: (message: string) => void): void {
+  for (const [field, content] of Object.entries(line))
+    if (!FIELDS.has(field) && !(isConsul && content === 0)) warn(`the field "${field}" is not imported`)
+  if (isConsul || 'encoding' in line || 'revision' in line) return
+  const value = String(line.value)
+  if (value.endsWith('=') && isCanonicalBase64(value))
+    warn(
+      'values that look like base64 are stored as text, because they have neither "encoding" nor the "flags" of Consul',
+    )
+}
+
+/** etcdctl writes the key and the value in base64, and omits an empty value. */
+function fromEtcd(line: Fields, refuse: (why: string) => InvalidLineError): Fields {
+  if (!('mod_revision' in line) || 'encoding' in line || 'keyEncoding' in line) return line
+  if ([line.key, line.value].some((text) => typeof text === 'string' && !isCanonicalBase64(text)))
+    throw refuse(
+      'is ambiguous: it has the "mod_revision" of etcd, but is not in base64; add "encoding": "utf8" if it is text',
+    )
+  const fields = Object.entries(line).filter(([field]) => !ETCD_COUNTERS.has(field))
+  return { value: '', ...Object.fromEntries(fields), keyEncoding: 'base64', encoding: 'base64' }
+}
+
+function isCanonicalBase64(text: string): boolean {
+  return Buffer.from(text, 'base64').toString('base64') === text
 }
 
 /** `expiresIn` is the remaining TTL at export, where 0 means about to expire. A `ttl` of null, 0 or -1 means none. */
@@ -97,6 +122,6 @@ function isBase64(encoding: unknown, text: string, refuse: (why: string) => Inva
     return false
   }
   if (encoding !== 'base64') throw refuse('must use the encoding utf8 or base64')
-  if (Buffer.from(text, 'base64').toString('base64') !== text) throw refuse('has malformed base64')
+  if (!isCanonicalBase64(text)) throw refuse('has malformed base64')
   return true
 }
