@@ -45,6 +45,8 @@ export const FORMAT_EXTENDED = 8
 export const FORMAT_STAGED_RECEIPTS = 9
 /** Adds the limit on the stored bytes that a command reads. */
 export const FORMAT_READ_LIMIT = 9
+/** A command that touches a key takes a shard revision, which orders it in the change stream. */
+export const FORMAT_TOUCH_REVISIONS = 9
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_TTL,
@@ -56,4 +58,5 @@ export const FORMAT_READ = Math.max(
   FORMAT_EXTENDED,
   FORMAT_STAGED_RECEIPTS,
   FORMAT_READ_LIMIT,
+  FORMAT_TOUCH_REVISIONS,
 )

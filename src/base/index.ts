@@ -1,5 +1,6 @@
 /** The lowest layer: assertions, byte utilities, limits and ports. It has no dependencies. */
 export { AssertionFailure, assert, present, unreachable } from './assert.ts'
+export { BACKUP_STATUS_PREFIX, BACKUP_STATUS_TTL_SECONDS, type BackupStatus } from './backup-status.ts'
 export {
   bytesToLatin1,
   compareBytes,
@@ -22,6 +23,7 @@ export {
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
+  FORMAT_TOUCH_REVISIONS,
   FORMAT_TRANSACTIONS,
   FORMAT_TTL,
   FORMAT_WATCH,

@@ -8,8 +8,10 @@ export {
   isAtomicCommand,
   type MalformedCommand,
   withLargerSlice,
+  withTouchRevision,
 } from './kv/command.ts'
 export { commandKeys, commandSpan } from './kv/command-keys.ts'
+export { hasTouchRevision } from './kv/extended-commands.ts'
 export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
 export { limitedBytesOf, withReadLimit } from './kv/read-limit.ts'

@@ -101,7 +101,7 @@ export type {
   ShardRequest,
   Voucher,
 } from './requests.ts'
-export { type Change, ChangeScan, decodeChanges, encodeChange } from './watch/change-codec.ts'
+export { type Change, ChangeScan, decodeChanges, encodeChange, encodeExpiry } from './watch/change-codec.ts'
 export {
   changeWithin,
   commonSpan,

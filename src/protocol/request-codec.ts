@@ -83,6 +83,7 @@ const KINDS = [
   'export-view',
   'admit-ingest',
   'execute',
+  'revisions',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>

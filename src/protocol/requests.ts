@@ -117,6 +117,8 @@ export interface ChangesRequest {
   readonly feed: number
   /** Whether to include previous values. */
   readonly withPrevious: boolean
+  /** Whether to include expiry times. Requires cluster format 9. */
+  readonly withExpiry?: true
   /** The first change is returned even if it exceeds this. */
   readonly bytesMax: number
   readonly waitMs: number

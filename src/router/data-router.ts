@@ -33,6 +33,7 @@ import type {
   AdminRouter,
   BatchItemAnswer,
   CallOptions,
+  ChangesPage,
   CommitAnswer,
   CommitRequest,
   CountAnswer,
@@ -40,6 +41,7 @@ import type {
   DeleteRangeAnswer,
   DeleteRangeOptions,
   GetAnswer,
+  PositionConsistency,
   RouterStats,
   ScanAnswer,
   ScanRequest,
@@ -47,6 +49,7 @@ import type {
   Snapshot,
   SnapshotCallOptions,
   StoreRouter,
+  StreamPosition,
   TxnAnswer,
   TxnRequest,
   Watch,
@@ -54,6 +57,7 @@ import type {
   WriteAnswer,
   WriteCallOptions,
 } from './types.ts'
+import { fetchChanges, fetchPosition } from './watch/change-stream.ts'
 import { WatchHub } from './watch/watch-hub.ts'
 import {
   answerTooLarge,
@@ -334,6 +338,14 @@ export class DataRouter implements StoreRouter {
 
   snapshot(range: KeySpan, options: SnapshotCallOptions = {}): Promise<Snapshot> {
     return this.#snapshots.take(range, options)
+  }
+
+  position(range: KeySpan, consistency: PositionConsistency, options: CallOptions = {}): Promise<StreamPosition> {
+    return fetchPosition(this.#context, range, consistency, options)
+  }
+
+  changes(range: KeySpan, from: string, to: string, options: CallOptions = {}): Promise<ChangesPage> {
+    return fetchChanges(this.#context, range, { from, to }, options)
   }
 
   findSnapshot(id: string, options: CallOptions = {}): Promise<Snapshot> {

@@ -11,11 +11,13 @@ import type {
 } from '../machine/index.ts'
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type {
+  Change,
   Consistency,
   DiagnosticsTopic,
   ErrorValue,
   Found,
   Item,
+  KeySpan,
   LockResolver,
   MachineCommand,
   OperateRequest,
@@ -346,6 +348,10 @@ export interface Router {
   ): Promise<Snapshot>
   /** Opens a snapshot that any router has taken. */
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot>
+  /** Returns the current position of a non-empty range, and keeps its change history for at least five minutes. */
+  position(range: KeySpan, consistency: PositionConsistency, options?: CallOptions): Promise<StreamPosition>
+  /** Returns the first page of the changes after `from`, up to and including `to`. */
+  changes(range: KeySpan, from: string, to: string, options?: CallOptions): Promise<ChangesPage>
   /** The number of active watches. */
   readonly watchers: number
   /** Counts the first page of a range on its store. The caller continues at `next`. */
@@ -384,4 +390,24 @@ export interface StoreRouter extends Router {
 export interface SnapshotCallOptions extends CallOptions {
   /** Allows the snapshot to use the capacity reserved for backups. */
   readonly isBackup?: boolean
+}
+
+/**
+ * A `stale` position may omit recent writes. A `linearizable` one covers every write that was applied before the call.
+ * A `snapshot` position is also a consistent cut: it covers all or none of each transaction.
+ */
+export type PositionConsistency = 'stale' | 'linearizable' | 'snapshot'
+
+export interface StreamPosition {
+  /** Has the format of a resume token. */
+  readonly position: string
+  /** The present time on the scale of `Change.dueMs`. */
+  readonly clockMs: number
+}
+
+export interface ChangesPage {
+  /** The position after these changes. */
+  readonly position: string
+  /** In order for each key. */
+  readonly changes: readonly Change[]
 }

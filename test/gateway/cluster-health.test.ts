@@ -40,7 +40,16 @@ function stateOf(
     conditions: [],
   }))
   const observer = { id: 's-a', hasStore: true, network: undefined, conditions: [] }
-  return { map, stores: answers, leaderless, driver: isDriven ? {} : undefined, network: [], feeds: [], observer }
+  return {
+    map,
+    stores: answers,
+    leaderless,
+    driver: isDriven ? {} : undefined,
+    network: [],
+    feeds: [],
+    backups: [],
+    observer,
+  }
 }
 
 function judge(...state: Parameters<typeof stateOf>) {

@@ -247,6 +247,14 @@ export class FakeRouter implements Router {
     })
   }
 
+  position(): never {
+    throw failure({ code: 'NOT_READY', message: 'this router has no change stream', reason: 'upgrade-required' })
+  }
+
+  changes(): never {
+    return this.position()
+  }
+
   findSnapshot(id: string, options?: CallOptions): Promise<Snapshot> {
     return this.#call('findSnapshot', options, () => {
       const snapshot = this.snapshots.get(id)

@@ -16,7 +16,7 @@ import type {
   KvWrite,
   PreparedParticipant,
 } from '../../src/machine/index.ts'
-import { FLAG_READ_LIMIT } from '../../src/machine/kv/extended-commands.ts'
+import { FLAG_READ_LIMIT, FLAG_TOUCH_REVISION } from '../../src/machine/kv/extended-commands.ts'
 
 export const key: fc.Arbitrary<string> = fc.oneof(
   fc.constantFrom('a', 'b', 'c', 'd'),
@@ -244,6 +244,6 @@ function isRepeatable(command: KvCommand): command is KvIdempotentWrite {
 }
 
 /** Clears the flag that the leader sets, which is not part of a decoded command. */
-export function withoutReadLimit(command: Uint8Array): Buffer {
-  return Buffer.from(command.map((byte, i) => (i === 1 ? byte & ~FLAG_READ_LIMIT : byte)))
+export function withoutLeaderFlags(command: Uint8Array): Buffer {
+  return Buffer.from(command.map((byte, i) => (i === 1 ? byte & ~(FLAG_READ_LIMIT | FLAG_TOUCH_REVISION) : byte)))
 }

@@ -12,7 +12,7 @@ import {
   KvMachine,
   recordRevision,
 } from '../../src/machine/index.ts'
-import { command, withoutReadLimit } from './arbitraries.ts'
+import { command, withoutLeaderFlags } from './arbitraries.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 
@@ -123,7 +123,7 @@ test('40,000 damaged or random inputs give a command or a reason, never an excep
       bytes[at % bytes.length] = byte
       const decoded = decodeKvCommand(bytes)
       // Every accepted input must be canonical.
-      if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutReadLimit(bytes)))
+      if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutLeaderFlags(bytes)))
     }),
     { numRuns: 20_000 },
   )
@@ -131,7 +131,7 @@ test('40,000 damaged or random inputs give a command or a reason, never an excep
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(0, 1, 2, 3, 4), (bytes, format) => {
       if (bytes.length > 0) bytes[0] = format
       const decoded = decodeKvCommand(bytes)
-      if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutReadLimit(bytes)))
+      if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutLeaderFlags(bytes)))
     }),
     { numRuns: 20_000 },
   )

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { encode } from '@msgpack/msgpack'
 import { encodeBlock } from '../../src/chunks/binary-block.ts'
 import { RecordPacker } from '../../src/chunks/records.ts'
+import { encodeToken } from '../../src/router/watch/watch-token.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 
@@ -48,8 +49,11 @@ const TOKEN_PAIRS = {
 
 const ALIAS_PAIRS = {
   showStatusAlias: always('/status'),
+  getPosition: pair('/changes/position', { body: {} }, '/changes/position', { body: { consistency: 'x' }, ...INVALID }),
   takeSnapshotsAlias: pair('/snapshot?dry_run=true', { body: {} }, '/snapshot', { body: { shard: 'x' }, ...INVALID }),
 }
+
+const ORIGIN = encodeToken({ start: '', end: undefined }, [{ start: '', revision: 0 }])
 
 function coordinationPairs(): Record<string, Pair> {
   const both = (path: string, body: object): Pair =>
@@ -125,6 +129,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       body: { prefix: 5 },
       ...INVALID,
     }),
+    readChanges: pair('/changes', { body: { from: ORIGIN, to: ORIGIN } }, '/changes', { body: {}, ...INVALID }),
     readChunk: pair(`${chunks}/chunk`, {}, `${chunks}/chunk?format=xml`, INVALID),
     readChecksum: pair(`${chunks}/checksum`, {}, `${chunks}/checksum?start=b&end=a`, INVALID),
     ingest: pair('/ingest', { body: encodeBlock(records.finish(), false) }, '/ingest', {

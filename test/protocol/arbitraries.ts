@@ -280,6 +280,13 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000) }),
   fc.record({
+    kind: fc.constant('revisions' as const),
+    shards: fc.array(fc.record({ shard: fc.nat(), rangeEpoch: fc.nat() })),
+    start: fc.constantFrom('', 'a'),
+    end: fc.constantFrom(undefined, 'z'),
+    isLinearizable: fc.boolean(),
+  }),
+  fc.record({
     kind: fc.constant('export-view' as const),
     view: u53,
     start: key,

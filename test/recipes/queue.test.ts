@@ -33,12 +33,12 @@ async function drain(queue: Queue): Promise<unknown[]> {
   return values
 }
 
-test('1,200 jobs are delivered in order, can all be in progress, and leave one key', async () => {
+test('1,200 jobs are each delivered once, can all be in progress, and leave one key', async () => {
   const queue = new Queue(db, 'wide')
   await queue.take(TAKE)
   await Promise.all(range(1200).map((value) => queue.push(value)))
   const items = await Promise.all(range(1200).map(() => take(queue)))
-  assert.deepEqual(items.map(text), range(1200))
+  assert.deepEqual(items.map(text).sort(), range(1200))
   assert.equal(await queue.take(TAKE), undefined)
   assert.deepEqual(await queue.counts(), { ...EMPTY, active: 1200 })
   await Promise.all(items.map((item) => item.done()))

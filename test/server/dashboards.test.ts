@@ -11,7 +11,7 @@ import { observabilityFiles } from '../../tools/dev/reference/observability/file
 import { grafanaDocument } from '../../tools/dev/reference/observability/grafana.ts'
 import { type Family, parseExposition } from '../observe/exposition.ts'
 import { ROOT } from '../support/places.ts'
-import { SECURITY_METRICS, startObservedStore } from './running-store.ts'
+import { OPTIONAL_METRICS, startObservedStore } from './running-store.ts'
 
 const FOLDER = path.join(ROOT, 'tools/deploy/observability')
 const PROMTOOL = process.env.PROMTOOL_BIN ?? 'promtool'
@@ -95,7 +95,7 @@ test('a running store exports every metric and label that dashboards and alerts 
   }
   assert.ok(ASKED.length > 100, `${ASKED.length} metrics are asked for`)
   for (const { where, name, labels } of ASKED) {
-    if (OF_PROMETHEUS.includes(name) || SECURITY_METRICS.test(name)) continue
+    if (OF_PROMETHEUS.includes(name) || OPTIONAL_METRICS.test(name)) continue
     const family = familyOf(families, name)
     assert.ok(family !== undefined && family.samples.length > 0, `${where} asks for ${name}, which is not exported`)
     assert.ok(

@@ -6,7 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { METRICS } from '../../src/observe/index.ts'
 import { parseExposition } from '../observe/exposition.ts'
-import { SECURITY_METRICS, startObservedStore } from './running-store.ts'
+import { OPTIONAL_METRICS, startObservedStore } from './running-store.ts'
 
 const hasPromtool = spawnSync('promtool', ['--version']).error === undefined
 
@@ -16,7 +16,7 @@ test('a running store exports every metric of the catalogue, and keeps its event
   assert.equal(await (await fetch(`${base}/kv/k3`)).text(), 'v')
   const text = await (await fetch(`${base}/metrics`)).text()
   const families = parseExposition(text)
-  for (const name of Object.keys(METRICS).filter((each) => !SECURITY_METRICS.test(each)))
+  for (const name of Object.keys(METRICS).filter((each) => !OPTIONAL_METRICS.test(each)))
     assert.ok((families.get(name)?.samples.length ?? 0) > 0, `${name} has no value`)
   const value = (name: string): number => families.get(name)?.samples[0]?.value ?? Number.NaN
   assert.ok(value('raft_proposals_total') >= 20 && value('raft_commits_total') >= 20)

@@ -52,8 +52,8 @@ export async function startStore(
   return { node, base, dir }
 }
 
-/** These have no series without TLS or tokens. `cluster-health.test.ts` and `stored-tokens.test.ts` cover them. */
-export const SECURITY_METRICS = /^flotilla_(certificate_expiry_seconds$|token_)/
+/** These have no series without TLS, tokens or a continuous backup. The tests of those features cover them. */
+export const OPTIONAL_METRICS = /^flotilla_(certificate_expiry_seconds$|token_|backup_)/
 
 /** A store with a feed, a machine and a health finding, so that their metrics have series. */
 export async function startObservedStore(t: TestContext): Promise<RunningStore> {

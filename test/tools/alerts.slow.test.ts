@@ -268,6 +268,7 @@ const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   FlotillaEventsLost: { 'flotilla_events_dropped_total{instance="a"}': '0+1x100' },
   FlotillaHealthCritical: { 'flotilla_health_finding{code="disk-stalled",severity="critical",subject="a"}': '1x100' },
   FlotillaHealthWarning: { 'flotilla_health_finding{code="zone-majority",severity="warning"}': '1x100' },
+  FlotillaBackupStale: { 'flotilla_health_finding{instance="a",code="backup-stale",subject="s3://b/p"}': '1x100' },
   FlotillaFeedFailing: { 'flotilla_feed_failing{instance="a",feed="orders"}': '1x100' },
   FlotillaFeedLagging: { 'flotilla_feed_lag_seconds{instance="a",feed="orders"}': '90x100' },
   FlotillaVersionsDiffer: { 'flotilla_build_info{instance="c",version="2"}': '1x100' },

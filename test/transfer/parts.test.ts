@@ -133,6 +133,7 @@ test('the guard settles when its own write was attributed to the previous proces
   const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
   let connections = 0
   const client = {
+    send: () => Promise.reject(new CliError(EXIT.failed, 'ROUTE_NOT_FOUND', 'an older gateway')),
     async *events(_path: string, _after: string | undefined, signal: AbortSignal) {
       if (connections++ === 0) yield { type: 'put', data: '{"key":"k","revision":5}' }
       yield { id: tokenAt(5), type: 'progress', data: '{}' }

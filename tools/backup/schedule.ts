@@ -58,7 +58,7 @@ export async function runSchedule(context: Context, { everyMs, lastMs, interrupt
 }
 
 /** True if the cluster or storage is unavailable, the snapshot was lost, or another process is writing. */
-function isTemporary(error: CliError): boolean {
+export function isTemporary(error: CliError): boolean {
   const { exitCode, code } = error
   return (
     exitCode === EXIT.unavailable ||

@@ -5,6 +5,7 @@ import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT, type Session, streamEvents } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { type OpResult, sendBatch, throwFirstFailure } from './batches.ts'
+import { ChangeStream, lacksChangeStream } from './change-stream.ts'
 import { boundsOf, jsonKeyOf } from './keys.ts'
 import type { TargetEntry, Write } from './plan.ts'
 import { type ScanPage, scanPages } from './scan.ts'
@@ -107,6 +108,9 @@ export class ClusterConnection {
   /** Returns a resume token that covers every write acknowledged before this call. Does not retry. */
   async position(span: KeySpan, connection = new AbortController()): Promise<string> {
     try {
+      return (await new ChangeStream(this.session, span, connection.signal).position('linearizable')).position
+    } catch (error) {
+      if (!lacksChangeStream(error) && !connection.signal.aborted) throw error
       const events = streamEvents(this.session.client, watchPath(span), undefined, connection.signal)
       for await (const { type, id } of events) if (type === 'progress' && id !== undefined) return id
       throw new CliError(EXIT.unavailable, 'UNAVAILABLE', `the watch of the ${this.name} ended before it started`)

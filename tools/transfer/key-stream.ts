@@ -1,9 +1,13 @@
-/** A keys-only watch that reconnects through any gateway, until its position is compacted. */
+/**
+ * Follows the changed keys of a range through any gateway, until its position is compacted. It polls the change stream,
+ * or watches a cluster that predates it.
+ */
 import type { Key } from '../../shard-map/index.ts'
 import type { WatchDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT, type StreamedEvent, streamEvents } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
+import { ChangeStream, lacksChangeStream } from './change-stream.ts'
 import { asTransient, type ClusterConnection, explainOldGateway, watchPath } from './cluster-connection.ts'
 import { isUserKey, keyOf } from './keys.ts'
 
@@ -12,10 +16,15 @@ export interface KeyChange {
   readonly revision: number
   /** The key was removed by its TTL. */
   readonly isExpired: boolean
+  /** Only the expiry time was set. */
+  readonly isTouch?: boolean
 }
 
 const RETRY_MS = 500
 const POLL_MS = 20
+const STREAM_PAUSE_MS = 50
+/** A deposed leader can report an outdated position, so every so many polls are linearizable. */
+const CONFIRM_EVERY = 100
 
 export class KeyStream {
   readonly #cluster: ClusterConnection
@@ -28,6 +37,7 @@ export class KeyStream {
   #isCurrent = false
   #lastEventMs = Number.NEGATIVE_INFINITY
   #isClosed = false
+  #isWatch = false
   #isCompacted = false
   #failure: CliError | undefined
 
@@ -54,9 +64,13 @@ export class KeyStream {
     return this.#isCurrent
   }
 
-  /** The time since the last event. */
+  get reportsTouches(): boolean {
+    return !this.#isWatch
+  }
+
+  /** The time since the last event of a watch. The change stream is polled, and never silent. */
   get silentMs(): number {
-    return this.#cluster.session.context.clock.nowMs() - this.#lastEventMs
+    return this.#isWatch ? this.#cluster.session.context.clock.nowMs() - this.#lastEventMs : 0
   }
 
   /** The stream has ended because the history after its position is no longer available. */
@@ -107,7 +121,7 @@ export class KeyStream {
     while (!this.#isClosed) {
       this.#connection = new AbortController()
       try {
-        await this.#consume(this.#connection.signal)
+        await (this.#isWatch ? this.#consume(this.#connection.signal) : this.#poll(this.#connection.signal))
         if (!this.#connection.signal.aborted) await pause(this.#cluster.session.context, RETRY_MS)
       } catch (error) {
         if (!(error instanceof CliError)) throw error
@@ -123,6 +137,35 @@ export class KeyStream {
         await pause(this.#cluster.session.context, RETRY_MS)
       }
     }
+  }
+
+  async #poll(signal: AbortSignal): Promise<void> {
+    const { session } = this.#cluster
+    const stream = new ChangeStream(session, this.#span, signal)
+    try {
+      for (let round = 0; !signal.aborted; round++) {
+        await this.#catchUp(stream, round % CONFIRM_EVERY === 0 ? 'linearizable' : 'stale', signal)
+        await pause(session.context, STREAM_PAUSE_MS)
+      }
+    } catch (error) {
+      if (lacksChangeStream(error)) this.#isWatch = true
+      else if (!signal.aborted) throw error
+    }
+  }
+
+  async #catchUp(stream: ChangeStream, consistency: 'linearizable' | 'stale', signal: AbortSignal): Promise<void> {
+    const { context } = this.#cluster.session
+    const { position: goal } = await stream.position(consistency, this.#position)
+    this.#cluster.markReachable()
+    this.#position ??= goal
+    for await (const { position, changes } of stream.pages(this.#position, goal, true)) {
+      if (signal.aborted) return
+      for (const { key, revision, isExpired, dueMs } of changes)
+        this.#changed({ key, revision, isExpired, isTouch: dueMs !== undefined })
+      this.#position = position
+      while (this.#isCurrent && !this.#hasRoom() && !signal.aborted) await pause(context, POLL_MS)
+    }
+    if (!signal.aborted) this.#isCurrent = true
   }
 
   async #consume(signal: AbortSignal): Promise<void> {

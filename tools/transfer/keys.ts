@@ -1,6 +1,6 @@
 /** Conversions between the forms of a key. A `Key` is the Latin-1 text of the key's bytes, and sorts like the bytes. */
 import { type Key, keySuccessor } from '../../shard-map/index.ts'
-import { bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../src/base/index.ts'
+import { BACKUP_STATUS_PREFIX, bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../src/base/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { type JsonKey, percentEncode, printable } from '../cli/index.ts'
 
@@ -8,9 +8,11 @@ export const ALL_KEYS: KeySpan = { start: '', end: undefined }
 export const MIRROR_CHECKPOINTS = 'flotilla/mirrors/'
 export const FEED_CHECKPOINTS = 'flotilla/feeds/'
 
-/** False for the checkpoints of mirrors and feeds, which are meaningful only in their own cluster. */
+/** False for the checkpoints of mirrors and feeds and the status of backups, which belong to their own cluster. */
 export function isUserKey(key: Key): boolean {
-  return !key.startsWith(MIRROR_CHECKPOINTS) && !key.startsWith(FEED_CHECKPOINTS)
+  return (
+    !key.startsWith(MIRROR_CHECKPOINTS) && !key.startsWith(FEED_CHECKPOINTS) && !key.startsWith(BACKUP_STATUS_PREFIX)
+  )
 }
 
 export function spanOf(prefix: Uint8Array): KeySpan {

@@ -46,6 +46,12 @@ export interface ClusterStatus {
     readonly switches: number
     readonly peers: readonly { readonly store: string; readonly reachable: boolean; readonly rttMs: number | null }[]
   }[]
+  readonly backups?: readonly {
+    readonly location: string
+    readonly key: string
+    readonly intervalSeconds: number
+    readonly ageSeconds: number
+  }[]
   readonly feeds?: readonly {
     readonly name: string
     readonly error: { readonly code: string; readonly message: string } | null

@@ -1,7 +1,7 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
 import type { Condition } from '../../protocol/index.ts'
-import type { FeedDocument, StoreDocument, StoreNetworkDocument } from '../documents/index.ts'
+import type { BackupDocument, FeedDocument, StoreDocument, StoreNetworkDocument } from '../documents/index.ts'
 
 export interface ClusterState {
   readonly map: ShardMap
@@ -12,6 +12,7 @@ export interface ClusterState {
   /** Undefined if the placement driver did not respond. */
   readonly driver: { readonly replicas?: number } | undefined
   readonly network: readonly StoreNetworkDocument[]
+  readonly backups: readonly BackupDocument[]
   readonly feeds: readonly FeedDocument[]
   readonly observer: {
     readonly id: string

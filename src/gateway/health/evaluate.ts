@@ -6,6 +6,7 @@ import { isBelowReserve } from '../../base/index.ts'
 import type { Condition } from '../../protocol/index.ts'
 import type { FeedDocument, FindingDocument } from '../documents/index.ts'
 import { availabilityOf } from './availability.ts'
+import { backupFindings } from './backups.ts'
 import type { ClusterState, StoreState } from './cluster-state.ts'
 import { finding } from './findings.ts'
 import { listed } from './phrases.ts'
@@ -24,6 +25,7 @@ export function evaluateHealth(state: ClusterState) {
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
     ...state.stores.flatMap(storeFindings),
     ...conditionFindings(state.observer),
+    ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
   ]
   const problems = findings.filter(({ severity }) => severity !== 'info')

@@ -33,6 +33,7 @@ export const FINDINGS = {
   'certificate-expiring': ['warning', 'Replace the certificate, and reload or restart the process.'],
   'certificate-expired': ['critical', 'Replace the certificate, and reload or restart the process.'],
   'slow-network': ['warning', "Check that each store can reach a nearby broker, and the brokers' routes."],
+  'backup-stale': ['warning', 'Check the backup process and its storage.'],
   'feed-failing': ['warning', "Check the broker's permissions and the feed's stream. The feed resumes by itself."],
   'feed-lagging': ['warning', "Check the feed's stream. The feed catches up by itself."],
   'peer-unreachable': ['info', "If it lasts, check the network between the stores and the brokers' routes."],

@@ -7,6 +7,7 @@ import { showDocs } from '../openapi/docs.ts'
 import { openApiDocument } from '../openapi/openapi.ts'
 import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
+import { changeRoutes } from './bulk/changes.ts'
 import { chunkRoutes } from './bulk/chunks.ts'
 import { ingestRoute } from './bulk/ingest.ts'
 import { callsRoute } from './calls/calls.ts'
@@ -48,6 +49,7 @@ export function routeTable(
     ...coordinationRoutes(),
     callsRoute(set, dispatchCall),
     ...snapshotRoutes(),
+    ...changeRoutes(),
     ...chunkRoutes(),
     ingestRoute,
     ...watchRoutes(),

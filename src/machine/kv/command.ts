@@ -3,8 +3,8 @@
  * and the log, except for its time field, and every replica decodes it. All commands share this header:
  *
  *   0  1  format, the index into `COMMANDS`
- *   1  1  flags, which depend on the format; 128 marks an extended command (`extended-commands.ts`), and 64
- *         a limit on the bytes that it reads (`read-limit.ts`)
+ *   1  1  flags, which depend on the format; 128 marks an extended command (`extended-commands.ts`), 64
+ *         a limit on the bytes that it reads (`read-limit.ts`), and 32 a revision for its touches
  *   2  4  range epoch
  *   6  2  depends on the format
  *   8  6  if the command needs it: cluster time, set by the leader
@@ -19,6 +19,7 @@ import {
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
   FORMAT_STAGED_RECEIPTS,
+  FORMAT_TOUCH_REVISIONS,
   FORMAT_TRANSACTIONS,
   FORMAT_TTL,
   FORMAT_WATCH,
@@ -49,7 +50,15 @@ import {
   TIME_BYTES,
 } from './basic-commands.ts'
 import { decodeExpire, encodeExpire, FLAG_METADATA, FORMAT_EXPIRE } from './expire-command.ts'
-import { FLAG_EXTENDED, flagsOf, hasExtendedFlag, hasReadLimit, needsExtendedFlag } from './extended-commands.ts'
+import {
+  FLAG_EXTENDED,
+  FLAG_TOUCH_REVISION,
+  flagsOf,
+  hasExtendedFlag,
+  hasReadLimit,
+  hasTouchRevision,
+  needsExtendedFlag,
+} from './extended-commands.ts'
 import { decodeIdempotent, encodeIdempotent, FLAG_TRANSACTION, FORMAT_IDEMPOTENT } from './idempotency/envelope.ts'
 import { addsData, isWrite } from './operation-table.ts'
 import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
@@ -74,7 +83,7 @@ const TIME_OFFSET = 8
 interface CommandSpec {
   /** Higher flag values come from a newer release. */
   readonly flagsMax: number
-  /** Set if this release defines the extended and read limit flags for the format. */
+  /** Set if this release defines the flags of `extended-commands.ts` for the format. */
   readonly isExtensible?: true
   /** The cluster format version that must be enabled before the command is proposed. */
   readonly clusterFormat: (flags: number) => number
@@ -137,6 +146,7 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     decode: decodeDecide,
   },
   [FORMAT_FINISH]: {
+    isExtensible: true,
     flagsMax: FLAG_COMMIT,
     clusterFormat: () => FORMAT_LOCKS,
     needsTime: never,
@@ -234,6 +244,7 @@ function decodeWrapped(bytes: Uint8Array): KvCommand | string {
   if (typeof decoded === 'string') return decoded
   const { rangeEpoch, once, proposedMs } = decoded
   if (hasReadLimit(decoded.inner)) return 'the inner command must not have its own read limit'
+  if (hasTouchRevision(decoded.inner)) return 'the inner command must not have its own touch revision'
   const command = decodeKvCommand(decoded.inner)
   if (command.kind === 'malformed') return command.reason
   if (command.kind !== 'operations' && command.kind !== 'transaction' && command.kind !== 'delete-range')
@@ -262,6 +273,7 @@ export function isForeignCommand(bytes: Uint8Array): boolean {
 export function commandFormat(command: Uint8Array): number {
   const format = COMMANDS[command[0] as number]?.clusterFormat(flagsOf(command)) ?? FORMAT_FIRST
   if (hasReadLimit(command)) return Math.max(format, FORMAT_READ_LIMIT)
+  if (hasTouchRevision(command)) return Math.max(format, FORMAT_TOUCH_REVISIONS)
   if (hasExtendedFlag(command)) return Math.max(format, FORMAT_EXTENDED)
   return format
 }
@@ -277,6 +289,15 @@ export function withClusterTime(command: Uint8Array, timeMs: number): Uint8Array
   const stamped = Buffer.from(command)
   stamped.writeUIntBE(timeMs, TIME_OFFSET, TIME_BYTES)
   return stamped
+}
+
+/** Returns a flagged copy of a command that may touch a key. `valueReads` is undefined if it is unknown. */
+export function withTouchRevision(command: Uint8Array, valueReads: number | undefined): Uint8Array {
+  const mayTouch = command[0] === FORMAT_FINISH || (valueReads !== 0 && commandNeedsTime(command))
+  if (!mayTouch) return command
+  const flagged = Buffer.from(command)
+  flagged[1] = (command[1] as number) | FLAG_TOUCH_REVISION
+  return flagged
 }
 
 /** Enlarges a full slice of a range delete to the limit of cluster format 8. Other commands are returned unchanged. */

@@ -11,14 +11,20 @@ import type { KvCommand, KvCommit, KvOperation, KvTransaction } from './types.ts
 export const FLAG_EXTENDED = 0x80
 /** Set by the leader; see `read-limit.ts`. */
 export const FLAG_READ_LIMIT = 0x40
+/** Set by the leader: if the command touches a key, it takes one more shard revision. The key keeps its own. */
+export const FLAG_TOUCH_REVISION = 0x20
 
 /** The flags that the command's own format defines. */
 export function flagsOf(command: Uint8Array): number {
-  return (command[1] as number) & ~(FLAG_EXTENDED | FLAG_READ_LIMIT)
+  return (command[1] as number) & ~(FLAG_EXTENDED | FLAG_READ_LIMIT | FLAG_TOUCH_REVISION)
 }
 
 export function hasReadLimit(command: Uint8Array): boolean {
   return ((command[1] as number) & FLAG_READ_LIMIT) !== 0
+}
+
+export function hasTouchRevision(command: Uint8Array): boolean {
+  return ((command[1] as number) & FLAG_TOUCH_REVISION) !== 0
 }
 
 export function hasExtendedFlag(command: Uint8Array): boolean {

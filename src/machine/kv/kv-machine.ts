@@ -5,7 +5,7 @@
  *
  * - Revisions: each put and each deletion of an existing key takes the next revision. Failed conditions and no-ops take
  *   none. A split copies the counter and a merge takes the larger one, so a key never repeats a revision, even after
- *   deletion.
+ *   deletion. From cluster format 9, the touches of a command together take one revision, which no record carries.
  * - Locks: a command that conflicts with a cross-shard transaction has no effect (`txn/participant.ts`).
  * - Idempotency: a write and its deduplication record are stored by the same entry (`idempotency/`).
  * - TTLs: a record stays visible until an `expire` command with its exact expiry time deletes it. A key that was
@@ -34,7 +34,7 @@ import {
   withClusterTime,
 } from './command.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
-import { hasReadLimit, needsExtendedFlag } from './extended-commands.ts'
+import { hasReadLimit, hasTouchRevision, needsExtendedFlag } from './extended-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
 import { receiptRow } from './idempotency/receipts.ts'
@@ -239,6 +239,7 @@ export class KvMachine implements StateMachine<KvResult> {
     const decoded = commandReads(command) ? this.#decoded.take(command) : decodeKvCommand(command)
     if (hasReadLimit(command)) this.#writer.isOversized = this.#exceedsReadLimit(decoded, data)
     const result = this.#apply(decoded, data)
+    if (this.#writer.hasTouched && hasTouchRevision(command)) this.#writer.nextRevision()
     this.#writer.endCommand()
     return result
   }

@@ -37,6 +37,8 @@ export class RecordWriter {
   ttlStartMs = 0
   /** Whether the current command exceeds the read limit. Its user keys must then not be read. */
   isOversized = false
+  /** Whether the current command has changed a TTL by `touch`. */
+  hasTouched = false
   /** The records that `touch` has created in the current command, which nothing else has seen yet. */
   readonly #touched = new Map<string, Buffer>()
 
@@ -47,6 +49,7 @@ export class RecordWriter {
 
   endCommand(): void {
     this.isOversized = false
+    this.hasTouched = false
     if (this.#touched.size > 0) this.#touched.clear()
   }
 
@@ -65,6 +68,7 @@ export class RecordWriter {
     const draft = this.draft(operations, data)
     if (draft.kind !== 'draft') return draft
     this.revision = draft.revision
+    this.hasTouched = draft.results.some((result) => result.kind === 'touch' && result.found)
     for (const { key, dueMs } of draft.forgotten) data.forgetDue(key, dueMs)
     for (const [key, written] of draft.records) {
       if (typeof written === 'number') data.delete(key, written)
@@ -156,6 +160,7 @@ export class RecordWriter {
     if (record === stored) writeExpiry(record, dueMs)
     else record = encodeExpiringRecord(revision, value, dueMs)
     this.#touched.set(key, record)
+    if (!(data instanceof StagedData)) this.hasTouched = true
     data.put(key, record)
     return revision
   }

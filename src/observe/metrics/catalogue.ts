@@ -158,6 +158,9 @@ export const METRICS = {
     'severity',
     'subject',
   ]),
+  flotilla_backup_age_seconds: gauges('process', 'Age of the newest restore point of a continuous backup', 'seconds', [
+    'location',
+  ]),
   flotilla_tolerated_store_losses: gauge('process', 'Stores that can fail while every shard keeps its majority'),
   flotilla_certificate_expiry_seconds: gauges('process', 'Time until a configured certificate expires', 'seconds', [
     'setting',

@@ -17,6 +17,7 @@ export type PartReading = Omit<
 /** The result of the health model. */
 interface Health {
   readonly findings?: readonly { readonly code: string; readonly severity: string; readonly subject: string }[]
+  readonly backups?: readonly { readonly location: string; readonly ageSeconds: number }[]
   readonly tolerance?: { readonly stores: number }
 }
 
@@ -71,13 +72,17 @@ export function createMetrics(read: () => Partial<PartReading>, delay: LoopDelay
   }
 }
 
-function readHealth({ findings = [], tolerance }: Health = {}) {
+function readHealth({ findings = [], backups = [], tolerance }: Health = {}) {
   // A store can have several findings of one kind, but a series must be unique.
   const unique = new Map(findings.map((each) => [`${each.code} ${each.subject}`, each]))
   return {
     flotilla_health_finding: [...unique.values()].map(({ code, severity, subject }) => ({
       labels: [code, severity, subject] as const,
       value: 1,
+    })),
+    flotilla_backup_age_seconds: backups.map(({ location, ageSeconds }) => ({
+      labels: [location] as const,
+      value: ageSeconds,
     })),
     flotilla_tolerated_store_losses: tolerance?.stores ?? Number.NaN,
   }

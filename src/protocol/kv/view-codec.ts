@@ -3,6 +3,7 @@
  *
  *   request drain      [[shard, range epoch, ...]]
  *   request pin        [[shard, range epoch, ...], start, end or null, restMs, true for a backup?]
+ *   request revisions  [[shard, range epoch, ...], start, end or null, linearizable]
  *   request view       [view, step]
  *   request read-view  [view, [key, ...]]
  *   request scan-view  [view, start, end or null, reverse, keys only, itemsMax, bytesMax]
@@ -10,7 +11,7 @@
  *
  *   reply view-chunk   2 1 more   3 4 keys   7 4 raw bytes   11 8 checksum, then first, last and bytes with their
  *                      lengths
- *   reply pinned       [view, revision, [start, end or null, ...]]
+ *   reply pinned       [view, revision, [start, end or null, ...], cluster time?, [start, revision, ...]?]
  *   reply view-items   2 1 more   3 items (item-codec), then 4 bytes for each: see `writeTtls`
  */
 import { LIMITS } from '../../base/index.ts'
@@ -40,6 +41,8 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
         request.restMs,
         ...(request.isBackup ? [true] : []),
       ]
+    case 'revisions':
+      return [shardsToPlain(request), request.start, request.end ?? null, request.isLinearizable]
     case 'view':
       return [request.view, VIEW_STEPS.indexOf(request.step)]
     case 'export-view':
@@ -59,7 +62,7 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
   }
 }
 
-function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' }): readonly number[] {
+function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' | 'revisions' }): readonly number[] {
   return shards.flatMap(({ shard, rangeEpoch }) => [shard, rangeEpoch])
 }
 
@@ -75,6 +78,8 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
         restMs: fields.count(),
         ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
       }
+    case 'revisions':
+      return { kind, shards: readRequestedShards(fields), ...readSpan(fields), isLinearizable: fields.flag() }
     case 'view':
       return { kind, view: fields.count(), step: fields.choice(VIEW_STEPS) }
     case 'export-view':
@@ -109,12 +114,23 @@ function readSpan(fields: FieldReader): KeySpan {
   return { start: readBound(fields), end: fields.optional(() => readBound(fields)) }
 }
 
-export function pinnedToPlain({ view, revision, spans }: PinnedReply): readonly unknown[] {
-  return [view, revision, spans.flatMap(({ start, end }) => [start, end ?? null])]
+export function pinnedToPlain({ view, revision, spans, cut }: PinnedReply): readonly unknown[] {
+  const plain = [view, revision, spans.flatMap(({ start, end }) => [start, end ?? null])]
+  if (cut === undefined) return plain
+  return [...plain, cut.clusterMs, cut.shards.flatMap((shard) => [shard.start, shard.revision])]
 }
 
 export function readPinned(fields: FieldReader): PinnedReply {
-  return { kind: 'pinned', view: fields.count(), revision: fields.count(), spans: fields.flat(2, readSpan) }
+  const reply = {
+    kind: 'pinned',
+    view: fields.count(),
+    revision: fields.count(),
+    spans: fields.flat(2, readSpan),
+  } as const
+  const clusterMs = fields.optional(() => fields.count())
+  if (clusterMs === undefined) return reply
+  const shards = fields.flat(2, (pair) => ({ start: readBound(pair), revision: pair.count() }))
+  return { ...reply, cut: { clusterMs, shards } }
 }
 
 export function viewChunkBytes({ first, last, bytes }: ViewChunkReply): number {

@@ -1,5 +1,5 @@
 import type { Key, ShardId } from '../../../shard-map/index.ts'
-import type { KeySpan } from '../watch/positions.ts'
+import type { KeySpan, Position } from '../watch/positions.ts'
 import type { Item } from './item.ts'
 
 /**
@@ -48,6 +48,17 @@ export type ViewRequest =
       /** May use the capacity reserved for backups. Stores before 0.3.0 ignore it. */
       readonly isBackup?: true
     }
+  /**
+   * Returns a `pinned` reply without a view, and keeps the shards' change history. Unless `isLinearizable` is set, the
+   * store does not confirm its leadership, so that idle shards stay quiescent.
+   */
+  | {
+      readonly kind: 'revisions'
+      readonly shards: readonly RequestedShard[]
+      readonly start: Key
+      readonly end: Key | undefined
+      readonly isLinearizable: boolean
+    }
   | { readonly kind: 'view'; readonly view: number; readonly step: (typeof VIEW_STEPS)[number] }
   | { readonly kind: 'read-view'; readonly view: number; readonly keys: readonly Key[] }
   | {
@@ -89,6 +100,13 @@ export interface PinnedReply {
   readonly revision: number
   /** The ranges in the view, sorted and disjoint. */
   readonly spans: readonly KeySpan[]
+  /** Absent before release 0.4.0. */
+  readonly cut?: {
+    /** The upper bound of cluster time. */
+    readonly clusterMs: number
+    /** The first key and the revision of each shard, in no order. */
+    readonly shards: readonly Position[]
+  }
 }
 
 /** The requested keys that exist in the view. `expiresInSeconds` is relative to the time of the snapshot. */

@@ -22,6 +22,11 @@ export const UNREAD = -1
 export type KeySpan = KeyRange
 
 export function positionAt(positions: Positions, key: Key): number {
+  return positions[indexAt(positions, key)]?.revision ?? UNREAD
+}
+
+/** The index of the position that covers the key, or 0 if none does. */
+function indexAt(positions: Positions, key: Key): number {
   let low = 0
   let high = positions.length - 1
   while (low < high) {
@@ -29,17 +34,15 @@ export function positionAt(positions: Positions, key: Key): number {
     if ((positions[middle] as Position).start <= key) low = middle
     else high = middle - 1
   }
-  return positions[low]?.revision ?? UNREAD
+  return low
 }
 
 /** The smallest revision within the span. */
 export function lowestWithin(positions: Positions, { start, end }: KeySpan): number {
   let lowest = Number.POSITIVE_INFINITY
-  for (let i = 0; i < positions.length; i++) {
+  for (let i = indexAt(positions, start); i < positions.length; i++) {
     const position = positions[i] as Position
     if (end !== undefined && position.start >= end && i > 0) break
-    const next = positions[i + 1]
-    if (next !== undefined && next.start <= start) continue
     if (position.revision < lowest) lowest = position.revision
   }
   return lowest
@@ -90,10 +93,9 @@ export function changeWithin(
 /** Clips the positions to the span. */
 export function positionsWithin(positions: Positions, { start, end }: KeySpan): Positions {
   const within: Position[] = []
-  for (let i = 0; i < positions.length; i++) {
+  for (let i = indexAt(positions, start); i < positions.length; i++) {
     const { start: from, revision } = positions[i] as Position
-    const to = positions[i + 1]?.start
-    if ((to !== undefined && to <= start) || (end !== undefined && from >= end)) continue
+    if (end !== undefined && from >= end) break
     within.push({ start: from < start ? start : from, revision })
   }
   return within

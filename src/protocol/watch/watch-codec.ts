@@ -2,7 +2,7 @@
  * Encodes the long-poll and initial-scan messages of watches.
  *
  *   changes request  [shard, range epoch, feed, with previous, bytesMax, waitMs, [start, revision + 1, ...],
- *                     [start, end or null, ...]]
+ *                     [start, end or null, ...], true with expiry times?]
  *   list request     [shard, range epoch, start, end or null, itemsMax, bytesMax]
  *   changes reply    1 more, 2 number of sections, each: 1 has an end, 2 length of start, 2 length of end,
  *                    8 revision, 4 length of changes, start, end, changes (`change-codec.ts`)
@@ -30,6 +30,7 @@ export function changesToPlain(request: ChangesRequest): readonly unknown[] {
     request.waitMs,
     request.after.flatMap(({ start, revision }) => [start, revision + 1]),
     request.spans.flatMap(({ start, end }) => [start, end ?? null]),
+    ...(request.withExpiry ? [true] : []),
   ]
 }
 
@@ -44,6 +45,7 @@ export function readChangesRequest(fields: FieldReader): ChangesRequest {
     waitMs: fields.count(),
     after: fields.flat(2, (pair): Position => ({ start: readBound(pair), revision: pair.count() - 1 })),
     spans: fields.flat(2, (pair): KeySpan => ({ start: readBound(pair), end: pair.optional(() => readBound(pair)) })),
+    ...(fields.optional(() => fields.flag()) ? { withExpiry: true } : {}),
   }
 }
 

@@ -12,7 +12,7 @@ import {
 import type { RequestFailure } from '../../transport/index.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { SnapshotCallOptions } from '../types.ts'
+import type { CallOptions, SnapshotCallOptions } from '../types.ts'
 
 /**
  * The coordinator of a cross-shard snapshot (see `src/protocol/kv/view-requests.ts`). It retries if any store rejects a
@@ -38,6 +38,7 @@ const BARRIER_MS_FIRST = LIMITS.restMsMax / 5
 const ANSWER_MS = 1_000
 const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
+const MANY_SHARDS = 4
 
 interface Attempt {
   readonly isBackup: boolean
@@ -62,10 +63,40 @@ interface Refusal {
   readonly usedBarrier: boolean
 }
 
-export async function takeSnapshot(
+export function takeSnapshot(
   context: RoutingContext,
   range: KeySpan,
   options: SnapshotCallOptions,
+): Promise<readonly SnapshotPart[]> {
+  return withRetries(context, options, 'no snapshot could be taken', (each) => attempt(context, range, each))
+}
+
+/** Reads the revisions of all shards with one request per store, without a barrier or a view. */
+export function fetchRevisions(
+  context: RoutingContext,
+  range: KeySpan,
+  isLinearizable: boolean,
+  options: CallOptions,
+): Promise<readonly SnapshotPart[]> {
+  return withRetries(context, options, 'the position is unavailable', async ({ deadlineMs, round }) => {
+    const targets = byLeader(context, range, round)
+    const timeoutMs = Math.min(2 * ANSWER_MS, deadlineMs - context.clock.nowMs())
+    const replies = await Promise.all(
+      targets.map(({ store, shards }) =>
+        send(context, store, { kind: 'revisions', shards: shards.map(nameOf), ...range, isLinearizable }, timeoutMs),
+      ),
+    )
+    const parts = partsIn(targets, replies)
+    const failure = refusalIn(context, targets, replies, 'pinned') ?? holeIn(range, parts)
+    return failure === undefined ? parts : { ...failure, usedBarrier: false }
+  })
+}
+
+async function withRetries(
+  context: RoutingContext,
+  options: SnapshotCallOptions,
+  failure: string,
+  run: (attempt: Attempt) => Promise<readonly SnapshotPart[] | Refusal>,
 ): Promise<readonly SnapshotPart[]> {
   const { clock, refresher } = context
   const deadlineMs = deadlineOf(context, options)
@@ -73,7 +104,7 @@ export async function takeSnapshot(
   let tries = 0
   for (let round = 0; ; round++) {
     const restMs = Math.min(LIMITS.restMsMax, BARRIER_MS_FIRST * 2 ** tries)
-    const result = await attempt(context, range, {
+    const result = await run({
       deadlineMs,
       round,
       restMs,
@@ -87,7 +118,7 @@ export async function takeSnapshot(
     if (isFinal) throw new FlotillaError(error)
     if (usedBarrier) tries++
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round)
-    if (tries >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(error)
+    if (tries >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(failure, error)
     await new Promise<void>((resolve) => {
       clock.after(pauseMs, resolve)
     })
@@ -124,10 +155,7 @@ async function attempt(
     }),
     restMs + ANSWER_MS,
   )
-  const parts = pins.flatMap((reply, i): SnapshotPart[] => {
-    const { store } = targets[i] as LeaderShards
-    return typeof reply !== 'string' && reply.kind === 'pinned' ? [{ store, pinned: reply }] : []
-  })
+  const parts = partsIn(targets, pins)
   const unpinned = refusalIn(context, targets, pins, 'pinned') ?? holeIn(range, parts)
   if (unpinned !== undefined) {
     closeParts(context, parts)
@@ -142,6 +170,13 @@ async function attempt(
   if (unreleased === undefined) return parts
   closeParts(context, parts)
   return unreleased
+}
+
+function partsIn(targets: readonly LeaderShards[], replies: readonly (Reply | RequestFailure)[]): SnapshotPart[] {
+  return replies.flatMap((reply, i) => {
+    const { store } = targets[i] as LeaderShards
+    return typeof reply !== 'string' && reply.kind === 'pinned' ? [{ store, pinned: reply }] : []
+  })
 }
 
 function nameOf({ id, epoch }: Shard) {
@@ -186,7 +221,7 @@ function refusalIn(
     const { store, shards } = targets[i] as LeaderShards
     const refusal =
       typeof reply !== 'string' && reply.kind === 'error'
-        ? refused(context, store, reply.error)
+        ? refused(context, { store, shards }, reply.error)
         : unanswered(context, store, shards, reply === 'closed')
     // A permanent failure takes precedence.
     if (first === undefined || refusal.isFinal) first = refusal
@@ -201,11 +236,13 @@ function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly S
   return { error, isFinal: false, usedBarrier: false }
 }
 
-function refused({ view, refresher }: RoutingContext, store: StoreId, error: ErrorValue): Refusal {
+function refused({ view, refresher }: RoutingContext, { store, shards }: LeaderShards, error: ErrorValue): Refusal {
   const refusal = { error, isFinal: false, usedBarrier: false }
   switch (error.code) {
     case 'NOT_LEADER':
       if (error.shard !== undefined) view.learnLeader(error.shard, error.leader === store ? undefined : error.leader)
+      // A rejection corrects one shard, but the leaders of hundreds may have changed.
+      if (shards.length > MANY_SHARDS) refresher.refresh(ANSWER_MS, () => {})
       return refusal
     case 'STALE_EPOCH':
     case 'SHARD_NOT_FOUND':
@@ -215,7 +252,7 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
       return refusal
     case 'INVALID_ARGUMENT': {
       // These requests are always valid, so the store must predate them. Released tools match "older release".
-      const description = `store ${store} runs an older release, which does not support snapshots`
+      const description = `store ${store} runs an older release, which does not support this request`
       return {
         ...refusal,
         error: errorValue('NOT_READY', description, {
@@ -229,7 +266,7 @@ function refused({ view, refresher }: RoutingContext, store: StoreId, error: Err
     case 'OVERLOADED':
       return { ...refusal, isFinal: true }
     default:
-      return { ...refusal, usedBarrier: true }
+      return { ...refusal, usedBarrier: true, isFinal: error.reason === 'upgrade-required' }
   }
 }
 
@@ -254,8 +291,12 @@ export function closeParts(context: RoutingContext, parts: readonly SnapshotPart
 /** Outages keep their usual codes, on which scripts rely. */
 const OUTAGES: ReadonlySet<ErrorValue['code']> = new Set(['NO_LEADER', 'QUORUM_LOST', 'TIMEOUT'])
 
-function notTaken({ code, message, shard }: ErrorValue): FlotillaError {
-  const details = { hint: 'retry shortly', ...(shard === undefined ? {} : { shard }) }
+function notTaken(failure: string, { code, message, shard, reason }: ErrorValue): FlotillaError {
+  const details = {
+    hint: 'retry shortly',
+    ...(reason === 'format-pending' ? { reason } : {}),
+    ...(shard === undefined ? {} : { shard }),
+  }
   const known = OUTAGES.has(code) ? code : 'NOT_READY'
-  return new FlotillaError(errorValue(known, `no snapshot could be taken: ${message}`, details))
+  return new FlotillaError(errorValue(known, `${failure}: ${message}`, details))
 }

@@ -6,7 +6,10 @@ import { decodeToken } from './watch-token.ts'
 /** Whether `token` is at or beyond `goal` for every key. False if either is invalid for this range. */
 export function tokenReaches(span: KeySpan, token: string, goal: string): boolean {
   const [at, wanted] = [decodeToken(span, token), decodeToken(span, goal)]
-  if (at === undefined || wanted === undefined) return false
+  return at !== undefined && wanted !== undefined && positionsReach(span, at, wanted)
+}
+
+export function positionsReach(span: KeySpan, at: Positions, wanted: Positions): boolean {
   return partsOf(wanted, span).every((part) => lowestWithin(at, part) >= part.revision)
 }
 

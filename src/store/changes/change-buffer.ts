@@ -16,6 +16,7 @@ import {
   changeWithin,
   commonSpan,
   encodeChange,
+  encodeExpiry,
   type KeySpan,
   lowestWithin,
   type Positions,
@@ -31,7 +32,9 @@ interface Run {
 }
 
 /** `after` must cover all of `spans`. */
-export type ChangeQuery = Pick<ChangesRequest, 'after' | 'spans' | 'bytesMax' | 'withPrevious'>
+export type ChangeQuery = Pick<ChangesRequest, 'after' | 'spans' | 'bytesMax' | 'withPrevious'> & {
+  readonly withExpiry?: boolean | undefined
+}
 
 export interface ChangePage {
   readonly sections: readonly ChangesSection[]
@@ -91,11 +94,22 @@ export class ChangeBuffer implements BlockHolder {
 
   /**
    * Appends a change, whose revision must exceed all earlier ones. `isPreviousKnown` is false if the previous value was
-   * not read.
+   * not read. `dueMs` is the expiry time of a put with a TTL.
    */
-  add(change: Change, isPreviousKnown: boolean): void {
+  add(change: Change, isPreviousKnown: boolean, dueMs?: number): void {
     const bytes = encodeChange(change)
-    const { revision } = change
+    const { key, revision } = change
+    this.#append(dueMs === undefined ? bytes : Buffer.concat([bytes, encodeExpiry(key, revision, dueMs)]), revision)
+    if (!isPreviousKnown && this.keepsPrevious) this.#raisePrevious(this.#span, revision)
+  }
+
+  /** Appends the new expiry times of the keys that one command has touched. */
+  addTouches(touches: ReadonlyMap<Key, number>, revision: number): void {
+    this.#append(Buffer.concat(Array.from(touches, ([key, dueMs]) => encodeExpiry(key, revision, dueMs))), revision)
+  }
+
+  /** The entries of one revision share a block, so that they are evicted together. */
+  #append(bytes: Uint8Array, revision: number): void {
     let block = this.#runs[this.#runs.length - 1]?.block
     if (block === undefined || !block.hasRoom(bytes.length)) {
       const before = block?.bytes.length ?? 0
@@ -106,7 +120,6 @@ export class ChangeBuffer implements BlockHolder {
     assert(revision > this.#revision, `change at revision ${revision} must be newer than ${this.#revision}`)
     block.add(bytes, revision)
     this.#revision = revision
-    if (!isPreviousKnown && this.keepsPrevious) this.#raisePrevious(this.#span, revision)
   }
 
   /** Discards the history and restarts it after `revision`, possibly for a different range. */
@@ -270,21 +283,24 @@ export class ChangeBuffer implements BlockHolder {
 
   /** Adds matching changes to `section` and returns the new total size in bytes. */
   #readBlock(query: ChangeQuery, block: ChangeBlock, section: Section, lowest: number, before: number): number {
-    const { after, spans, bytesMax } = query
+    const { after, spans, bytesMax, withExpiry } = query
     const scan = this.#scan
     let bytes = before
+    let added = 0
     for (let at = block.offsetAfter(lowest); at < block.used; at = scan.end) {
       scan.read(block.bytes, at)
-      if (scan.revision <= lowest) continue
+      if (scan.revision <= lowest || (scan.isExpiry && withExpiry !== true)) continue
       const { key } = scan
       if (scan.revision <= positionAt(after, key) || !isWithin(key, section.span) || !isWanted(key, spans)) continue
-      if (bytes > 0 && bytes + scan.end - at > bytesMax) {
+      // A position cannot point into a revision.
+      if (bytes > 0 && bytes + scan.end - at > bytesMax && scan.revision !== added) {
         section.isCut = true
         section.revision = scan.revision - 1
         return bytes
       }
       section.add(block.bytes, at, scan.end)
       bytes += scan.end - at
+      added = scan.revision
     }
     return bytes
   }

@@ -108,6 +108,7 @@ export class RequestHandler {
         return
       case 'drain':
       case 'pin':
+      case 'revisions':
       case 'view':
       case 'read-view':
       case 'scan-view':
@@ -339,7 +340,7 @@ export class RequestHandler {
 
   /** A drain or pin starts on all requested shards or on none. */
   #snapshot(call: Call, request: ViewRequest): void {
-    if (request.kind !== 'drain' && request.kind !== 'pin') {
+    if (!('shards' in request)) {
       this.#store.views.handle(call, request)
       return
     }
@@ -350,6 +351,7 @@ export class RequestHandler {
       replicas.push(replica)
     }
     if (request.kind === 'drain') this.#store.views.drain(call, replicas)
+    else if (request.kind === 'revisions') this.#store.views.revisions(call, replicas, request)
     else this.#store.views.pin(call, replicas, request)
   }
 

@@ -3,7 +3,7 @@
  * watched shard it also captures each entry's changes; other shards pay for one field check.
  */
 import { assert, present } from '../../base/index.ts'
-import { decodeRecord, isAtomicCommand, type MachineData } from '../../machine/index.ts'
+import { decodeRecord, hasTouchRevision, isAtomicCommand, type MachineData } from '../../machine/index.ts'
 import type { Change } from '../../protocol/index.ts'
 import type { DataKey, DataStore, LazyPut, LazyRow } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
@@ -14,6 +14,7 @@ import type { ChangeRetention } from './change-retention.ts'
 interface CapturedChange {
   readonly change: Change
   readonly isKnown: boolean
+  readonly dueMs: number | undefined
 }
 
 export class AppliedView implements MachineData {
@@ -62,6 +63,7 @@ export class AppliedView implements MachineData {
       this.#captured.push({
         change: { key, revision, value: undefined, isExpired, previous: previous?.value },
         isKnown: previous !== undefined || this.truncated?.has(key) !== true,
+        dueMs: undefined,
       })
     }
     this.#data.delete(this.#group, key)
@@ -108,18 +110,26 @@ export class AppliedView implements MachineData {
     const changes = present(this.#changes, 'the changes of a watched shard')
     if (captured.length > 1) captured.sort((one, other) => one.change.revision - other.change.revision)
     const lastOf = captured.length > 1 && isAtomicCommand(command) ? lastRevisions(captured) : undefined
-    for (const { change, isKnown } of captured) {
-      // A TTL refresh keeps the record's revision and is not a change.
-      if (change.revision <= changes.revision) continue
-      if (lastOf === undefined || lastOf.get(change.key) === change.revision) changes.add(change, isKnown)
+    let touches: Map<DataKey, number> | undefined
+    for (const { change, isKnown, dueMs } of captured) {
+      if (change.revision > changes.revision) {
+        touches?.delete(change.key)
+        if (lastOf === undefined || lastOf.get(change.key) === change.revision) changes.add(change, isKnown, dueMs)
+      } else if (dueMs !== undefined) {
+        // A touch keeps the record's revision.
+        touches ??= new Map()
+        touches.set(change.key, dueMs)
+      }
     }
+    if (touches !== undefined && touches.size > 0 && hasTouchRevision(command))
+      changes.addTouches(touches, present(this.#replica?.machine.revision, 'the revision of the touches'))
   }
 
   #capturePut(key: DataKey, record: Uint8Array, withPrevious: boolean): void {
-    const { revision, value } = present(decodeRecord(record), 'a record in a format this version knows')
+    const { revision, value, dueMs } = present(decodeRecord(record), 'a record in a format this version knows')
     const previous = withPrevious ? this.#before(key) : undefined
     const change = { key, revision, value, isExpired: false, previous: previous?.value }
-    this.#captured.push({ change, isKnown: previous !== undefined })
+    this.#captured.push({ change, isKnown: previous !== undefined, dueMs })
   }
 
   /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */

@@ -49,7 +49,7 @@ export class ChangePolls {
     this.#supersede(replica, request.feed)
     const refusal =
       validatePoll(replica, request) ??
-      (replica.isLeader ? this.#ensureRetention(replica, request.withPrevious) : undefined)
+      (replica.isLeader ? this.ensureRetention(replica, request.withPrevious) : undefined)
     if (refusal !== undefined) {
       answerError(call, refusal)
       return
@@ -148,8 +148,8 @@ export class ChangePolls {
       answerError(call, notLeader(group, replica.leaderStore))
       return true
     }
-    const { spans, bytesMax, withPrevious } = request
-    const query = { after, spans, bytesMax, withPrevious }
+    const { spans, bytesMax, withPrevious, withExpiry } = request
+    const query = { after, spans, bytesMax, withPrevious, withExpiry }
     if (!isRetained || (after.length > 0 && !changes.reaches(query))) {
       answerError(
         call,
@@ -186,7 +186,7 @@ export class ChangePolls {
   }
 
   /** Proposes a `watched` entry if retention must be started or renewed. Returns an error if that is impossible. */
-  #ensureRetention(replica: Replica, withPrevious: boolean): ErrorValue | undefined {
+  ensureRetention(replica: Replica, withPrevious: boolean): ErrorValue | undefined {
     const { retention, formats, clock, submitWrite } = this.#options
     const { group, machine, shard } = replica
     if (machine.revision === undefined)

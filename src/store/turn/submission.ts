@@ -1,5 +1,13 @@
-import { assert, type ClusterTime, FORMAT_EXTENDED, FORMAT_FIRST, LIMITS, present } from '../../base/index.ts'
-import { withLargerSlice } from '../../machine/index.ts'
+import {
+  assert,
+  type ClusterTime,
+  FORMAT_EXTENDED,
+  FORMAT_FIRST,
+  FORMAT_TOUCH_REVISIONS,
+  LIMITS,
+  present,
+} from '../../base/index.ts'
+import { withLargerSlice, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { answerError, type Call, type LogWrite } from '../replica/call.ts'
 import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
@@ -34,6 +42,7 @@ export function proposeWrites(
   if (!replica.writes.hasQueued) return 0
   const calls: Call[] = []
   const commands: Uint8Array[] = []
+  const ordersTouches = formatInUse >= FORMAT_TOUCH_REVISIONS && replica.machine.valueKeys !== undefined
   let uncommittedBytes: number | undefined
   const queued = replica.writes.takeQueued()
   for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
@@ -63,7 +72,7 @@ export function proposeWrites(
     }
     if (!contention.admitWrite(replica, call, command)) continue
     calls.push(call)
-    commands.push(command)
+    commands.push(ordersTouches ? withTouchRevision(command, call.valueReads) : command)
     if (uncommittedBytes !== undefined) uncommittedBytes += command.length
   }
   if (calls.length === 0) return 0

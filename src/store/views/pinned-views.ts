@@ -16,6 +16,7 @@ import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import type { BulkService } from '../snapshots/bulk-service.ts'
 import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import { revisionsOf, serveRevisions } from './shard-revisions.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
 
 /**
@@ -49,11 +50,9 @@ const TURNS_AFTER_MS = 1_000
 /** The number of release reasons kept for late readers. */
 const REASONS_MAX = 32
 
-interface View {
+interface View extends ReturnType<typeof revisionsOf> {
   readonly id: number
   readonly data: PinnedData
-  readonly spans: readonly KeySpan[]
-  readonly revision: number
   readonly marks: readonly Mark[]
   readonly takenMs: number
   /** An upper bound of the unflushed writes that it retains. */
@@ -67,7 +66,7 @@ interface View {
 }
 
 interface ViewsOptions {
-  readonly store: Pick<StoreContext, 'id' | 'loop'>
+  readonly store: Pick<StoreContext, 'id' | 'loop' | 'formats'>
   readonly clock: Clock
   readonly time: ClusterTime
   readonly random: Random
@@ -150,6 +149,10 @@ export class PinnedViews {
     const turnMs = this.#barrierLiftedMs + TURN_MS - nowMs
     if (turnMs > 0 && nowMs - this.#refusedMs < TURNS_AFTER_MS) clock.after(turnMs, begin)
     else begin()
+  }
+
+  revisions(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'revisions' }): void {
+    serveRevisions(this.#options, call, replicas, request)
   }
 
   /** Each replica must lead a serving shard. */
@@ -254,16 +257,16 @@ export class PinnedViews {
   ): View {
     const { clock, time, random, data } = this.#options
     const nowMs = clock.nowMs()
+    const revisions = revisionsOf(replicas, { start, end }, time)
     const view: View = {
       // Random, so that ids are not reused after a restart.
       id: random.below(2 ** 22) * 2 ** 31 + random.below(2 ** 31),
       data: data.pin({ start, end }),
-      spans: spansOf(replicas, start, end),
-      revision: Math.max(...replicas.map(({ machine }) => machine.revision ?? 0)),
+      ...revisions,
       marks: replicas.map(markOf),
       takenMs: nowMs,
       overlayBytes: data.overlayBytes,
-      clusterMs: time.high() ?? Math.max(...replicas.map(({ machine }) => machine.clockMs ?? 0)),
+      clusterMs: revisions.cut.clusterMs,
       barrier,
       isSound: false,
       usedMs: nowMs,
@@ -272,7 +275,7 @@ export class PinnedViews {
     return view
   }
 
-  handle(call: Call, request: Exclude<ViewRequest, { readonly kind: 'drain' | 'pin' }>): void {
+  handle(call: Call, request: Exclude<ViewRequest, { readonly kind: 'drain' | 'pin' | 'revisions' }>): void {
     const view = this.#views.get(request.view)
     if (request.kind === 'view' && request.step === 'close') {
       if (view !== undefined) this.#forceRelease(view, 'its reader has closed it')
@@ -397,22 +400,8 @@ export class PinnedViews {
   }
 }
 
-function pinnedReply({ id, revision, spans }: View): Reply {
-  return { kind: 'pinned', view: id, revision, spans }
-}
-
-/** The intersection of the shards with the range, with adjacent spans merged. */
-function spansOf(replicas: readonly Replica[], start: DataKey, end: DataKey | undefined): KeySpan[] {
-  const spans: KeySpan[] = []
-  const shards = replicas.map(({ shard }) => shard).sort((one, other) => (one.start < other.start ? -1 : 1))
-  for (const shard of shards) {
-    const from = shard.start > start ? shard.start : start
-    const to = shard.end === undefined || (end !== undefined && end < shard.end) ? end : shard.end
-    const last = spans.at(-1)
-    if (last?.end === from) spans[spans.length - 1] = { start: last.start, end: to }
-    else spans.push({ start: from, end: to })
-  }
-  return spans
+function pinnedReply({ id, revision, spans, cut }: View): Reply {
+  return { kind: 'pinned', view: id, revision, spans, cut }
 }
 
 /** The existing records in key order, up to the response size limit. */

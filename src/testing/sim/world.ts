@@ -47,6 +47,8 @@ export class World {
   readonly #watch: StoreMonitor
   readonly #clientProcesses: Gateway[] = []
   readonly #storeOf = new Map<SimulatedProcess, SimulatedStore>()
+  /** The reader of the change stream, once the scenario has started it. */
+  readonly streams: Pick<SimulatedWatcher, 'records'>[] = []
   #processes = 0
   #isOver = false
   /** True during the fault phase. */
@@ -109,7 +111,7 @@ export class World {
   /** Returns watch violations. `isWhole` means that writes have stopped and watchers have had time to catch up. */
   watchViolations(isWhole: boolean): string[] {
     const { changes, observesAll } = this.#watch
-    return this.watchers.flatMap((watcher) =>
+    return [...this.watchers, ...this.streams].flatMap((watcher) =>
       watcher.records(isWhole).flatMap((watch) => checkWatch(watch, changes, observesAll) ?? []),
     )
   }

@@ -30,7 +30,7 @@ const PRUNES_PER_PERIOD = 10
 const PRUNE_EVERY_MS_MAX = 3_600_000
 
 type Cut = Pick<Point, 'base' | 'position' | 'revision' | 'timeMs'>
-type Published = Pick<Point, 'sequence' | 'timeMs'> & { readonly changes: number; readonly bytes: number }
+export type Published = Pick<Point, 'sequence' | 'timeMs'> & { readonly changes: number; readonly bytes: number }
 
 export class LogWriter {
   readonly #session: Session

@@ -114,6 +114,10 @@ function statusTable(status: Status): string {
       `feed ${printable(name)}`,
       `${error === null ? 'ok' : printable(error.code)}, lag ${lagSeconds} s`,
     ]),
+    ...(status.backups ?? []).map(({ location, ageSeconds }): [string, string] => [
+      'backup',
+      `${printable(location)}, newest restore point ${ageSeconds} s old`,
+    ]),
     ['version', printable(status.version)],
   ])
   const next = status.next ? `\n${printable(status.next)}` : ''

@@ -15,8 +15,9 @@ import { withRetries } from '../../cli/retry.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import type { FileFormat } from '../../transfer/bulk/read-chunks.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+import { type ContinuousFlags, continuousBackup } from './backup-continuous.ts'
 
-interface BackupFlags {
+interface BackupFlags extends ContinuousFlags {
   readonly rate?: string
   readonly format: string
   readonly concurrency: string
@@ -60,58 +61,58 @@ export function addBackup(parent: Command, registry: Registry): void {
     .option('--keep <n>', 'after a successful backup, delete all but the newest n')
     .option('--every <interval>', 'keep running and back up at this interval, such as 30m, 6h or 1d')
     .option('--incremental', 'store only the changes since the last full backup')
+    .option('--continuous', 'keep running, store every change, and publish restore points')
+    .option('--interval <interval>', 'with --continuous: the time between restore points (default: 10s)')
+    .option('--retain <interval>', 'with --continuous: how long restore points are kept (default: 7d)')
     .addHelpText(
       'after',
       `${examples(
         'flotilla backup /var/backups/flotilla',
         'flotilla backup /var/backups/flotilla --keep 7',
         'flotilla backup /var/backups/flotilla --every 1h --incremental --keep 48',
+        'flotilla backup s3://bucket/prod --continuous --interval 10s --retain 7d',
         'flotilla restore /var/backups/flotilla -e http://elsewhere:8080',
       )}\n\nThe cluster stays available during a backup. A killed backup resumes if it is restarted within a minute; otherwise it starts over.`,
     )
     .action((location: string, flags: BackupFlags, command: Command) => {
-      const options = copyOptionsOf(flags)
-      const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
-      const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
-      const work = async (session: Session): Promise<void> => {
-        const folder = await openStorage(location, session.context)
-        lowerPriority()
-        const stopped =
-          everyMs === undefined
-            ? `the backup to ${location} was interrupted`
-            : `scheduled backups to ${location} were stopped`
-        const interrupted = onInterruption(session.context, stopped)
-        let count = 0
-        const save = async (): Promise<number> => {
-          const made = await writeBackup(session, { ...options, folder, interrupted })
-          if (isEmptyBackup(made.manifest))
-            await write(
-              session.context.stderr,
-              `warning: the cluster has no keys, so ${made.backup.location} is empty\n`,
-            )
-          await report(
-            session,
-            made,
-            keep === undefined ? 0 : await removeOld(session, folder, made, keep),
-            count++ === 0,
-          )
-          return Date.parse(made.manifest.takenAt)
-        }
-        if (everyMs === undefined) await save()
-        else {
-          const newest = await newestBackup(folder)
-          // Detect a wrong address or token now, instead of at the next scheduled backup.
-          await withRetries(session, (untilMs) => session.getJson('/kv?limit=1&keys_only=true', untilMs))
-          await runSchedule(session.context, {
-            everyMs,
-            lastMs: newest && Date.parse(newest.manifest.takenAt),
-            interrupted,
-            save,
-          })
-        }
-      }
-      return withSession(registry, command, work, everyMs === undefined ? 'json' : 'ndjson')
+      const work = continuousBackup(location, flags, copyOptionsOf(flags)) ?? snapshotBackup(location, flags)
+      return withSession(registry, command, work, (flags.continuous ?? flags.every) === undefined ? 'json' : 'ndjson')
     })
+}
+
+function snapshotBackup(location: string, flags: BackupFlags): (session: Session) => Promise<void> {
+  const options = copyOptionsOf(flags)
+  const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
+  const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
+  return async (session) => {
+    const folder = await openStorage(location, session.context)
+    lowerPriority()
+    const stopped =
+      everyMs === undefined
+        ? `the backup to ${location} was interrupted`
+        : `scheduled backups to ${location} were stopped`
+    const interrupted = onInterruption(session.context, stopped)
+    let count = 0
+    const save = async (): Promise<number> => {
+      const made = await writeBackup(session, { ...options, folder, interrupted })
+      if (isEmptyBackup(made.manifest))
+        await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup.location} is empty\n`)
+      await report(session, made, keep === undefined ? 0 : await removeOld(session, folder, made, keep), count++ === 0)
+      return Date.parse(made.manifest.takenAt)
+    }
+    if (everyMs === undefined) await save()
+    else {
+      const newest = await newestBackup(folder)
+      // Detect a wrong address or token now, instead of at the next scheduled backup.
+      await withRetries(session, (untilMs) => session.getJson('/kv?limit=1&keys_only=true', untilMs))
+      await runSchedule(session.context, {
+        everyMs,
+        lastMs: newest && Date.parse(newest.manifest.takenAt),
+        interrupted,
+        save,
+      })
+    }
+  }
 }
 
 function report(session: Session, { backup, manifest }: Complete, removed: number, isFirst: boolean): Promise<void> {

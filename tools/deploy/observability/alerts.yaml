@@ -218,6 +218,15 @@ groups:
           summary: The cluster reports {{ $labels.code }} for {{ $labels.subject }}.
           action: Run flotilla status for the details and the advice.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillahealthwarning"
+      - alert: FlotillaBackupStale
+        expr: max by (subject) (flotilla_health_finding{code="backup-stale"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The continuous backup to {{ $labels.subject }} publishes no restore points.
+          action: Check the backup process and its storage.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillabackupstale"
       - alert: FlotillaFeedFailing
         expr: max by (feed) (flotilla_feed_failing) > 0
         for: 2m

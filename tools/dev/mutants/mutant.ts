@@ -61,6 +61,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   watches: [
     'test/store/change-buffer.test.ts',
+    'test/store/change-stream.test.ts',
     'test/store/read-server.test.ts',
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',

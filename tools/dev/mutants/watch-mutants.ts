@@ -5,6 +5,46 @@ const BUFFER = 'src/store/changes/change-buffer.ts'
 
 export const WATCH_MUTANTS: readonly Mutant[] = [
   {
+    id: 'stream changes beyond the cut',
+    area: 'watches',
+    file: 'src/router/watch/change-stream.ts',
+    before: 'change.revision <= positionAt(this.#goal, change.key)',
+    after: 'positionAt(this.#goal, change.key) >= 0',
+    breaks: 'a restore point contains nothing that is later than its cut',
+  },
+  {
+    id: 'stream a position beyond the cut',
+    area: 'watches',
+    file: 'src/router/watch/change-stream.ts',
+    before: 'Math.min(goal.revision, section.revision)',
+    after: 'section.revision',
+    breaks: 'changes beyond a cut are read for the next one',
+  },
+  {
+    id: 'stream no cross-shard touch',
+    area: 'watches',
+    file: 'src/machine/kv/command.ts',
+    before: 'command[0] === FORMAT_FINISH || ',
+    after: '',
+    breaks: 'every touch is in the change stream',
+  },
+  {
+    id: 'stream a touch after a later put',
+    area: 'watches',
+    file: 'src/store/turn/applied-view.ts',
+    before: 'touches?.delete(change.key)',
+    after: '',
+    breaks: 'a put without a TTL cancels an earlier touch',
+  },
+  {
+    id: 'stream a page that ends within a revision',
+    area: 'watches',
+    file: 'src/store/changes/change-buffer.ts',
+    before: ' && scan.revision !== added',
+    after: '',
+    breaks: 'a put and its expiry time are delivered together',
+  },
+  {
     id: 'refuse a position at the floor',
     area: 'watches',
     file: BUFFER,

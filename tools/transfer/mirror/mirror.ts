@@ -75,7 +75,7 @@ export class Mirror {
       await this.#recordProgress()
       if (transfer.isComparing) continue
       transfer.allowsMassDelete = false
-      await this.#sweep.step()
+      if (!this.#sweep.hasCompleted || !this.#source.reportsTouches) await this.#sweep.step()
       if (!wasBusy && this.#sweep.hasCompleted) await pause(this.#target.session.context, POLL_MS)
     }
     // A switchover follows, so the floor must also exceed those of clusters that were restored since the start.

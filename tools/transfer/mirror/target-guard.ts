@@ -132,7 +132,9 @@ export class TargetGuard {
   }
 
   #newStream(): KeyStream {
-    return new KeyStream(this.#options.target, this.#options.span, (change) => this.#onChange(change))
+    return new KeyStream(this.#options.target, this.#options.span, (change) => {
+      if (change.isTouch !== true) this.#onChange(change)
+    })
   }
 
   #onChange({ key, revision, isExpired }: KeyChange): void {

@@ -1,5 +1,6 @@
 /**
- * Finds TTLs that were added or changed by `touch`, which no watch reports, by repeatedly scanning the source's keys.
+ * Learns the TTLs of the source's keys by scanning them. The scan is repeated only for a source before release 0.4.0,
+ * which does not report `touch`.
  */
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { type ClusterConnection, expiryTime } from '../cluster-connection.ts'

@@ -30,6 +30,10 @@ export class FlotillaSource implements Source {
     this.position = position
   }
 
+  get reportsTouches(): boolean {
+    return this.#stream?.reportsTouches === true
+  }
+
   identify(): Promise<Identity> {
     return this.#cluster.retry(async () => {
       const ids = await clusterIds(this.#cluster.session)

@@ -119,7 +119,7 @@ export function statusShape(
   placement: PlacementStatus | undefined,
   operatorsRunning: number | undefined,
 ): StatusDocument {
-  const { map, leaderless, stores: expected, observer, network, feeds } = state
+  const { map, leaderless, stores: expected, observer, network, feeds, backups } = state
   const { missing, underReplicated, ...health } = evaluateHealth(state)
   return {
     ...health,
@@ -130,6 +130,7 @@ export function statusShape(
     operators: { running: operatorsRunning ?? null },
     placement: { leader: placement?.leader ?? null, term: placement?.term ?? null },
     ...(observer.network === undefined ? {} : { network }),
+    ...(backups.length === 0 ? {} : { backups }),
     ...(feeds.length === 0 ? {} : { feeds }),
   }
 }

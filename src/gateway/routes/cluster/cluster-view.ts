@@ -7,6 +7,7 @@ import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
 import type { CallOptions } from '../../../router/index.ts'
 import type { StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
+import { fetchBackups } from '../../health/backups.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { GatewayOptions } from '../../options.ts'
@@ -64,12 +65,14 @@ export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreD
 
 export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
-  const [queried, shards, operators] = await Promise.all([
+  const [queried, shards, operators, backups = []] = await Promise.all([
     Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
     describeSettled(exchange, allShards(view.map), timeoutOf(view.placement)),
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
+    // The status must be available even if the shard with these keys is damaged.
+    fetchBackups(exchange.services.router, view.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(() => undefined),
   ])
   const stores = queried.map(({ document, conditions }) => ({ ...document, conditions }))
   const network = options.network?.()
@@ -79,6 +82,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
     driver: view.placement,
     network: network === undefined ? [] : await viewNetwork(exchange, stores, network),
+    backups,
     feeds: options.feeds?.() ?? [],
     observer: {
       id: options.storeId,

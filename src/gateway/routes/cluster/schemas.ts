@@ -294,6 +294,15 @@ export const heatMap = z
   })
   .meta({ id: 'HeatMap' })
 
+export const backup = z
+  .object({
+    location: z.string(),
+    key: z.string().describe('The key in which the backup reports its status.'),
+    intervalSeconds: z.int(),
+    ageSeconds: z.int().describe('The newest restore point has every write that is older than this.'),
+  })
+  .meta({ id: 'Backup' })
+
 export const feed = z
   .object({
     name: z.string(),
@@ -323,7 +332,7 @@ export const finding = z
     severity: z
       .enum(['critical', 'warning', 'info'])
       .describe('A finding of severity info leaves the cluster healthy.'),
-    subject: z.string().describe('Store ids, a gateway, a feed, `shards` or `placement`.'),
+    subject: z.string().describe('Store ids, a gateway, a feed, a backup location, `shards` or `placement`.'),
     message: z.string(),
     advice: z.string(),
   })
@@ -354,6 +363,7 @@ export const status = z
       .optional()
       .describe('True if this process is cut off, so that its view says nothing about the cluster.'),
     network: z.array(storeNetwork).optional().describe('Of each store that responds and runs 0.3.0 or later.'),
+    backups: z.array(backup).optional().describe('Present if a continuous backup has run in the last 30 days.'),
     feeds: z.array(feed).optional().describe('Present if feeds are configured.'),
   })
   .meta({ id: 'Status' })

@@ -3,7 +3,7 @@
  * /kv?snapshot=` through any gateway.
  */
 
-import { FlotillaError } from '../../../protocol/index.ts'
+import { FlotillaError, type KeySpan } from '../../../protocol/index.ts'
 import type { Snapshot } from '../../../router/index.ts'
 import { Fields } from '../../encoding/document.ts'
 import { percentEncode } from '../../encoding/percent.ts'
@@ -49,14 +49,10 @@ export function snapshotRoutes(): RouteDefinition[] {
   ]
 }
 
-export async function takeSnapshot(exchange: Exchange): Promise<void> {
-  const fields = new Fields(await readDocument(exchange), 'the body', [
-    'prefix',
-    'start',
-    'end',
-    'keyEncoding',
-    'backup',
-  ])
+export const RANGE_FIELDS = ['prefix', 'start', 'end', 'keyEncoding'] as const
+
+/** The range in a body, which must not be empty and which the token must cover. */
+export function permittedRange(exchange: Exchange, fields: Fields): KeySpan {
   const range = rangeBetween(
     boundField(fields, 'prefix') ?? '',
     boundField(fields, 'start') ?? '',
@@ -64,6 +60,12 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
   )
   if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   exchange.grant?.requireRange(range.start, range.end)
+  return range
+}
+
+export async function takeSnapshot(exchange: Exchange): Promise<void> {
+  const fields = new Fields(await readDocument(exchange), 'the body', [...RANGE_FIELDS, 'backup'])
+  const range = permittedRange(exchange, fields)
   const isBackup = fields.asBoolean('backup', fields.all.backup)
   if (isBackup && (range.start !== '' || range.end !== undefined))
     throw invalidArgument('a snapshot with backup set must cover all keys')

@@ -211,6 +211,7 @@ export class Participant {
     forgetDue(key, data.get(key), data)
     if (write.kind === 'touch') {
       data.put(key, write.record)
+      this.#writer.hasTouched = true
       return currentRevision(write.record) ?? 0
     }
     const revision = this.#writer.nextRevision()

@@ -153,7 +153,7 @@ export function encodeFinish({ rangeEpoch, isCommitted, id, part, number }: Fini
 }
 
 export function decodeFinish(bytes: Uint8Array): Finish | string {
-  const flags = bytes[1] as number
+  const flags = flagsOf(bytes)
   if (flags > FLAG_COMMIT) return `unknown flags ${flags}`
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()

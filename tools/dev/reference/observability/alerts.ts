@@ -213,6 +213,14 @@ export const ALERTS = [
     action: 'Run flotilla status for the details and the advice.',
   },
   {
+    name: 'FlotillaBackupStale',
+    expr: `max by (subject) (${series('flotilla_health_finding', 'code="backup-stale"')}) > 0`,
+    for: '1m',
+    severity: 'warning',
+    summary: 'The continuous backup to {{ $labels.subject }} publishes no restore points.',
+    action: 'Check the backup process and its storage.',
+  },
+  {
     name: 'FlotillaFeedFailing',
     expr: `max by (feed) (${series('flotilla_feed_failing')}) > 0`,
     for: '2m',

@@ -241,7 +241,12 @@ const PERFORMANCE: Dashboard = {
     },
     {
       title: 'Health',
-      panels: ['flotilla_health_finding', 'flotilla_tolerated_store_losses', 'flotilla_certificate_expiry_seconds'],
+      panels: [
+        'flotilla_health_finding',
+        'flotilla_tolerated_store_losses',
+        'flotilla_backup_age_seconds',
+        'flotilla_certificate_expiry_seconds',
+      ],
     },
     {
       title: 'Watches',

@@ -203,6 +203,14 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     meaning: 'The cluster serves requests, but has less redundancy than configured, or a component is failing.',
     steps: FINDING_STEPS,
   },
+  FlotillaBackupStale: {
+    meaning:
+      'Recent writes cannot be restored. If the change history runs out, the backup records a gap and takes a new base.',
+    steps: [
+      'Check that `flotilla backup --continuous` is running, and read its warnings.',
+      'If the backup was retired, delete the key that `flotilla status` names.',
+    ],
+  },
   FlotillaFeedFailing: {
     meaning: 'Subscribers receive no changes. The feed retries from its checkpoint, so it skips none.',
     steps: [
