@@ -15,6 +15,7 @@ import { openShardMap } from './views/shard-map.ts'
 import { openSlow } from './views/slow.ts'
 import { openStore } from './views/store.ts'
 import { openStores } from './views/stores.ts'
+import { openTokens } from './views/tokens.ts'
 
 const SECTIONS: readonly Section[] = [
   { view: '', name: 'Overview', shortcut: 'o', open: openOverview },
@@ -27,6 +28,7 @@ const SECTIONS: readonly Section[] = [
   { view: 'slow', name: 'Slow requests', shortcut: 'w', open: openSlow },
   { view: 'rpc', name: 'RPC log', shortcut: 'l', open: openRpcLog },
   { view: 'data', name: 'Data', shortcut: 'd', open: openData },
+  { view: 'tokens', name: 'Tokens', shortcut: 'k', open: openTokens },
   { view: 'settings', name: 'Settings', shortcut: 'c', open: openSettings },
   { view: 'election', name: 'Election', isHidden: true, open: openElection, openItem: openElection },
 ]

@@ -46,6 +46,7 @@ import { outcomeToPlain, readOutcome } from './kv/execute-codec.ts'
 import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './kv/item-codec.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from './kv/kv-result-codec.ts'
 import { decisionToPlain, lockToPlain, readDecision, readLock } from './kv/lock-codec.ts'
+import { readUsageReply, usageReplyToPlain } from './kv/usage-codec.ts'
 import {
   pinnedToPlain,
   readPinned,
@@ -96,6 +97,7 @@ const KINDS = [
   'view-items',
   'view-chunk',
   'execute',
+  'usage',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -141,6 +143,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return cold(reply.kind, [reply.locks.map(lockToPlain)])
     case 'shards':
       return cold(reply.kind, [reply.shards.map(shardToPlain)])
+    case 'usage':
+      return cold(reply.kind, usageReplyToPlain(reply))
     case 'middle':
       return cold(reply.kind, [reply.key ?? null])
     case 'merged':
@@ -329,6 +333,8 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
       return { kind, shards: readShards(fields, fields.any()) }
     case 'merged':
       return { kind, into: fields.count() }
+    case 'usage':
+      return readUsageReply(fields)
     case 'middle':
       return { kind, key: fields.optional(() => readKey(fields)) }
     case 'describe':

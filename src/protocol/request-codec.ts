@@ -36,6 +36,7 @@ import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
 import { executeToPlain, readExecute } from './kv/execute-codec.ts'
 import { decisionRequestToPlain, readDecisionRequest, readLocksRequest } from './kv/lock-codec.ts'
+import { readUsageRequest, usageRequestToPlain } from './kv/usage-codec.ts'
 import { readViewRequest, viewRequestToPlain } from './kv/view-codec.ts'
 import { type Extensions, extensionBytes, readExtensions, writeExtensions } from './request-extensions.ts'
 import type { Consistency, Request, Voucher } from './requests.ts'
@@ -84,6 +85,7 @@ const KINDS = [
   'admit-ingest',
   'execute',
   'revisions',
+  'usage',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -188,6 +190,8 @@ function encodePlain(request: Request): Uint8Array {
     case 'describe-replica':
     case 'read-shard':
       return cold(request.kind, [request.shard])
+    case 'usage':
+      return cold(request.kind, usageRequestToPlain(request))
     case 'find-middle':
       // Older stores ignore the flag and split by size.
       return cold(request.kind, request.by === 'size' ? [request.shard] : [request.shard, true])
@@ -457,6 +461,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readDecisionRequest(fields)
     case 'locks':
       return readLocksRequest(fields)
+    case 'usage':
+      return readUsageRequest(fields)
     case 'admit-ingest':
       return { kind, bytes: Math.min(fields.count(), LIMITS.batchBytesMax) }
     default:

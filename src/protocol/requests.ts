@@ -20,6 +20,7 @@ import type { StoreInstance } from './cluster/store-instance.ts'
 import type { ErrorValue } from './errors/errors.ts'
 import type { CommandOutcome, ExecuteRequest } from './kv/execute-codec.ts'
 import type { Item } from './kv/item.ts'
+import type { UsageReply, UsageRequest } from './kv/usage.ts'
 import type {
   AdmitIngestRequest,
   PinnedReply,
@@ -221,6 +222,7 @@ export type Request =
   | { readonly kind: 'read-shard'; readonly shard: ShardId }
   /** Finds a key that divides the shard's bytes or requests about evenly. */
   | { readonly kind: 'find-middle'; readonly shard: ShardId; readonly by: 'size' | 'load' }
+  | UsageRequest
   /** Sent to the placement leader. */
   | { readonly kind: 'store-heartbeat'; readonly heartbeat: StoreHeartbeat }
   | { readonly kind: 'placement-status' }
@@ -343,6 +345,7 @@ export type Reply =
   | { readonly kind: 'merged'; readonly into: ShardId }
   /** `key` is undefined if the shard has no suitable split key. */
   | { readonly kind: 'middle'; readonly key: Key | undefined }
+  | UsageReply
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatAnswer }
   | { readonly kind: 'placement-status'; readonly status: PlacementStatus }
   | { readonly kind: 'allocate-ids'; readonly first: number }

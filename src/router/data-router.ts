@@ -20,7 +20,7 @@ import { coordinate } from './coordinate.ts'
 import { Execution } from './execute.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { raiseRevisions } from './raise-revisions.ts'
-import { countPage, deleteRange } from './range-operations.ts'
+import { countPage, deleteRange, usagePage } from './range-operations.ts'
 import { deadlineOf, route, until } from './route.ts'
 import { type CallTarget, RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -338,6 +338,10 @@ export class DataRouter implements StoreRouter {
 
   snapshot(range: KeySpan, options: SnapshotCallOptions = {}): Promise<Snapshot> {
     return this.#snapshots.take(range, options)
+  }
+
+  usage(prefix: Key, rest: KeySpan, options: CallOptions): ReturnType<typeof usagePage> {
+    return usagePage(this.#context, prefix, rest, options)
   }
 
   position(range: KeySpan, consistency: PositionConsistency, options: CallOptions = {}): Promise<StreamPosition> {

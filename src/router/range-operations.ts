@@ -1,7 +1,7 @@
 /** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
 import type { Key } from '../../shard-map/index.ts'
 import { assert, extended, LIMITS } from '../base/index.ts'
-import { FlotillaError } from '../protocol/index.ts'
+import { FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
@@ -38,6 +38,23 @@ export async function countPage(
   const last = reply.items.at(-1)
   const next = reply.more && last !== undefined ? `${last.key}\0` : shard.end
   return { count: reply.items.length + (reply.omitted ?? 0), next: isBefore(next, end) ? next : undefined }
+}
+
+export async function usagePage(
+  context: RoutingContext,
+  prefix: Key,
+  { start, end }: KeySpan,
+  options: CallOptions,
+): Promise<UsageReply> {
+  const target: CallTarget = {
+    shard: () => context.view.locate(start),
+    request: ({ id, epoch }) => ({ kind: 'usage', shard: id, rangeEpoch: epoch.range, prefix, start, end }),
+    isRead: true,
+    anyReplica: false,
+  }
+  const { reply } = await route(context, target, options)
+  assert(reply.kind === 'usage', `unexpected reply ${reply.kind} to usage`)
+  return reply
 }
 
 export async function deleteRange(

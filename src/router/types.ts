@@ -25,6 +25,7 @@ import type {
   RequestTiming,
   ShardDescription,
   StoreDescription,
+  UsageReply,
   ViewChunkReply,
   ViewRequest,
 } from '../protocol/index.ts'
@@ -354,6 +355,8 @@ export interface Router {
   changes(range: KeySpan, from: string, to: string, options?: CallOptions): Promise<ChangesPage>
   /** The number of active watches. */
   readonly watchers: number
+  /** Measures the first page of `rest`, which is the remaining range of the prefix. */
+  usage(prefix: Key, rest: KeySpan, options: CallOptions): Promise<UsageReply>
   /** Counts the first page of a range on its store. The caller continues at `next`. */
   count(request: CountRequest, options: CallOptions): Promise<CountAnswer>
   /** Deletes a range in key order, one atomic slice at a time. */

@@ -25,7 +25,7 @@ import type { World } from './sim/world.ts'
 import { heldKeys, lastTransactions } from './workloads/last-transactions.ts'
 import { retryUntilSuccess } from './workloads/retry.ts'
 import type { Gateway } from './workloads/simulated-client.ts'
-import { StreamReader } from './workloads/stream-reader.ts'
+import { StreamFollower } from './workloads/stream-follower.ts'
 import { checkTickets } from './workloads/ticket-history.ts'
 
 /** Virtual time within which a new cluster must serve. */
@@ -73,7 +73,7 @@ async function found(world: World): Promise<void> {
 async function injectFaults(world: World, faultMs: number): Promise<void> {
   for (const client of world.clients) client.start()
   for (const watcher of world.watchers) watcher.start()
-  if (world.watchers.length > 0) void new StreamReader(world).run()
+  if (world.watchers.length > 0) void new StreamFollower(world).run()
   await world.sleep(1_000)
   const { plan } = world
   world.log('scenario', `faults begin: ${[...plan.families].join(', ')}`)

@@ -160,6 +160,7 @@ const IN_REQUESTS = [
   'src/protocol/watch/watch-codec.ts#readListRequest',
   'src/protocol/kv/lock-codec.ts#readDecisionRequest',
   'src/protocol/kv/lock-codec.ts#readLocksRequest',
+  'src/protocol/kv/usage-codec.ts#readUsageRequest',
   'src/protocol/cluster/recovery-codec.ts#readRecoveryStep',
   'src/protocol/cluster/shard-request-codec.ts#readBound',
   'src/protocol/kv/view-codec.ts#readViewRequest',
@@ -181,6 +182,7 @@ const IN_REPLIES = [
   'src/protocol/kv/item-codec.ts#readItems',
   'src/protocol/kv/item-codec.ts#readTtls',
   'src/protocol/kv/view-codec.ts#readPinned',
+  'src/protocol/kv/usage-codec.ts#readUsageReply',
   'src/protocol/kv/view-codec.ts#readViewItems',
   'src/protocol/kv/view-codec.ts#readViewChunk',
 ]

@@ -247,6 +247,10 @@ export class FakeRouter implements Router {
     })
   }
 
+  usage(): never {
+    throw failure({ code: 'NOT_READY', message: 'this router does not measure prefixes' })
+  }
+
   position(): never {
     throw failure({ code: 'NOT_READY', message: 'this router has no change stream', reason: 'upgrade-required' })
   }

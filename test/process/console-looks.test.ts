@@ -31,6 +31,7 @@ const PAGES = [
   'rpc',
   'election/2?term=3',
   'data?prefix=fruit%2F&key=fruit%2F7',
+  'tokens',
   'settings',
   'nowhere',
 ] as const

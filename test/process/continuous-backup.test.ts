@@ -89,7 +89,7 @@ test('every restore point of a bank is consistent, and a deleted prefix is resto
   const s3 = await startS3(t)
   const { cluster, db, cli, startBackup, nextPoint } = await setUp(t, s3.url, s3.env)
   const splitLast = async (at: string) =>
-    cli('shard', 'split', `${(await cluster.dataShards()).at(-1)?.id}`, '--at', at, '--wait')
+    cli('shard', 'split', `${(await cluster.dataShards()).at(-1)?.id}`, at, '--wait')
   for (const key of ACCOUNTS) await db.put(key, '100')
   await splitLast('bank/3')
   const transfers = [3, 5, 7].map((distance) => repeat(t, (round) => transfer(db, round, distance)))
@@ -118,7 +118,7 @@ test('every restore point of a bank is consistent, and a deleted prefix is resto
   const stopOthers = repeat(t, (round) => db.put(`other/${round}`, 'x').then(() => others.push(`other/${round}`)))
   const mistake = new Date().toISOString()
   const { points, gaps } = await cli('backup-list', s3.url)
-  await cli('delete-range', '--prefix', 'bank/')
+  await cli('delete-range', 'bank/')
   await nextPoint()
   await cli('restore', s3.url, '--at', mistake, '--prefix', 'bank/')
   await stopOthers()
@@ -167,7 +167,11 @@ test('a lost history leaves a gap, and a stopped backup is reported', { timeout:
   // The remaining TTL measures the age.
   await db.touch(status.key, { ttl: 29 * 86_400 })
   await cluster.untilReported('backup-stale')
-  await poll('the metric', WAIT_MS, async () => (await cluster.metric('s1', 'flotilla_backup_age_seconds')) > 86_000)
+  await poll('the metric', WAIT_MS, async () =>
+    /^flotilla_backup_age_seconds\{.*\} 86\d{3}$/m.test(
+      await (await fetch(`http://${cluster.address('s1')}/metrics`)).text(),
+    ),
+  )
   await db.del(status.key)
   await cluster.untilCleared('backup-stale')
 })

@@ -50,6 +50,7 @@ const TOKEN_PAIRS = {
 const ALIAS_PAIRS = {
   showStatusAlias: always('/status'),
   getPosition: pair('/changes/position', { body: {} }, '/changes/position', { body: { consistency: 'x' }, ...INVALID }),
+  showUsage: pair('/usage', {}, '/usage?cursor=x', INVALID),
   takeSnapshotsAlias: pair('/snapshot?dry_run=true', { body: {} }, '/snapshot', { body: { shard: 'x' }, ...INVALID }),
 }
 

@@ -278,6 +278,14 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     view: u53,
     step: fc.constantFrom('release' as const, 'touch' as const, 'close' as const),
   }),
+  fc.record({
+    kind: fc.constant('usage' as const),
+    shard: u48,
+    rangeEpoch: fc.nat(),
+    prefix: key,
+    start: key,
+    end: fc.option(key, { nil: undefined }),
+  }),
   fc.record({ kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000) }),
   fc.record({
     kind: fc.constant('revisions' as const),
@@ -612,6 +620,11 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('shards' as const), shards }),
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
+  fc.record({
+    kind: fc.constant('usage' as const),
+    prefixes: fc.array(fc.record({ prefix: key, keys: u48, bytes: u48, isEstimate: fc.boolean() })),
+    next: fc.option(key, { nil: undefined }),
+  }),
   fc.record({ kind: fc.constant('middle' as const), key: fc.option(boundKey, { nil: undefined }) }),
   fc.record({
     kind: fc.constant('placement-status' as const),

@@ -38,6 +38,7 @@ const REQUEST_MS_MAX = 20_000
 
 export class Client {
   readonly #credentials: Credentials
+  #anonymous: Promise<Failure | undefined> | undefined
 
   constructor(credentials: Credentials) {
     this.#credentials = credentials
@@ -60,6 +61,24 @@ export class Client {
 
   /** Returns a successful response with an unread body. Passing a signal disables the default timeout. */
   async send(path: string, options: RequestOptions = {}): Promise<Response> {
+    const failure = this.#credentials.token === undefined ? await this.#checkAnonymous() : undefined
+    if (failure === undefined) return await this.#fetch(path, options)
+    this.#credentials.refused(failure)
+    throw failure
+  }
+
+  /** Asks once whether a token is required, on a route whose rejections are not audited. */
+  #checkAnonymous(): Promise<Failure | undefined> {
+    this.#anonymous ??= this.#fetch('stats', {})
+      .then(bytesOf)
+      .then(
+        () => undefined,
+        (error: Failure) => (error.status === 401 ? error : undefined),
+      )
+    return this.#anonymous
+  }
+
+  async #fetch(path: string, options: RequestOptions): Promise<Response> {
     const { token } = this.#credentials
     const headers: Record<string, string> = { Accept: 'application/json', ...options.headers }
     if (token !== undefined) headers.Authorization = `Bearer ${token}`

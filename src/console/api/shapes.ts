@@ -17,6 +17,8 @@ export type {
   SlowRequestDocument as SlowRequest,
   StatusDocument as Status,
   StoreDocument as Store,
+  TokenDocument as Token,
+  UsageDocument as Usage,
   WatchDocument as Change,
 } from '../../gateway/documents/index.ts'
 export type Operator = OperatorDocument

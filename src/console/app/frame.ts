@@ -171,9 +171,13 @@ export class Frame {
   }
 
   #render(): VirtualNode[] {
+    const content =
+      this.#status.failure?.status === 401
+        ? h('p.empty', 'Enter an access token to use the console.')
+        : this.#page?.render()
     return [
       h('a.skip', { href: '#content', onclick: (event: Event) => this.#skip(event) }, 'Skip to content'),
-      h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1' }, this.#page?.render())),
+      h('div.frame', this.#side(), h('main', { id: 'content', tabindex: '-1' }, content)),
       h('div', { key: 'dialogs' }, this.#dialogs.render()),
       h('output.toast', { key: 'toast', class: this.#toast === undefined ? 'hidden' : '' }, this.#toast ?? ''),
     ]

@@ -190,10 +190,14 @@ class DataPage implements Page {
                 { key: name },
                 h(
                   'button',
-                  { type: 'button', 'aria-pressed': String(name === chosen), onclick: () => this.#select(key) },
+                  {
+                    type: 'button',
+                    title: `Revision ${item.revision}`,
+                    'aria-pressed': String(name === chosen),
+                    onclick: () => this.#select(key),
+                  },
                   h('code', keyText(key)),
                   h('span.muted.preview', item.preview),
-                  h('span.muted', `rev ${item.revision}`),
                 ),
               )
             }),

@@ -34,7 +34,10 @@ export function openStores(context: Context): Page {
       heading('Stores'),
       shown(stores, (all) => {
         const palette = new Palette(all.map(({ id }) => id))
-        return card(undefined, table(columns(palette), all, { label: 'Stores', key: ({ id }) => id, sorting }))
+        return card(
+          undefined,
+          h('div.figures', table(columns(palette), all, { label: 'Stores', key: ({ id }) => id, sorting })),
+        )
       }),
       status.value?.network &&
         card('Network', table(NETWORK_COLUMNS, status.value.network, { label: 'Network', key: ({ store }) => store })),

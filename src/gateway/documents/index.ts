@@ -40,6 +40,7 @@ export type WatchDocument = Given<typeof kv.watchEvent>
 export type SettingDocument = Given<typeof cluster.setting>
 export type RecoveryDocument = Given<typeof cluster.recovery>
 export type HeatMapDocument = Given<typeof cluster.heatMap>
+export type UsageDocument = Given<typeof kv.usage>
 export type BackupDocument = Given<typeof cluster.backup>
 export type FeedDocument = Given<typeof cluster.feed>
 export type StoreNetworkDocument = Given<typeof cluster.storeNetwork>

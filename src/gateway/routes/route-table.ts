@@ -32,6 +32,7 @@ import { machineRoutes } from './kv/machines.ts'
 import { rangeRoutes } from './kv/range.ts'
 import { snapshotRoutes } from './kv/snapshots.ts'
 import { transactionRoutes } from './kv/txn.ts'
+import { usageRoute } from './kv/usage.ts'
 import { watchRoutes } from './kv/watch.ts'
 
 export function routeTable(
@@ -50,6 +51,7 @@ export function routeTable(
     callsRoute(set, dispatchCall),
     ...snapshotRoutes(),
     ...changeRoutes(),
+    usageRoute(),
     ...chunkRoutes(),
     ingestRoute,
     ...watchRoutes(),

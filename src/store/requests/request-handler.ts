@@ -36,6 +36,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { Maintenance } from '../upkeep/maintenance.ts'
 import { describeAll, describeReplica } from './describe.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
+import { serveUsage } from './prefix-usage.ts'
 import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
 
@@ -140,6 +141,9 @@ export class RequestHandler {
         if (replica !== undefined) this.#shardRequests.handle(replica, call, request)
         return
       }
+      case 'usage':
+        this.#usage(call, request)
+        return
       case 'find-middle':
         this.#findMiddle(call, request)
         return
@@ -373,6 +377,12 @@ export class RequestHandler {
     }
     const replica = this.#leading(call, shard)
     if (replica !== undefined) this.#store.loop.submitRead(replica, call)
+  }
+
+  #usage(call: Call, request: Extract<Call['request'], { kind: 'usage' }>): void {
+    const replica = this.#dataReplica(call, request.shard)
+    if (replica !== undefined && this.#serves(call, replica, request.rangeEpoch))
+      serveUsage(this.#store, call, replica, request, () => this.#usage(call, request))
   }
 
   #findMiddle(call: Call, { shard, by }: Extract<Call['request'], { kind: 'find-middle' }>): void {

@@ -39,6 +39,8 @@ export interface Action {
   isNothing?(answer: unknown): boolean
   /** Renders a dry-run response. By default it is shown as operators. */
   preview?(answer: unknown): Child
+  /** Renders the response after the action succeeds. */
+  result?(answer: unknown): Child
   /** Called with the response after the action succeeds. */
   done?(answer: unknown): void
 }
@@ -62,6 +64,7 @@ class ActionDialog implements Dialog {
   #tried: { readonly answer: unknown } | undefined
   #failure: Failure | undefined
   #operator: Operator | undefined
+  #response: unknown
   #cancelWaiting: (() => void) | undefined
   /** A request counter, used to discard superseded responses. */
   #requestNumber = 0
@@ -111,6 +114,7 @@ class ActionDialog implements Dialog {
     try {
       const answer = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
       this.#phase = 'done'
+      this.#response = answer
       if (isOperator(answer) && answer.id !== null) this.#follow(answer)
       this.#action.done?.(answer)
     } catch (error) {
@@ -190,6 +194,7 @@ class ActionDialog implements Dialog {
     return h(
       'div.outcome',
       this.#operator === undefined ? h('p', { role: 'status' }, 'Done.') : operatorProgress(this.#operator),
+      this.#action.result?.(this.#response),
       h(
         'footer',
         h(
@@ -233,7 +238,7 @@ function commandNode(command: string, context: Context): VirtualNode {
 }
 
 /** A copy-to-clipboard button. It is omitted outside secure contexts, where the clipboard API is unavailable. */
-function copyButton(text: string, context: Context): Child {
+export function copyButton(text: string, context: Context): Child {
   if (!('clipboard' in navigator)) return null
   return button(
     'Copy',

@@ -162,3 +162,22 @@ export const txnAnswer = z
 export const commandAnswer = z
   .object({ result: z.unknown().describe('Null if the machine returned nothing.') })
   .meta({ id: 'CommandAnswer' })
+
+export const usage = z
+  .object({
+    prefixes: z
+      .array(
+        z.object({
+          prefix: z
+            .string()
+            .describe('Ends at the next slash or colon. Keys without one count towards the requested prefix.'),
+          keyEncoding: encoding.optional(),
+          keys: z.int(),
+          bytes: z.int().describe('Keys and values, before replication.'),
+          estimated: z.boolean(),
+        }),
+      )
+      .describe('In key order. Add up the rows of all pages that have the same prefix.'),
+    next: z.string().nullable(),
+  })
+  .meta({ id: 'Usage' })

@@ -10,7 +10,7 @@ const ALL = { start: '', end: undefined }
 const OPTIONS = { timeoutMs: 3_000 }
 const PAUSE_MS_MAX = 1_000
 
-export class StreamReader {
+export class StreamFollower {
   readonly #world: World
   readonly #random: SeededRandom
   /** A lost history starts a new record. */
