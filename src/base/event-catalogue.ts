@@ -275,6 +275,27 @@ export const EVENT_CATALOGUE = {
       token: 'text?',
     },
   ),
+  range_deleted: row(
+    'gateway',
+    'info',
+    'Audit record of a range delete request that removed keys. `keys` is absent if it failed, and may have removed some.',
+    { startedAt: 'text', keys: 'number?', address: 'text', requestId: 'text', token: 'text?' },
+  ),
+  restore_reported: row(
+    'gateway',
+    'info',
+    'Audit record of a restore that has `started` or `finished`. `keys` counts the keys selected from the backup, and at the end those written.',
+    {
+      phase: 'text',
+      takenAt: 'text',
+      mode: 'text',
+      keys: 'number',
+      deleted: 'number?',
+      address: 'text',
+      requestId: 'text',
+      token: 'text?',
+    },
+  ),
   admin_refused: row(
     'gateway',
     'warn',

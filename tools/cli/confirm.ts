@@ -1,4 +1,4 @@
-/** Confirmation of irreversible actions: a prompt on a terminal, and `-y` otherwise. */
+/** Confirmation of irreversible actions: a prompt on a terminal, which `-y` skips. */
 import { createInterface } from 'node:readline'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
@@ -7,8 +7,7 @@ import { type Context, write } from './context.ts'
 export async function confirm(context: Context, isSure: boolean, what: string): Promise<void> {
   if (isSure) return
   const { stdin, stderr } = context
-  if (stdin.isTTY !== true || stderr.isTTY !== true)
-    throw new UsageError(`to ${what} needs -y when not run in a terminal`)
+  if (!isInteractive(context)) throw new UsageError(`to ${what} needs -y when not run in a terminal`)
   await write(stderr, `${what.charAt(0).toUpperCase()}${what.slice(1)}? [y/N] `)
   const lines = createInterface({ input: stdin })
   const answer = await new Promise<string>((resolve) => {
@@ -17,4 +16,19 @@ export async function confirm(context: Context, isSure: boolean, what: string): 
   })
   lines.close()
   if (!/^y(es)?$/i.test(answer.trim())) throw new CliError(EXIT.failed, 'ABORTED', 'nothing was done')
+}
+
+/** Like `confirm`, but a script needs no `-y`. `describe` runs only on a terminal; undefined means nothing is at risk. */
+export async function confirmOnTerminal(
+  context: Context,
+  isSure: boolean,
+  describe: () => Promise<string | undefined>,
+): Promise<void> {
+  if (isSure || !isInteractive(context)) return
+  const what = await describe()
+  if (what !== undefined) await confirm(context, false, what)
+}
+
+function isInteractive({ stdin, stderr }: Context): boolean {
+  return stdin.isTTY === true && stderr.isTTY === true
 }

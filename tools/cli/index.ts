@@ -1,6 +1,6 @@
 /** Building blocks shared by all commands. */
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
-export { confirm } from './confirm.ts'
+export { confirm, confirmOnTerminal } from './confirm.ts'
 export { type Context, isColoured, type Signal, write } from './context.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
 export { asFileError, fileError, refuseShellPath } from './file-error.ts'

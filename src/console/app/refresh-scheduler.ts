@@ -16,7 +16,12 @@ const COOLDOWN_MS_MAX = 30_000
 const BUSY_MS = 1_200
 
 /** The console's own requests can emit these events, so they must not trigger a refresh. */
-const REQUEST_EVENTS: ReadonlySet<string> = new Set(['admin_action', 'admin_refused', 'request_failed'])
+const REQUEST_EVENTS: ReadonlySet<string> = new Set([
+  'admin_action',
+  'admin_refused',
+  'range_deleted',
+  'request_failed',
+])
 
 export class RefreshScheduler {
   state: StreamState = 'connecting'

@@ -1,6 +1,7 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
 import { refusal } from '../failures.ts'
+import { callerOf } from '../http/caller.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
@@ -94,7 +95,6 @@ export class Authentication {
   /** Emits an audit event once the response is sent. */
   #audit(exchange: Exchange, route: RouteDefinition): void {
     const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
-    const token = exchange.grant?.name
     exchange.whenAnswered = (status) =>
       this.#services.events.emit({
         type: 'admin_action',
@@ -103,9 +103,7 @@ export class Authentication {
           action: route.operationId,
           path: path.slice(0, AUDIT_PATH_CHARS_MAX),
           status,
-          address: exchange.remoteAddress,
-          requestId: exchange.requestId,
-          ...(token === undefined ? {} : { token }),
+          ...callerOf(exchange),
         },
       })
   }

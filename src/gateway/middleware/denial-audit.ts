@@ -4,6 +4,7 @@
  */
 import type { Clock, EventSink } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
+import { callerOf } from '../http/caller.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 
@@ -35,7 +36,6 @@ export class DenialAudit {
       this.#untold++
       return
     }
-    const token = exchange.grant?.name
     const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
     this.#events.emit({
       type: 'admin_refused',
@@ -43,9 +43,7 @@ export class DenialAudit {
         action: route.operationId,
         path: path.slice(0, AUDIT_PATH_CHARS_MAX),
         status,
-        address: exchange.remoteAddress,
-        requestId: exchange.requestId,
-        ...(token === undefined ? {} : { token }),
+        ...callerOf(exchange),
         ...(this.#untold === 0 ? {} : { untold: this.#untold }),
       },
     })

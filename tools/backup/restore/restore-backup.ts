@@ -75,7 +75,10 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       )
     if (options.isDryRun) return { keys, lost, different: 0, ...(await effectOf(session, plan)) }
     if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => effectOf(session, plan))
-    return { keys, lost, different: 0, ...(await execute(session, plan)) }
+    await audit(session, plan, { phase: 'started', keys })
+    const result = await execute(session, plan)
+    await audit(session, plan, { phase: 'finished', keys: result.created ?? keys, deleted: result.deleted ?? 0 })
+    return { keys, lost, different: 0, ...result }
   } finally {
     await sorted.close()
   }
@@ -138,6 +141,30 @@ async function effectOf(session: Session, { selection, partitions, skipped, keys
   }
   const kept = mode === 'if-absent' ? shared : 0
   return { created: keys - shared, overwritten: shared - kept, kept, deleted: mode === 'replace' ? extra : 0 }
+}
+
+/** A failure must not prevent a recovery. Releases before 0.4.0 lack the route. */
+async function audit(
+  session: Session,
+  { source, mode }: Plan,
+  report: { readonly phase: 'started' | 'finished'; readonly keys: number; readonly deleted?: number },
+): Promise<void> {
+  try {
+    await session.client.send({
+      method: 'POST',
+      path: '/admin/restores',
+      isHarmless: true,
+      headers: { 'Content-Type': 'application/json' },
+      body: Buffer.from(JSON.stringify({ ...report, takenAt: source.takenAt, mode })),
+    })
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    if (error.code !== 'ROUTE_NOT_FOUND')
+      await write(
+        session.context.stderr,
+        `warning: no audit event records that the restore ${report.phase}: ${error.message}\n`,
+      )
+  }
 }
 
 async function execute(session: Session, plan: Plan): Promise<Partial<Restored>> {

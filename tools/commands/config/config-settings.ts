@@ -7,6 +7,7 @@ import { configurationError } from '../../cli/configuration-error.ts'
 import {
   CliError,
   type Column,
+  confirmOnTerminal,
   EXIT,
   formatTable,
   parseAnswer,
@@ -14,6 +15,7 @@ import {
   type Session,
   UsageError,
 } from '../../cli/index.ts'
+import { dataShards } from '../../cli/shard-ranges.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import {
   loadUnits,
@@ -144,18 +146,44 @@ function addSet(config: Command, registry: Registry): void {
     )
     .action((name: string, text: string, flags: { dryRun?: true }, command: Command) =>
       withSession(registry, command, async (session) => {
-        const { settingFromText } = await import('../../../src/server/config/index.ts')
-        const answer = await session.client.send({
-          method: 'PATCH',
-          path: `${CONFIG_PATH}${flags.dryRun === true ? '?dry_run=true' : ''}`,
-          headers: { 'Content-Type': 'application/merge-patch+json' },
-          body: Buffer.from(JSON.stringify(nested(name, settingFromText(name, text))), 'utf8'),
-        })
-        const raw = answer.body.toString('utf8')
-        const document = parseAnswer<ShownSettings>(raw)
+        const isDryRun = flags.dryRun === true
+        const isSure = isDryRun || command.optsWithGlobals<{ yes?: true }>().yes === true
+        await confirmOnTerminal(session.context, isSure, async () =>
+          describeReplicaLoss(session, (await patchSetting(session, name, text, true)).document),
+        )
+        const { document, raw } = await patchSetting(session, name, text, isDryRun)
         await printSettings(session, document, raw, rowsOf(document), true)
       }),
     )
+}
+
+async function patchSetting(
+  session: Session,
+  name: string,
+  text: string,
+  isDryRun: boolean,
+): Promise<{ readonly document: ShownSettings; readonly raw: string }> {
+  const { settingFromText } = await import('../../../src/server/config/index.ts')
+  const answer = await session.client.send({
+    method: 'PATCH',
+    path: `${CONFIG_PATH}${isDryRun ? '?dry_run=true' : ''}`,
+    headers: { 'Content-Type': 'application/merge-patch+json' },
+    body: Buffer.from(JSON.stringify(nested(name, settingFromText(name, text))), 'utf8'),
+  })
+  const raw = answer.body.toString('utf8')
+  return { document: parseAnswer<ShownSettings>(raw), raw }
+}
+
+/** Returns undefined unless the planned settings remove replicas. */
+async function describeReplicaLoss(session: Session, planned: ShownSettings): Promise<string | undefined> {
+  const setting = planned['placement.replicas']
+  if (setting === undefined) return undefined
+  const count = Number(setting.value ?? (await getSettings(session)).document['cluster.bootstrap.replicas']?.value)
+  const shards = await dataShards(session)
+  const affected = shards.filter(({ replicas }) => replicas.filter(({ role }) => role === 'voter').length > count)
+  if (affected.length === 0) return undefined
+  const effect = `shards that lose replicas: ${affected.length}, store failures tolerated: ${Math.floor((count - 1) / 2)}`
+  return `lower the replica count of ${session.endpoints[0]} to ${count} (${effect})`
 }
 
 /** Converts the name `a.b` to `{a: {b: value}}`. */

@@ -12,7 +12,7 @@ import {
   CliError,
   type Column,
   type Context,
-  confirm,
+  confirmOnTerminal,
   EXIT,
   type Session,
   shellWord,
@@ -96,10 +96,12 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
     isResumed: flags.resume === true,
     isSalvage: flags.salvage === true,
     isDryRun: flags.dryRun === true,
-    confirm: async (effect) => {
-      if (flags.yes === true || context.stdin.isTTY !== true || context.stderr.isTTY !== true) return
-      await confirm(context, false, `restore ${session.endpoints[0]} to ${source.takenAt}${describe(await effect())}`)
-    },
+    confirm: (effect) =>
+      confirmOnTerminal(
+        context,
+        flags.yes === true,
+        async () => `restore ${session.endpoints[0]} to ${source.takenAt}${describe(await effect())}`,
+      ),
   })
   await report(session, {
     backup: source.location,

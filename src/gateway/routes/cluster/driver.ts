@@ -11,6 +11,7 @@ import { absent, dryRunParameter, json, operating, storeParameter } from '../../
 import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
+import { restoreRoute } from '../bulk/restores.ts'
 import { viewCluster, viewStore } from './cluster-view.ts'
 import { requestFromDriver } from './driver-request.ts'
 import { tryForget, tryPause, tryStoreChange } from './dry-run.ts'
@@ -36,6 +37,7 @@ export function driverRoutes(): RouteDefinition[] {
       body: { description: 'A revision', content: [{ type: 'application/json', schema: schemas.revisionsRequest }] },
       responses: [{ status: 204, description: 'The minimum was raised on every shard, or would be with `dry_run`' }],
     }),
+    restoreRoute(),
     operating({
       path: '/admin/explain',
       handler: explain,

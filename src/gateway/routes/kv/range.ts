@@ -12,6 +12,7 @@ import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
+import { callerOf } from '../../http/caller.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks, writeChunks } from '../../http/large-response.ts'
 import { problemOf } from '../../http/problem.ts'
@@ -200,11 +201,27 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     exchange.mayHaveWritten = true
     const { remainingMs: timeoutMs, signal } = exchange
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
-    answer = await exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue })
+    answer = await audited(exchange, () =>
+      exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue }),
+    )
   }
   const { deleted } = answer
   const next = answer.next === undefined ? null : encodeCursor(identity, answer.next)
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
+}
+
+/** The event omits the bounds, because keys are never logged. */
+async function audited(exchange: Exchange, deleteRange: () => Promise<DeleteRangeAnswer>): Promise<DeleteRangeAnswer> {
+  const { clock, events } = exchange.services
+  const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...callerOf(exchange) }
+  try {
+    const answer = await deleteRange()
+    if (answer.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: answer.deleted, ...data } })
+    return answer
+  } catch (error) {
+    events.emit({ type: 'range_deleted', data })
+    throw error
+  }
 }
 
 function listingOf(query: Query): Listing {
