@@ -11,6 +11,8 @@ import { NO_SMALL_DISK, SmallDisk } from '../../tools/dev/chaos/small-disk.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
+import { run } from '../tools/run.ts'
+import { temporaryFolder } from '../transfer/databases.ts'
 
 /** Below the 10% reserve, but enough to log a few small requests. */
 const LEFT_BYTES = 7 * 1024 * 1024
@@ -45,6 +47,18 @@ test('below the disk reserve, stores reject writes that add data and serve the r
           const { stores } = JSON.parse(body.toString('utf8')) as { stores: { disk: { state: string } | null }[] }
           return stores.every((store) => store.disk?.state === 'full')
         })
+        const pin = async (backup: boolean) => {
+          const url = `http://${cluster.address('s1')}`
+          const headers = { 'Content-Type': 'application/json' }
+          const response = await fetch(`${url}/snapshots`, { method: 'POST', headers, body: `{"backup":${backup}}` })
+          const { id } = (await response.json()) as { id: string }
+          return async () => (await cluster.http('s1', { method: 'GET', path: `/kv?snapshot=${id}` })).status
+        }
+        const [readBackup, readOther] = [await pin(true), await pin(false)]
+        await poll('an ordinary snapshot to be released', 30_000, async () => (await readOther()) !== 200)
+        assert.equal(await readBackup(), 200)
+        const backup = await run(['backup', temporaryFolder(context), '-e', `http://${cluster.address('s1')}`])
+        assert.equal(backup.exitCode, 0, backup.stderr)
         disk.free()
         await poll('writes to be taken again', 30_000, async () => (await put('c')).status === 204)
         assert.deepEqual(cluster.running, ['s1', 's2', 's3'])

@@ -152,6 +152,12 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       '/admin/revisions?dry_run=true',
       { body: { above: 'five' }, ...INVALID },
     ),
+    reportRestore: pair(
+      '/admin/restores',
+      { status: 204, body: { phase: 'started', takenAt: '2026-01-31T12:00:00Z', mode: 'empty', keys: 1 } },
+      '/admin/restores',
+      { body: { phase: 'paused' }, ...INVALID },
+    ),
     showRecovery: pair('/admin/recovery', {}, '/admin/recovery?list=s1', INVALID),
     recover: pair('/admin/recovery?dry_run=true', { body: { lost: [] } }, '/admin/recovery?dry_run=true', {
       body: { lost: 's1' },

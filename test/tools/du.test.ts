@@ -8,7 +8,11 @@ import { run } from './run.ts'
 
 test('du sums child prefixes across pages and shards, and labels estimates', async (t) => {
   const listen = `127.0.0.1:${await freePort()}`
-  const store = await startStore({ store: { dir: temporaryFolder(t) }, gateway: { listen } })
+  const store = await startStore({
+    store: { dir: temporaryFolder(t) },
+    cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
+    gateway: { listen },
+  })
   const db = await connect(`http://${listen}`)
   const cli = async (...words: string[]) => (await run(['-e', `http://${listen}`, 'du', ...words])).stdout
   const du = async (...words: string[]) => JSON.parse(await cli(...words))

@@ -20,14 +20,13 @@ export async function takeSnapshot(
   try {
     return await withRetries(session, async (untilMs) => {
       try {
-        return await request(session, range, untilMs)
+        return await request(session, purpose === 'backup' ? { ...range, backup: true } : range, untilMs)
       } catch (error) {
-        if (!(error instanceof CliError) || error.code !== 'OVERLOADED') throw error
-        if (purpose === 'export') return undefined
-        // Gateways before 0.3.0 reject the field, so it is sent only when it is needed.
-        return await request(session, { backup: true }, untilMs).catch((second: unknown) => {
-          throw second instanceof CliError && second.code === 'INVALID_ARGUMENT' ? error : second
-        })
+        if (!(error instanceof CliError)) throw error
+        if (purpose === 'export' && error.code === 'OVERLOADED') return undefined
+        // Gateways before 0.3.0 reject the field.
+        if (purpose === 'backup' && error.code === 'INVALID_ARGUMENT') return await request(session, range, untilMs)
+        throw error
       }
     })
   } catch (error) {

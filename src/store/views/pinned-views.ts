@@ -61,6 +61,7 @@ interface View extends ReturnType<typeof revisionsOf> {
   readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
   barrier: SharedBarrier | undefined
+  readonly isBackup: boolean
   isSound: boolean
   usedMs: number
 }
@@ -252,7 +253,7 @@ export class PinnedViews {
 
   #take(
     replicas: readonly Replica[],
-    { start, end }: { readonly start: DataKey; readonly end: DataKey | undefined },
+    { start, end, isBackup }: ViewRequest & { readonly kind: 'pin' },
     barrier: SharedBarrier | undefined,
   ): View {
     const { clock, time, random, data } = this.#options
@@ -268,6 +269,7 @@ export class PinnedViews {
       overlayBytes: data.overlayBytes,
       clusterMs: revisions.cut.clusterMs,
       barrier,
+      isBackup: isBackup === true,
       isSound: false,
       usedMs: nowMs,
     }
@@ -372,8 +374,10 @@ export class PinnedViews {
   /** Called several times a second. */
   sweep(nowMs: number): void {
     if (this.#views.size === 0) return
-    const isShort = isBelowReserve(this.#options.diskState())
+    const disk = this.#options.diskState()
     for (const view of this.#views.values()) {
+      // A backup may use the first half of the reserve. The rest is needed to free space.
+      const isShort = view.isBackup ? disk === 'exhausted' : isBelowReserve(disk)
       const idleMs = nowMs - view.usedMs
       if (!view.isSound && idleMs > UNRELEASED_MS_MAX) this.#forceRelease(view, 'its creation was not completed')
       else if (idleMs > LIMITS.pinnedViewIdleMsMax) this.#forceRelease(view, 'it was not read for a minute')
