@@ -22,6 +22,7 @@ import { runHostNemesis } from './nemesis/host-nemesis.ts'
 import { hasStopped, runningMerges } from './nemesis/merge-nemesis.ts'
 import { runNemesis } from './nemesis/nemesis.ts'
 import type { World } from './sim/world.ts'
+import { checkLastJobs } from './workloads/last-jobs.ts'
 import { heldKeys, lastTransactions } from './workloads/last-transactions.ts'
 import { retryUntilSuccess } from './workloads/retry.ts'
 import type { Gateway } from './workloads/simulated-client.ts'
@@ -133,6 +134,7 @@ async function runFinalChecks(world: World): Promise<void> {
   }
   await lastTransactions(world)
   await checkExpiry(world)
+  await checkLastJobs(world)
   await within(world, RECOVERY_MS_MAX, 'no transaction holds anything', () => heldKeys(world))
   // Leaders may still move, so all conditions must hold at the same time.
   await within(

@@ -6,7 +6,6 @@ import { startStore } from '../../src/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { startHarness } from '../gateway/harness.ts'
 import { buildConsole, CHROMIUM_ABSENT, findChromium, launchBrowser, openViewer, picture } from '../support/browser.ts'
-import { temporaryFolder } from '../transfer/databases.ts'
 
 const CHROMIUM = findChromium()
 if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
@@ -73,7 +72,7 @@ test('the console asks for a token and sends it', {
   await dialog.waitFor()
 })
 
-test('the console creates and revokes a token', { skip: CHROMIUM === undefined && CHROMIUM_ABSENT }, async (t) => {
+test('the console creates and revokes a token', { skip: CHROMIUM === undefined && CHROMIUM_ABSENT }, async () => {
   const listen = `127.0.0.1:${await freePort()}`
   const tokens = [
     {
@@ -82,7 +81,12 @@ test('the console creates and revokes a token', { skip: CHROMIUM === undefined &
       role: 'admin' as const,
     },
   ]
-  const store = await startStore({ store: { dir: temporaryFolder(t) }, gateway: { listen, tokens } })
+  const store = await startStore({
+    storage: { engine: 'memory' },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
+    observability: { log: { level: 'error' } },
+    gateway: { listen, tokens },
+  })
   const browser = await launchBrowser(CHROMIUM ?? '')
   try {
     const viewer = await openViewer(browser)

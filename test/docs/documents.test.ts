@@ -19,6 +19,8 @@ import path from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { type Broker, startBroker } from '../../src/broker/index.ts'
+import { connect } from '../../src/index.ts'
+import { Queue } from '../../src/recipes/index.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { type RunningNode, startNode } from '../../src/server/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -134,6 +136,20 @@ describe('Python examples', {
       const promised = Array.from(script.matchAll(/print\(.*\) {2}# (.*)$/gm), ([, line]) => line)
       assert.deepEqual(stdout.trimEnd().split('\n'), promised)
     }
+  })
+
+  it('receive the jobs of a JavaScript producer', async (t) => {
+    const db = await connect(withAddresses('http://127.0.0.1:8080'))
+    t.after(() => db.close())
+    const queue = new Queue(db, 'thumbnails')
+    for (const value of ['é', Uint8Array.of(0, 255)]) await queue.push(value)
+    const [worker = ''] = codeBlocks(textOf('docs/guides/python.md'), 'python')
+    const { stdout } = await run(PYTHON, ['-c', withAddresses(worker)], {
+      timeout: 60_000,
+      env: { ...process.env, no_proxy: '127.0.0.1' },
+    })
+    assert.deepEqual(stdout.trimEnd().split('\n'), ["b'\\xc3\\xa9'", "b'\\x00\\xff'", "b'cat.png'"])
+    assert.deepEqual(await queue.counts(), { waiting: 0, active: 0, delayed: 0, dead: 0 })
   })
 })
 

@@ -7,6 +7,8 @@ import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
+import { connect } from '../../src/index.ts'
+import { Queue } from '../../src/recipes/index.ts'
 import { NO_SMALL_DISK, SmallDisk } from '../../tools/dev/chaos/small-disk.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
@@ -35,6 +37,10 @@ test('below the disk reserve, stores reject writes that add data and serve the r
       async (cluster) => {
         const put = (key: string) => cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: 'value' })
         for (const key of ['a', 'b']) assert.equal((await put(key)).status, 204)
+        const db = await connect(`http://${cluster.address('s1')}`)
+        context.after(() => db.close())
+        const queue = new Queue(db, 'jobs')
+        await queue.push('job')
         disk.fill(LEFT_BYTES)
         await poll('writes to be refused', 30_000, async () => (await put('c')).status === 507)
         const refusal = await put('c')
@@ -47,6 +53,9 @@ test('below the disk reserve, stores reject writes that add data and serve the r
           const { stores } = JSON.parse(body.toString('utf8')) as { stores: { disk: { state: string } | null }[] }
           return stores.every((store) => store.disk?.state === 'full')
         })
+        await assert.rejects(queue.push('more'), { code: 'DISK_FULL' })
+        await (await queue.take({ ttl: 60 }))?.giveBack()
+        assert.equal(await (await queue.take({ ttl: 60 }))?.done(), true)
         const pin = async (backup: boolean) => {
           const url = `http://${cluster.address('s1')}`
           const headers = { 'Content-Type': 'application/json' }

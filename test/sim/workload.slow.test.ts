@@ -27,6 +27,9 @@ const KINDS = [
   'snapshot',
   'chunked-snapshot',
   'ingest',
+  'push',
+  'take',
+  'lock',
   'machine-transaction',
 ]
 

@@ -1,6 +1,7 @@
 /** Nemesis actions that split, move and merge shards through `shard-changer.ts`. */
 import { type Key, mergeShards, type Shard } from '../../../shard-map/index.ts'
 import type { World } from '../sim/world.ts'
+import { QUEUE_CUTS } from '../workloads/coordination-operations.ts'
 import { TRANSACTION_CUTS } from '../workloads/transaction-operations.ts'
 import type { NemesisAction } from './nemesis-action.ts'
 
@@ -11,8 +12,9 @@ function contains({ start, end }: Shard, key: string): boolean {
   return key > start && (end === undefined || key < end)
 }
 
-/** Sometimes splits between keys that transactions use together. */
+/** Sometimes splits inside the queue, or between keys that transactions use together. */
 function pickCut({ random, settings }: World): Key | undefined {
+  if (random.chance(200)) return random.pick(QUEUE_CUTS)
   return random.pick(random.chance(300) ? TRANSACTION_CUTS : settings.load.keys)
 }
 

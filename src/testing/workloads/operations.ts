@@ -10,6 +10,7 @@ import { FlotillaError } from '../../protocol/index.ts'
 import type { BatchItemAnswer, Router } from '../../router/index.ts'
 import type { Action, Condition, Operation, Outcome } from '../check/index.ts'
 import { INGEST } from './bulk-operations.ts'
+import { COORDINATION } from './coordination-operations.ts'
 import { COUNTER } from './counter-operations.ts'
 import { REPEATED } from './idempotent-operations.ts'
 import { LIST_GET, LIST_PUT } from './list-transactions.ts'
@@ -332,6 +333,7 @@ export const OPERATION_KINDS: readonly OperationKind[] = [
   SNAPSHOT,
   COUNTER,
   TICKET,
+  COORDINATION,
   INGEST,
 ]
 

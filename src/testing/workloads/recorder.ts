@@ -14,6 +14,7 @@ import type {
   StaleRead,
   TtlStep,
 } from '../check/index.ts'
+import type { GrantHistory } from './grant-history.ts'
 import type { TicketCall } from './ticket-history.ts'
 
 export class Recorder {
@@ -25,6 +26,7 @@ export class Recorder {
   readonly #transactions = new Map<object, ListTransaction>()
   readonly #audits: Audit[] = []
   readonly tickets: TicketCall[] = []
+  readonly coordination: GrantHistory = { pushes: new Map(), grants: [] }
   /** The history of the counter workload. */
   readonly counters: Operation[] = []
   /** Violations that a client has detected directly. */

@@ -3,6 +3,14 @@ import type { Mutant } from './mutant.ts'
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
+    id: 'keep a rejected single-use key',
+    area: 'client',
+    file: 'src/router/single-use-key.ts',
+    before: "code === 'PRECONDITION_FAILED' || ",
+    after: '',
+    breaks: 'a late copy of a rejected write has no effect',
+  },
+  {
     id: 'resend a write after a proxy error',
     area: 'client',
     file: 'src/client/http/transport/messages.ts',

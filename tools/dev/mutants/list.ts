@@ -2,6 +2,7 @@
 
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
+import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PLACEMENT_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,
+  ...COORDINATION_MUTANTS,
   ...LOCK_MUTANTS,
   ...CLIENT_MUTANTS,
   ...EXTENDED_MUTANTS,

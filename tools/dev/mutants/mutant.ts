@@ -29,6 +29,7 @@ export type Area =
   | 'checker'
   | 'formats and time'
   | 'locks'
+  | 'coordination'
   | 'client'
   | 'executor'
   | 'memory'
@@ -104,6 +105,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/conformance.slow.test.ts',
   ],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
+  coordination: ['test/recipes/leader-locks.test.ts', 'test/recipes/queue.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/formats.test.ts',

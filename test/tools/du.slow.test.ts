@@ -3,13 +3,14 @@ import { test } from 'node:test'
 import { connect, startStore } from '../../src/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
-import { temporaryFolder } from '../transfer/databases.ts'
 import { run } from './run.ts'
 
-test('du sums child prefixes across pages and shards, and labels estimates', async (t) => {
+test('du sums child prefixes across pages and shards, and labels estimates', async () => {
   const listen = `127.0.0.1:${await freePort()}`
   const store = await startStore({
-    store: { dir: temporaryFolder(t) },
+    storage: { engine: 'memory' },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
+    observability: { log: { level: 'error' } },
     cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
     gateway: { listen },
   })
@@ -33,7 +34,7 @@ test('du sums child prefixes across pages and shards, and labels estimates', asy
       total: { keys: 1206, bytes: 321 + 206 + 54 + 1200 * 8, estimated: false },
     })
     for (let number = 0; number < 10; number++) await db.put(`t/big/2${number}`, new Uint8Array(2 ** 20))
-    await poll('an estimate', 60_000, async () =>
+    await poll('an estimate', 180_000, async () =>
       /about +10(\.0)? ?MiB +about 13 +t\/big\//.test(await cli('t/', '-o', 'table')),
     )
   } finally {

@@ -1,0 +1,93 @@
+/** Producers, workers and lock holders. Some holders die, and some act after their lease has expired. */
+import { CLOCK_RATE_RATIO_MAX, type Clock } from '../../base/index.ts'
+import {
+  longPoll,
+  type OperationName,
+  padded,
+  QueueLayout,
+  type Results,
+  type WaitingName,
+} from '../../protocol/coordination/index.ts'
+import type { Router } from '../../router/index.ts'
+import type { Grant } from './grant-history.ts'
+import type { DrawContext, OperationKind, PlannedOperation } from './planned-operation.ts'
+import { reservedKey } from './reserved-keys.ts'
+
+export const QUEUE = reservedKey(2, 'jobs')
+const LOCK = reservedKey(1, 'mutex')
+const LAYOUT = new QueueLayout(QUEUE)
+/** Split keys that separate a queue's parts, and its items. */
+export const QUEUE_CUTS = [LAYOUT.items, LAYOUT.items + padded(8), LAYOUT.last, LAYOUT.taken]
+const TTL_SECONDS = 1
+
+export const COORDINATION: OperationKind = {
+  weight: 12,
+  draw(context) {
+    const roll = context.random.below(10)
+    return roll < 2 ? push(context) : hold(context, roll < 7 ? 'queues/take' : 'locks/acquire')
+  },
+}
+
+function push({ random, newValue }: DrawContext): PlannedOperation {
+  const job = newValue()
+  const fields = { value: btoa(job), delay: random.chance(200) ? 100 : 0, id: random.chance(300) ? job : undefined }
+  const idempotencyKey = random.chance(500) ? job : undefined
+  return {
+    kind: 'push',
+    text: `push ${job}`,
+    keys: [LAYOUT.last],
+    perform: (router, timeoutMs) => router.coordinate('queues/push', QUEUE, fields, { timeoutMs, idempotencyKey }),
+    recordOutcome({ coordination }, _, end) {
+      const isNone = end.kind === 'error' && end.error.outcome === 'none'
+      coordination.pushes.set(job, end.kind === 'answer' ? 'done' : isNone ? 'none' : 'unknown')
+    },
+  }
+}
+
+function hold({ random, newValue, nowMs }: DrawContext, name: WaitingName): PlannedOperation {
+  const isLock = name === 'locks/acquire'
+  const target = isLock ? LOCK : QUEUE
+  const request = newValue().replace('.', '-').padStart(16, '0')
+  const ending: OperationName = isLock ? 'locks/release' : random.chance(750) ? 'queues/done' : 'queues/give-back'
+  const [dies, isLate, waitMs] = [random.chance(80), random.chance(80), random.pick([0, 100, 700]) ?? 0]
+  let grant: Grant | undefined
+  const perform = async (router: Router, timeoutMs: number, clock: Clock): Promise<void> => {
+    const [calledMs, deadlineMs] = [nowMs(), clock.nowMs() + timeoutMs]
+    const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
+    const pause = (ms: number) =>
+      new Promise<void>((resolve) => void clock.after(Math.min(ms, leftMs() / 1.2), resolve))
+    const { result } = await longPoll<Results[WaitingName]>({
+      waitMs: Math.min(waitMs, timeoutMs / 4),
+      timeoutMs: timeoutMs / 3,
+      nowMs: () => clock.nowMs(),
+      pause,
+      send: (poll, limitMs) =>
+        router.coordinate(name, target, { ...poll, request, ttl: TTL_SECONDS }, { timeoutMs: limitMs }),
+    })
+    const held = heldBy(result)
+    if (held === undefined) return
+    const untilMs = calledMs + (1000 * TTL_SECONDS) / CLOCK_RATE_RATIO_MAX
+    grant = { subject: held.subject, order: held.order, receivedMs: nowMs(), untilMs, completion: 'none' }
+    if (dies) return
+    await pause(isLate ? 2_500 : 20)
+    grant.untilMs = Math.min(untilMs, nowMs())
+    if (ending === 'queues/done') grant.completion = 'unknown'
+    const ended = await router.coordinate(ending, target, held.proof, { timeoutMs: leftMs(), idempotencyKey: request })
+    if (ending === 'queues/done') grant.completion = (ended as Results['queues/done']).ok ? 'done' : 'none'
+  }
+  return {
+    kind: isLock ? 'lock' : 'take',
+    text: `${name} as ${request}, then ${dies ? 'die' : ending}`,
+    keys: [target],
+    perform,
+    recordOutcome({ coordination }) {
+      if (grant !== undefined) coordination.grants.push(grant)
+    },
+  }
+}
+
+function heldBy(result: Results[WaitingName]) {
+  if ('token' in result) return { subject: LOCK, order: result.token, proof: { token: result.token } }
+  const [job] = result.jobs
+  return job && { subject: job.value, order: job.attempts, proof: { receipt: job.receipt } }
+}
