@@ -6,7 +6,10 @@ import { canTakeLeader, canTakeReplica, isEligibleHost, isLowOnDisk, leaderWeigh
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { sharingOf, sharingWith } from './isolation.ts'
 import { type PlanRefusal, refusePlan } from './operators/operator.ts'
+import { peerCost } from './peers.ts'
 import type { Planning } from './planning.ts'
+
+const PEER_CANDIDATES = 16
 
 export interface Target {
   readonly ok: true
@@ -40,7 +43,29 @@ export function chooseTarget(
     const message = `the stores that best isolate the replicas of shard ${entry.shard.id} are busy with other operators`
     return refusePlan('store-limit', message, { sharing: bestSharing, sharingMin: leastSharing })
   }
-  return { ok: true, store: best, sharing: sharingOf(staying) + bestSharing }
+  return { ok: true, store: preferPeer(planning, entry, staying, best), sharing: sharingOf(staying) + bestSharing }
+}
+
+/** Among the stores that isolate as well as `emptiest` and are about as empty, returns the closest peer. */
+function preferPeer(
+  { targets, settings }: Planning,
+  entry: IndexedShard,
+  staying: readonly IndexedStore[],
+  emptiest: IndexedStore,
+): IndexedStore {
+  const { toleranceRatio, bytesToleranceMin } = settings.balance
+  const first = targets.indexOf(emptiest)
+  let best = emptiest
+  for (const store of targets.slice(first + 1, first + PEER_CANDIDATES)) {
+    const scale = ((1 + toleranceRatio / 2) * store.statistics.weight) / emptiest.statistics.weight
+    const { replicas, bytes } = store.planned
+    if (replicas > scale * emptiest.planned.replicas || bytes > scale * emptiest.planned.bytes + bytesToleranceMin)
+      continue
+    if (!canTakeReplica(store, entry, settings) || sharingWith(store, staying) > sharingWith(emptiest, staying))
+      continue
+    if (peerCost(store, staying) < peerCost(best, staying)) best = store
+  }
+  return best
 }
 
 /** Chooses the eligible voter with the fewest leaders per weight. A store low on disk space is the last resort. */

@@ -128,11 +128,12 @@ export function participatesInBalancing(store: IndexedStore, settings: PlanSetti
 }
 
 /**
- * Whether a transfer would move leadership from a healthy disk to a slow or nearly full one. Balancing never does this,
- * but a drain may have no alternative.
+ * Whether a transfer would move leadership from a healthy disk to a slow or nearly full one, or out of the preferred zone.
+ * Balancing never does this, but a drain may have no alternative.
  */
-export function hasWorseDisk(to: IndexedStore, { leader }: IndexedShard, settings: PlanSettings): boolean {
+export function isWorseLeader(to: IndexedStore, { leader }: IndexedShard, settings: PlanSettings): boolean {
   if (leader === undefined) return false
+  if (to.isOutsideLeaderZone === true && leaderWeight(leader) > 0) return true
   return (isLowOnDisk(to, settings) && !isLowOnDisk(leader, settings)) || (isSlow(to) && !isSlow(leader))
 }
 
@@ -140,7 +141,12 @@ function isSlow({ statistics }: IndexedStore): boolean {
   return statistics.slowSyncMs !== undefined
 }
 
-/** The store's weight for leader balancing, which is 0 while its disk is slow. */
-export function leaderWeight(store: IndexedStore): number {
+/** The store's weight for its share of writes, which is 0 while its disk is slow. */
+export function writeWeight(store: IndexedStore): number {
   return isSlow(store) ? 0 : store.statistics.weight
+}
+
+/** The store's weight for leader balancing, which is also 0 outside the preferred zone. */
+export function leaderWeight(store: IndexedStore): number {
+  return store.isOutsideLeaderZone === true ? 0 : writeWeight(store)
 }

@@ -13,6 +13,7 @@ import { LoadBalance } from './schedulers/balance-load.ts'
 import { ReplicaBalance } from './schedulers/balance-replicas.ts'
 import { drainPlan } from './schedulers/drain.ts'
 import { isolationPlan } from './schedulers/isolate.ts'
+import { leaderZonePlan } from './schedulers/leader-zone.ts'
 import { mergePlan } from './schedulers/merge.ts'
 import { reliefPlan } from './schedulers/relieve-disk.ts'
 import { repairPlan } from './schedulers/repair.ts'
@@ -46,6 +47,9 @@ export function explainShard(
   const balance = [
     toDecision('balance-replicas', subject, replicaBalanceOf(planning, entry)),
     toDecision('balance-leaders', subject, leaderBalanceOf(planning, entry)),
+    ...(index.settings.leaderZone === undefined
+      ? []
+      : [toDecision('balance-leaders', subject, leaderZonePlan(planning, entry))]),
   ]
   const decisions = [
     toDecision('repair', subject, repairPlan(planning, entry)),

@@ -3,7 +3,7 @@
  * three replicas in three zones, each zone holds one replica of every shard, however many stores it has. Without the
  * caps, balancing would aim for a distribution that isolation forbids.
  */
-import { leaderWeight, participatesInBalancing } from './eligibility.ts'
+import { leaderWeight, participatesInBalancing, writeWeight } from './eligibility.ts'
 import { type Dimension, type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
@@ -27,7 +27,8 @@ export function replicaIdeals(
 /** Distributes leaders or requests by weight alone. Stores with slow disks get no share. */
 export function leaderIdeals(index: PlacementIndex, dimension: Dimension): Map<IndexedStore, number> {
   const weights = new Map<IndexedStore, number>()
-  for (const store of index.stores()) if (isAccepting(store)) weights.set(store, leaderWeight(store))
+  for (const store of index.stores())
+    if (isAccepting(store)) weights.set(store, dimension === 'writes' ? writeWeight(store) : leaderWeight(store))
   return spread(weights, dimension)
 }
 

@@ -150,6 +150,10 @@ export interface IndexedStore {
   readonly leavingBytes: number
   /** The interned value of each isolation label, or 0 if the store lacks the label. */
   readonly labelValues: readonly number[]
+  /** True if another zone is preferred for leaders, and has a healthy store. */
+  readonly isOutsideLeaderZone?: boolean
+  /** The number of shards shared with each other store, after all running operators complete. */
+  readonly peers?: ReadonlyMap<StoreId, number>
 }
 
 /** Placeholder for a store that has replicas but has not reported yet. It is neither a target nor considered lost. */
@@ -178,6 +182,8 @@ export class StoreLoad implements IndexedStore {
   receivingBytes = 0
   leavingBytes = 0
   labelValues: readonly number[] = []
+  isOutsideLeaderZone = false
+  readonly peers = new Map<StoreId, number>()
 
   constructor(id: StoreId) {
     this.id = id

@@ -11,6 +11,7 @@ import {
   type Hold,
   type IndexedShard,
   type IndexedStore,
+  isAccepting,
   isDataShard,
   ShardEntry,
   StoreLoad,
@@ -18,6 +19,7 @@ import {
 import { IndexedSet } from './indexed-set.ts'
 import { sharingOf } from './isolation.ts'
 import type { PlannedOperator } from './operators/operator.ts'
+import { countPeers } from './peers.ts'
 import { opsPerSecond, type PlanSettings, type ShardStatistics, type StoreStatistics } from './statistics.ts'
 
 export class PlacementIndex {
@@ -33,6 +35,8 @@ export class PlacementIndex {
   readonly #sharing = new Map<number, IndexedSet<IndexedShard>>()
   /** Shards that a running merge will remove. */
   readonly #merging = new IndexedSet<IndexedShard>()
+  /** The healthy stores in the preferred zone for leaders. */
+  readonly #preferred = new Set<StoreId>()
   #mapBytes = 0
   #urgentCopies = 0
 
@@ -115,6 +119,7 @@ export class PlacementIndex {
   setStore(statistics: StoreStatistics): void {
     const store = this.#storeOf(statistics.id)
     store.statistics = statistics
+    this.#classZone(store)
     const labelValues = this.settings.isolationLabels.map((label) => this.#labelNumber(label, statistics.labels[label]))
     if (labelValues.every((value, i) => value === store.labelValues[i])) return
     store.labelValues = labelValues
@@ -127,8 +132,8 @@ export class PlacementIndex {
   removeStore(id: StoreId): void {
     const store = this.#stores.get(id)
     if (store === undefined) return
+    this.setStore(new StoreLoad(id).statistics)
     if (store.led.size + store.followed.size + store.planned.replicas === 0) this.#stores.delete(id)
-    else this.setStore(new StoreLoad(id).statistics)
   }
 
   /** Adds or updates a shard. */
@@ -163,6 +168,7 @@ export class PlacementIndex {
     const entry = this.#shards.get(id)
     if (entry === undefined) return
     this.#count(entry, -1)
+    countPeers(entry.plannedStores, -1)
     unlist(entry)
     this.#mapBytes -= shardBytes(entry.shard)
     if (this.#starts.get(entry.shard.start) === entry) this.#starts.delete(entry.shard.start)
@@ -203,7 +209,12 @@ export class PlacementIndex {
   /** Computes the stores and amounts charged for the shard. */
   #computePlanned(entry: ShardEntry): void {
     const influence = entry.operator?.influence.find(({ shard }) => shard === entry.shard.id)
-    entry.plannedStores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
+    const stores = influence?.replicas.map((id) => this.#storeOf(id)) ?? entry.stores
+    if (stores !== entry.plannedStores) {
+      countPeers(entry.plannedStores, -1)
+      countPeers(stores, 1)
+    }
+    entry.plannedStores = stores
     put(this.#merging, entry, influence?.replicas.length === 0)
     const leader = influence?.leader
     entry.plannedLeader =
@@ -285,6 +296,18 @@ export class PlacementIndex {
     // A neighbour may already own the old start key.
     if (this.#starts.get(before) === entry) this.#starts.delete(before)
     this.#starts.set(entry.shard.start, entry)
+  }
+
+  #classZone(store: StoreLoad): void {
+    const { leaderZone } = this.settings
+    if (leaderZone === undefined) return
+    const { labels, slowSyncMs } = store.statistics
+    const wasAvailable = this.#preferred.size > 0
+    if (labels.zone === leaderZone && isAccepting(store) && slowSyncMs === undefined) this.#preferred.add(store.id)
+    else this.#preferred.delete(store.id)
+    const isAvailable = this.#preferred.size > 0
+    for (const each of isAvailable === wasAvailable ? [store] : this.#stores.values())
+      each.isOutsideLeaderZone = isAvailable && each.statistics.labels.zone !== leaderZone
   }
 
   #class(entry: ShardEntry): void {

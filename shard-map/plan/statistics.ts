@@ -85,6 +85,8 @@ export interface PlanSettings {
   readonly replicas: number
   /** Labels that define failure domains, most important first. */
   readonly isolationLabels: readonly string[]
+  /** The `zone` label of the stores that should lead. */
+  readonly leaderZone?: string | undefined
   readonly split: {
     readonly bytes: number
     readonly opsPerSecond: number

@@ -9,6 +9,7 @@ import type { ClusterConfig } from '../machine/index.ts'
 export interface PlacementDefaults {
   /** Overrides the bootstrap replication factor. */
   readonly replicas?: number | undefined
+  readonly leaderZone?: string | undefined
   readonly splitBytes: number
   readonly splitOpsPerSecond: number
   /** True if `splitOpsPerSecond` was set explicitly, even to its default value. */
@@ -51,13 +52,14 @@ const NAMES = {
   'placement.limits.snapshotBytesPerSecond': 'snapshotBytesPerSecond',
 } as const satisfies Readonly<Record<string, keyof PlacementDefaults>>
 
+const LEADER_ZONE = 'placement.leaderZone'
 const SNAPSHOT_BYTES_PER_SECOND_MIN = 64 * 1024
 /** See `PlanSettings`. With even load, each of the 8 initial shards on 3 stores has 0.375 of a store's share. */
 const EXEMPT_STORE_SHARE = 0.5
 
 /** Whether the driver itself uses this setting. This is the default for `acceptsSetting`. */
-export function isDriverSetting(name: string): name is keyof typeof NAMES {
-  return Object.hasOwn(NAMES, name)
+export function isDriverSetting(name: string): boolean {
+  return name === LEADER_ZONE || Object.hasOwn(NAMES, name)
 }
 
 /** `shardsMin` is the bootstrap shard count. Automatic merges never go below it. */
@@ -75,6 +77,7 @@ export function driverSettings(
     const value = config.settings.get(name)
     if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[index] = value
   }
+  const zone = config.settings.get(LEADER_ZONE)
   const base = PLAN_SETTINGS_DEFAULT
   // An explicitly configured rate applies to every shard, without the exemption.
   const isRateChosen =
@@ -89,6 +92,7 @@ export function driverSettings(
     plan: {
       ...base,
       replicas: Math.max(1, values.replicas),
+      leaderZone: typeof zone === 'string' ? zone : defaults.leaderZone,
       split: { ...base.split, ...exemption, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
       merge: {
         ...base.merge,

@@ -34,6 +34,7 @@ export function nodeSettings(
     labels: store.labels,
     dir: store.dir,
     engine: storage.engine,
+    logDir: storage.logDir,
     segmentBytes: storage.segmentBytes,
     overlayBytes: storage.overlayBytes,
     diskLimits: storage.disk,
@@ -42,6 +43,7 @@ export function nodeSettings(
     raft: { ...raft, maxUncommittedBytes: LIMITS.uncommittedBytesMax },
     placement: {
       replicas: placement.replicas,
+      leaderZone: placement.leaderZone,
       splitBytes: placement.split.bytes,
       splitOpsPerSecond: placement.split.opsPerSecond,
       isSplitOpsSet: (sources.get('placement.split.opsPerSecond') ?? 'default') !== 'default',

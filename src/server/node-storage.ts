@@ -1,8 +1,11 @@
 /** Opens a store's storage, either a data directory or memory. */
+
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Logger, Random } from '../base/index.ts'
 import {
   acquireDataDirectory,
+  acquireLogDirectory,
   type DataEngine,
   DiskProbe,
   type DiskRole,
@@ -30,6 +33,8 @@ export interface StorageOptions {
   /** The data directory. If undefined, everything is kept in memory. */
   readonly dir: string | undefined
   readonly engine: 'classic-level' | 'rocksdb' | 'memory'
+  /** Where to keep the Raft log instead of the data directory. */
+  readonly logDir?: string | undefined
   readonly segmentBytes: number
   readonly clock: Clock
   readonly random: Random
@@ -70,6 +75,11 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     }
   }
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
+  const hasData = Object.values(ENGINE_DIRECTORIES).some((name) => existsSync(path.join(dir, name)))
+  const logLock = await acquireLogDirectory(directory, options.logDir, hasData).catch(async (error: unknown) => {
+    await directory.release()
+    throw error
+  })
   const probes = {
     log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
     engine: new DiskProbe(path.resolve(dir, ENGINE_DIRECTORIES[engine])),
@@ -81,12 +91,22 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     formatMark: directory,
     generations: new FileRecord(dir, 'stamps'),
     reports: new FileRecord(dir, 'recovery'),
-    space: () => diskSpaceOf(dir),
+    space: () => (logLock === undefined ? diskSpaceOf(dir) : scarcerSpace(dir)),
     probe: (disk) => probes[disk].run(),
     join: () => directory.join(),
     release: async () => {
       await Promise.allSettled([probes.log.close(), probes.engine.close()])
+      await logLock?.release()
       await directory.release()
     },
   }
+}
+
+/** A log disk is normally small, so it stands for the store only when it is nearly full. */
+const LOG_DISK_FREE_MIN = 0.2
+
+async function scarcerSpace(dir: string): Promise<DiskSpace | undefined> {
+  const [data, log] = await Promise.all([diskSpaceOf(dir), diskSpaceOf(path.join(dir, LOG_DIRECTORY))])
+  if (data === undefined || log === undefined) return data
+  return log.availableBytes < Math.min(data.availableBytes, LOG_DISK_FREE_MIN * log.capacityBytes) ? log : data
 }

@@ -34,6 +34,7 @@ export {
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
+export { acquireLogDirectory } from './directory/log-directory.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
 export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'

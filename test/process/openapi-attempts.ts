@@ -51,6 +51,10 @@ const ALIAS_PAIRS = {
   showStatusAlias: always('/status'),
   getPosition: pair('/changes/position', { body: {} }, '/changes/position', { body: { consistency: 'x' }, ...INVALID }),
   showUsage: pair('/usage', {}, '/usage?cursor=x', INVALID),
+  promoteLearner: pair('/admin/shards/999/promote', { body: { store: 's1' }, ...NO_SHARD }, '/admin/shards/2/promote', {
+    body: {},
+    ...INVALID,
+  }),
   takeSnapshotsAlias: pair('/snapshot?dry_run=true', { body: {} }, '/snapshot', { body: { shard: 'x' }, ...INVALID }),
 }
 

@@ -6,7 +6,7 @@
  */
 import type { StoreId } from '../../types.ts'
 import { leaderProblem, replicaProblem } from '../eligibility.ts'
-import { hasOnlyVoters, type IndexedShard, type IndexedStore } from '../index-entries.ts'
+import { hasOnlyVoters, type IndexedShard, type IndexedStore, isAccepting } from '../index-entries.ts'
 import type { PlanSettings } from '../statistics.ts'
 import { isJoint } from './apply-step.ts'
 import {
@@ -36,7 +36,7 @@ export function shardProblem(entry: IndexedShard): PlanRefusal | undefined {
   return isJoint(entry.shard) ? refusePlan('in-joint', `shard ${id} is in a joint membership`, {}, id) : undefined
 }
 
-/** Moves a voter from `from` to `to`. If the old voter is the leader, leadership moves with it. */
+/** Moves a voter from `from` to `to`. If the old voter is the leader, leadership moves with it. A learner on `to` is promoted. */
 export function replaceVoter(
   entry: IndexedShard,
   from: IndexedStore,
@@ -44,19 +44,21 @@ export function replaceVoter(
   settings: PlanSettings,
   rationale: Rationale,
 ): Plan {
-  const problem = shardProblem(entry) ?? voterProblem(entry, from) ?? replicaProblem(to, entry, settings)
+  const isPromotion = roleOn(entry, to) === 'learner' && isAccepting(to)
+  const problem =
+    shardProblem(entry) ?? voterProblem(entry, from) ?? (isPromotion ? undefined : replicaProblem(to, entry, settings))
   if (problem !== undefined) return problem
   const { shard } = entry
   const isLeader = entry.leader === from
   const steps: OperatorStep[] = [
-    ...addLearnerSteps(shard.id, to.id),
+    ...addLearnerSteps(shard.id, to.id).slice(isPromotion ? 1 : 0),
     { what: 'enter-joint', shard: shard.id, promote: [to.id], demote: [from.id] },
     // An incoming voter can lead immediately. An outgoing voter must not be leader when the joint configuration ends.
     ...(isLeader ? [{ what: 'transfer-leader', shard: shard.id, to: to.id } as const] : []),
     { what: 'leave-joint', shard: shard.id },
     { what: 'remove-learner', shard: shard.id, store: from.id },
   ]
-  const replicas = entry.stores.map((store) => (store === from ? to.id : store.id))
+  const replicas = entry.stores.filter((store) => store !== to).map((store) => (store === from ? to.id : store.id))
   return operatorOf(entry, 'move', rationale, steps, replicas, isLeader ? to.id : entry.leader?.id)
 }
 

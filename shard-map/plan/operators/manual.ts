@@ -3,11 +3,12 @@
  * `merge`. Dry runs and real runs use the same plan. Manual requests bypass rate limits but not safety checks.
  */
 import type { Key, ShardId, StoreId } from '../../types.ts'
-import type { IndexedShard, IndexedStore } from '../index-entries.ts'
+import { type IndexedShard, type IndexedStore, isAccepting } from '../index-entries.ts'
 import type { PlacementIndex } from '../placement-index.ts'
 import { mergeInto, rightNeighbour } from '../schedulers/merge.ts'
+import { byDispensability } from '../schedulers/repair.ts'
 import { middleOfLoad, splitAt } from '../schedulers/split.ts'
-import { addLearner, addVoter, dropLearner, dropVoter, replaceVoter, transferLeader } from './expand.ts'
+import { addLearner, addVoter, dropLearner, dropVoter, promoteLearner, replaceVoter, transferLeader } from './expand.ts'
 import { type Plan, refusePlan } from './operator.ts'
 
 export type HandRequest =
@@ -18,6 +19,8 @@ export type HandRequest =
       readonly store: StoreId
       readonly role: 'voter' | 'learner'
     }
+  /** Makes a learner a voter. If the shard has enough voters, the learner replaces one. */
+  | { readonly kind: 'promote'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly kind: 'remove-replica'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly kind: 'transfer-leader'; readonly shard: ShardId; readonly store: StoreId }
   | { readonly kind: 'split'; readonly shard: ShardId; readonly key?: Key; readonly policy?: 'size' | 'load' }
@@ -45,6 +48,8 @@ export function planByHand(index: PlacementIndex, request: HandRequest): Plan {
       return withStore(index, request.store, (store) =>
         (request.role === 'learner' ? addLearner : addVoter)(entry, store, settings, MANUAL),
       )
+    case 'promote':
+      return withStore(index, request.store, (store) => planPromotion(index, entry, store))
     case 'remove-replica':
       return withStore(index, request.store, (store) =>
         entry.shard.replicas[entry.stores.indexOf(store)]?.role === 'learner'
@@ -58,6 +63,16 @@ export function planByHand(index: PlacementIndex, request: HandRequest): Plan {
     case 'merge':
       return planManualMerge(index, entry, request.with)
   }
+}
+
+/** Repair would remove a surplus voter, possibly the new one, so the promotion itself removes another. */
+function planPromotion({ settings }: PlacementIndex, entry: IndexedShard, store: IndexedStore): Plan {
+  const plan = promoteLearner(entry, store, MANUAL)
+  if (!plan.ok) return plan
+  if (!isAccepting(store)) return refusePlan('store-not-up', `store ${store.id} cannot receive voters now`)
+  const voters = entry.stores.filter((_, i) => entry.shard.replicas[i]?.role === 'voter')
+  const [replaced] = voters.length < settings.replicas ? [] : byDispensability(entry, voters)
+  return replaced === undefined ? plan : replaceVoter(entry, replaced, store, settings, MANUAL)
 }
 
 function planManualSplit(index: PlacementIndex, entry: IndexedShard, request: HandRequest & { kind: 'split' }): Plan {

@@ -8,8 +8,8 @@ import {
   balancingLimit,
   canTakeLeader,
   canTakeReplica,
-  hasWorseDisk,
   isWithinLimits,
+  isWorseLeader,
   sourceLimit,
 } from '../eligibility.ts'
 import { Heat, type HeatDimension } from '../heat.ts'
@@ -201,7 +201,7 @@ function planTransfer({ planning, entry, from, headroom, numbers }: MoveCandidat
   for (const store of entry.stores) {
     if (
       !canTakeLeader(store, entry, planning.settings) ||
-      hasWorseDisk(store, entry, planning.settings) ||
+      isWorseLeader(store, entry, planning.settings) ||
       headroom.of(store) < entry.ops
     )
       continue

@@ -12,6 +12,7 @@ import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown, isMova
 import { sharingWith } from '../isolation.ts'
 import { replaceVoter } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
+import { peerCost } from '../peers.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
 import { type Amount, type BalanceGoal, Exchange, WEIGHT_MIN } from './exchange.ts'
@@ -25,6 +26,8 @@ const TARGETS_MAX = 16
 const FAILED_SOURCES_MAX = 4
 /** Limit on (shard, target) pairs evaluated per pass. Most moves need a few dozen. */
 const PAIRS_MAX = 8192
+/** A new peer counts as much as a shard whose size is off by this fraction. */
+const PEER_WEIGHT = 0.3
 
 /** For this long after a balancing move, other shards are preferred. */
 const RECENT_MOVE_MS = 3_600_000
@@ -239,8 +242,10 @@ export class ReplicaBalance {
       const gain = isByNumber
         ? gainOf(exchange, 1, otherExchange, bytes, strategy)
         : gainOf(exchange, bytes, otherExchange, 1, strategy)
-      const fitness = isByNumber ? -Math.abs(bytes - bytesWanted) : gain
-      if (gain <= 0 || fitness <= bestFitness || !this.#isEligibleTarget(movable, from, to)) continue
+      if (gain <= 0) continue
+      const penalty = PEER_WEIGHT * (peerCost(to, movable.staying) - peerCost(from, movable.staying))
+      const fitness = isByNumber ? -Math.abs(bytes - bytesWanted) - penalty * (bytes + 1) : gain * (1 - penalty)
+      if (fitness <= bestFitness || !this.#isEligibleTarget(movable, from, to)) continue
       best = entry
       bestFitness = fitness
     }

@@ -146,19 +146,24 @@ function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boole
   return dropLearner(entry, learner, rationaleFor(reason))
 }
 
-/** Removes the most dispensable of `voters`. The leader can be removed only if it has a successor. */
-function dropOne(planning: Planning, entry: IndexedShard, voters: readonly IndexedStore[], rationale: Rationale): Plan {
+/** Sorts voters so that the most dispensable comes first. */
+export function byDispensability(entry: IndexedShard, voters: readonly IndexedStore[]): IndexedStore[] {
   const staying = entry.stores
   const rank = (store: IndexedStore): number => sharingOf(staying.filter((other) => other !== store))
-  const order = [...voters].sort(
+  return [...voters].sort(
     (a, b) =>
+      Number(isFailing(entry, b)) - Number(isFailing(entry, a)) ||
       rank(a) - rank(b) ||
       Number(isAccepting(a)) - Number(isAccepting(b)) ||
       Number(a === entry.leader) - Number(b === entry.leader) ||
       b.planned.replicas - a.planned.replicas,
   )
+}
+
+/** Removes the most dispensable of `voters`. The leader can be removed only if it has a successor. */
+function dropOne(planning: Planning, entry: IndexedShard, voters: readonly IndexedStore[], rationale: Rationale): Plan {
   let refusal: Plan | undefined
-  for (const store of order) {
+  for (const store of byDispensability(entry, voters)) {
     const plan = dropVoter(entry, store, planning.settings, rationale)
     if (plan.ok) return plan
     refusal ??= plan

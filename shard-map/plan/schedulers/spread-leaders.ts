@@ -4,7 +4,7 @@
  * least as loaded as the target. Each transfer lowers the sum of leaders²/weight, so balancing converges. No transfer
  * makes a store hot.
  */
-import { canTakeLeader, hasWorseDisk, leaderWeight } from '../eligibility.ts'
+import { canTakeLeader, isWorseLeader, leaderWeight } from '../eligibility.ts'
 import { Heat } from '../heat.ts'
 import { leaderIdeals } from '../ideals.ts'
 import { type IndexedShard, type IndexedStore, isInCooldown, isMovable } from '../index-entries.ts'
@@ -12,6 +12,7 @@ import { transferLeader } from '../operators/expand.ts'
 import { type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
+import { planLeaderZone } from './leader-zone.ts'
 import { shortestPath, type Transfer } from './transfer-path.ts'
 
 const SCHEDULER = 'balance-leaders'
@@ -29,6 +30,7 @@ const HALF = 0.5
 const RECENT_MOVE_MS = 24 * 3_600_000
 
 export function planLeaderBalance(planning: Planning): void {
+  planLeaderZone(planning)
   const balance = new LeaderBalance(planning)
   let planned = 0
   let failedSources = 0
@@ -200,6 +202,10 @@ export class LeaderBalance {
 
   #sourceProblem(from: IndexedStore): PlanRefusal | undefined {
     const numbers = { leaders: from.planned.leaders, ideal: this.#ideal(from) }
+    if (from.isOutsideLeaderZone === true && from.statistics.slowSyncMs === undefined && from.statistics.weight > 0) {
+      const zone = `the preferred zone ${this.#planning.settings.leaderZone}`
+      return refusePlan('nothing-to-do', `store ${from.id} keeps only the leaders that cannot move to ${zone}`, numbers)
+    }
     if (!this.isWorthwhile(from)) {
       return refusePlan('nothing-to-do', `store ${from.id} leads no more than its share, within the tolerance`, numbers)
     }
@@ -229,7 +235,7 @@ export class LeaderBalance {
         if (!this.#participants.has(to) || !isWanted(to, entry)) continue
         isFit ??= isMovable(entry) && !isInCooldown(entry, 'leader', nowMs, settings)
         if (!isFit) break
-        if (!canTakeLeader(to, entry, settings) || hasWorseDisk(to, entry, settings)) continue
+        if (!canTakeLeader(to, entry, settings) || isWorseLeader(to, entry, settings)) continue
         if (this.#heat.allows(to, entry, { leader: true, replica: false })) yield { entry, from, to }
       }
     }
@@ -246,7 +252,7 @@ export class LeaderBalance {
         !isMovable(entry) ||
         isInCooldown(entry, 'leader', nowMs, settings) ||
         !canTakeLeader(to, entry, settings) ||
-        hasWorseDisk(to, entry, settings)
+        isWorseLeader(to, entry, settings)
       )
         continue
       if (this.#heat.allows(to, entry, { leader: true, replica: false })) yield { entry, from, to }

@@ -170,6 +170,12 @@ function leave(
   { what: kind, store, dryRun }: OperateRequest & { readonly what: 'drain' | 'decommission' },
   answer: Answer,
 ): void {
+  const running = storeOperator(context, store)
+  // A repeated request attaches to the running operator.
+  if (running?.plan.kind === kind) {
+    answer(success(operatorDocument(running, undefined)))
+    return
+  }
   const { map } = context.machine
   const plan = planStoreOperator(map, kind, store, context.replicas)
   if (!plan.ok) {
@@ -188,7 +194,6 @@ function leave(
       else answer(refused(outcomeUnknown(`store ${store} may be ${state} now`)))
     })
   }
-  const running = storeOperator(context, store)
   if (running === undefined) begin()
   // A decommission supersedes a running drain.
   else context.executor.unwind(running, 'cancelled', `superseded by the decommission of store ${store}`, begin)

@@ -6,6 +6,7 @@
  *     move                              from, to
  *     add-replica                       store, role
  *     remove-replica, transfer-leader   store
+ *     promote                           store
  *     split                             key or null, policy or null
  *     merge                             shard or null
  *   show-operator, cancel-operator      operator
@@ -65,6 +66,7 @@ const MANUAL_KINDS = [
   'transfer-leader',
   'split',
   'merge',
+  'promote',
 ] as const satisfies readonly HandRequest['kind'][]
 
 const ROLES = ['voter', 'learner'] as const
@@ -190,6 +192,7 @@ function manualToPlain(request: HandRequest): readonly unknown[] {
       return [...head, request.from, request.to]
     case 'add-replica':
       return [...head, request.store, ROLES.indexOf(request.role)]
+    case 'promote':
     case 'remove-replica':
     case 'transfer-leader':
       return [...head, request.store]
@@ -210,6 +213,7 @@ function readManual(fields: FieldReader): HandRequest {
       return { kind, shard, from: fields.text(), to: fields.text() }
     case 'add-replica':
       return { kind, shard, store: fields.text(), role: fields.choice(ROLES) }
+    case 'promote':
     case 'remove-replica':
     case 'transfer-leader':
       return { kind, shard, store: fields.text() }

@@ -178,6 +178,10 @@ const storage = z.strictObject({
     'storage engine: `classic-level` (LevelDB), `rocksdb` (requires the npm package `rocksdb-native`) or `memory` (not durable)',
     { default: 'classic-level' },
   ),
+  logDir: setting(
+    optionalPath('a directory'),
+    'an existing directory for the Raft log, normally on its own disk. See [deployment.md](../operations/deployment.md#a-separate-log-disk)',
+  ),
   segmentBytes: setting(size(4 * KiB, GiB), 'size of a log segment', { default: DEFAULTS.storage.segmentBytes }),
   overlayBytes: setting(
     size(64 * KiB, 16 * GiB),
@@ -256,6 +260,11 @@ const placement = z.strictObject({
   replicas: setting(
     optional(whole(1, 9)),
     'changes the replication factor of a running cluster. Defaults to `cluster.bootstrap.replicas`. Set it cluster-wide, or identically on all stores',
+    { dynamic: true },
+  ),
+  leaderZone: setting(
+    optionalText('the value of a zone label'),
+    'the `zone` label of the stores that should lead. Other zones lead while it is unavailable',
     { dynamic: true },
   ),
   split: z.strictObject({

@@ -31,6 +31,7 @@ export interface StoreSettings {
   }>
   readonly storage?: Section<{
     engine: 'classic-level' | 'rocksdb' | 'memory'
+    logDir: string
     segmentBytes: Size
     overlayBytes: Size
     scrubBytesPerSecond: Size
@@ -56,6 +57,7 @@ export interface StoreSettings {
   }>
   readonly placement?: Section<{
     replicas: number
+    leaderZone: string
     split: Section<{ bytes: Size; opsPerSecond: number }>
     merge: Section<{ bytes: Size; afterSplit: Duration }>
     downAfter: Duration

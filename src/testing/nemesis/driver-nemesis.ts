@@ -69,6 +69,8 @@ function drawRequest(world: World): HandRequest | undefined {
   const store = random.pick(world.stores)?.id
   if (map === undefined || shard === undefined || store === undefined) return undefined
   const { id } = shard
+  const learner = shard.replicas.find(({ role }) => role === 'learner')
+  if (learner !== undefined && random.chance(500)) return { kind: 'promote', shard: id, store: learner.store }
   switch (random.below(7)) {
     case 0:
       return { kind: 'add-replica', shard: id, store, role: 'learner' }

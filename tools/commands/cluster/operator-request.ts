@@ -39,7 +39,7 @@ const STEP_COLUMNS: readonly Column<OperatorDocument['steps'][number]>[] = [
   { name: 'endedAt', value: (step) => step.endedAt },
 ]
 
-export const WAIT_DEFAULT = '30s'
+export const WAIT_DEFAULT = 'unlimited'
 export const DRY_RUN_HELP = 'show what would be done, without changing anything'
 const POLL_MS = 100
 
@@ -89,6 +89,7 @@ export function requestOperator(
 }
 
 export function parseWait(flags: OperatorFlags): number | undefined {
+  if (flags.wait === WAIT_DEFAULT) return Number.POSITIVE_INFINITY
   return flags.wait === undefined ? undefined : parseDuration('--wait', flags.wait, Number.POSITIVE_INFINITY)
 }
 

@@ -1,12 +1,14 @@
-/** `flotilla shard split|merge|move|transfer-leader|add-replica|remove-replica|compact|flush`. */
+/** `flotilla shard split|merge|move|transfer-leader|add-replica|promote|remove-replica|compact|flush`. */
 import type { Command } from 'commander'
 import { keyArgument, UsageError } from '../../cli/index.ts'
 import { parseShardId } from '../../cli/shard-id.ts'
 import { examples, type Registry } from '../registry.ts'
 import { type OperatorFlags, operatorOptions, requestOperator } from './operator-request.ts'
 
+type Send = (command: Command, flags: OperatorFlags, kind: string, id: string, body: object) => Promise<void>
+
 export function addShardChanges(shard: Command, registry: Registry): void {
-  const send = (command: Command, flags: OperatorFlags, kind: string, id: string, body: object): Promise<void> => {
+  const send: Send = (command, flags, kind, id, body) => {
     const number = parseShardId(id)
     return requestOperator(registry, command, flags, {
       start: (admin, options) => admin.changeShard(number, kind, body, options),
@@ -28,32 +30,7 @@ export function addShardChanges(shard: Command, registry: Registry): void {
     .action((id: string, store: string, flags: OperatorFlags, command: Command) =>
       send(command, flags, 'transfer-leader', id, { store }),
     )
-  operatorOptions(shard.command('move'))
-    .description('move a replica of a shard to another store')
-    .argument('<id>', 'shard id')
-    .argument('<from>', 'source store')
-    .argument('<to>', 'target store')
-    .addHelpText('after', examples('flotilla shard move 2 s1 s4 --dry-run', 'flotilla shard move 2 s1 s4 --wait'))
-    .action((id: string, from: string, to: string, flags: OperatorFlags, command: Command) =>
-      send(command, flags, 'move', id, { from, to }),
-    )
-  operatorOptions(shard.command('add-replica'))
-    .description('add a replica of a shard')
-    .argument('<id>', 'shard id')
-    .argument('<store>', 'target store')
-    .option('--learner', 'add a non-voting replica')
-    .addHelpText('after', examples('flotilla shard add-replica 2 s4', 'flotilla shard add-replica 2 s4 --learner'))
-    .action((id: string, store: string, flags: OperatorFlags & { learner?: true }, command: Command) =>
-      send(command, flags, 'add-replica', id, { store, role: flags.learner === true ? 'learner' : 'voter' }),
-    )
-  operatorOptions(shard.command('remove-replica'))
-    .description('remove a replica of a shard')
-    .argument('<id>', 'shard id')
-    .argument('<store>', 'store that holds the replica')
-    .addHelpText('after', examples('flotilla shard remove-replica 2 s4'))
-    .action((id: string, store: string, flags: OperatorFlags, command: Command) =>
-      send(command, flags, 'remove-replica', id, { store }),
-    )
+  addReplicaChanges(shard, send)
   operatorOptions(shard.command('split'))
     .description('split a shard at a key or at its midpoint')
     .argument('<id>', 'shard id')
@@ -112,4 +89,41 @@ function splitBody(key: string | undefined, isBase64: boolean, policy: string | 
   if (key === undefined) return policy === undefined ? {} : { policy }
   if (policy !== undefined) throw new UsageError('a split key and --policy cannot be used together')
   return { key: Buffer.from(keyArgument(key, isBase64)).toString('base64'), keyEncoding: 'base64' }
+}
+
+function addReplicaChanges(shard: Command, send: Send): void {
+  operatorOptions(shard.command('move'))
+    .description('move a replica of a shard to another store')
+    .argument('<id>', 'shard id')
+    .argument('<from>', 'source store')
+    .argument('<to>', 'target store')
+    .addHelpText('after', examples('flotilla shard move 2 s1 s4 --dry-run', 'flotilla shard move 2 s1 s4 --wait'))
+    .action((id: string, from: string, to: string, flags: OperatorFlags, command: Command) =>
+      send(command, flags, 'move', id, { from, to }),
+    )
+  operatorOptions(shard.command('add-replica'))
+    .description('add a replica of a shard')
+    .argument('<id>', 'shard id')
+    .argument('<store>', 'target store')
+    .option('--learner', 'add a non-voting replica')
+    .addHelpText('after', examples('flotilla shard add-replica 2 s4', 'flotilla shard add-replica 2 s4 --learner'))
+    .action((id: string, store: string, flags: OperatorFlags & { learner?: true }, command: Command) =>
+      send(command, flags, 'add-replica', id, { store, role: flags.learner === true ? 'learner' : 'voter' }),
+    )
+  operatorOptions(shard.command('promote'))
+    .description('make a learner a voter, replacing one if the shard has enough')
+    .argument('<id>', 'shard id')
+    .argument('<store>', 'store that holds the learner')
+    .addHelpText('after', examples('flotilla shard promote 2 s4 --dry-run', 'flotilla shard promote 2 s4 --wait'))
+    .action((id: string, store: string, flags: OperatorFlags, command: Command) =>
+      send(command, flags, 'promote', id, { store }),
+    )
+  operatorOptions(shard.command('remove-replica'))
+    .description('remove a replica of a shard')
+    .argument('<id>', 'shard id')
+    .argument('<store>', 'store that holds the replica')
+    .addHelpText('after', examples('flotilla shard remove-replica 2 s4'))
+    .action((id: string, store: string, flags: OperatorFlags, command: Command) =>
+      send(command, flags, 'remove-replica', id, { store }),
+    )
 }

@@ -16,7 +16,7 @@ any gateway over HTTP.
   format with \`-o table|json|csv|ndjson|raw\`. \`NO_COLOR\` disables colours.
 - **Errors** go to standard error, with a [code](errors.md), a message and a suggested command.
 - **Irreversible actions** ask for confirmation, and require \`-y\` in scripts. \`--dry-run\` previews a change.
-- **\`--wait\`** waits up to 30 seconds for an operator to finish. Set another limit with, for example, \`--wait 5m\`.
+- **\`--wait\`** waits for an operator to finish. Set a limit with, for example, \`--wait 5m\`.
 
 | exit code | meaning |
 |---|---|

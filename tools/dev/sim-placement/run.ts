@@ -41,6 +41,8 @@ export interface RunReport {
   readonly bytes: Spread
   readonly leaders: Spread
   readonly ops: Spread
+  /** The number of stores with which each store shares a shard. */
+  readonly peers: Spread
   /** The number of stores that end outside the tolerance around the mean. */
   readonly outside: Readonly<Record<'replicas' | 'bytes' | 'leaders', number>>
   /** The number of stores that end above a hot threshold. */
@@ -60,7 +62,7 @@ export function runScenario(
 ): { readonly cluster: ModelCluster; readonly report: RunReport; readonly times: readonly RoundTime[] } {
   const random = new SeededRandom(options.seed)
   const builtFrom = options.stopwatch()
-  const shape = { stores: options.stores, shards: options.shards, sizes: scenario.sizes }
+  const shape = { stores: options.stores, shards: options.shards, sizes: scenario.sizes, ...scenario.shape }
   const cluster = syntheticCluster(shape, random, options.operatorsPerStore)
   scenario.disturb(cluster, shape, random)
   const buildMs = options.stopwatch() - builtFrom
@@ -103,6 +105,7 @@ export function runScenario(
       bytes: spreadOf(stores, 'bytes'),
       leaders: spreadOf(stores, 'leaders'),
       ops: spreadOf(stores, 'ops'),
+      peers: spreadOf(stores, 'peers'),
       hot: hot(stores, cluster.index.settings.hot),
       outside: {
         replicas: outside(stores, balance.toleranceRatio, 'replicas', balance.replicasToleranceMin),
@@ -133,8 +136,8 @@ function drift(
   }
 }
 
-function spreadOf(stores: readonly IndexedStore[], dimension: keyof IndexedStore['planned']): Spread {
-  const amounts = stores.map(({ planned }) => planned[dimension])
+function spreadOf(stores: readonly IndexedStore[], dimension: keyof IndexedStore['planned'] | 'peers'): Spread {
+  const amounts = stores.map(({ planned, peers }) => (dimension === 'peers' ? (peers?.size ?? 0) : planned[dimension]))
   const sum = amounts.reduce((a, b) => a + b, 0)
   return {
     min: amounts.reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY),

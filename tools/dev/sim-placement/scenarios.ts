@@ -8,6 +8,8 @@ export interface Scenario {
   readonly name: ScenarioName
   readonly description: string
   readonly sizes: Shape['sizes']
+  /** Overrides the size of the cluster. */
+  readonly shape?: Partial<Shape>
   readonly disturb: (cluster: ModelCluster, shape: Shape, random: SeededRandom) => void
 }
 
@@ -18,6 +20,7 @@ export const SCENARIO_NAMES = [
   'stores-added',
   'store-drained',
   'emptied',
+  'grown',
 ] as const
 export type ScenarioName = (typeof SCENARIO_NAMES)[number]
 
@@ -62,6 +65,23 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
       const [first, second] = storesOf(cluster)
       if (first !== undefined) cluster.setStore({ ...first, state: 'decommissioning' })
       if (second !== undefined) cluster.setStore({ ...second, state: 'draining' })
+    },
+  },
+  grown: {
+    name: 'grown',
+    description: 'three stores with 240 shards grow to twelve, so several replicas of each shard move',
+    sizes: 'even',
+    shape: { stores: 12, shards: 240 },
+    disturb: (cluster) => {
+      const stores = storesOf(cluster)
+      for (const store of stores) cluster.setStore({ ...store, labels: {} })
+      for (const { shard, statistics } of [...cluster.shards.values()]) {
+        const replicas = shard.replicas.map((replica, i) => ({ ...replica, store: stores[i]?.id ?? '' }))
+        cluster.put(
+          { ...shard, replicas },
+          { ...statistics, readsPerSecond: 0, writesPerSecond: 0, leader: replicas[shard.id % 3]?.store },
+        )
+      }
     },
   },
   emptied: {

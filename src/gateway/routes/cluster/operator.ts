@@ -58,6 +58,7 @@ export function operatorRoutes(): RouteDefinition[] {
     shardChange('transfer-leader', 'transferLeader', 'Transfer the leadership of a shard to another replica'),
     shardChange('move', 'moveReplica', 'Move a replica of a shard from one store to another'),
     shardChange('add-replica', 'addReplica', 'Add a replica of a shard on a store'),
+    shardChange('promote', 'promoteLearner', 'Make a learner a voter once it has caught up'),
     shardChange('remove-replica', 'removeReplica', 'Remove the replica of a shard from a store'),
     shardChange('split', 'splitShard', 'Split a shard at a key or at its midpoint'),
     shardChange('merge', 'mergeShards', 'Merge a shard with its neighbour; the left shard survives'),
@@ -174,6 +175,7 @@ async function readRequest(exchange: Exchange, kind: HandRequest['kind'], shard:
   const { handRequests } = schemas
   switch (kind) {
     case 'transfer-leader':
+    case 'promote':
     case 'remove-replica':
       return { kind, shard, ...(await validatedBody(exchange, handRequests[kind])) }
     case 'move':

@@ -128,6 +128,7 @@ export const handRequests = {
   'add-replica': z
     .strictObject({ store: z.string(), role: z.enum(['voter', 'learner']).nullish() })
     .meta({ id: 'AddReplicaRequest' }),
+  promote: z.strictObject({ store: z.string() }).meta({ id: 'PromoteRequest' }),
   'remove-replica': z.strictObject({ store: z.string() }).meta({ id: 'RemoveReplicaRequest' }),
   split: z
     .strictObject({

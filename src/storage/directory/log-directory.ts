@@ -1,0 +1,117 @@
+/**
+ * Keeps the Raft log on another disk. `log` in the data directory is then a symbolic link to `<logDir>/log`, so every
+ * tool finds it. Its file `owner.json` names the data directory's store and incarnation, and is checked at each start.
+ */
+import fs from 'node:fs'
+import path from 'node:path'
+import { replaceFile, syncDirectory } from '../files/index.ts'
+import { diskError } from '../log-checks.ts'
+import { LogStoreError } from '../log-store.ts'
+import { LOG_DIRECTORY } from '../segment-log/index.ts'
+import type { DataDirectory } from './data-directory.ts'
+import { DirectoryLock, parseObject } from './directory-lock.ts'
+
+const OWNER_FILE = 'owner.json'
+
+/**
+ * Moves the log to `logDir` if it is still in the data directory, and verifies and locks a separate log. `hasData` means
+ * that the store has run before. Returns undefined if the log is in the data directory. Rejects with LogStoreError.
+ */
+export async function acquireLogDirectory(
+  data: DataDirectory,
+  logDir: string | undefined,
+  hasData: boolean,
+): Promise<DirectoryLock | undefined> {
+  const local = path.join(data.path, LOG_DIRECTORY)
+  let lock: DirectoryLock | undefined
+  try {
+    finishLink(local)
+    const linked =
+      statOf(local)?.isSymbolicLink() === true ? path.resolve(data.path, fs.readlinkSync(local)) : undefined
+    // A link that an operator made has no owner file.
+    const isManaged = fs.existsSync(`${local}.separate`)
+    const target = logDir === undefined ? (isManaged ? linked : undefined) : path.resolve(logDir, LOG_DIRECTORY)
+    if (target === undefined || target === local) {
+      if (isManaged) requireOwn(data, local)
+      return undefined
+    }
+    if (!fs.existsSync(path.dirname(target)))
+      throw mismatch(`${path.dirname(target)} does not exist: mount the log's disk, or correct storage.logDir`)
+    lock = await DirectoryLock.take(path.dirname(target))
+    if (statOf(local)?.isDirectory() ?? !hasData) copyLog(data, local, target)
+    requireOwn(data, target)
+    if (
+      linked !== undefined &&
+      fs.existsSync(path.join(linked, OWNER_FILE)) &&
+      fs.realpathSync(linked) !== fs.realpathSync(target)
+    )
+      throw mismatch(`the log is still in ${linked}, so ${target} may be outdated: move the log instead of copying it`)
+    if (linked !== target) link(local, target)
+    if (!isManaged) replaceFile(data.path, `${LOG_DIRECTORY}.separate`, '')
+    return lock
+  } catch (error) {
+    await lock?.release()
+    if (error instanceof LogStoreError) throw error
+    throw diskError('opening the log directory', error as NodeJS.ErrnoException)
+  }
+}
+
+function requireOwn({ storeId, incarnation }: DataDirectory, log: string): void {
+  const file = path.join(log, OWNER_FILE)
+  if (!fs.existsSync(file))
+    throw mismatch(
+      `${log} does not contain the log of store ${storeId}: mount the log's disk, or correct storage.logDir`,
+    )
+  if (parseObject(fs.readFileSync(file, 'utf8'))?.incarnation !== incarnation)
+    throw mismatch(`${log} is the log of another data directory: give each store its own storage.logDir`)
+}
+
+/** The copy appears under its name only when it is complete and durable. */
+function copyLog({ storeId, incarnation }: DataDirectory, local: string, target: string): void {
+  if (fs.existsSync(target))
+    throw mismatch(
+      `${target} already exists, and is not the current log of store ${storeId}: choose an empty storage.logDir`,
+    )
+  const partial = `${target}.partial`
+  fs.rmSync(partial, { recursive: true, force: true })
+  fs.mkdirSync(partial)
+  for (const name of fs.existsSync(local) ? fs.readdirSync(local) : []) {
+    fs.copyFileSync(path.join(local, name), path.join(partial, name))
+    const file = fs.openSync(path.join(partial, name), 'r+')
+    try {
+      fs.fsyncSync(file)
+    } finally {
+      fs.closeSync(file)
+    }
+  }
+  replaceFile(partial, OWNER_FILE, JSON.stringify({ storeId, incarnation }))
+  fs.renameSync(partial, target)
+  syncDirectory(path.dirname(target))
+}
+
+/** A link cannot replace a directory atomically, so `finishLink` also runs at each start. */
+function link(local: string, target: string): void {
+  fs.symlinkSync(target, `${local}.link`, 'junction')
+  syncDirectory(path.dirname(local))
+  if (statOf(local) !== undefined) fs.renameSync(local, `${local}.moved`)
+  finishLink(local)
+}
+
+function finishLink(local: string): void {
+  if (statOf(local) === undefined && statOf(`${local}.link`) !== undefined) {
+    fs.renameSync(`${local}.link`, local)
+    syncDirectory(path.dirname(local))
+  }
+  if (statOf(`${local}.link`)?.isSymbolicLink() === true) fs.unlinkSync(`${local}.link`)
+  if (statOf(local)?.isSymbolicLink() !== true) return
+  if (statOf(`${local}.moved`)?.isSymbolicLink() === true) fs.unlinkSync(`${local}.moved`)
+  else fs.rmSync(`${local}.moved`, { recursive: true, force: true })
+}
+
+function statOf(file: string): fs.Stats | undefined {
+  return fs.lstatSync(file, { throwIfNoEntry: false })
+}
+
+function mismatch(message: string): LogStoreError {
+  return new LogStoreError('STORE_MISMATCH', message)
+}
