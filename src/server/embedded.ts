@@ -79,7 +79,7 @@ export interface CreateClusterOptions extends OpenStoreOptions {
   readonly replicas?: number
   /** The parent of the stores' data directories. If absent, all data is kept in memory. */
   readonly dir?: string
-  /** The in-memory network. Supply one to inject faults. */
+  /** The in-memory network. Only Flotilla's own tests can create one. */
   readonly hub?: MemoryHub
 }
 

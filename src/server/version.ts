@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs'
 
 /** This file runs from the sources, or one level deeper from the compiled tree. */
-const ROOT = ['../../', '../../../'].find((root) => readJson(`${root}package.json`).name === 'flotilla')
+const ROOT = ['../../', '../../../'].find((root) => readJson(`${root}package.json`).bin?.flotilla !== undefined)
 
 export const VERSION: string = readJson(`${ROOT}package.json`).version ?? '0.0.0'
 export const COMMIT: string = readJson(`${ROOT}dist/build-info.json`).commit ?? 'unknown'
 
-function readJson(relative: string): Readonly<Record<string, string | undefined>> {
+function readJson(relative: string): { version?: string; commit?: string; bin?: { flotilla?: string } } {
   try {
     return JSON.parse(readFileSync(new URL(relative, import.meta.url), 'utf8'))
   } catch {

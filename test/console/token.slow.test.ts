@@ -83,6 +83,7 @@ test('the console creates and revokes a token', { skip: CHROMIUM === undefined &
   ]
   const store = await startStore({
     storage: { engine: 'memory' },
+    cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
     transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
     observability: { log: { level: 'error' } },
     gateway: { listen, tokens },

@@ -30,8 +30,8 @@ test('a new store receives replicas and can be drained, recommissioned and decom
     await poll('s4 has its share', WAIT_MS, () => replicasOn(cluster, 's4') >= 2)
 
     const drain = await ask(cluster, { what: 'drain', store: 's4', dryRun: false })
-    await assert.rejects(ask(cluster, { what: 'drain', store: 's4', dryRun: false }), FlotillaError)
     assert.equal((await ended(cluster, drain.id, WAIT_MS)).state, 'finished')
+    await assert.rejects(ask(cluster, { what: 'drain', store: 's4', dryRun: false }), FlotillaError)
     // On a busy machine the store can win another election. The driver then moves that leader too.
     await poll('s4 leads nothing', WAIT_MS, () =>
       [...cluster.store('s4').replicas.values()].every((replica) => !replica.isLeader),

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 import { withCluster } from '../support/process-cluster.ts'
@@ -12,9 +13,12 @@ import { withCluster } from '../support/process-cluster.ts'
 const COMMITS = process.env.FLOTILLA_PREVIOUS ? [process.env.FLOTILLA_PREVIOUS] : Object.values(RELEASES)
 
 async function operate(cluster: ProcessCluster, via: string, route: string, body: object): Promise<void> {
-  const answer = await cluster.http(via, { method: 'POST', path: `${route}?wait=20s`, body: JSON.stringify(body) })
-  // An operator that is still running or conflicts with another has also been decoded correctly.
-  assert([200, 202, 409].includes(answer.status), `${route} at ${via}: ${answer.body.toString('utf8')}`)
+  // A scheduler's operator or a lagging replica can delay the request, but it must succeed eventually.
+  await poll(`${route} at ${via}`, 90_000, async () => {
+    const response = await cluster.http(via, { method: 'POST', path: `${route}?wait=20s`, body: JSON.stringify(body) })
+    assert.equal(JSON.parse(String(response.body)).state, 'finished', String(response.body))
+    return true
+  })
 }
 
 for (const commit of COMMITS)

@@ -27,7 +27,7 @@ test('an operator promotes a learner, prefers its zone, and attaches to a decomm
     await cli(`store label ${spare} zone=eu-1`)
     await cli('config set placement.leaderZone eu-1')
     await poll('the leader to move', 120_000, async () => (await cluster.dataShards())[0]?.leader === spare)
-    await cli('scheduler pause drain')
+    await cli('scheduler pause drain 600')
     const { id } = await cli(`store decommission ${spare} -y`)
     assert.equal((await cli(`store decommission ${spare} -y`)).id, id)
   })

@@ -50,7 +50,7 @@ test('explain covers underfull, unreachable and draining stores, and their shard
   const reason = (decisions: readonly Decision[] | undefined, name: string): string =>
     decisions?.find(({ scheduler }) => scheduler === name)?.reason ?? ''
   const empty = reason(explainStore(model.index, 's4', clock), 'balance-replicas')
-  assert.match(empty, /s4 .*replicas/)
+  assert.match(empty, /s4 has no more replicas than its share/)
   const away = (state: NonNullable<Statistics['state']>, liveness: NonNullable<Statistics['liveness']>) => {
     const s3 = model.index.store('s3')?.statistics
     assert.ok(s3 !== undefined)
@@ -61,7 +61,7 @@ test('explain covers underfull, unreachable and draining stores, and their shard
   assert.match(away('up', 'down'), /s3 is down/)
   assert.match(away('up', 'suspect'), /s3 is unreachable/)
   const shard = explainShard(model.index, 2, clock)
-  assert.match(reason(shard, 'repair'), /3 voters.* s3 /)
+  assert.match(reason(shard, 'repair'), /has its 3 voters; the one on unreachable store s3 will be replaced/)
   // A manual merge is rejected immediately, with the store that would block it.
   const plan = planByHand(model.index, { kind: 'merge', shard: 2 })
   assert.ok(!plan.ok)

@@ -57,9 +57,18 @@ test('the sole survivor of three stores recovers with all its data', async () =>
     cluster.crash('s2')
     cluster.crash('s3')
     const { admin } = cluster.router
-    await assert.rejects(admin.recover({ lost: ['s2'], beginEmpty: false }), /store s3 /)
-    await assert.rejects(admin.recover({ lost: ['s1', 's2', 's3'], beginEmpty: false }), /store s1 /)
-    await assert.rejects(admin.recover({ lost: ['s2', 's3', 's9'], beginEmpty: false }), /store s9/)
+    await assert.rejects(admin.recover({ lost: ['s2'], beginEmpty: false }), {
+      code: 'OPERATOR_CONFLICT',
+      message: /store s3 did not respond/,
+    })
+    await assert.rejects(admin.recover({ lost: ['s1', 's2', 's3'], beginEmpty: false }), {
+      code: 'INVALID_ARGUMENT',
+      message: /store s1 is reachable/,
+    })
+    await assert.rejects(admin.recover({ lost: ['s2', 's3', 's9'], beginEmpty: false }), {
+      code: 'STORE_NOT_FOUND',
+      message: /store s9/,
+    })
     const view = await recover(cluster, ['s2', 's3'])
     assert.equal(view.shards.length, 5)
     await expectAll(cluster)

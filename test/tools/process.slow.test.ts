@@ -97,8 +97,9 @@ test('a write error on standard output exits with 1, and one on standard error i
   const failures = ['get k', 'export', 'version', '--help', 'completion bash'].map(async (words) => {
     const { code, stderr } = await ended(startInShell(`flotilla ${words} > /dev/full`))
     const sentence = 'error: DISK_FULL: standard output cannot be written: the disk is full\n'
-    const next = words === 'export' ? '  try: flotilla export --file FILE --resume    resume from a partial file\n' : ''
-    assert.deepEqual([code, stderr], [1, sentence + next], words)
+    const next =
+      words === 'export' ? '  try: flotilla export --file FILE --resume -e URL    resume from a partial file\n' : ''
+    assert.deepEqual([code, stderr.replace(/http:\S+/, 'URL')], [1, sentence + next], words)
   })
   await Promise.all(failures)
   const { code, stdout } = await ended(

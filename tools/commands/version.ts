@@ -1,5 +1,5 @@
 /** `flotilla version`: prints the CLI's version without contacting a cluster. */
-import { createRequire } from 'node:module'
+import { existsSync, readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { type Column, outputFormat, printResult } from '../cli/index.ts'
 import { examples, type Registry } from './registry.ts'
@@ -18,10 +18,11 @@ const COLUMNS: readonly Column<Version>[] = [
   { name: 'commit', value: (version) => version.commit },
 ]
 
-/** The package self-reference resolves from both the source tree and the compiled tree. */
+/** Reads the nearest manifest, because this file runs from the sources, the compiled tree or a bundle. */
 export function programVersion(): string {
-  const { version } = createRequire(import.meta.url)('flotilla/package.json') as { readonly version: string }
-  return version
+  const manifests = ['../', '../../', '../../../'].map((root) => new URL(`${root}package.json`, import.meta.url))
+  const manifest = manifests.find(existsSync)
+  return manifest === undefined ? '0.0.0' : JSON.parse(readFileSync(manifest, 'utf8')).version
 }
 
 export function addVersion(parent: Command, registry: Registry): void {

@@ -188,7 +188,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     'final',
     'Value too large',
     'The value exceeds the limit, which is 1 MiB unless configured lower.',
-    'Split the value across several keys; `flotilla config show gateway.limits` shows the limit.',
+    'Split the value across several keys; `flotilla config show` lists the limit under `gateway.limits`.',
   ),
   BATCH_TOO_LARGE: meaning(
     413,

@@ -25,6 +25,7 @@ test('the defaults match the documentation', () => {
     },
     storage: {
       engine: 'classic-level',
+      logDir: undefined,
       segmentBytes: 64 * MiB,
       overlayBytes: 32 * MiB,
       scrubBytesPerSecond: 4 * MiB,
@@ -45,6 +46,7 @@ test('the defaults match the documentation', () => {
       split: { bytes: 96 * MiB, opsPerSecond: 2000 },
       merge: { bytes: 20 * MiB, afterSplit: 3_600_000 },
       replicas: undefined,
+      leaderZone: undefined,
       downAfter: 300_000,
       limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB },
     },

@@ -81,6 +81,15 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'tenants',
+    description: 'measure a light tenant beside a flooding one, with and without a rate limit',
+    options: [
+      ['--callers <n>', 'concurrent callers of the flooding tenant'],
+      ['--rate <n>', 'its rate limit in the last measurement'],
+      ['--seconds <n>', 'duration of the warm-up and of each measurement'],
+    ],
+  },
+  {
     name: 'overload',
     description: 'start a local cluster, measure its peak throughput, and overload it',
     options: [

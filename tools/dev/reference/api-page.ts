@@ -1,32 +1,57 @@
-/** Generates `docs/reference/api.md` from the declarations and doc comments that the package's entry points export. */
+/** Generates one page per entry point from the declarations and doc comments that the package's entry points export. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import ts from '@tsd/typescript'
 
 const MANIFEST = createRequire(import.meta.url).resolve('flotilla/package.json')
+const MAIN_NAMES = ['connect', 'openStore', 'startStore', 'createCluster', 'Client', 'Queue']
 
-export function apiPage(): string {
+/** Returns the pages with their repository paths. */
+export function apiPages(): [string, string][] {
   const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { default?: string }> }
+  const entries = Object.entries(exports).flatMap(([subpath, { default: built }]) =>
+    built === undefined
+      ? []
+      : [
+          {
+            title: `\`${path.posix.join('flotilla', subpath)}\``,
+            page: subpath === '.' ? 'api.md' : `api-${path.basename(subpath)}.md`,
+            file: path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts')),
+          },
+        ],
+  )
+  const introduction = [
+    'Generated from the public types by `npm run reference`. See also the [guide](../guides/javascript.md).',
+    `Entry points: ${entries.map(({ title, page }) => `[${title}](${page})`).join(', ')}.`,
+  ]
   const sources = new Map<string, ts.SourceFile>()
-  const described = new Set<string>()
-  const sections = Object.entries(exports).flatMap(([subpath, { default: built }]) => {
-    if (built === undefined) return []
-    const entry = path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts'))
-    const exported = reExports(parse(entry, sources))
-    const names = exported.map(({ name }) => name).filter((name) => name !== 'default')
-    const items = names.sort().map((name) => describe(name, declarationsOf(entry, name, sources)))
-    const repeated = names.filter((_, position) => described.has(items[position] ?? ''))
-    const own = items.filter((item) => !described.has(item))
-    for (const item of own) described.add(item)
-    if (repeated.length > 0) own.unshift(`Also exports, as described above: \`${repeated.join('`, `')}\`.`)
-    const byDefault = exported.find(({ name }) => name === 'default')
-    if (byDefault !== undefined) own.unshift(`The default export is \`${byDefault.original}\`.`)
-    return [`## \`${path.posix.join('flotilla', subpath)}\``, ...own]
+  /** The page on which each description first appears. */
+  const pages = new Map<string, string>()
+  return entries.map(({ title, page, file }) => {
+    const exported = reExports(parse(file, sources))
+    const byDefault = exported.filter(({ name }) => name === 'default')
+    const items = exported
+      .filter(({ name }) => name !== 'default')
+      .map(({ name }) => ({ name, declarations: declarationsOf(file, name, sources) }))
+      .sort((one, other) => rankOf(one) - rankOf(other) || (one.name < other.name ? -1 : 1))
+    const parts = byDefault.map(({ original }) => `The default export is \`${original}\`.`)
+    const repeated: string[] = []
+    for (const { name, declarations } of items) {
+      const text = describe(name, declarations)
+      if (pages.has(text)) repeated.push(`[\`${name}\`](${pages.get(text)}#${name.toLowerCase()})`)
+      else parts.push(text)
+      pages.set(text, pages.get(text) ?? page)
+    }
+    if (repeated.length > 0) parts.push('## Other exports', repeated.join(',\n'))
+    return [`docs/reference/${page}`, `${[`# JavaScript API: ${title}`, ...introduction, ...parts].join('\n\n')}\n`]
   })
-  const introduction =
-    'Generated from the public types by `npm run reference`. See also the [guide](../guides/javascript.md).'
-  return `${['# JavaScript API', introduction, ...sections].join('\n\n')}\n`
+}
+
+/** The main calls come first, then other functions and classes, and then types and constants. */
+function rankOf({ name, declarations }: { name: string; declarations: readonly ts.Statement[] }): number {
+  if (MAIN_NAMES.includes(name)) return MAIN_NAMES.indexOf(name) - MAIN_NAMES.length
+  return declarations.some((each) => ts.isFunctionDeclaration(each) || ts.isClassDeclaration(each)) ? 0 : 1
 }
 
 function parse(file: string, sources: Map<string, ts.SourceFile>): ts.SourceFile {
@@ -70,14 +95,14 @@ function describe(name: string, declarations: readonly ts.Statement[]): string {
   const blocks = [signatures, ...examples].map(
     (code) => `\`\`\`typescript\n${code.replace(/^[ *]*```\w*\n?/gm, '').trim()}\n\`\`\``,
   )
-  return [`### \`${name}\``, prose.trim(), ...blocks].filter((part) => part !== '').join('\n\n')
+  return [`## \`${name}\``, prose.trim(), ...blocks].filter((part) => part !== '').join('\n\n')
 }
 
-/** A comment that is followed by a blank line describes the file. */
+/** A comment that starts the file or is followed by a blank line describes the file. */
 function docComment(node: ts.Node): string {
   const comment = ts.getJSDocCommentsAndTags(node).findLast(ts.isJSDoc)
   const gap = node.getSourceFile().text.slice(comment?.end, node.getStart())
-  return comment === undefined || gap.includes('\n\n') ? '' : comment.getText()
+  return comment === undefined || comment.pos === 0 || gap.includes('\n\n') ? '' : comment.getText()
 }
 
 /** Returns a declaration without function bodies and private members. */

@@ -1,6 +1,18 @@
 /** Generates docs/reference/errors.md from the error table. */
-import { ERROR_TABLE, PROCESS_ERRORS } from '../../../src/protocol/index.ts'
+import { ERROR_TABLE, type ErrorValue, PROCESS_ERRORS } from '../../../src/protocol/index.ts'
 import { code, MADE, table } from './markdown.ts'
+
+const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
+  'upgrade-required': 'a store runs an older release.',
+  'format-pending': 'the cluster is adopting the format that the request needs.',
+  'too-many-shards': 'a watch is too wide for HTTP.',
+  'not-an-integer': 'the value to increment is not a decimal integer.',
+  'out-of-range': 'an increment would exceed its bounds.',
+  memory: "the store's memory budget is in use.",
+  'machine-fault': 'an application state machine has a programming error.',
+  'lease-lost': 'the caller no longer holds its lock or job.',
+  'rate-limit': 'the token has exceeded its rate.',
+}
 
 export function errorsPage(): string {
   const all = Object.entries(ERROR_TABLE).sort(([, a], [, b]) => a.httpStatus - b.httpStatus)
@@ -22,8 +34,10 @@ Error codes are the same in the HTTP API, the SDK and the CLI. \`flotilla explai
 
 - The HTTP API returns a problem document (\`application/problem+json\`, RFC 9457) with \`code\`, \`retryable\` and
   \`outcome\`, and with \`shard\`, \`leader\` and \`hint\` where they apply.
-- \`reason\`, if present, refines the code: \`upgrade-required\` (a store runs an older release) or \`too-many-shards\`
-  (a watch is too wide for HTTP).
+- \`reason\`, if present, refines the code:
+${Object.entries(REASONS)
+  .map(([reason, meaning]) => `  - \`${reason}\`: ${meaning}`)
+  .join('\n')}
 - The SDK throws a \`FlotillaError\` with the same fields.
 - The CLI prints the code, a message and a suggested command to standard error, and exits with the code listed below.
 

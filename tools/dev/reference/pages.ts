@@ -1,6 +1,6 @@
 /** The list of generated files. `generate.ts` writes them, and a test checks that the committed copies are current. */
 import { alertsPage } from './alerts-page.ts'
-import { apiPage } from './api-page.ts'
+import { apiPages } from './api-page.ts'
 import { commandsPage } from './commands-page.ts'
 import { errorsPage } from './errors-page.ts'
 import { eventsPage } from './events-page.ts'
@@ -13,7 +13,7 @@ import { settingsPage } from './settings-page.ts'
 export async function referencePages(): Promise<ReadonlyMap<string, string>> {
   return new Map([
     ['docs/operations/alerts.md', alertsPage()],
-    ['docs/reference/api.md', apiPage()],
+    ...apiPages(),
     ['docs/reference/cli.md', await commandsPage()],
     ['docs/reference/configuration.md', settingsPage()],
     ['docs/reference/errors.md', errorsPage()],
