@@ -141,3 +141,29 @@ test('a resumed restore keeps its point although a newer one exists', async (t) 
   await flotilla('restore', '--prefix', 't/', '--resume')
   assert.deepEqual(await store.contents(), { 't/a': '1' })
 })
+
+test("a jump of the writer's clock neither shortens TTLs nor expires points", async (t) => {
+  const { open, flotilla, store, nowMs } = await startLog(t)
+  const writer = await open()
+  await writer.takeBase(COPY)
+  const cut = { base: writer.base ?? assert.fail(), position: '', revision: 1 }
+  await writer.append([put('t/a', '1', 3_601_000)])
+  for (const step of [1, 2, 3])
+    await writer.publish({ ...cut, timeMs: nowMs() - (3 - step) * 1e9, clockMs: step * 1000 })
+  assert.equal(await writer.prune(60_000), 0)
+  await flotilla('restore', '--prefix', 't/')
+  const { items } = (await (await fetch(`${store.url}/kv?prefix=t/`)).json()) as { items: { expiresIn: number }[] }
+  assert.ok(Math.abs((items[0]?.expiresIn ?? 0) - 3500) <= 100)
+})
+
+test('a writer takes a new base if a segment has disappeared', async (t) => {
+  const { open, publish, storage } = await startLog(t)
+  const writer = await open()
+  await writer.takeBase(COPY)
+  await publish(writer, put('t/a', '1'))
+  await publish(writer, put('t/b', '2'))
+  await writer.close()
+  const segments = storage.at('continuous/segments')
+  await segments.remove((await segments.list())[0] ?? '')
+  assert.equal((await open()).needsBase, true)
+})

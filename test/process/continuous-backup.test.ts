@@ -172,7 +172,10 @@ test('a lost history leaves a gap, and a stopped backup is reported', { timeout:
       await (await fetch(`http://${cluster.address('s1')}/metrics`)).text(),
     ),
   )
+  const plain = temporaryFolder(t)
+  await cli('backup', plain)
   await db.del(status.key)
+  await cli('restore', plain, '--overwrite')
   await cluster.untilCleared('backup-stale')
 })
 

@@ -90,6 +90,7 @@ test('diagnoses invalid lines before storing anything', async () => {
     ['[{"key":"a","flags":0,"value":""},{"key"', /entry 2 .*truncated/],
     ['[{"key":"a","flags":0,"value":""},3]', /not a JSON object/],
     ['{"kvs":[{"key":"YQ==","mod_revision":1}]}', /--keys-only/],
+    ['[{"key":"c","flags":0,"value":"dHJ1ZSEh","session":""}]', /ambiguous/],
     ['{"kvs":[],"more":true}', /--limit/],
     ['{"key":"a","mod_revision":1,"value":"b"}', /line 1 .*ambiguous/],
     [LINES.join(',\n'), /line 1 .*comma/],
@@ -148,6 +149,11 @@ test('a failed or interrupted import prints a resume command, which completes it
     assert.equal(stored().k1299, 'wäre 1299')
     assert.deepEqual(readdirSync(folder), ["one's own.ndjson"])
   }
+})
+
+test('a keys-only export on standard input stores nothing', async () => {
+  const ran = await flotilla(['import', '-'], { stdin: '{"kvs":[{"key":"YQ==","mod_revision":1}]}' })
+  assert.deepEqual([ran.exitCode, gateway.asked.length], [2, 0])
 })
 
 test('the checkpoint falls back to the state directory', async () => {

@@ -14,9 +14,10 @@ test('an import and an export resume only on their own cluster', async (t) => {
   for (const words of [
     ['import', `${folder}/in`, '--if-absent'],
     ['export', 'k', '--file', `${folder}/out`],
+    ['export', 'k', '--file', `${folder}/stale`, '--stale'],
   ]) {
     const { stderr } = await run(words, { ...INTERRUPTED, env: { FLOTILLA_ENDPOINT: own.url } })
-    assert.ok(stderr.includes(`${words.join(' ')} --resume -e ${own.url}`), stderr)
+    assert.ok(stderr.includes(`${words.slice(0, 4).join(' ')} --resume -e ${own.url}`), stderr)
     assertExit(await run([...words, '--resume', '-e', other.url]), 4)
     assertExit(await run([...words, '--resume', '-e', own.url]), 0)
   }

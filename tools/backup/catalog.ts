@@ -36,20 +36,20 @@ export async function readCatalog(repository: Storage): Promise<Catalog> {
   throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', message, [`flotilla backup ${shellWord(repository.location)}`])
 }
 
-/** Chooses the newest backup or point that is not later than `atMs`. Rejects with CliError if the time is in a gap. */
+/** Chooses the newest backup or point that is not later than `atMs`. Rejects with CliError if the time is in a gap that has no earlier backup. */
 export async function chooseSource(catalog: Catalog, atMs = Number.POSITIVE_INFINITY): Promise<Source> {
   const { repository, log, finished, points } = catalog
   const complete = newestUpTo(finished, atMs, ({ manifest }) => Date.parse(manifest.takenAt))
   const completeMs = Date.parse(complete?.manifest.takenAt ?? '')
   const named = newestUpTo(points, atMs, ({ timeMs }) => timeMs)
   const gap = gapsOf(points).find(({ from }) => from === named && from.timeMs < atMs)
-  if (gap !== undefined && completeMs !== atMs)
+  if (gap !== undefined && !(completeMs > gap.from.timeMs))
     throw noPoint(
       catalog,
       atMs,
       `is in a gap; the nearest restore points are ${timeOf(gap.from)} and ${timeOf(gap.to)}`,
     )
-  if (named !== undefined && completeMs !== atMs) {
+  if (gap === undefined && named !== undefined && completeMs !== atMs) {
     const point = await log.read(named.name)
     if (point === undefined) throw log.unreadable(named.name)
     const isNewer =

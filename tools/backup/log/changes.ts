@@ -4,7 +4,7 @@
  * | offset | bytes | content (big-endian)                                     |
  * |--------|-------|----------------------------------------------------------|
  * | 0      | 1     | kind: 0 put, 1 delete, 2 touch                           |
- * | 1      | 6     | expiry time in Unix milliseconds, or 0 if there is none  |
+ * | 1      | 6     | expiry time in milliseconds, or 0 if there is none       |
  * | 7      | 2     | length of the key                                        |
  * | 9      | 4     | length of the value                                      |
  * | 13     |       | key, value                                               |
@@ -13,7 +13,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { encodeBlock, readBlock } from '../../../src/chunks/index.ts'
 import { CorruptBackup } from '../metadata-file.ts'
 
-/** `expiresAtMs` is measured by the clock that dates the restore points. */
+/** `expiresAtMs` is measured on the scale of `Point.clockMs`. */
 export type Change =
   | { readonly kind: 'put'; readonly key: Key; readonly value: Uint8Array; readonly expiresAtMs?: number | undefined }
   | { readonly kind: 'touch'; readonly key: Key; readonly expiresAtMs?: number | undefined }

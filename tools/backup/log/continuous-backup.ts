@@ -89,15 +89,22 @@ class ContinuousBackup {
   async #step(): Promise<void> {
     const log = this.#log
     const startedMs = this.#nowMs
+    if (log.newest === undefined && log.needsBase) {
+      // Without a point or a base, the changes so far are of no use.
+      log.recordGap()
+      this.#position = undefined
+    }
     const isDue = startedMs >= this.#pointDueMs && log.base !== undefined
     // Only a linearizable position proves that nothing has changed.
-    await this.#advance(this.#position === undefined || (isDue && !log.hasNews) ? 'linearizable' : 'stale')
-    if (log.needsBase && startedMs >= this.#baseDueMs) this.#startBase()
+    const { timeMs, clockMs } = await this.#advance(
+      this.#position === undefined || (isDue && !log.hasNews) ? 'linearizable' : 'stale',
+    )
+    if (log.needsBase && startedMs >= this.#baseDueMs) this.#startBase(clockMs - timeMs)
     const { base } = log
     if (!isDue || base === undefined) return
     if (log.hasNews || startedMs >= this.#idlePointDueMs) {
       const cut = await this.#advance('snapshot')
-      const point = await this.#store(log.publish({ base, ...cut, revision: tokenRevision(ALL_KEYS, cut.position) }))
+      const point = await log.publish({ base, ...cut, revision: tokenRevision(ALL_KEYS, cut.position) })
       this.#idlePointDueMs = startedMs + IDLE_POINT_MS
       await this.#options.published(point)
     }
@@ -112,31 +119,22 @@ class ContinuousBackup {
   }
 
   /** Appends all changes up to the current position, and returns that position with its time. */
-  async #advance(consistency: PositionConsistency): Promise<{ position: string; timeMs: number }> {
+  async #advance(consistency: PositionConsistency): Promise<{ position: string; timeMs: number; clockMs: number }> {
+    // Retry a failed upload first, so that an outage of the storage does not fill the memory.
+    await this.#log.append([])
     const { position, clockMs } = await this.#stream.position(consistency, this.#position)
     const timeMs = Math.ceil(this.#session.context.clock.wallMs())
     this.#position ??= position
     for await (const page of this.#stream.pages(this.#position, position)) {
-      await this.#store(this.#log.append(logChanges(page.changes, timeMs - clockMs)))
       this.#position = page.position
+      await this.#log.append(logChanges(page.changes))
       this.#options.copy.interrupted()
     }
-    return { position, timeMs }
+    return { position, timeMs, clockMs }
   }
 
-  /** After a failed write, the unpublished changes are incomplete and must be read again. */
-  async #store<Result>(writing: Promise<Result>): Promise<Result> {
-    try {
-      return await writing
-    } catch (error) {
-      this.#log.rewind()
-      this.#position = this.#log.newest?.position
-      throw error
-    }
-  }
-
-  #startBase(): void {
-    this.#log.takeBase(this.#options.copy).catch((error: unknown) => {
+  #startBase(offsetMs: number): void {
+    this.#log.takeBase(this.#options.copy, offsetMs).catch((error: unknown) => {
       if (error instanceof CliError && error.code === 'ABORTED') return
       this.#baseDueMs = this.#nowMs + BASE_RETRY_MS
       this.#failures.push(error)
@@ -189,13 +187,12 @@ class ContinuousBackup {
   }
 }
 
-/** `offsetMs` converts the stream's expiry times to this machine's clock. */
-function logChanges(changes: readonly StreamChange[], offsetMs: number): Change[] {
+function logChanges(changes: readonly StreamChange[]): Change[] {
   const converted: Change[] = []
   for (const { key, value, dueMs } of changes) {
     if (dueMs !== undefined) {
       const earlier = converted.at(-1)?.key === key ? converted.pop() : undefined
-      converted.push(combine(earlier, { kind: 'touch', key, expiresAtMs: dueMs + offsetMs }))
+      converted.push(combine(earlier, { kind: 'touch', key, expiresAtMs: dueMs }))
     } else converted.push(value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value })
   }
   return converted

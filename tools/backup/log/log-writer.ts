@@ -29,7 +29,7 @@ const BASE_AGE_MS_MAX = 86_400_000
 const PRUNES_PER_PERIOD = 10
 const PRUNE_EVERY_MS_MAX = 3_600_000
 
-type Cut = Pick<Point, 'base' | 'position' | 'revision' | 'timeMs'>
+type Cut = Pick<Point, 'base' | 'position' | 'revision' | 'timeMs' | 'clockMs'>
 export type Published = Pick<Point, 'sequence' | 'timeMs'> & { readonly changes: number; readonly bytes: number }
 
 export class LogWriter {
@@ -66,6 +66,7 @@ export class LogWriter {
       writer.#newest = newest
       writer.#base = newest?.base
     }
+    await writer.#checkFiles()
     await log.folder.write(LEASE, JSON.stringify({ ...thisProcess(), id: writer.#id }))
     writer.#scheduleRenewal()
     return writer
@@ -96,19 +97,24 @@ export class LogWriter {
     return this.#pending.count > 0 || this.#base?.name !== this.#newest?.base.name
   }
 
-  /** The stream's start position must already be fixed. Rejects with ABORTED after `recordGap` or `close`. */
-  takeBase(options: CopyOptions): Promise<Complete> {
+  /**
+   * The stream's start position must already be fixed. `offsetMs` is the cluster's time minus the wall clock. Rejects with
+   * ABORTED after `recordGap` or `close`.
+   */
+  takeBase(options: CopyOptions, offsetMs = 0): Promise<Complete> {
     const stop = new AbortController()
     const interrupted = (): void => {
       options.interrupted()
       if (stop.signal.aborted) throw new CliError(EXIT.interrupted, 'ABORTED', 'the base backup was stopped')
     }
-    const taken = this.#writeBase({ ...options, interrupted }, this.#running?.ended).finally(() => stop.abort())
+    const taken = this.#writeBase({ ...options, interrupted }, offsetMs, this.#running?.ended).finally(() =>
+      stop.abort(),
+    )
     this.#running = { stop, ended: Promise.allSettled([taken]) }
     return taken
   }
 
-  async #writeBase(options: CopyOptions, previous: Promise<unknown> | undefined): Promise<Complete> {
+  async #writeBase(options: CopyOptions, offsetMs: number, previous: Promise<unknown> | undefined): Promise<Complete> {
     await previous
     await this.#renew()
     const start = { after: this.#pending.sequence - 1, logBytes: this.#newest?.logBytes ?? 0 }
@@ -118,7 +124,13 @@ export class LogWriter {
     const { files, takenAt, cluster = [] } = made.manifest
     this.#requireSameCluster(cluster)
     const rawBytes = files.reduce((sum, file) => sum + (file.rawBytes ?? 0), 0)
-    this.#base = { name: made.backup.name, ...start, rawBytes, timeMs: Date.parse(takenAt) }
+    this.#base = {
+      name: made.backup.name,
+      ...start,
+      rawBytes,
+      timeMs: Date.parse(takenAt),
+      clockMs: Date.parse(takenAt) + offsetMs,
+    }
     return made
   }
 
@@ -128,13 +140,14 @@ export class LogWriter {
   }
 
   /** Stores the appended changes, and then the point. `timeMs` must not precede the cut. */
-  async publish({ base, position, revision, timeMs }: Cut): Promise<Published> {
+  async publish({ base, position, revision, timeMs, clockMs }: Cut): Promise<Published> {
     const { sequence, count, rawBytes } = this.#pending
     const segments = await this.#pending.upload()
     await Promise.all([this.#renew(), this.#checkCluster()])
     this.#newest = await this.#log.writePoint({
       sequence,
       timeMs: Math.ceil(timeMs),
+      clockMs,
       parent: this.#newest?.name,
       base,
       segments,
@@ -147,19 +160,13 @@ export class LogWriter {
     return { sequence, timeMs: this.#newest.timeMs, changes: count, bytes: bytesOf(segments) }
   }
 
-  /** Drops the unpublished changes. The stream must then restart from `newest`. */
-  rewind(): void {
-    this.#pending = new PendingChanges(this.#log, this.#pending.sequence)
-    if (this.#newest !== undefined) return
-    // The stream will start from a new cut, so an earlier base would miss the changes before that cut.
-    this.#running?.stop.abort()
-    this.#base = undefined
-  }
-
   /** Records that history was lost. The next point needs a new base, and has no parent. */
   recordGap(): void {
     this.#newest = undefined
-    this.rewind()
+    this.#pending = new PendingChanges(this.#log, this.#pending.sequence)
+    // The stream will start from a new cut, so an earlier base would miss the changes before that cut.
+    this.#running?.stop.abort()
+    this.#base = undefined
   }
 
   /** Returns the number of points that expired. Does nothing if it ran recently. */
@@ -169,7 +176,8 @@ export class LogWriter {
     if (clock.nowMs() - this.#prunedMs < Math.min(PRUNE_EVERY_MS_MAX, retainMs / PRUNES_PER_PERIOD)) return 0
     this.#prunedMs = clock.nowMs()
     await this.#renew()
-    return await pruneLog(this.#log, clock.wallMs() - retainMs)
+    await this.#checkFiles()
+    return await pruneLog(this.#log, clock.wallMs() - retainMs, retainMs)
   }
 
   /** Stops a running base and releases the lease, which otherwise expires. */
@@ -180,6 +188,13 @@ export class LogWriter {
     await this.#renew()
       .then(() => this.#log.folder.remove(LEASE))
       .catch(ignoreOperational)
+  }
+
+  /** If a file has disappeared, later points would be unrestorable without a new base. */
+  async #checkFiles(): Promise<void> {
+    const newest = this.#newest
+    if (newest === undefined || (await this.#log.isComplete(newest))) return
+    if (this.#base?.name === newest.base.name) this.#base = undefined
   }
 
   #renew(): Promise<void> {

@@ -13,6 +13,7 @@
  * therefore add a branch, but cannot change what any other point restores.
  */
 import { randomBytes } from 'node:crypto'
+import { readManifest } from '../manifest.ts'
 import { CorruptBackup, readMetadata, sha256, writeMetadata } from '../metadata-file.ts'
 import type { StoredFile } from '../record-file.ts'
 import { readAhead } from '../storage/read-ahead.ts'
@@ -41,9 +42,12 @@ export interface LogBase {
   readonly logBytes: number
   readonly rawBytes: number
   readonly timeMs: number
+  readonly clockMs?: number
 }
 
 export interface Point extends PointName {
+  /** The cluster's time, on whose scale expiry times are stored. If absent, `timeMs` takes its place. */
+  readonly clockMs?: number | undefined
   readonly parent: string | undefined
   /** A base whose snapshot precedes this point's cut. */
   readonly base: LogBase
@@ -119,6 +123,24 @@ export class Log {
     }
     if (oldest.parent !== undefined && oldest.sequence > point.base.after + 1) throw this.unreadable(oldest.parent)
     return segments.reverse().flat()
+  }
+
+  /** Whether all files that the point needs exist. Only `backup-verify` reads their contents. */
+  async isComplete(point: Point): Promise<boolean> {
+    const hasAll = async (folder: Storage, files: readonly StoredFile[]): Promise<boolean> => {
+      const names = new Set(await folder.list())
+      return files.every(({ name }) => names.has(name))
+    }
+    try {
+      const base = this.bases.at(point.base.name)
+      return (
+        (await hasAll(base, (await readManifest(base)).files)) &&
+        (await hasAll(this.segments, await this.segmentsUpTo(point)))
+      )
+    } catch (error) {
+      if (error instanceof CorruptBackup) return false
+      throw error
+    }
   }
 
   async writeSegment(sequence: number, content: Buffer): Promise<StoredFile> {

@@ -21,14 +21,15 @@ export class PendingChanges {
     this.sequence = sequence
   }
 
+  /** If an upload fails, all the changes stay buffered, and the next call retries it. */
   async append(changes: Iterable<Change>): Promise<void> {
     for (const change of changes) {
       this.count++
       this.rawBytes += sizeOfChange(change)
       const block = this.#packer.add(change)
       if (block !== undefined) this.#blocks.push(block)
-      if (this.rawBytes - this.#uploadedRawBytes >= SEGMENT_BYTES) await this.upload()
     }
+    if (this.rawBytes - this.#uploadedRawBytes >= SEGMENT_BYTES) await this.upload()
   }
 
   /** Stores the buffered changes, and returns all segments. */

@@ -1,5 +1,6 @@
 /** Prepares the records of a restore. It checks every file that they come from, before anything is written. */
 import type { Key } from '../../../shard-map/index.ts'
+import { BACKUP_STATUS_PREFIX } from '../../../src/base/index.ts'
 import type { Context } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
@@ -11,9 +12,10 @@ import { type BackupFile, keysOf } from '../manifest.ts'
 import { CorruptBackup } from '../metadata-file.ts'
 import { countReadable, readIntactFile, readRecordFile } from '../record-file.ts'
 import { readAhead } from '../storage/read-ahead.ts'
+import { keysIn } from './existing-keys.ts'
 import { extentOf, type Partition, partitionsOf } from './partitions.ts'
 import { replay } from './replay.ts'
-import type { Selection } from './selection.ts'
+import { Selection } from './selection.ts'
 import type { SortedChanges } from './sorted-changes.ts'
 
 export interface ContentOptions {
@@ -33,6 +35,8 @@ export interface Contents {
   /** The number of unreadable records. For a prefix or a point, some of them may not have been needed. */
   readonly lost: number
   readonly splitKeys: readonly Key[]
+  /** The status keys of continuous backups among the records. Restoring one would make its backup look current. */
+  readonly statusKeys: readonly Key[]
 }
 
 /** The partitions of a restore point read from `sorted`, which the caller closes. */
@@ -53,7 +57,20 @@ export async function readContents(
   const keys = sum(counts)
   const lost = isWholeBackup ? source.manifest.keys - keys : keysOf(needed) - sum(readable)
   const splitKeys = splitKeysOf(files).flatMap((key) => (selection.has(key) ? selection.rename(key) : []))
-  return { partitions, counts, keys, lost, splitKeys }
+  return { partitions, counts, keys, lost, splitKeys, statusKeys: await statusKeysOf(options) }
+}
+
+async function statusKeysOf({
+  source: { backup, manifest, replay: point },
+  selection,
+}: ContentOptions): Promise<Key[]> {
+  if (point !== undefined || !selection.has(BACKUP_STATUS_PREFIX)) return []
+  const status = new Selection(BACKUP_STATUS_PREFIX)
+  const changes = manifest.changes && status.filesOf(manifest.changes)
+  const stored = partitionsOf(backup, status.filesOf(manifest.files), changes, readRecordFile)
+  const keys: Key[] = []
+  for await (const key of keysIn(stored.map((read) => () => status.apply(read())))) keys.push(selection.rename(key))
+  return keys
 }
 
 async function withLog(
@@ -65,7 +82,10 @@ async function withLog(
   const { log, point } = source.replay
   for await (const { bytes } of readAhead(await log.segmentsUpTo(point), (file) => readIntactFile(log.segments, file)))
     for await (const changes of changesIn(bytes)) await sorted.add(changes.filter(({ key }) => selection.has(key)))
-  return [() => replay(base, sorted, { baseMs: point.base.timeMs, pointMs: point.timeMs })]
+  return [
+    () =>
+      replay(base, sorted, { baseMs: point.base.clockMs ?? point.base.timeMs, pointMs: point.clockMs ?? point.timeMs }),
+  ]
 }
 
 /** Returns the number of readable records in each file. Unless salvaging, rejects with CliError at a corrupt one. */

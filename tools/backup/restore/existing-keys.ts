@@ -28,7 +28,7 @@ export async function* existingKeys(
   }
 }
 
-async function* keysIn(partitions: readonly Partition[]): AsyncGenerator<Key, undefined> {
+export async function* keysIn(partitions: readonly Partition[]): AsyncGenerator<Key, undefined> {
   for await (const records of chunksOf(partitions))
     for (const cursor = new RecordCursor(records); cursor.next(); ) yield cursor.key
 }

@@ -66,7 +66,14 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   const sorted = new SortedChanges()
   try {
     const contents = await readContents(session.context, options, sorted)
-    const plan: Plan = { ...options, ...contents, cluster, skipped, checkpoint, resumed }
+    const plan: Plan = {
+      ...options,
+      ...contents,
+      cluster,
+      skipped: new Set([...skipped, ...contents.statusKeys]),
+      checkpoint,
+      resumed,
+    }
     const { keys, lost } = contents
     if (keys === 0 && !selection.isEverything)
       await write(
@@ -132,7 +139,10 @@ async function requireEmptyTarget(
   throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', `${target} is not empty; nothing was restored`, next)
 }
 
-async function effectOf(session: Session, { selection, partitions, skipped, keys, mode }: Plan): Promise<Effect> {
+async function effectOf(
+  session: Session,
+  { selection, partitions, skipped, keys, statusKeys, mode }: Plan,
+): Promise<Effect> {
   let shared = 0
   let extra = 0
   for await (const page of existingKeys(session, selection.target, partitions, skipped)) {
@@ -140,7 +150,12 @@ async function effectOf(session: Session, { selection, partitions, skipped, keys
     extra += page.extra.length
   }
   const kept = mode === 'if-absent' ? shared : 0
-  return { created: keys - shared, overwritten: shared - kept, kept, deleted: mode === 'replace' ? extra : 0 }
+  return {
+    created: keys - statusKeys.length - shared,
+    overwritten: shared - kept,
+    kept,
+    deleted: mode === 'replace' ? extra : 0,
+  }
 }
 
 /** A failure must not prevent a recovery. Releases before 0.4.0 lack the route. */

@@ -118,7 +118,7 @@ async function exportToFile(
   exportAll: ExportLines,
 ): Promise<void> {
   const isResumed = resume === true
-  if (isResumed) await requireSameSource(session, path)
+  if (isResumed) await requireSameSource(session, path, stale === true)
   const file = await openFile(path, prefix, isResumed)
   let exported: Exported
   let isInterrupted = false
@@ -131,8 +131,7 @@ async function exportToFile(
   }
   try {
     const lastKey = isResumed ? await truncatePartialLine(file, path, prefix) : undefined
-    // A stale export must work without a quorum.
-    if (stale !== true) await saveSource(session, path)
+    await saveSource(session, path, stale === true)
     const append = async (text: string): Promise<void> => void (await file.appendFile(text))
     exported = {
       file: path,

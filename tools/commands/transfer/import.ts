@@ -138,6 +138,11 @@ async function importFile(session: Session, file: string, options: ImportOptions
       `check the endpoint, or delete ${checkpoint.path} to start over`,
     )
   }
+  if (saved?.cluster.length === 0 && options.isResumed)
+    await write(
+      session.context.stderr,
+      `warning: the checkpoint of an earlier release names no cluster; its first ${saved.lines} lines are assumed to be in this one\n`,
+    )
   if (saved !== undefined && !options.isResumed) {
     const percent = Math.floor((100 * saved.offset) / Math.max(1, size))
     const sentence = `an import of ${file} was interrupted at ${percent} %`

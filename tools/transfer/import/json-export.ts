@@ -24,6 +24,8 @@ export async function* entriesOf(
   let number = 0
   let endOffset = 0
   let hasValues = false
+  // A keys-only export must not empty existing values, so nothing is yielded before the first value.
+  const held: Line[] = []
   for await (const chunk of chunks) {
     endOffset += chunk.length
     for (const text of splitter.push(
@@ -35,7 +37,9 @@ export async function* entriesOf(
       if (!['flags', 'mod_revision', 'encoding'].some((field) => field in entry))
         throw new InvalidLineError(number, AMBIGUOUS)
       hasValues ||= 'value' in entry
-      if (number > skipped) yield { text, number, endOffset }
+      if (number > skipped) held.push({ text, number, endOffset })
+      if (hasValues) yield* held.splice(0)
+      else if (endOffset > HELD_BYTES_MAX) throw new InvalidLineError(1, KEYS_ONLY)
     }
     if (splitter.outline.length > LINE_BYTES_MAX) throw new InvalidLineError(number + 1, 'is too large')
   }
@@ -48,13 +52,12 @@ export async function* entriesOf(
     throw new InvalidLineError(1, 'or a later one is not a JSON object')
   if (document.more === true || document.count > number)
     throw new InvalidLineError(number + 1, 'is missing; run etcdctl without --limit or --count-only')
-  if (number > 0 && !hasValues)
-    throw new InvalidLineError(
-      1,
-      'and all others have no value, as with etcdctl --keys-only; to import empty values, use jq -c ".kvs[]"',
-    )
+  if (number > 0 && !hasValues) throw new InvalidLineError(1, KEYS_ONLY)
 }
 
+const HELD_BYTES_MAX = 64 * 1024 * 1024
+const KEYS_ONLY =
+  'and all others have no value, as with etcdctl --keys-only; to import empty values, use jq -c ".kvs[]"'
 const AMBIGUOUS =
   'of the array is ambiguous: without the "flags" of Consul or the "mod_revision" of etcd, its value may be text or base64; add "encoding", or convert text with jq -c ".[]"'
 

@@ -26,6 +26,14 @@ export function putOfLine({ text, number }: Line, warn?: (message: string) => vo
   if (typeof value !== 'string') throw refuse('must have a string "value"')
   // `consul kv export` writes exactly these fields, with the value in base64.
   const isConsul = typeof line.flags === 'number' && Object.keys(line).every((field) => CONSUL_FIELDS.has(field))
+  if (
+    typeof line.flags === 'number' &&
+    !isConsul &&
+    line.encoding === undefined &&
+    value !== '' &&
+    isCanonicalBase64(value)
+  )
+    throw refuse('is ambiguous: it has the "flags" of Consul and other fields; add "encoding": "base64" or "utf8"')
   if (warn !== undefined) warnAbout(line, isConsul, warn)
   const isKeyBase64 = isBase64(line.keyEncoding, key, refuse)
   const isValueBase64 = isBase64(isConsul ? 'base64' : line.encoding, value, refuse)
