@@ -19,7 +19,8 @@ test('a point has the newest change of each key, and the TTLs that remained at i
   const touch = { kind: 'touch', key: 't/touched', expiresAtMs: nowMs() + 9 * STEP_MS } as const
   const first = await publish(writer, put('t/new', '1'), touch, { kind: 'touch', key: 't/persisted' })
   const large = Array.from({ length: 9 }, () => put('t/new', 'x'.repeat(1024 * 1024)))
-  const second = await publish(writer, ...large, put('t/new', '2', nowMs() + 2 * STEP_MS), {
+  await writer.append(large)
+  const second = await publish(writer, put('t/new', '2', nowMs() + 2 * STEP_MS), {
     kind: 'delete',
     key: 't/gone',
   })

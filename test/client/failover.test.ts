@@ -32,6 +32,7 @@ class Gateways {
     if (host === 'a' && this.a !== undefined) return await this.a()
     while (this.isolated.has(host)) await delay(100, undefined, { signal: signal ?? undefined })
     if (pathname === '/batch') return Response.json({ results: [{ ok: true, found: true }] })
+    if (pathname.startsWith('/locks/')) return Response.json({ token: 7, waited: 0, held: true, released: true })
     if (pathname === '/kv') return Response.json({ items: [], next: null })
     if (pathname !== '/watch')
       return new Response(null, { status: 204, headers: { 'flotilla-revision': '7', 'flotilla-deleted': '1' } })

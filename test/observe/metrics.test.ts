@@ -25,7 +25,9 @@ test('exports every catalogue metric in Prometheus format', async () => {
   page.observe('/kv/{key}', 'PUT', 204, 0.002)
   page.observe('/kv/{key}', 'PUT', 204, 20)
   const findings = [{ code: 'disk-stalled', severity: 'critical', subject: 's1' }]
-  const families = parseExposition(await page.metrics({ findings, tolerance: { stores: 1 } }))
+  const families = parseExposition(
+    await page.metrics({ findings, backups: [{ location: 'b', ageSeconds: 1 }], tolerance: { stores: 1 } }),
+  )
   for (const [name, { type, help }] of Object.entries<MetricDefinition>(METRICS)) {
     assert.equal(families.get(name)?.type, type, name)
     assert.equal(families.get(name)?.help, help)

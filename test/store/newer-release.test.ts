@@ -61,7 +61,7 @@ test('a leader does not propose an unknown command', async () => {
 test('state machines distinguish newer commands from malformed ones', () => {
   const kv = new KvMachine({ start: '', end: undefined, epoch: { range: 1 } })
   assert.match(kv.unknown(NEWER) ?? '', /format 77/)
-  assert.match(kv.unknown(Buffer.from([1, 32, 0, 0, 0, 1, 0, 0])) ?? '', /flags 32/)
+  assert.match(kv.unknown(Buffer.from([1, 16, 0, 0, 0, 1, 0, 0])) ?? '', /flags 16/)
   assert.match(kv.unknown(Buffer.from([2, 2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0])) ?? '', /flags 2/)
   for (const bytes of [[], [77], [1, 0, 0, 0, 0, 1, 9, 9]]) assert.equal(kv.unknown(Buffer.from(bytes)), undefined)
   const placement = new PlacementMachine()

@@ -18,8 +18,8 @@ test('an import and an export resume only on their own cluster', async (t) => {
   ]) {
     const { stderr } = await run(words, { ...INTERRUPTED, env: { FLOTILLA_ENDPOINT: own.url } })
     assert.ok(stderr.includes(`${words.slice(0, 4).join(' ')} --resume -e ${own.url}`), stderr)
-    assertExit(await run([...words, '--resume', '-e', other.url]), 4)
-    assertExit(await run([...words, '--resume', '-e', own.url]), 0)
+    assertExit(await run([...words.slice(0, 4), '--resume', '-e', other.url]), 4)
+    assertExit(await run([...words.slice(0, 4), '--resume', '-e', own.url]), 0)
   }
   assert.deepEqual(await other.contents(), {})
   assert.equal(readFileSync(`${folder}/out`, 'utf8').trim().split('\n').length, 3_000)

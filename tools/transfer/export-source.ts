@@ -5,7 +5,7 @@ import { CliError, EXIT, fileError, type Session } from '../cli/index.ts'
 import { checkpointIds, clusterIds, sharesId } from './identity.ts'
 
 /** An export without the list, such as one that was redirected to its file, can resume on any cluster. */
-export async function requireSameSource(session: Session, file: string, isStale: boolean): Promise<void> {
+export async function requireSameSource(session: Session, file: string): Promise<void> {
   const text = await readFile(`${file}.export-source`, 'utf8').catch((error: unknown) => {
     if (fileFailureCode(error) === 'ENOENT') return ''
     throw fileError('read', `${file}.export-source`, error)
@@ -13,7 +13,7 @@ export async function requireSameSource(session: Session, file: string, isStale:
   if (text === '') return
   const saved = text.split('\n')
   const hasIds = saved.some((line) => !line.includes('://'))
-  if (sharesId(saved, hasIds ? await sourceIds(session, isStale) : session.endpoints)) return
+  if (sharesId(saved, hasIds ? await checkpointIds(session) : session.endpoints)) return
   const message = `the interrupted export to ${file} read a different cluster; nothing was exported`
   throw new CliError(
     EXIT.precondition,

@@ -118,7 +118,7 @@ async function exportToFile(
   exportAll: ExportLines,
 ): Promise<void> {
   const isResumed = resume === true
-  if (isResumed) await requireSameSource(session, path, stale === true)
+  if (isResumed) await requireSameSource(session, path)
   const file = await openFile(path, prefix, isResumed)
   let exported: Exported
   let isInterrupted = false
