@@ -43,7 +43,9 @@ async function storedJobs(router: Router): Promise<Map<string, string>> {
   } as const
   for (let start: string | undefined = LAYOUT.items; start !== undefined; ) {
     const page = await router.scan({ ...query, start }, OPTIONS)
-    for (const { key, value } of page.items) if (key !== LAYOUT.last) jobs.set(key, bytesToLatin1(value))
+    // The final writes to each shard add keys with `+last`.
+    for (const { key, value } of page.items)
+      if (key !== LAYOUT.last && !key.includes('+last')) jobs.set(key, bytesToLatin1(value))
     start = page.next
   }
   return jobs
