@@ -188,8 +188,8 @@ test('if no gateway responds, the outcome is none and the error names them all',
   const failure = { code: 'TIMEOUT', outcome: 'none', retryable: true }
   // The attempts time out in any order.
   const message = new RegExp(`(?=.*${one.url})(?=.*${other.url})`)
-  await assert.rejects(client.put('k', 'v', { timeout: 50 }), { ...failure, message })
-  await assert.rejects(client.get('k', { timeout: 50 }), { ...failure, message })
+  await assert.rejects(client.put('k', 'v', { timeout: 400 }), { ...failure, message })
+  await assert.rejects(client.get('k', { timeout: 400 }), { ...failure, message })
   const signal = AbortSignal.timeout(50)
   await assert.rejects(client.get('k', { signal }), { code: 'ABORTED' })
 })

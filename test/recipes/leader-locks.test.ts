@@ -56,7 +56,7 @@ test('plain HTTP callers acquire, renew and release, and one that has gone keeps
     assert.equal((await call('acquire', body)).code, 'INVALID_ARGUMENT')
 })
 
-test('lost and repeated requests leave no lock behind', async (t) => {
+test('lost and repeated requests leave no lock behind, and repeat no job', async (t) => {
   const { base } = await startStore(t)
   const send = fetch
   let fault: 'response' | 'request' | 'repeat' | undefined
@@ -76,6 +76,14 @@ test('lost and repeated requests leave no lock behind', async (t) => {
     await lock.release()
     assert.equal(await db.get('k'), undefined)
   }
+  const queue = new Queue(db, 'jobs')
+  for (const value of ['a', 'b']) await queue.push(value)
+  const [first, second] = [await queue.take(LONG), await queue.take(LONG)]
+  fault = 'request'
+  assert.equal(await first?.done(), true)
+  fault = 'request'
+  await second?.giveBack({ delay: 600_000 })
+  assert.deepEqual(await queue.counts(), { waiting: 0, active: 0, delayed: 1, dead: 0 })
 })
 
 test('ifHolding rejects the writes of a revoked holder', async (t) => {

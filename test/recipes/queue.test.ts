@@ -261,3 +261,25 @@ test('every argument of a recipe is honoured or rejected', async () => {
     code: 'PRECONDITION_FAILED',
   })
 })
+
+test("an older client's job has no id that a push could duplicate, and purge removes the ids that it left", async () => {
+  const queue = new Queue(db, 'mixed')
+  await db.put(`mixed/items/${padded(1)}`, 'old')
+  await db.put('mixed/ids/done', `items/${padded(9)}`)
+  assert.equal((await queue.push('new', { id: '1-0' })).added, true)
+  await queue.purge()
+  assert.equal(await db.count({ prefix: 'mixed/' }), 1)
+})
+
+test('a worker reports a job that it could not complete', async () => {
+  const queue = new Queue(db, 'cancelled')
+  await queue.push('job')
+  const stop = new AbortController()
+  const reasons: unknown[] = []
+  const handler = ({ id }: Item) => queue.cancel(id).then(() => stop.abort())
+  await queue.work(handler, {
+    signal: stop.signal,
+    onError: (error) => void reasons.push((error as { reason: string }).reason),
+  })
+  assert.deepEqual(reasons, ['lease-lost'])
+})

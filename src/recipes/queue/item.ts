@@ -1,7 +1,8 @@
 /** The worker's handle on a delivery. */
 import { invalid, leaseOf, rejectUnknownFields, txScopeOf } from '../../client/index.ts'
+import { isTransient } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { rejectArguments } from '../coordination.ts'
+import { rejectArguments, world } from '../coordination.ts'
 import { type Delivery, keysOf } from './delivery.ts'
 import type { Deliveries } from './fallback/deliveries.ts'
 import type { Layout } from './layout.ts'
@@ -9,26 +10,36 @@ import type { QueueLink } from './queue-link.ts'
 import { checkDelay } from './retry-policy.ts'
 import type { Item } from './types.ts'
 
+const RETRY_MS = 200
+const RETRY_PERIOD_MS = 60_000
+
+/** The items that their worker has completed or returned. */
+export const finishedItems = new WeakSet<Item>()
+
 export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallback: Deliveries): Item {
   const { id, attempts, number, revision, lock, receipt } = delivery
-  let isFinished = false
   const finished = (): void => {
-    isFinished = true
+    finishedItems.add(item)
     leaseOf(lock).forget()
   }
   const finish = async (name: 'queues/done' | 'queues/give-back', delay?: number): Promise<boolean> => {
-    if (isFinished) return false
+    if (finishedItems.has(item)) return false
     try {
-      const result = receipt === undefined ? undefined : await link.tryCall(name, { receipt, delay })
+      const result =
+        receipt === undefined ? undefined : await whileHeld(lock, () => link.tryCall(name, { receipt, delay }))
       const ok =
         result?.ok ?? (await (name === 'queues/done' ? fallback.complete(delivery) : fallback.move(delivery, delay)))
       if (ok) finished()
       return ok
+    } catch (error) {
+      // A release would make the job available at once, whatever its delay.
+      if (name === 'queues/give-back' && receipt !== undefined) leaseOf(lock).forget()
+      throw error
     } finally {
       await lock.release()
     }
   }
-  return {
+  const item: Item = {
     id,
     attempts,
     // The worker may modify its copy before giving the item back.
@@ -59,4 +70,26 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
       return isCurrent
     },
   }
+  return item
+}
+
+/** Retries while the lease holds. A receipt that is stale after a lost response leaves the outcome unknown. */
+async function whileHeld(
+  lock: Delivery['lock'],
+  send: () => Promise<{ readonly ok: boolean } | undefined>,
+): ReturnType<typeof send> {
+  const untilMs = world.clock.nowMs() + RETRY_PERIOD_MS
+  let unknown: FlotillaError | undefined
+  for (;;) {
+    try {
+      const result = await send()
+      if (unknown === undefined || result?.ok !== false) return result
+      break
+    } catch (error) {
+      if (!isTransient(error) || !lock.isHeld || world.clock.nowMs() > untilMs) throw unknown ?? error
+      if (error.outcome === 'unknown') unknown = error
+    }
+    await new Promise<void>((resolve) => void world.awaited.after(RETRY_MS, resolve))
+  }
+  throw unknown
 }

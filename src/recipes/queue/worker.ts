@@ -1,6 +1,8 @@
 /** The loop of `Queue.work`. */
 import { onAbort } from '../../client/http/transport/index.ts'
 import { invalid, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
+import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { finishedItems } from './item.ts'
 import type { Item, WorkOptions } from './types.ts'
 
 const CONCURRENCY_MAX = 1_000
@@ -25,6 +27,15 @@ export async function work(
     try {
       await handler(job)
       await job.done()
+      const message = 'the job was not completed, because its lease has ended or it was deleted'
+      if (!finishedItems.has(job))
+        throw new FlotillaError({
+          code: 'PRECONDITION_FAILED',
+          reason: 'lease-lost',
+          message,
+          outcome: 'none',
+          retryable: false,
+        })
     } catch (error) {
       await job.giveBack()
       await onError(error, job)

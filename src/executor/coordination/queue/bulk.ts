@@ -3,7 +3,7 @@
  * the remaining range relative to the queue: `<start>.<end>`.
  */
 import type { Key } from '../../../../shard-map/index.ts'
-import { LIMITS } from '../../../base/index.ts'
+import { bytesToLatin1, LIMITS } from '../../../base/index.ts'
 import type { Operation, Results } from '../../../protocol/coordination/index.ts'
 import { endOf, type JobTable } from './job-table.ts'
 
@@ -18,22 +18,26 @@ export async function purge(
 ): Promise<Results['queues/purge']> {
   const { draft, keys, wallMs } = jobs
   const items = below(keys.items)
+  const ids = below(keys.idKey(''))
   // In the order in which jobs move, so that a job cannot evade the purge unless a worker returns it.
   const ranges: readonly Range[] = {
-    all: [below(keys.scheduled), items, below(keys.dead)],
+    all: [below(keys.scheduled), items, below(keys.dead), ids],
     waiting: [[keys.scheduled, keys.dueEnd(wallMs)] as const, items],
     active: [items],
     delayed: [[keys.dueEnd(wallMs), endOf(keys.scheduled)] as const],
     dead: [below(keys.dead)],
   }[state ?? 'all']
   const resumed = fromCursor(jobs, cursor)
-  const first = Math.max(
-    0,
-    ranges.findIndex(([start, end]) => resumed && resumed[0] >= start && resumed[0] <= end),
-  )
+  // The delayed range starts at the present, which can overtake the cursor.
+  const first =
+    resumed === undefined
+      ? 0
+      : ranges.findIndex(([start, end]) => resumed[0] <= end && (resumed[0] >= start || resumed[1] === end))
+  if (first < 0) return { count: 0, next: null }
   let count = 0
   for (const [i, range] of ranges.slice(first).entries()) {
     const [start, end] = i === 0 ? within(range, resumed) : range
+    if (range === ids) return { count, next: toCursor(jobs, await sweepIds(jobs, start, end), end) }
     const page = await draft.list(start, end, PAGE_ITEMS)
     await draft.fetch(page.items.flatMap(({ key }) => jobs.companionsOf(key)))
     for (const { key, revision } of page.items) {
@@ -48,6 +52,18 @@ export async function purge(
     if (page.next !== undefined) return { count, next: toCursor(jobs, page.next, end) }
   }
   return { count, next: null }
+}
+
+/** Deletes the ids of the jobs that older workers have completed. Returns where to continue. */
+async function sweepIds({ draft, keys }: JobTable, start: Key, end: Key): Promise<Key | undefined> {
+  const page = await draft.scan(start, end, PAGE_ITEMS)
+  for (const { key } of page.items) {
+    if (draft.fill >= FILL_MAX) return key
+    const entry = draft.get(key)
+    const job = entry && (keys.base + bytesToLatin1(entry.value)).slice(0, LIMITS.keyBytesMax)
+    if (job !== undefined && (await draft.revisionOf(job)) === 0) draft.delete(key)
+  }
+  return page.next
 }
 
 export async function retryDeadLetters(

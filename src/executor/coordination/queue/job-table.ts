@@ -68,8 +68,8 @@ export class JobTable {
     return state
   }
 
-  /** Returns the key of the job with this id, and fetches its companions. */
-  async locate(id: string): Promise<Key | undefined> {
+  /** Returns the key of the job with this id, and fetches its companions. An older client's job has no stored id. */
+  async locate(id: string, isStoredOnly = false): Promise<Key | undefined> {
     const { draft, keys } = this
     const index = id.length <= LIMITS.jobIdCharsMax ? [keys.idKey(id)] : []
     await draft.fetch(index)
@@ -77,7 +77,8 @@ export class JobTable {
     for (const key of [...indexed, keys.impliedKey(id)]) {
       if (key === undefined || key.length > LIMITS.keyBytesMax) continue
       await draft.fetch(this.companionsOf(key))
-      const matches = key === keys.base + id || keys.publicId(key, this.stateOf(key).id) === id
+      const stored = this.stateOf(key).id
+      const matches = isStoredOnly ? stored === id : key === keys.base + id || keys.publicId(key, stored) === id
       if (matches && (await draft.revisionOf(key)) !== 0) return key
     }
     return undefined

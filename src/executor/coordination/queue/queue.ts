@@ -80,7 +80,7 @@ class QueueEvaluation implements Evaluation {
     switch (operation.name) {
       case 'queues/push': {
         const { id, value, delay } = operation
-        if (id !== undefined && (await jobs.locate(id)) !== undefined) return { id, added: false }
+        if (id !== undefined && (await jobs.locate(id, true)) !== undefined) return { id, added: false }
         const state = { id, attempts: 0, sinceMs: jobs.wallMs }
         return { id: await jobs.add(Buffer.from(value, 'base64'), state, delay), added: true }
       }
