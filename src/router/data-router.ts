@@ -244,6 +244,10 @@ export class DataRouter implements StoreRouter {
   }
 
   commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
+    return withFinalRejection(this.#context, request.operations[0]?.key, options, this.#commit(request, options))
+  }
+
+  #commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
     const excess = transactionExcess(request)
     if (excess !== undefined) return Promise.reject(transactionTooLarge(excess))
     const { idempotencyKey } = options
@@ -252,8 +256,7 @@ export class DataRouter implements StoreRouter {
     const retry = isIdempotent
       ? this.#newRetry(idempotencyKey, { kind: 'transaction', rangeEpoch: 0, ...request })
       : undefined
-    const write = commit(this.#context, this.admin, { request, options, retry })
-    return withFinalRejection(this.#context, request.operations[0]?.key, options, write)
+    return commit(this.#context, this.admin, { request, options, retry })
   }
 
   commitReceipts(...call: Parameters<StoreRouter['commitReceipts']>): ReturnType<StoreRouter['commitReceipts']> {
@@ -269,7 +272,10 @@ export class DataRouter implements StoreRouter {
   }
 
   txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer> {
-    return runTxn(this.#context, this, request, options)
+    // All attempts share the idempotency key, so it is retired only after the last.
+    const steps = { getMany: this.getMany.bind(this), scan: this.scan.bind(this), commit: this.#commit.bind(this) }
+    const write = runTxn(this.#context, steps, request, options)
+    return withFinalRejection(this.#context, request.whenTrue[0]?.key, options, write, ({ succeeded }) => !succeeded)
   }
 
   scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {

@@ -51,7 +51,12 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
   step('browses prefixes with counts and previews, and lists open snapshots', async ({ page }) => {
     await using db = await connect(`http://${cluster().address('s1')}`)
     const many = Array.from({ length: 1_500 }, (_, i) => `tree/big/${i}`)
-    await Promise.all([...many, 'tree/leaf', 'tree/zoë:1', 'tree/zoë:2'].map((key) => db.put(key, `<i>${key}</i>`)))
+    // One request, so that admission control has no reason to reject those of the console.
+    const keys = [...many, 'tree/leaf', 'tree/zoë:1', 'tree/zoë:2']
+    await db.batch(
+      keys.map((key) => ({ op: 'put', key, value: `<i>${key}</i>` })),
+      { atomic: true },
+    )
     const snapshot = await db.snapshot({ prefix: 'tree/' })
     await visit(viewer(), 'data?prefix=tree%2F')
     await page.getByText('1,503 keys').waitFor()

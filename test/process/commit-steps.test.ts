@@ -47,7 +47,9 @@ async function operate(
   isDone: (shard: ShardView) => boolean,
 ): Promise<void> {
   await poll(`${operation} at ${key}`, WAIT_MS, async () => {
-    const [shard, left] = (await cluster.dataShards(BYSTANDER)).filter(({ start = '' }) => start <= key).reverse()
+    const [shard, left] = (await cluster.dataShards(BYSTANDER))
+      .filter(({ start = '' }) => start <= key)
+      .sort((a, b) => ((a.start ?? '') < (b.start ?? '') ? 1 : -1))
     if (shard !== undefined && isDone(shard)) return true
     throw new Error((await admin(cluster, `shards/${shard?.id}/${operation}?wait=30s`, body(left))).body.toString())
   })

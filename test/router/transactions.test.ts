@@ -11,7 +11,7 @@ import {
   type KvTransaction,
   type KvWrite,
 } from '../../src/machine/index.ts'
-import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
+import { errorValue, FlotillaError, staleEpoch } from '../../src/protocol/index.ts'
 import { WriteBarrier } from '../../src/store/replica/write-barrier.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
@@ -417,5 +417,49 @@ test('while a shard rejects prepares nothing is written, and a retry still gets 
     await router.commit(writing(put('a', '2'), put('p', '2')), {})
     assert.deepEqual(await values(cluster, ['a', 'p']), ['2', '2'])
     await settled(cluster)
+  })
+})
+
+test('a decision that is rerouted until its own timeout does not fail a call that has time left', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    await cluster.router.commit(writing(put('a', '1'), put('x', '1')), {})
+    let first: string | undefined
+    for (const store of cluster.runningStores()) {
+      const submit = store.submit.bind(store)
+      store.submit = (call) => {
+        const { request } = call
+        if (request.kind !== 'write') return submit(call)
+        const command = decodeKvCommand(request.command)
+        if (command?.kind !== 'decide' || command.commit === undefined) return submit(call)
+        first ??= command.attempt.id
+        if (command.attempt.id !== first) return submit(call)
+        call.answer({ kind: 'error', error: staleEpoch(request.shard, []) })
+      }
+    }
+    await cluster.router.commit(writing(put('a', '2'), put('x', '2')), { timeoutMs: 30_000 })
+    assert.notEqual(first, undefined)
+    assert.deepEqual(await values(cluster, ['a', 'x']), ['2', '2'])
+  })
+})
+
+test('a txn keeps its single-use key while it retries lock conflicts', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    await cluster.router.commit(writing(put('a', '1'), put('x', '1')), {})
+    // More rejections than one commit has attempts.
+    let rejections = 11
+    for (const store of cluster.runningStores()) {
+      const submit = store.submit.bind(store)
+      store.submit = (call) => {
+        const { request } = call
+        const isPrepare = request.kind === 'write' && decodeKvCommand(request.command)?.kind === 'prepare'
+        if (!isPrepare || rejections === 0) return submit(call)
+        rejections--
+        const epoch = { range: request.rangeEpoch, membership: 1 }
+        call.answer({ kind: 'write', epoch, result: { kind: 'locks-full' }, timing: { raftMs: 0, applyMs: 0 } })
+      }
+    }
+    const request = { conditions: [], whenTrue: [put('a', '2'), put('x', '2')], whenFalse: [] }
+    const { succeeded } = await cluster.router.txn(request, { idempotencyKey: '!once/a', timeoutMs: 30_000 })
+    assert.deepEqual([succeeded, rejections, await values(cluster, ['a', 'x'])], [true, 0, ['2', '2']])
   })
 })

@@ -82,7 +82,8 @@ export class LoadLimiter {
     this.#adjustLimit(this.#clock.nowMs())
     const { inflightMax, inflightMin } = this.#limits
     const isLight = share !== undefined && share.inflight * this.#holders < this.limit
-    const reserve = isLight ? 2 * this.limit : 0
+    // After a decrease, a heavy token may still hold all slots of the earlier limit.
+    const reserve = isLight ? 2 * inflightMax : 0
     if (this.#inflight >= Math.max(this.limit, reserve, isRenewal ? inflightMax + inflightMin : 0)) {
       this.#refused++
       return false

@@ -192,11 +192,18 @@ export class Attempt {
     const receipts = this.#staged === undefined ? this.#shared.receipts?.items : undefined
     const commit = { parts, transaction: primary.transaction, once, receipts }
     const attempt = this.#attempt
-    const timeoutMs = Math.min(DECISION_MS, (deadlineMs - this.#context.clock.nowMs()) / 2)
+    const { clock } = this.#context
+    const sentMs = clock.nowMs()
+    const timeoutMs = Math.min(DECISION_MS, (deadlineMs - sentMs) / 2)
     const decision = this.#send(primary.span, false, decide(attempt, commit), timeoutMs)
     const answer = await decision.catch((error: unknown) => {
-      if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()
-      throw error
+      if (!(error instanceof FlotillaError)) throw error
+      if (error.outcome === 'unknown') return this.#tryAbort()
+      // Only this step has timed out, for example during a pause of this process. The call has time for another attempt.
+      const hasExpired = error.code === 'TIMEOUT' || clock.nowMs() - sentMs >= timeoutMs
+      throw hasExpired && error.retryable && timeoutMs === DECISION_MS
+        ? new AttemptAborted(retryResult(TIMED_OUT))
+        : error
     })
     if (answer === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
     const { result } = answer
