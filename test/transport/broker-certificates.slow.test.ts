@@ -3,12 +3,17 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { openNatsTransport, TransportError } from '../../src/transport/index.ts'
 import {
+  Authority,
+  type CertificateFiles,
+  hasOpenssl,
+  OPENSSL_ABSENT,
+} from '../../tools/dev/cluster/certificate-authority.ts'
+import {
   findNatsServer,
   NATS_SERVER_ABSENT,
   type NatsServer,
   startNatsServer,
 } from '../../tools/dev/cluster/nats-server.ts'
-import { Authority, type CertificateFiles, hasOpenssl, OPENSSL_ABSENT } from '../support/made-certificates.ts'
 import { startNatsCluster } from '../support/nats-cluster.ts'
 import { natsOptions } from './nats-fixture.ts'
 import { LogText, until } from './support.ts'

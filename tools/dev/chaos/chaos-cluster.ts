@@ -25,6 +25,8 @@ export interface SceneOptions {
   readonly broker: 'nats-server' | 'embedded'
   readonly stores: number
   readonly shards: number
+  /** Replaces the default configuration. The cluster then has no small disk and no network namespaces. */
+  readonly config?: ClusterOptions['config']
   readonly recorder: Recorder
   readonly print: (line: string) => void
 }
@@ -64,16 +66,21 @@ export class ChaosCluster {
 
   static async open(options: SceneOptions): Promise<ChaosCluster> {
     const proxies = new Map<string, TcpProxy>()
-    const smallDisk = SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-disk-')))
+    const smallDisk = options.config
+      ? undefined
+      : SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-disk-')))
     const last = `s${options.stores}`
-    const made = NetworkNamespace.make(options.stores)
+    const made = options.config ? [] : NetworkNamespace.make(options.stores)
     const networks = new Map(made.map((network, position) => [`s${position + 1}`, network]))
     const clusterOptions: ClusterOptions = {
       broker: options.broker,
       stores: options.stores,
       shards: options.shards,
       // Small, so that compaction, snapshots and new segments happen all the time.
-      config: { storage: { segmentBytes: '256KiB', overlayBytes: '1MiB' }, raft: { compactEntries: 100 } },
+      config: options.config ?? {
+        storage: { segmentBytes: '256KiB', overlayBytes: '1MiB' },
+        raft: { compactEntries: 100 },
+      },
       brokerUrlOf: (id) => proxies.get(id)?.url ?? cluster.broker.url,
       networkOf: (id) => networks.get(id),
       directoryOf: (id) => (id === last ? smallDisk?.folder(id) : undefined),

@@ -16,6 +16,7 @@ const ATTEMPT_MS = 1_000
 const READERS_PER_STORE = 4
 /** Generous, because an undecided check fails the run. */
 const CHECK_MS_MAX = 60_000
+const CHECK_MS_PER_OPERATION = 1
 
 /** Writes to each shard through each gateway until all succeed. Returns the elapsed time. */
 export async function becomesLive(scene: ChaosCluster, bounds: ShardBounds): Promise<number> {
@@ -165,7 +166,8 @@ export function checkLogs(scene: ChaosCluster): void {
 export function checkRecordedHistory(scene: RecordedRun): readonly string[] {
   const { operations, staleReads, pages } = scene.recorder
   const startedMs = performance.now()
-  const isOver = (): boolean => performance.now() - startedMs > CHECK_MS_MAX
+  const isOver = (): boolean =>
+    performance.now() - startedMs > CHECK_MS_MAX + CHECK_MS_PER_OPERATION * operations.length
   const judge = (what: string, history: History): string => {
     const verdict = checkHistory(history, { isOver })
     if (!verdict.ok) scene.fail(`${what}: ${verdict.kind}: ${verdict.reason}`)

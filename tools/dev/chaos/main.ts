@@ -1,13 +1,14 @@
 /** `npm run chaos -- --minutes 5 --seed 7`. Exits with 1 if a check fails and 2 for invalid flags. */
 
 import { randomInt } from 'node:crypto'
-import { Command, CommanderError } from 'commander'
+import { Command, CommanderError, Option } from 'commander'
 import { findNatsServer, NATS_SERVER_ABSENT } from '../cluster/nats-server.ts'
 import type { Fault } from './fault.ts'
 import { FAULTS } from './faults.ts'
 import { missingRequirement, runScenarios } from './hosts/run-scenarios.ts'
 import { SCENARIOS } from './hosts/scenarios.ts'
 import { type ChaosOptions, runChaos } from './run.ts'
+import { SOAK_FAULTS } from './soak/faults.ts'
 
 const USAGE_EXIT = 2
 const FRESH_SEED_MAX = 1_000_000
@@ -21,6 +22,7 @@ interface Flags {
   readonly broker: string
   readonly faults?: string
   readonly scenarios?: string
+  readonly soak?: string
 }
 
 const program = new Command()
@@ -36,6 +38,11 @@ const program = new Command()
   .option(
     '--scenarios <names>',
     `instead, run three-host scenarios: all, or some of ${Object.keys(SCENARIOS).join(', ')}`,
+  )
+  .addOption(
+    new Option('--soak <engine>', 'also use every feature, and check that resource use levels off')
+      .choices(['classic-level', 'rocksdb'])
+      .conflicts(['faults', 'scenarios']),
   )
   .addHelpText(
     'after',
@@ -69,14 +76,16 @@ function optionsOf(flags: Flags): ChaosOptions {
     program.error(`${NATS_SERVER_ABSENT}; use --broker embedded`)
   const stores = whole('stores', flags.stores, 3, 9)
   const given = Object.entries({ ...flags, seed }).map(([name, value]) => `--${name} ${value}`)
+  const faults = flags.soak === undefined ? FAULTS : SOAK_FAULTS
   return {
     seed,
+    soakEngine: flags.soak,
     seconds: minutes * 60,
     stores,
     shards: whole('shards', flags.shards, 1, 64),
     clients: whole('clients', flags.clients, 1, 200),
     broker: flags.broker === 'nats' ? 'nats-server' : 'embedded',
-    faults: flags.faults === undefined ? FAULTS : chosenFaults(flags.faults),
+    faults: flags.faults === undefined ? faults : chosenFaults(flags.faults),
     command: `npm run chaos -- ${given.join(' ')}`,
     print: (line) => process.stdout.write(`${line}\n`),
   }

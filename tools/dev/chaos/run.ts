@@ -28,6 +28,7 @@ import { type InjectedFault, Nemesis } from './nemesis.ts'
 import { ProcessMonitor } from './process-monitor.ts'
 import { Recorder } from './recorder.ts'
 import { type Report, reportText } from './report.ts'
+import { Soak, soakConfig } from './soak/soak.ts'
 
 export interface ChaosOptions {
   readonly seed: number
@@ -37,6 +38,8 @@ export interface ChaosOptions {
   readonly clients: number
   readonly broker: 'nats-server' | 'embedded'
   readonly faults: readonly Fault[]
+  /** Makes the run a soak test of this storage engine. */
+  readonly soakEngine?: string | undefined
   /** The command that reproduces this run. */
   readonly command: string
   readonly print: (line: string) => void
@@ -48,11 +51,12 @@ const NATIVE_OF = 3
 
 /** Prints the report and resolves with the failures. */
 export async function runChaos(options: ChaosOptions): Promise<readonly string[]> {
-  const { seed, print } = options
+  const { seed, print, soakEngine } = options
   const folder = mkdtempSync(path.join(tmpdir(), `flotilla-chaos-${seed}-`))
   const recorder = new Recorder()
   print(`chaos: seed ${seed}; history and logs go to ${folder}`)
-  const scene = await ChaosCluster.open({ ...options, recorder })
+  const scene = await ChaosCluster.open({ ...options, recorder, config: soakConfig(soakEngine) })
+  const soak = soakEngine === undefined ? undefined : new Soak(scene, folder)
   const clients: LoadClient[] = []
   const results = { verdicts: [] as readonly string[], liveAfterHealingMs: undefined as number | undefined }
   let happened: readonly InjectedFault[] = []
@@ -70,6 +74,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     const random = new SeededRandom(seed)
     clients.push(...(await openClients(scene, keys, options.clients, random)))
     for (const client of clients) client.start()
+    await soak?.start(random.fork())
     scene.timeline.note(`${options.stores} stores and ${clients.length} clients run`)
     const nemesis = new Nemesis(scene, possible, random.fork(), recorder.nowMs() + options.seconds * 1_000)
     happened = nemesis.happened
@@ -78,6 +83,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     scene.timeline.note('healed')
     results.liveAfterHealingMs = await becomesLive(scene, bounds)
     await Promise.all(clients.splice(0).map((client) => client.stop()))
+    await soak?.finish()
     await readinessIsTrue(scene)
     await readEverything(scene, [...keys.used])
     await readLists(scene, [...keys.lists])
@@ -90,6 +96,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
   } finally {
     watch?.stop()
     const stopping = clients.map((client) => client.stop())
+    await soak?.close()
     await scene.close()
     await Promise.all(stopping)
   }

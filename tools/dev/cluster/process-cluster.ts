@@ -120,10 +120,13 @@ export class ProcessCluster {
 
   /**
    * Starts a standalone gateway with the first store's configuration, overridden by `sections`. It stops with the
-   * cluster.
+   * cluster. With TLS, the caller waits until it serves.
    */
   async startGateway(name: string, sections: Readonly<Record<string, unknown>> = {}): Promise<GatewayProcess> {
-    const { listen = `127.0.0.1:${await freePort()}` } = (sections.gateway ?? {}) as { readonly listen?: string }
+    const { tls, listen = `127.0.0.1:${await freePort()}` } = (sections.gateway ?? {}) as {
+      readonly tls?: object
+      readonly listen?: string
+    }
     const { cluster, transport, observability } = this.#launcher.sections(this.ids[0] ?? '')
     const file = this.#launcher.writeConfig(name, {
       cluster,
@@ -133,7 +136,7 @@ export class ProcessCluster {
       ...sections,
     })
     const child = this.#spawn(name, gatewayCommand(file))
-    await waitUntilServing([child], [listen], READY_MS)
+    if (tls === undefined) await waitUntilServing([child], [listen], READY_MS)
     return { address: listen, process: child, file }
   }
 

@@ -1,7 +1,7 @@
 /** The admin token for test stores that listen on a non-loopback address, which requires authentication. */
 import { createHash } from 'node:crypto'
 
-const TOKEN = 'flotilla_of-these-tests-and-of-nobody-else'
+export const TOKEN = 'flotilla_of-these-tests-and-of-nobody-else'
 
 /** `gateway.tokens` of such a store. */
 export const TEST_TOKENS = [

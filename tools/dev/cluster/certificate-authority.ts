@@ -3,7 +3,6 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import type { TestContext } from 'node:test'
 
 export const OPENSSL_ABSENT = 'SKIPPED: no openssl on PATH, so no certificates can be made'
 
@@ -24,7 +23,7 @@ export class Authority {
   readonly #keyFile: string
 
   /** Its files are removed when the test ends. */
-  constructor(t: TestContext) {
+  constructor(t: { after(cleanUp: () => void): void }) {
     this.#folder = mkdtempSync(path.join(tmpdir(), 'flotilla-authority-'))
     t.after(() => rmSync(this.#folder, { recursive: true, force: true }))
     this.caFile = this.#path('ca.pem')

@@ -1,0 +1,170 @@
+/**
+ * What a soak test adds to a chaos run: a gateway with TLS and tokens, the feature workloads, a continuous backup, and
+ * samples of the processes that are never restarted.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import type { SeededRandom } from '../../../../src/base/index.ts'
+import { type Client, connect } from '../../../../src/index.ts'
+import { Authority } from '../../cluster/certificate-authority.ts'
+import { ManagedProcess } from '../../cluster/managed-process.ts'
+import { poll } from '../../cluster/poll.ts'
+import { freePort } from '../../cluster/ports.ts'
+import { cliCommand } from '../../cluster/programs.ts'
+import { TEST_TOKENS, TOKEN } from '../../cluster/test-token.ts'
+import type { ChaosCluster } from '../chaos-cluster.ts'
+import { SURVIVOR } from './faults.ts'
+import { anonymousMib, descriptors, directoryMib, type Series, trendOf } from './trends.ts'
+import { assertBalanced, BANK, featureWorkloads, repeat, reshaping, type Workload } from './workloads.ts'
+
+const WAIT_MS = 120_000
+const SAMPLE_MS = 2_000
+/** Deduplication records accumulate for 11 minutes, which must fit in the first quarter of the run. */
+const TREND_MS_MIN = 45 * 60_000
+
+export function soakConfig(engine: string | undefined): Record<string, unknown> | undefined {
+  if (engine === undefined) return undefined
+  const machine = fileURLToPath(new URL(`machine${path.extname(import.meta.url)}`, import.meta.url))
+  return { storage: { engine }, machines: [machine] }
+}
+
+export class Soak {
+  readonly #scene: ChaosCluster
+  readonly #repository: string
+  readonly #stop = new AbortController()
+  readonly #cleanUps: (() => unknown)[] = []
+  readonly #series: Series[] = []
+  #environment: NodeJS.ProcessEnv = {}
+  #workloads: readonly Workload[] = []
+  #running: Promise<unknown> | undefined
+
+  constructor(scene: ChaosCluster, folder: string) {
+    this.#scene = scene
+    this.#repository = path.join(folder, 'backup')
+    this.#cleanUps.push(() => writeFileSync(path.join(folder, 'samples.json'), JSON.stringify(this.#series)))
+  }
+
+  async start(random: SeededRandom): Promise<void> {
+    const { cluster, recorder } = this.#scene
+    const authority = new Authority({ after: (cleanUp) => this.#cleanUps.push(cleanUp) })
+    const listen = `127.0.0.1:${await freePort()}`
+    const tls = authority.sign('gateway', 'IP:127.0.0.1')
+    const gateway = await cluster.startGateway('gateway', { gateway: { listen, tls, tokens: TEST_TOKENS } })
+    this.#environment = {
+      FLOTILLA_ENDPOINT: `https://${listen}`,
+      FLOTILLA_TOKEN: TOKEN,
+      NODE_EXTRA_CA_CERTS: authority.caFile,
+    }
+    const admin = await this.#connect(TOKEN)
+    const created = await this.#cli('token', 'create', 'soak', '--role', 'write', '--prefix', 'soak/')
+    const db = await this.#connect(JSON.parse(created).token)
+    const command = cliCommand('backup', this.#repository, '--continuous', '--retain', '5m')
+    const backup = new ManagedProcess('backup', command, this.#environment)
+    this.#cleanUps.push(
+      () => writeFileSync(`${this.#repository}.log`, backup.lines.join('\n')),
+      () => backup.kill(),
+    )
+    this.#workloads = [
+      ...featureWorkloads(db, random),
+      reshaping(admin),
+      ...[cluster.process(SURVIVOR), gateway.process, backup].flatMap(({ name, pid }) => [
+        this.#sampler(`memory of ${name}`, 'MiB', () => anonymousMib(pid)),
+        this.#sampler(`open files of ${name}`, 'descriptors', () => descriptors(pid)),
+      ]),
+      this.#sampler(`disk use of ${SURVIVOR}`, 'MiB', () => directoryMib(cluster.directory(SURVIVOR))),
+      this.#sampler('put latency', 'ms', async () => {
+        const sentMs = recorder.nowMs()
+        await db.put('soak/probe', '')
+        return recorder.nowMs() - sentMs
+      }),
+      {
+        name: 'backup',
+        pauseMs: SAMPLE_MS,
+        step: async () => assert(backup.isRunning, backup.output()),
+        check: () => this.#checkBackup(db, backup),
+      },
+    ]
+    this.#running = this.#forEach((workload) =>
+      repeat(workload, this.#stop.signal, (outcome) => recorder.count(`soak ${workload.name}`, outcome)),
+    )
+  }
+
+  /** The cluster must be healed. */
+  async finish(): Promise<void> {
+    const scene = this.#scene
+    this.#stop.abort()
+    await this.#running
+    const isLongEnough = scene.recorder.nowMs() >= TREND_MS_MIN
+    for (const { text, isLevel } of this.#series.map(trendOf))
+      if (isLongEnough && !isLevel) scene.fail(`not levelling off: ${text}`)
+      else scene.timeline.note(text)
+    if (!isLongEnough) scene.timeline.note(`trends are checked only after ${TREND_MS_MIN / 60_000} minutes`)
+    await this.#forEach(async (workload) => await workload.check?.())
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort()
+    for (const cleanUp of this.#cleanUps.reverse()) await cleanUp()
+    if (this.#scene.failures.length === 0) rmSync(this.#repository, { recursive: true, force: true })
+  }
+
+  #forEach(run: (workload: Workload) => Promise<unknown>): Promise<unknown> {
+    return Promise.all(
+      this.#workloads.map((workload) =>
+        run(workload).catch((error) => this.#scene.fail(`${workload.name}: ${error.code} ${error.stack}`)),
+      ),
+    )
+  }
+
+  /** A point after the last transfer must restore exactly the live accounts. */
+  async #checkBackup(db: Client, backup: ManagedProcess): Promise<void> {
+    const sinceMs = Date.now()
+    await poll('two new restore points', WAIT_MS, async () => {
+      await db.put('soak/probe', '')
+      const { points } = JSON.parse(await this.#cli('backup-list', this.#repository))
+      return points.filter(({ time }: { time: string }) => Date.parse(time) > sinceMs).length >= 2
+    })
+    await backup.kill()
+    await this.#cli('backup-verify', this.#repository)
+    const prefix = 'soak/restored/'
+    await this.#cli('restore', this.#repository, '--prefix', BANK, '--into', prefix)
+    assert.equal(await assertBalanced(db.scan({ prefix })), await db.count({ prefix: BANK }))
+    for await (const { key, value } of db.text().scan({ prefix }))
+      assert.equal(value, await db.text().get(BANK + key.slice(prefix.length)), key)
+  }
+
+  #sampler(name: string, unit: Series['unit'], measure: () => number | Promise<number>): Workload {
+    const samples: number[] = []
+    this.#series.push({ name, unit, samples })
+    const step = async (): Promise<void> => {
+      try {
+        samples.push(await measure())
+      } catch (error) {
+        // A directory can disappear while it is listed. Other checks report a process that has exited.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      }
+    }
+    return { name: 'sample', pauseMs: SAMPLE_MS, step }
+  }
+
+  async #connect(token: string): Promise<Client> {
+    const { FLOTILLA_ENDPOINT = '', NODE_EXTRA_CA_CERTS = '' } = this.#environment
+    const tls = { ca: readFileSync(NODE_EXTRA_CA_CERTS, 'utf8') }
+    return await poll('the gateway accepts the token', WAIT_MS, async () => {
+      const db = await connect(FLOTILLA_ENDPOINT, { token, tls })
+      this.#cleanUps.push(() => db.close())
+      await db.get('soak/probe')
+      return db
+    })
+  }
+
+  async #cli(...words: readonly string[]): Promise<string> {
+    const [program = '', ...rest] = cliCommand(...words)
+    const env = { ...process.env, ...this.#environment }
+    return (await promisify(execFile)(program, rest, { env, timeout: WAIT_MS })).stdout
+  }
+}
