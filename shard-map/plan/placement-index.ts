@@ -6,6 +6,7 @@
 
 import { shardBytes } from '../encoded-size.ts'
 import type { Key, Shard, ShardId, StoreId } from '../types.ts'
+import { isLowOnDisk, writeWeight } from './eligibility.ts'
 import {
   classesOf,
   type Hold,
@@ -301,9 +302,9 @@ export class PlacementIndex {
   #classZone(store: StoreLoad): void {
     const { leaderZone } = this.settings
     if (leaderZone === undefined) return
-    const { labels, slowSyncMs } = store.statistics
+    const canLead = isAccepting(store) && writeWeight(store) > 0 && !isLowOnDisk(store, this.settings)
     const wasAvailable = this.#preferred.size > 0
-    if (labels.zone === leaderZone && isAccepting(store) && slowSyncMs === undefined) this.#preferred.add(store.id)
+    if (store.statistics.labels.zone === leaderZone && canLead) this.#preferred.add(store.id)
     else this.#preferred.delete(store.id)
     const isAvailable = this.#preferred.size > 0
     for (const each of isAvailable === wasAvailable ? [store] : this.#stores.values())

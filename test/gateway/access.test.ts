@@ -9,6 +9,7 @@ import type { Exchange } from '../../src/gateway/http/exchange.ts'
 import { type AccessToken, Grant, TokenSet } from '../../src/gateway/middleware/access.ts'
 import { DenialAudit } from '../../src/gateway/middleware/denial-audit.ts'
 import type { RouteDefinition } from '../../src/gateway/openapi/route-definition.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { checkProblem, type Harness, type Question, startHarness } from './harness.ts'
 
 function token(secret: string, role: AccessToken['role'], ...prefixes: string[]): AccessToken {
@@ -363,4 +364,17 @@ test('without tokens, a browser is rejected under a foreign host name, but proxi
     ...hosts,
   ])
     assert.equal((await h.ask('/kv/a', { headers })).status, 404)
+})
+
+test('a token that holds every admission slot does not exclude another', async (t) => {
+  const h = await startHarness(t, { tokens: TOKENS, limits: { inflightMin: 4, inflightMax: 4 } })
+  const held: (() => void)[] = []
+  h.router.before = () => new Promise<void>((resolve) => void held.push(resolve))
+  const flood = [1, 2, 3, 4].map(() => h.ask('/kv/a', as('writer')))
+  await poll('the slots are taken', 30_000, () => held.length === 4)
+  h.router.before = async () => {}
+  checkProblem(await h.ask('/kv/a', as('writer')), 429, 'OVERLOADED')
+  assert.equal((await h.ask('/kv/a', as('reader'))).status, 404)
+  for (const release of held) release()
+  await Promise.all(flood)
 })

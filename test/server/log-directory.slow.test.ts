@@ -1,6 +1,17 @@
 /** `storage.logDir` on a real store. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, unlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { startStore } from '../../src/index.ts'
@@ -24,7 +35,7 @@ test('the log moves between disks, and a missing, empty, copied or foreign one i
   }
   const rejects = (message: RegExp, logDir?: string, dir?: string) =>
     assert.rejects(run(logDir, dir), { code: 'STORE_MISMATCH', message })
-  for (const name of ['a', 'b', 'c']) mkdirSync(at(name))
+  for (const name of ['a', 'b', 'c', 'd']) mkdirSync(at(name))
   assert.equal(await run(), 1)
   await rejects(/does not exist/, 'absent')
   assert.equal(await run('a'), 2)
@@ -46,8 +57,30 @@ test('the log moves between disks, and a missing, empty, copied or foreign one i
   assert.equal(await run(), 4)
   assert(!existsSync(at('data/log.moved')))
 
+  cpSync(at('data'), at('copy'), { recursive: true })
+  await rejects(/together with its log/, undefined, 'copy')
+
   unlinkSync(at('data/log'))
+  cpSync(at('c/log'), at('data/log'), { recursive: true })
+  await rejects(/another data directory/, 'd')
+  rmSync(at('data/log'), { recursive: true })
   await rejects(/does not contain the log/)
   renameSync(at('b/log'), at('data/log'))
   assert.equal(await run(), 5)
+
+  // A copy that has been used is kept, and one from an interrupted move is replaced.
+  cpSync(at('data/log'), at('d/log'), { recursive: true })
+  await rejects(/already exists/, 'd')
+  const owner = JSON.parse(readFileSync(at('d/log/owner.json'), 'utf8'))
+  writeFileSync(at('d/log/owner.json'), JSON.stringify({ ...owner, path: undefined }))
+  mkdirSync(at('data/log/lost+found'))
+  assert.equal(await run('d'), 6)
+  renameSync(at('data'), at('moved'))
+  assert.equal(await run('d', 'moved'), 7)
+
+  // A link that an operator made is adopted.
+  assert.equal(await run(undefined, 'linked'), 1)
+  renameSync(at('linked/log'), at('b/log'))
+  symlinkSync(at('b/log'), at('linked/log'))
+  assert.equal(await run('b', 'linked'), 2)
 })

@@ -1,9 +1,12 @@
 /** Stored tokens from creation to revocation, with their rates and metrics. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { connect } from '../../src/index.ts'
+import { ClusterAdmin } from '../../src/router/cluster-admin.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { run } from '../tools/run.ts'
 import { startStore } from './running-store.ts'
@@ -91,4 +94,51 @@ test('a rate counts each operation of a batch, spares renewals, and shows in the
 test('a gateway without authentication creates no token', async (t) => {
   const { base } = await startStore(t)
   assert.equal((await run(['token', 'create', 'a', '--role', 'admin', '-e', base])).exitCode, 4)
+})
+
+test('a change that reaches the driver twice succeeds, and stays out of the settings history', async (t) => {
+  const { cli, create, send } = await start(t)
+  const { operate } = ClusterAdmin.prototype
+  let history: unknown
+  t.mock.method(
+    ClusterAdmin.prototype,
+    'operate',
+    async function (this: ClusterAdmin, ...call: Parameters<typeof operate>) {
+      if (call[0].what === 'configure') await operate.apply(this, call)
+      history = await operate.call(this, { what: 'settings-history' }, {})
+      return await operate.apply(this, call)
+    },
+  )
+  const token = await create('acme')
+  assert.equal((await send('/kv/k', token)).status, 404)
+  assert.equal((await cli('revoke', 'acme')).exitCode, 0)
+  assert.equal((await send('/kv/k', token)).status, 401)
+  assert.doesNotMatch(JSON.stringify(history), /acme/)
+})
+
+test('revocation ends an upload', async (t) => {
+  const { base, cli, create, send } = await start(t)
+  const headers = { authorization: `Bearer ${await create('acme')}`, 'content-length': 2, expect: '100-continue' }
+  const upload = request(`${base}/kv/late`, { method: 'PUT', headers }).on('error', () => {})
+  t.after(() => upload.destroy())
+  await once(upload, 'continue')
+  upload.write('a')
+  const [[response]] = await Promise.all([once(upload, 'response'), cli('revoke', 'acme')])
+  await new Promise((resolve) => upload.end('b', () => resolve(undefined)).on('close', resolve))
+  assert.deepEqual([response.statusCode, (await send('/kv/late')).status], [401, 404])
+})
+
+test('conditions count towards the rate, and a throttled worker can complete its job', async (t) => {
+  const { create, send } = await start(t)
+  const token = await create('acme', '--rate', '1')
+  await send('/queues/push', ROOT, { queue: 'q', value: 'job' })
+  const { jobs } = (await (await send('/queues/take', ROOT, { queue: 'q', ttl: 600 })).json()) as {
+    jobs: [{ receipt: string }]
+  }
+  await send('/txn', token, { if: Array.from({ length: 500 }, (_, i) => ({ key: `k${i}`, exists: false })), then: [] })
+  assert.match(await (await send('/metrics')).text(), /token_operations_total\{token="acme"\} 500$/m)
+  assert.equal((await send('/kv/k', token)).status, 429)
+  assert.deepEqual(await (await send('/queues/done', token, { queue: 'q', receipt: jobs[0].receipt })).json(), {
+    ok: true,
+  })
 })

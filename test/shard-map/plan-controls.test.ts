@@ -41,3 +41,32 @@ test('repair prefers an existing peer among equally empty stores', () => {
   const model = cluster(stores(6), [{ on: 's1 s2' }, { on: 's3 s4 s5' }, { on: 's1 s2 s6' }])
   assert.equal(short(planned(model, 'repair')[0]?.steps ?? [])[0], 'add-learner s6')
 })
+
+test('other zones share the leaders, within the tolerance, if the preferred store is slow or low on disk', () => {
+  const leaders = (count: number, s2: object, on: (i: number) => string): number[] => {
+    const all = stores(count, (i) => ({ labels: { zone: `z${i % 3}` }, ...(i === 1 && s2) }))
+    const model = cluster(
+      all,
+      Array.from({ length: 24 }, (_, i) => ({ on: on(i) })),
+      { leaderZone: 'z1' },
+    )
+    settle(model)
+    return [...model.index.stores()].map(({ led }) => led.size)
+  }
+  assert.deepEqual(
+    leaders(6, { slowSyncMs: 500 }, (i) => (i % 2 ? 's2 s1 s3' : 's5 s4 s6')),
+    [6, 0, 6, 0, 12, 0],
+  )
+  assert.deepEqual(
+    leaders(3, { capacityBytes: 1e12, availableBytes: 1e10 }, () => 's1 s2 s3'),
+    [15, 0, 9],
+  )
+})
+
+test('a promotion replaces the voter in its own zone, wherever other learners are', () => {
+  const model = cluster(zoned(6), [
+    { on: 's2 s1 s3 s4:learner s5:learner', statistics: { wantedLearners: ['s4', 's5'] } },
+  ])
+  const { influence } = operatorOf(planByHand(model.index, { kind: 'promote', shard: 2, store: 's5' }))
+  assert.deepEqual(influence[0]?.replicas.toSorted(), ['s1', 's3', 's4', 's5'])
+})

@@ -71,7 +71,7 @@ function planPromotion({ settings }: PlacementIndex, entry: IndexedShard, store:
   if (!plan.ok) return plan
   if (!isAccepting(store)) return refusePlan('store-not-up', `store ${store.id} cannot receive voters now`)
   const voters = entry.stores.filter((_, i) => entry.shard.replicas[i]?.role === 'voter')
-  const [replaced] = voters.length < settings.replicas ? [] : byDispensability(entry, voters)
+  const [replaced] = voters.length < settings.replicas ? [] : byDispensability(entry, voters, [...voters, store])
   return replaced === undefined ? plan : replaceVoter(entry, replaced, store, settings, MANUAL)
 }
 

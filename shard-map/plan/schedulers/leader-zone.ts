@@ -1,5 +1,5 @@
 /** Moves leaders into the preferred zone. It is part of leader balancing, which then evens them out within the zone. */
-import { canTakeLeader, isWorseLeader, leaderWeight } from '../eligibility.ts'
+import { canTakeLeader, isWorseLeader, leaderWeight, writeWeight } from '../eligibility.ts'
 import { type IndexedShard, isAccepting, isInCooldown, isMovable } from '../index-entries.ts'
 import { transferLeader } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
@@ -8,14 +8,32 @@ import { type Planning, SCANNED_MAX } from '../planning.ts'
 const SCHEDULER = 'balance-leaders'
 
 export function planLeaderZone(planning: Planning): void {
+  if (planning.settings.leaderZone === undefined) return
   for (const store of planning.index.stores()) {
-    if (store.isOutsideLeaderZone !== true || !isAccepting(store)) continue
+    if (leaderWeight(store) > 0 || !isAccepting(store)) continue
     for (const entry of store.led.some(SCANNED_MAX, planning.round)) {
       if (!planning.hasBudget(SCHEDULER)) return
-      const plan = leaderZonePlan(planning, entry)
+      const plan = fallbackPlan(planning, entry) ?? leaderZonePlan(planning, entry)
       if (plan.ok) planning.record(SCHEDULER, { shard: entry.shard.id }, plan)
     }
   }
+}
+
+/** Relieves a slow leader whose shard has no healthy replica in the zone. Ordinary balancing has no target for it. */
+function fallbackPlan({ settings, nowMs }: Planning, entry: IndexedShard): Plan | undefined {
+  const { leader, stores } = entry
+  if (leader === undefined || writeWeight(leader) > 0) return undefined
+  if (!isMovable(entry) || isInCooldown(entry, 'leader', nowMs, settings)) return undefined
+  const targets = stores
+    .filter(
+      (store) =>
+        writeWeight(store) > 0 && canTakeLeader(store, entry, settings) && !isWorseLeader(store, entry, settings),
+    )
+    .sort((one, other) => one.planned.leaders / writeWeight(one) - other.planned.leaders / writeWeight(other))
+  const [to] = targets
+  if (to === undefined || targets.some((store) => leaderWeight(store) > 0)) return undefined
+  const reason = `store ${leader.id} should not lead, and no replica in the preferred zone can`
+  return transferLeader(entry, to, { scheduler: SCHEDULER, reason, numbers: {} })
 }
 
 /** Requires a preferred zone in the settings. */

@@ -146,9 +146,12 @@ function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boole
   return dropLearner(entry, learner, rationaleFor(reason))
 }
 
-/** Sorts voters so that the most dispensable comes first. */
-export function byDispensability(entry: IndexedShard, voters: readonly IndexedStore[]): IndexedStore[] {
-  const staying = entry.stores
+/** Sorts voters so that the most dispensable for the isolation of `staying` comes first. */
+export function byDispensability(
+  entry: IndexedShard,
+  voters: readonly IndexedStore[],
+  staying = entry.stores,
+): IndexedStore[] {
   const rank = (store: IndexedStore): number => sharingOf(staying.filter((other) => other !== store))
   return [...voters].sort(
     (a, b) =>

@@ -125,7 +125,7 @@ export class ExchangeSet {
       const isStalledCall = exchange.carrier.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
       if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
-      else if (this.#hasLostAccess(exchange) && exchange.services.waits.has(exchange))
+      else if (this.#hasLostAccess(exchange) && (exchange.phase === 'reading' || exchange.services.waits.has(exchange)))
         exchange.sendError(refusal('UNAUTHENTICATED', 'the token was revoked or has expired'))
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
       else if (

@@ -17,8 +17,9 @@ export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchan
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
     const { grant } = exchange
     const isRenewal = exchange.carrier.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
+    const concernsLease = isRenewal || /\/(done|give-back|abandon)$/.test(route.path)
     const isWithinRate =
-      (isRenewal && grant?.renewalLimit?.take(1, clock.nowMs())) || grant?.limit?.take(1, clock.nowMs()) !== false
+      (concernsLease && grant?.renewalLimit?.take(1, clock.nowMs())) || grant?.limit?.take(1, clock.nowMs()) !== false
     if (isWithinRate && limiter.enter(isRenewal, grant?.usage)) {
       exchange.limiter = limiter
       if (grant !== undefined) grant.usage.operations++

@@ -5,10 +5,9 @@
  */
 import { z } from 'zod'
 import { bytesToLatin1, utf8Encode } from '../../base/index.ts'
+import { TOKEN_SETTING_PREFIX } from '../../machine/index.ts'
 import type { ClusterSettings } from '../ports/settings-port.ts'
 import type { AccessToken } from './access.ts'
-
-export const TOKEN_SETTING_PREFIX = 'tokens.'
 
 const storedToken = z.strictObject({
   /** SHA-256 in hex. */

@@ -8,6 +8,8 @@ export class TokenUsage {
   errors = 0
   /** The admission slots that it holds. */
   inflight = 0
+  /** Its requests that wait for a lock or a job. */
+  waits = 0
 }
 
 /** A token bucket that holds one second of operations. A batch may overdraw it, which delays later requests. */

@@ -8,6 +8,7 @@ import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, Placemen
 /** The history is short because it is part of every saved state. */
 const HISTORY_MAX = 100
 const BY_CHARS_MAX = 200
+export const TOKEN_SETTING_PREFIX = 'tokens.'
 
 export class ConfigState {
   #version = 0
@@ -27,7 +28,7 @@ export class ConfigState {
   restore(version: number, settings: Iterable<readonly [string, JsonValue]>, history: readonly ConfigChange[]): void {
     this.#version = version
     this.#settings = new Map(settings)
-    this.#history = history
+    this.#history = history.filter(isRecorded)
   }
 
   /** A no-op neither increments the version nor enters the history. */
@@ -50,10 +51,15 @@ export class ConfigState {
       this.#settings = next
       this.#version++
       const change: ConfigChange = { version: this.#version, atMs, by: by.slice(0, BY_CHARS_MAX), settings: changed }
-      this.#history = [...this.#history, change].slice(-HISTORY_MAX)
+      this.#history = [...this.#history, change].filter(isRecorded).slice(-HISTORY_MAX)
     }
     return { kind: 'configured', version: this.#version }
   }
+}
+
+/** Token changes have their own events, and would displace the changes of settings. */
+function isRecorded({ settings }: ConfigChange): boolean {
+  return !settings.some(([name]) => name.startsWith(TOKEN_SETTING_PREFIX))
 }
 
 /** Equal objects with a different property order count as changed, which only costs a version. */

@@ -12,10 +12,10 @@ export class Layout extends QueueLayout {
    * Returns a new, unique key in `scheduled/`. Without a delay its due time is 0, so that no clock can postpone it. Keys
    * with the same due time sort in the order of the calls.
    */
-  newScheduledKey({ clock, random }: ClientWorld, dueMs: number, attempts = 0): string {
+  newScheduledKey({ clock, random }: ClientWorld, dueMs: number, attempts = 0, id?: string): string {
     const nonce = random.below(2 ** 32).toString(36) + random.below(2 ** 32).toString(36)
     return this.scheduledKey(dueMs, `${padded(Math.floor(clock.wallMs()))}-${padded(this.#sequence++)}-${nonce}`, {
-      id: undefined,
+      id,
       attempts,
     })
   }

@@ -1,6 +1,7 @@
 /**
  * Keeps the Raft log on another disk. `log` in the data directory is then a symbolic link to `<logDir>/log`, so every
  * tool finds it. Its file `owner.json` names the data directory's store and incarnation, and is checked at each start.
+ * Before the log is first used there, the file also receives the data directory's path.
  */
 import fs from 'node:fs'
 import path from 'node:path'
@@ -38,8 +39,12 @@ export async function acquireLogDirectory(
     if (!fs.existsSync(path.dirname(target)))
       throw mismatch(`${path.dirname(target)} does not exist: mount the log's disk, or correct storage.logDir`)
     lock = await DirectoryLock.take(path.dirname(target))
-    if (statOf(local)?.isDirectory() ?? !hasData) copyLog(data, local, target)
+    if (statOf(local)?.isDirectory() ?? !hasData) {
+      if (isManaged || ownerOf(local) !== undefined) requireOwn(data, local)
+      copyLog(data, local, target)
+    } else if (!isManaged && isSameFile(local, target) && ownerOf(target) === undefined) writeOwner(data, target)
     requireOwn(data, target)
+    requireUnshared(data, target)
     if (
       linked !== undefined &&
       fs.existsSync(path.join(linked, OWNER_FILE)) &&
@@ -48,6 +53,7 @@ export async function acquireLogDirectory(
       throw mismatch(`the log is still in ${linked}, so ${target} may be outdated: move the log instead of copying it`)
     if (linked !== target) link(local, target)
     if (!isManaged) replaceFile(data.path, `${LOG_DIRECTORY}.separate`, '')
+    if (ownerOf(target)?.path !== path.resolve(data.path)) writeOwner(data, target, path.resolve(data.path))
     return lock
   } catch (error) {
     await lock?.release()
@@ -56,26 +62,52 @@ export async function acquireLogDirectory(
   }
 }
 
-function requireOwn({ storeId, incarnation }: DataDirectory, log: string): void {
+function ownerOf(log: string): ReturnType<typeof parseObject> {
   const file = path.join(log, OWNER_FILE)
-  if (!fs.existsSync(file))
+  return fs.existsSync(file) ? (parseObject(fs.readFileSync(file, 'utf8')) ?? {}) : undefined
+}
+
+function writeOwner({ storeId, incarnation }: DataDirectory, log: string, dataPath?: string): void {
+  replaceFile(log, OWNER_FILE, JSON.stringify({ storeId, incarnation, path: dataPath }))
+}
+
+/** A copy of a data directory has the same incarnation and the same link, and would write to the original's log. */
+function requireUnshared(data: DataDirectory, log: string): void {
+  const other = ownerOf(log)?.path
+  if (typeof other === 'string' && !isSameFile(other, data.path) && isSameFile(path.join(other, LOG_DIRECTORY), log))
+    throw mismatch(`${log} is the log of ${other}: remove that directory, or copy it together with its log (cp -aL)`)
+}
+
+function isSameFile(...files: [string, string]): boolean {
+  const [one, other] = files.map((file) => fs.statSync(file, { bigint: true, throwIfNoEntry: false }))
+  return one !== undefined && one.dev === other?.dev && one.ino === other.ino
+}
+
+function requireOwn({ storeId, incarnation }: DataDirectory, log: string): void {
+  const owner = ownerOf(log)
+  if (owner === undefined)
     throw mismatch(
       `${log} does not contain the log of store ${storeId}: mount the log's disk, or correct storage.logDir`,
     )
-  if (parseObject(fs.readFileSync(file, 'utf8'))?.incarnation !== incarnation)
+  if (owner.incarnation !== incarnation)
     throw mismatch(`${log} is the log of another data directory: give each store its own storage.logDir`)
 }
 
 /** The copy appears under its name only when it is complete and durable. */
-function copyLog({ storeId, incarnation }: DataDirectory, local: string, target: string): void {
+function copyLog(data: DataDirectory, local: string, target: string): void {
+  const { storeId, incarnation } = data
+  const partial = `${target}.partial`
+  const owner = ownerOf(target)
+  // An interrupted move has left a copy that was never used.
+  if (owner?.incarnation === incarnation && owner.path === undefined) fs.renameSync(target, partial)
   if (fs.existsSync(target))
     throw mismatch(
       `${target} already exists, and is not the current log of store ${storeId}: choose an empty storage.logDir`,
     )
-  const partial = `${target}.partial`
   fs.rmSync(partial, { recursive: true, force: true })
   fs.mkdirSync(partial)
   for (const name of fs.existsSync(local) ? fs.readdirSync(local) : []) {
+    if (statOf(path.join(local, name))?.isDirectory() === true) continue
     fs.copyFileSync(path.join(local, name), path.join(partial, name))
     const file = fs.openSync(path.join(partial, name), 'r+')
     try {
@@ -84,7 +116,7 @@ function copyLog({ storeId, incarnation }: DataDirectory, local: string, target:
       fs.closeSync(file)
     }
   }
-  replaceFile(partial, OWNER_FILE, JSON.stringify({ storeId, incarnation }))
+  writeOwner(data, partial)
   fs.renameSync(partial, target)
   syncDirectory(path.dirname(target))
 }

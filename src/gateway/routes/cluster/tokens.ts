@@ -2,12 +2,13 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import { LIMITS, latin1ToBytes, utf8Decode, utf8Encode } from '../../../base/index.ts'
+import { TOKEN_SETTING_PREFIX } from '../../../machine/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
 import type { TokenDocument } from '../../documents/index.ts'
 import { invalidArgument, refusal } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { AccessToken } from '../../middleware/access.ts'
-import { type StoredToken, storedTokensIn, TOKEN_SETTING_PREFIX } from '../../middleware/stored-tokens.ts'
+import { type StoredToken, storedTokensIn } from '../../middleware/stored-tokens.ts'
 import { absent, dryRunParameter, json, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
@@ -147,9 +148,13 @@ async function change(
 ): Promise<object> {
   const { clock, random, events } = exchange.services
   const by = exchange.grant?.name ?? exchange.remoteAddress
+  let sent: StoredToken | undefined
   for (;;) {
     const before = kept(await requestFromDriver(exchange, { what: 'show-settings' }))
-    const document = storedDocument(name, check(storedTokensIn(before.settings)))
+    const tokens = storedTokensIn(before.settings)
+    // After a lost reply, the change conflicts with itself. Sending it again changes nothing, and waits for the stores.
+    if (sent === undefined || tokens.get(name)?.hash !== value?.hash) sent = check(tokens)
+    const document = storedDocument(name, sent)
     if (exchange.query.boolean('dry_run')) return { ...document, unreached: [] }
     exchange.mayHaveWritten = true
     try {

@@ -23,6 +23,9 @@ import { idempotencyKeyOf } from '../kv/idempotency.ts'
 const ARGUMENT_BYTES_MAX = 64 * 1024
 /** Waiting requests have no admission slot, and must leave room in the router for the others. */
 const WAITS_MAX = LIMITS.inflightRequestsMax / 2
+/** Further waits, for tokens that have only a few, so that one tenant cannot exclude the others. */
+const RESERVED_WAITS = 2_048
+const FEW_WAITS = 256
 
 export async function runOperation(exchange: Exchange, name: OperationName, known: readonly string[]): Promise<void> {
   const { router, limits } = exchange.services
@@ -89,10 +92,14 @@ async function wait(
 ): Promise<object> {
   const { router, waits, isDraining } = exchange.services
   const { signal, remainingMs: timeoutMs } = exchange
+  const usage = exchange.grant?.usage
   if (values.wait) {
     if (isDraining()) throw new FlotillaError(draining())
-    if (waits.size >= WAITS_MAX) throw refusal('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
+    const reserve = usage !== undefined && usage.waits < FEW_WAITS ? RESERVED_WAITS : 0
+    if (waits.size >= WAITS_MAX + reserve)
+      throw refusal('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
     waits.add(exchange)
+    if (usage !== undefined) usage.waits++
     exchange.beginWait(values.request === undefined ? values.wait + POLL_MS : 0)
   }
   try {
@@ -102,7 +109,7 @@ async function wait(
     // Any grant is being undone, so the caller can try another gateway.
     throw signal.aborted && isDraining() ? new FlotillaError(draining()) : error
   } finally {
-    waits.delete(exchange)
+    if (waits.delete(exchange) && usage !== undefined) usage.waits--
   }
 }
 

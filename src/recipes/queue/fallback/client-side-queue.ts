@@ -10,7 +10,7 @@ import type { RetryPolicy } from '../retry-policy.ts'
 import type { PushOptions, PushResult } from '../types.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
-import { appendOperations, promoteDue } from './schedule.ts'
+import { appendOperations, promoteDue, storedState } from './schedule.ts'
 
 /** How often a busy queue looks for due and abandoned items. */
 const MAINTENANCE_MS = 1_000
@@ -64,7 +64,8 @@ export class ClientSideQueue {
   }
 
   async retry({ key, value, revision }: EntryOf): Promise<boolean> {
-    const then = [{ op: 'delete', key } as const, ...appendOperations(this.#keys, await this.#last.add(), value, 0)]
+    const state = { id: storedState(this.#keys, key).id, attempts: 0 }
+    const then = [{ op: 'delete', key } as const, ...appendOperations(this.#keys, await this.#last.add(), value, state)]
     return (await this.#client.txn({ if: [{ key, revision }], then })).succeeded
   }
 

@@ -14,7 +14,7 @@ import type { Counter } from '../../counter.ts'
 import { type Delivery, keysOf } from '../delivery.ts'
 import type { Layout } from '../layout.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
-import { appendOperations } from './schedule.ts'
+import { appendOperations, storeOperations } from './schedule.ts'
 
 export class Deliveries {
   readonly #client: Client
@@ -77,16 +77,21 @@ export class Deliveries {
     // not cancellable, because a counted attempt must reach the worker.
     const attempts = state.attempts + 1
     const { signal: _, ...uncancellable } = request
-    await this.#client.put(keys.attempts + number, encodeJobState({ ...state, attempts }), uncancellable)
-    return { ...found, attempts }
+    const delivery = { ...found, attempts }
+    const then = [{ op: 'put', key: keys.attempts + number, value: encodeJobState({ ...state, attempts }) } as const]
+    return (await this.#client.txn({ if: this.#conditions(delivery), then }, uncancellable)).succeeded
+      ? delivery
+      : undefined
   }
 
-  async #destination({ number, value, attempts }: Delivery, delayMs: number): Promise<BatchOperation[]> {
+  async #destination(delivery: Delivery, delayMs: number): Promise<BatchOperation[]> {
     const keys = this.#keys
+    const { number, value, attempts } = delivery
+    const id = delivery.id === keys.publicId(keys.items + number, undefined) ? undefined : delivery.id
     if (attempts >= this.#policy.maxAttempts)
-      return [{ op: 'put', key: keys.deadKey(`${number}-${randomName()}`, { id: undefined, attempts }), value }]
-    if (delayMs === 0) return appendOperations(keys, await this.#last.add(), value, attempts)
-    return [{ op: 'put', key: keys.newScheduledKey(world, world.clock.wallMs() + delayMs, attempts), value }]
+      return storeOperations(keys, keys.deadKey(`${number}-${randomName()}`, { id, attempts }), value, id)
+    if (delayMs === 0) return appendOperations(keys, await this.#last.add(), value, { id, attempts })
+    return storeOperations(keys, keys.newScheduledKey(world, world.clock.wallMs() + delayMs, attempts, id), value, id)
   }
 
   #conditions({ number, revision, lock }: Delivery): TxnCondition[] {

@@ -1,12 +1,12 @@
 /** Moves scheduled items to the end of the queue once they are due. Workers do this as part of `take`. */
 import type { BatchOperation, Client, EntryOf, RequestOptions } from '../../../client/index.ts'
-import { numberIn, padded } from '../../../protocol/coordination/index.ts'
+import { encodeJobState, type JobState, padded } from '../../../protocol/coordination/index.ts'
 import { ignoreFailedCondition, tryLock, world } from '../../coordination.ts'
 import type { Counter } from '../../counter.ts'
 import type { Layout } from '../layout.ts'
 
-/** With up to three operations per item, a batch stays within the limits of every cluster format. */
-const BATCH_ITEMS = 300
+/** With up to four operations per item, a batch stays within the limits of every cluster format. */
+const BATCH_ITEMS = 240
 const BATCH_BYTES = 1 << 20
 const LOCK_TTL_SECONDS = 5
 
@@ -26,7 +26,7 @@ export async function promoteDue(
     const first = (await last.add(due.length, request)) - due.length + 1
     const operations = due.flatMap(({ key, value, revision }, i): BatchOperation[] => [
       { op: 'delete', key, ifRevision: revision },
-      ...appendOperations(keys, first + i, value, numberIn(key)),
+      ...appendOperations(keys, first + i, value, storedState(keys, key)),
     ])
     await client.batch(operations, { ...request, atomic: true }).catch(ignoreFailedCondition)
     return 'moved'
@@ -35,10 +35,32 @@ export async function promoteDue(
   }
 }
 
-export function appendOperations(keys: Layout, number: number, value: Uint8Array, attempts: number): BatchOperation[] {
-  const id = padded(number)
-  const item = { op: 'put', key: keys.items + id, value, ifAbsent: true } as const
-  return attempts === 0 ? [item] : [item, { op: 'put', key: keys.attempts + id, value: String(attempts) }]
+type State = Omit<JobState, 'sinceMs'>
+
+/** The state in the key of a scheduled job or a dead letter. */
+export function storedState(keys: Layout, key: Uint8Array): State {
+  return keys.stateOf(new TextDecoder().decode(key))
+}
+
+export function appendOperations(keys: Layout, number: number, value: Uint8Array, state: State): BatchOperation[] {
+  const operations = storeOperations(keys, keys.items + padded(number), value, state.id)
+  if (state.attempts === 0 && state.id === undefined) return operations
+  return [
+    ...operations,
+    { op: 'put', key: keys.attempts + padded(number), value: encodeJobState({ ...state, sinceMs: 0 }) },
+  ]
+}
+
+/** Writes a job, and the entry that finds it by its id. */
+export function storeOperations(
+  keys: Layout,
+  key: string,
+  value: Uint8Array,
+  id: string | undefined,
+): BatchOperation[] {
+  const job = { op: 'put', key, value, ifAbsent: true } as const
+  const index = keys.indexKey(key, id)
+  return index === undefined ? [job] : [job, { op: 'put', key: index, value: key.slice(keys.base.length) }]
 }
 
 async function hasDue(client: Client, keys: Layout, request: RequestOptions): Promise<boolean> {
