@@ -23,6 +23,7 @@ jobs:
         with:
           node-version: 20
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      # The disk and network faults require root.
+      - run: sudo -E env "PATH=$PATH" .ci/run
         env:
           TEST_SEED: ${{ inputs.seed }}

@@ -22,5 +22,21 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - run: sudo apt-get update && sudo apt-get install -y nats-server
       - run: npm ci
       - run: npm run ${{ matrix.tool }} -- --minutes 30
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        engine: [classic-level, rocksdb]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: sudo apt-get update && sudo apt-get install -y nats-server
+      - run: npm ci
+      - run: npm run soak -- --soak ${{ matrix.engine }}

@@ -164,7 +164,7 @@ test('TTLs count from the proposal, and other transactions need no timestamp', (
   assert.deepEqual(machine.stamped(plain, 5), plain)
   const unstamped = machine.apply(encodeKvCommand(limited), host.data.view({ keys: ['a'], heads: [], ranges: [] }))
   assert(unstamped.kind === 'malformed')
-  assert.match(unstamped.reason, /time/)
+  assert.match(unstamped.reason, /has not set the command time/)
   assert.equal(host.run(limited).kind, 'operations')
   assert.deepEqual(
     [...host.data.due.values()].map(({ dueMs }) => dueMs),

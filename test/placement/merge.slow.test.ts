@@ -190,6 +190,7 @@ test('cancelling at any step either restores both shards or finds the merge comm
       const isRunning = await stepBegins(cluster, started, what)
       if (isRunning) {
         await ask(cluster, { what: 'cancel-operator', operator: String(started.id) }).catch((error: unknown) => {
+          assert.equal((error as { code?: string }).code, 'OPERATOR_CONFLICT')
           assert.match(String(error), /finished/)
         })
       }

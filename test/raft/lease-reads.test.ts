@@ -91,5 +91,5 @@ test('a lease ends when the leader steps down', () => {
 })
 
 test('lease reads require CheckQuorum', () => {
-  assert.throws(() => new TestNode({ options: { readMode: 'lease' } }), /checkQuorum/)
+  assert.throws(() => new TestNode({ options: { readMode: 'lease' } }), /lease reads require checkQuorum/)
 })

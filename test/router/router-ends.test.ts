@@ -32,7 +32,7 @@ test('a range delete that fails after it has deleted something does not say that
   first = 3
   const some = await failure(clock, router.deleteRange('', undefined, {}))
   assert.deepEqual([some.error.code, some.error.outcome, some.error.retryable], ['OVERLOADED', 'unknown', false])
-  assert.match(some.error.message, /\b3 keys/)
+  assert.match(some.error.message, /\b3 keys of the range were already deleted/)
   first = 0
   const none = await failure(clock, router.deleteRange('', undefined, {}))
   assert.equal(none.error.outcome, 'none')

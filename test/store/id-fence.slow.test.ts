@@ -90,7 +90,7 @@ test('the fence is requested until granted, separates old from new ids, and surv
   }
   fence.requestIfNeeded('s1')
   assert.deepEqual(losses(fence, [39, 40, 41]), [true, true, false])
-  assert.match(fence.lossOf(40) ?? '', /\b40\b/)
+  assert.match(fence.lossOf(40) ?? '', /lost records .* before replica id 40 /)
   fence.requestIfNeeded('s2')
   assert.deepEqual(asked, ['s2', 's3', 'itself'])
   assert.deepEqual([...damage.keys()], [7], 'new replicas are unaffected')

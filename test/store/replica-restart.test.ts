@@ -97,5 +97,5 @@ test('a log that matches the state is kept', async () => {
 test('a gap between the state and the log is corruption', async () => {
   const { replica, damage } = await revive({ start: { index: 13, term: 3 }, terms: [3] })
   assert.equal(replica, undefined)
-  assert.match(damage[0] ?? '', /\b14\b/)
+  assert.match(damage[0] ?? '', /log starts at index 14, but its data ends/)
 })

@@ -70,7 +70,7 @@ test('invalid values exit with 2 before any request', async () => {
   await refused(2, /the shard id "two" is not a whole number/, 'shard', 'show', 'two')
   await refused(2, /--wait "soon" is not a duration/, 'shard', 'transfer-leader', '2', 's1', '--wait=soon')
   await refused(2, /"ftp:\/\/h:1" is not supported/, 'get', 'k', '-e', 'ftp://h:1')
-  await refused(2, /query/, 'get', 'k', '-e', 'http://h:1/kv?x')
+  await refused(2, /has a query or fragment/, 'get', 'k', '-e', 'http://h:1/kv?x')
   await refused(2, /is not an address/, 'get', 'k', '-e', 'http://h:99999')
   await refused(2, /is empty/, 'get', 'k', '-e', ',')
   assert.equal(gateway.asked.length, 0)

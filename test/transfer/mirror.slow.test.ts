@@ -259,6 +259,6 @@ describe('a mirror between two stores', { concurrency: true }, () => {
       new CliError(EXIT.usage, 'INVALID_ARGUMENT', 'GET /watch has no query parameter "keys_only"'),
       { name: 'source' },
     )
-    assert.match(unlistened.message, /source/)
+    assert.match(unlistened.message, /gateway of the source runs a release before/)
   })
 })

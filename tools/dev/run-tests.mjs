@@ -7,6 +7,7 @@
  * start clusters of processes never share one, and run last.
  *
  * The last line printed is `N passed, N failed, N skipped`. The exit code is 0 only if tests ran and none failed.
+ * If `TEST_EXPECTED_SKIPS` names a file, a skip is a failure unless its name or reason contains a line of that file.
  */
 import { spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -38,6 +39,12 @@ const SEEDER = pathToFileURL(path.join(ROOT, 'dist-test', 'test', 'support', 'se
 const SEED = process.env.TEST_SEED || '605647'
 /** Tests connect only to their own servers, and loading extra certificate authorities triples Node's start time. */
 const INHERITED = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+
+const EXPECTED_SKIPS = process.env.TEST_EXPECTED_SKIPS
+  ? readFileSync(process.env.TEST_EXPECTED_SKIPS, 'utf8')
+      .split(/\r?\n/)
+      .filter((line) => /^[^#\s]/.test(line))
+  : undefined
 
 /** @type {import('node:child_process').ChildProcess | undefined} */
 let running
@@ -143,6 +150,11 @@ async function runAll(programs, concurrency) {
     if (exitCode !== 0) isClean = false
     for (const name of ['pass', 'fail', 'skipped']) total[name] += counts[name]
     failures.push(...(counts.failures ?? []))
+    for (const skip of counts.skips ?? []) {
+      if (EXPECTED_SKIPS?.some((expected) => skip.includes(expected)) !== false) continue
+      total.fail++
+      failures.push(`unexpected skip of ${skip}`)
+    }
     for (const [file, ms] of Object.entries(counts.files ?? {})) took.set(path.relative(ROOT, file), ms)
   } finally {
     rmSync(directory, { recursive: true, force: true })

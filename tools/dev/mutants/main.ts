@@ -30,16 +30,15 @@ const HELP = `Usage: npm run mutants -- [options]
   --resume          skip mutants whose cached verdict is still valid
   --at-most N       stop after this many mutants; continue with --resume
   --keep FILE       append each verdict to this file (.artifacts/mutants.jsonl)
-  --results         update the table in test/sim/RESULTS.md, marking rows without a current verdict as earlier
+  --results         update the table in tools/dev/mutants/RESULTS.md, marking rows without a current verdict as earlier
 
 A run may be paused or interrupted at any time. Completed verdicts are kept.
 Exit codes: 0 every mutant was killed or is known to survive, 1 one was not, 2 usage.`
 
 const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..')
-const RESULTS = 'test/sim/RESULTS.md'
+const RESULTS = 'tools/dev/mutants/RESULTS.md'
 const TESTS_PER_SIMULATION = 4
 const EXIT_INTERRUPTED = 130
-const HEADING = '## Mutation proof'
 const COMMAND = 'npm run mutants -- --results'
 const FAST_MEANS =
   'It stops at the first kill, trying the previous killer and fast tests first. An empty column means that the check was not run.'
@@ -160,22 +159,12 @@ function isLost({ survives }: Mutant, verdict: Verdict | undefined): boolean {
 
 function readResults(): string {
   const file = path.join(ROOT, RESULTS)
-  return existsSync(file) ? readFileSync(file, 'utf8') : '# What the simulator found\n'
+  return existsSync(file) ? readFileSync(file, 'utf8') : ''
 }
 
-/** Replaces the section in the results, or adds it. */
 function writeResults(table: string, isFast: boolean): void {
-  const file = path.join(ROOT, RESULTS)
-  const text = readResults()
   const made = isFast ? `\`${COMMAND} --fast\`. ${FAST_MEANS}` : `\`${COMMAND}\`.`
-  const section = `${HEADING}\n\nMade by ${made}\n\n${table}\n`
-  const at = text.indexOf(HEADING)
-  if (at < 0) {
-    writeFileSync(file, `${text.trimEnd()}\n\n${section}`)
-    return
-  }
-  const next = text.indexOf('\n## ', at + HEADING.length)
-  writeFileSync(file, text.slice(0, at) + section + (next < 0 ? '' : text.slice(next)))
+  writeFileSync(path.join(ROOT, RESULTS), `# Mutation results\n\nMade by ${made}\n\n${table}\n`)
 }
 
 function whole(name: string, text: string): number {

@@ -1,4 +1,4 @@
-/** Formats mutation results for the terminal and for `test/sim/RESULTS.md`. */
+/** Formats mutation results for the terminal and for `RESULTS.md`. */
 import type { Catch, Catches } from './hunt.ts'
 import type { Verdict } from './kept.ts'
 import type { Mutant } from './mutant.ts'

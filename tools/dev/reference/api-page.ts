@@ -28,6 +28,11 @@ export function apiPages(): [string, string][] {
   const sources = new Map<string, ts.SourceFile>()
   /** The page on which each description first appears. */
   const pages = new Map<string, string>()
+  const listed = new Set(
+    entries.flatMap(({ file }) =>
+      reExports(parse(file, sources)).flatMap(({ name }) => declarationsOf(file, name, sources)),
+    ),
+  )
   return entries.map(({ title, page, file }) => {
     const exported = reExports(parse(file, sources))
     const byDefault = exported.filter(({ name }) => name === 'default')
@@ -44,7 +49,63 @@ export function apiPages(): [string, string][] {
       pages.set(text, pages.get(text) ?? page)
     }
     if (repeated.length > 0) parts.push('## Other exports', repeated.join(',\n'))
+    const used = usedTypes(
+      items.flatMap(({ declarations }) => declarations),
+      listed,
+      sources,
+    )
+    if (used.length > 0)
+      parts.push('## Supporting types', 'The declarations above use these types, which are not exported.', ...used)
     return [`docs/reference/${page}`, `${[`# JavaScript API: ${title}`, ...introduction, ...parts].join('\n\n')}\n`]
+  })
+}
+
+/** Describes the types that these signatures name, directly or indirectly, and adds them to `listed`. */
+function usedTypes(
+  declarations: ts.Statement[],
+  listed: Set<ts.Statement>,
+  sources: Map<string, ts.SourceFile>,
+): string[] {
+  const descriptions: string[] = []
+  for (const declaration of declarations) {
+    const code = signatureOf(declaration).replace(/\/\*[\s\S]*?\*\//g, '')
+    for (const name of code.match(/\b[A-Z]\w+/g) ?? []) {
+      const found = resolveName(declaration.getSourceFile(), name, sources).filter(
+        (each) => !listed.has(each) && (ts.isInterfaceDeclaration(each) || ts.isTypeAliasDeclaration(each)),
+      )
+      for (const each of found) listed.add(each)
+      declarations.push(...found)
+      if (found.length > 0) descriptions.push(`#${describe(name, found)}`)
+    }
+  }
+  return descriptions.sort()
+}
+
+/** Empty for a global, a type parameter, or a name from another package. */
+function resolveName(
+  source: ts.SourceFile,
+  name: string,
+  sources: Map<string, ts.SourceFile>,
+): readonly ts.Statement[] {
+  for (const { importClause, moduleSpecifier } of source.statements.filter(ts.isImportDeclaration)) {
+    const bindings = importClause?.namedBindings
+    const from = moduleSpecifier.getText().slice(1, -1)
+    if (bindings === undefined || !ts.isNamedImports(bindings) || !from.startsWith('.')) continue
+    const imported = bindings.elements.find((each) => each.name.text === name)
+    if (imported !== undefined)
+      return declarationsOf(
+        path.resolve(path.dirname(source.fileName), from),
+        imported.propertyName?.text ?? name,
+        sources,
+      )
+  }
+  return declaredIn(source, name)
+}
+
+function declaredIn({ statements }: ts.SourceFile, name: string): ts.Statement[] {
+  return statements.filter((statement) => {
+    const node = ts.isVariableStatement(statement) ? statement.declarationList.declarations[0] : statement
+    return ts.getNameOfDeclaration(node as ts.Declaration)?.getText() === name
   })
 }
 
@@ -77,10 +138,7 @@ function declarationsOf(file: string, name: string, sources: Map<string, ts.Sour
   const source = parse(file, sources)
   const forwarded = reExports(source).find((each) => each.name === name)
   if (forwarded !== undefined) return declarationsOf(forwarded.from, forwarded.original, sources)
-  const found = source.statements.filter((statement) => {
-    const node = ts.isVariableStatement(statement) ? statement.declarationList.declarations[0] : statement
-    return ts.getNameOfDeclaration(node as ts.Declaration)?.getText() === name
-  })
+  const found = declaredIn(source, name)
   if (found.length === 0) throw new Error(`${file} does not declare ${name}`)
   return found
 }
