@@ -10,7 +10,7 @@ import {
   type Context,
   EXIT,
   printable,
-  refuseShellPath,
+  rejectShellPath,
   UsageError,
   wrapFor,
   write,
@@ -189,21 +189,21 @@ function createProgram(context: Context, printed: Promise<void>[]): Command {
     .version(programVersion(), '-V, --version', 'print the version number')
     .helpOption('-h, --help', 'show help')
     .addHelpText('after', HELP)
-    .hook('preAction', (_program, command) => refuseShellPaths(command))
+    .hook('preAction', (_program, command) => rejectShellPaths(command))
   return configure(program, context, printed)
 }
 
 /** Rejects URLs, and paths with an unexpanded `~`, as in `--dir=~/data`, which would create a directory named `~`. */
-function refuseShellPaths(command: Command): void {
+function rejectShellPaths(command: Command): void {
   const values = command.opts<Readonly<Record<string, unknown>>>()
   for (const option of command.options) {
     const value = values[option.attributeName()]
     if (!/<(?:file|path|paths\.\.\.)>$/.test(option.flags)) continue
-    for (const path of [value].flat()) if (typeof path === 'string') refuseShellPath(option.long ?? '', path)
+    for (const path of [value].flat()) if (typeof path === 'string') rejectShellPath(option.long ?? '', path)
   }
   command.registeredArguments.forEach((argument, index) => {
     const value: unknown = command.processedArgs[index]
-    if (argument.name() === 'file' && typeof value === 'string') refuseShellPath(argument.name(), value)
+    if (argument.name() === 'file' && typeof value === 'string') rejectShellPath(argument.name(), value)
   })
 }
 

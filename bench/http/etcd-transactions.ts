@@ -22,17 +22,17 @@ export const etcdTransactions: TransactionDialect = {
   },
   readFound(status, body) {
     if (status !== 200) return { code: `HTTP_${status}`, outcome: 'none' }
-    const { responses = [] } = JSON.parse(body.toString()) as TxnAnswer
+    const { responses = [] } = JSON.parse(body.toString()) as TxnResponse
     return responses.map(foundIn)
   },
   readCommitted(status, body) {
-    if (status === 200) return (JSON.parse(body.toString()) as TxnAnswer).succeeded === true
+    if (status === 200) return (JSON.parse(body.toString()) as TxnResponse).succeeded === true
     // Only a 4xx response guarantees no effect.
     return { code: `HTTP_${status}`, outcome: status >= 400 && status < 500 ? 'none' : 'unknown' }
   },
 }
 
-interface TxnAnswer {
+interface TxnResponse {
   readonly succeeded?: boolean
   readonly responses?: readonly RangeResponse[]
 }

@@ -23,7 +23,7 @@ export const flotillaTransactions: TransactionDialect = {
   },
   readFound(status, body) {
     if (status !== 200) return { code: readProblem(status, body).code, outcome: 'none' }
-    const { results } = JSON.parse(body.toString()) as BatchAnswer
+    const { results } = JSON.parse(body.toString()) as BatchResponse
     const refused = results.find(({ ok }) => !ok)
     return refused === undefined ? results.map(foundIn) : { code: refused.error?.code ?? 'BATCH', outcome: 'none' }
   },
@@ -34,7 +34,7 @@ export const flotillaTransactions: TransactionDialect = {
   },
 }
 
-interface BatchAnswer {
+interface BatchResponse {
   readonly results: readonly GetResult[]
 }
 

@@ -33,10 +33,10 @@ export class FlotillaLeaders implements LeaderDirectory {
 
   async refresh(): Promise<void> {
     await firstAnswer(this.#endpoints, async (endpoint) => {
-      const { stores } = (await this.#ask(endpoint, '/admin/stores')) as StoresAnswer
+      const { stores } = (await this.#ask(endpoint, '/admin/stores')) as StoresResponse
       const ranges: Range[] = []
       for (let path: string | undefined = '/admin/shards?limit=1000'; path !== undefined; ) {
-        const page = (await this.#ask(endpoint, path)) as ShardsAnswer
+        const page = (await this.#ask(endpoint, path)) as ShardsResponse
         for (const shard of page.shards) {
           if (shard.start === undefined) continue
           const address = stores.find(({ id }) => id === shard.leader)?.address
@@ -66,20 +66,20 @@ export class FlotillaLeaders implements LeaderDirectory {
   }
 
   async #ask(endpoint: HttpEndpoint, path: string): Promise<unknown> {
-    const answer = await fetch(`http://${endpoint.host}:${endpoint.port}${path}`, {
+    const response = await fetch(`http://${endpoint.host}:${endpoint.port}${path}`, {
       headers: this.#headers,
       signal: AbortSignal.timeout(TIMEOUT_MS),
     })
-    if (!answer.ok) throw new OperatingError(`GET ${path} answered ${answer.status}`)
-    return answer.json()
+    if (!response.ok) throw new OperatingError(`GET ${path} answered ${response.status}`)
+    return response.json()
   }
 }
 
-interface StoresAnswer {
+interface StoresResponse {
   readonly stores: readonly { readonly id: string; readonly address: string }[]
 }
 
-interface ShardsAnswer {
+interface ShardsResponse {
   readonly shards: readonly { readonly start?: string; readonly leader: string | null }[]
   readonly next?: string | null
 }
@@ -107,12 +107,12 @@ export class EtcdLeader implements LeaderDirectory {
 
 async function memberStatus(endpoint: HttpEndpoint): Promise<{ member: string; leader: string } | undefined> {
   try {
-    const answer = await fetch(`http://${endpoint.host}:${endpoint.port}/v3/maintenance/status`, {
+    const response = await fetch(`http://${endpoint.host}:${endpoint.port}/v3/maintenance/status`, {
       method: 'POST',
       body: '{}',
       signal: AbortSignal.timeout(TIMEOUT_MS),
     })
-    const { header, leader } = (await answer.json()) as { header: { member_id: string }; leader: string }
+    const { header, leader } = (await response.json()) as { header: { member_id: string }; leader: string }
     return { member: header.member_id, leader }
   } catch {
     // Treat an unreachable member as a follower.

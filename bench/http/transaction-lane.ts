@@ -49,10 +49,10 @@ export class HttpTransactionLane implements TransactionLane, AnswerHandler {
   }
 
   answered(status: number, body: Buffer): void {
-    const answer = this.#understand(status, body)
-    if (typeof answer === 'boolean') this.#observer.commitDone(this.#index, answer)
-    else if ('code' in answer) this.#failed(answer)
-    else if (answer.length === this.#wanted) this.#observer.readDone(this.#index, answer)
+    const response = this.#understand(status, body)
+    if (typeof response === 'boolean') this.#observer.commitDone(this.#index, response)
+    else if ('code' in response) this.#failed(response)
+    else if (response.length === this.#wanted) this.#observer.readDone(this.#index, response)
     else this.#failed({ code: 'MALFORMED_RESPONSE', outcome: 'none' })
   }
 

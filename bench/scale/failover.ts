@@ -102,9 +102,9 @@ async function firstWrite(url: URL, clock: Clock): Promise<number> {
   const waiting = new AbortController()
   let writtenMs: number | undefined
   const put = async (): Promise<void> => {
-    const answer = await fetch(url, { method: 'PUT', body: 'back', signal: waiting.signal })
-    if (answer.ok) writtenMs ??= clock.nowMs()
-    await answer.arrayBuffer()
+    const response = await fetch(url, { method: 'PUT', body: 'back', signal: waiting.signal })
+    if (response.ok) writtenMs ??= clock.nowMs()
+    await response.arrayBuffer()
   }
   while (writtenMs === undefined && clock.nowMs() < deadlineMs) {
     // Only the first success counts.
@@ -118,10 +118,14 @@ async function firstWrite(url: URL, clock: Clock): Promise<number> {
 }
 
 /** A GET, or a POST of `body`. */
-async function ask<Answer>({ metricsUrls }: RunningFlotilla, path: string, body?: object): Promise<Answer> {
+async function ask<ClientResponse>(
+  { metricsUrls }: RunningFlotilla,
+  path: string,
+  body?: object,
+): Promise<ClientResponse> {
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
   const signal = AbortSignal.timeout(ASK_MS)
-  const answer = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
-  if (!answer.ok) throw new OperatingError(`${path} answered ${answer.status}: ${await answer.text()}`)
-  return (await answer.json()) as Answer
+  const response = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
+  if (!response.ok) throw new OperatingError(`${path} answered ${response.status}: ${await response.text()}`)
+  return (await response.json()) as ClientResponse
 }

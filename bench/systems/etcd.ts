@@ -74,8 +74,8 @@ export class EtcdSystem implements System {
       children.push(this.#children.start(`etcd ${member}`, this.#program, args, directory))
     }
     await waitUntilReady(children, async () => {
-      const answers = await Promise.all(clientPorts.map((port) => fetchText(`http://127.0.0.1:${port}/health`)))
-      return answers.every((answer) => answer?.status === 200 && answer.body.includes('"true"'))
+      const responses = await Promise.all(clientPorts.map((port) => fetchText(`http://127.0.0.1:${port}/health`)))
+      return responses.every((response) => response?.status === 200 && response.body.includes('"true"'))
     })
     const endpoints = clientPorts.map((port) => ({ host: '127.0.0.1', port }))
     const isGrpc = this.name === 'etcd'

@@ -8,12 +8,12 @@ import { freePort } from '../../src/subprocess/index.ts'
 export function isListening(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port })
-    const answer = (listening: boolean) => () => {
+    const respond = (listening: boolean) => () => {
       socket.destroy()
       resolve(listening)
     }
-    socket.on('connect', answer(true))
-    socket.on('error', answer(false))
+    socket.on('connect', respond(true))
+    socket.on('error', respond(false))
   })
 }
 

@@ -25,7 +25,7 @@ for (const name of ['write', 'writev', 'fdatasync'] as const) {
   const slowly = (fd: number, ...words: unknown[]): void => {
     const done = words.pop() as Done
     const isSlow = name === 'fdatasync' || durable.has(fd)
-    call(fd, ...words, isSlow ? (...answer: Parameters<Done>) => void setTimeout(done, delayMs, ...answer) : done)
+    call(fd, ...words, isSlow ? (...response: Parameters<Done>) => void setTimeout(done, delayMs, ...response) : done)
   }
   Object.assign(fs, { [name]: slowly })
 }

@@ -169,9 +169,9 @@ export class ClientConnection implements ProtocolSink, Subscriber {
 
   connect(json: string): void {
     const options = parseConnectOptions(json, this.#options)
-    const refusal = this.#refusalOf(options)
-    if (options === undefined || refusal !== undefined) {
-      this.fail(refusal ?? PROTOCOL_ERROR.unknownOperation)
+    const rejection = this.#rejectionOf(options)
+    if (options === undefined || rejection !== undefined) {
+      this.fail(rejection ?? PROTOCOL_ERROR.unknownOperation)
       return
     }
     this.#isAwaitingAuth = false
@@ -259,7 +259,7 @@ export class ClientConnection implements ProtocolSink, Subscriber {
   }
 
   /** Returns the reason to reject CONNECT, or undefined to accept it. */
-  #refusalOf(options: ConnectOptions | undefined): ProtocolErrorText | undefined {
+  #rejectionOf(options: ConnectOptions | undefined): ProtocolErrorText | undefined {
     if (options === undefined) return PROTOCOL_ERROR.unknownOperation
     if (options.protocol < 0 || options.protocol > 1) return PROTOCOL_ERROR.invalidClientProtocol
     if (!this.#host.isAuthorized(options)) return PROTOCOL_ERROR.authorizationViolation

@@ -6,11 +6,11 @@ import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Found, MachineCommand } from '../protocol/index.ts'
 import type {
-  BatchItemAnswer,
-  GetAnswer,
+  BatchItemResponse,
+  GetResponse,
   Router,
-  ScanAnswer,
   ScanRequest,
+  ScanResponse,
   TxnRequest,
   WatchRequest,
 } from '../router/index.ts'
@@ -86,11 +86,14 @@ class RouterBackend implements Backend {
 
   async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
     const { limits, idempotencyKey } = call
-    const [answer] = await this.#traced('increment', call, (trace) =>
+    const [response] = await this.#traced('increment', call, (trace) =>
       this.#router.batch([operation], { ...limits, ...trace, idempotencyKey, atomic: false }),
     )
-    if (answer?.ok === false) throw new FlotillaError(answer.error)
-    return present(answer?.result.kind === 'increment' ? answer.result.sum : undefined, 'the result of an increment')
+    if (response?.ok === false) throw new FlotillaError(response.error)
+    return present(
+      response?.result.kind === 'increment' ? response.result.sum : undefined,
+      'the result of an increment',
+    )
   }
 
   async touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
@@ -133,10 +136,10 @@ class RouterBackend implements Backend {
 
   async batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
     const { limits, idempotencyKey } = call
-    const answers = await this.#traced('batch', call, (trace) =>
+    const responses = await this.#traced('batch', call, (trace) =>
       this.#router.batch(operations, { ...limits, ...trace, idempotencyKey, atomic }),
     )
-    return answers.map(fromAnswer)
+    return responses.map(fromResponse)
   }
 
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
@@ -189,7 +192,7 @@ class RouterBackend implements Backend {
     })
   }
 
-  #read(key: Key, call: CallContext, withLifetimes: boolean): Promise<GetAnswer> {
+  #read(key: Key, call: CallContext, withLifetimes: boolean): Promise<GetResponse> {
     const { limits, consistency } = call
     return this.#traced('get', call, (trace) =>
       this.#router.get(key, { ...limits, ...trace, consistency, withLifetimes }),
@@ -210,7 +213,7 @@ class RouterBackend implements Backend {
 async function* pages(
   range: ScanRange,
   isStale: boolean,
-  read: (page: Omit<ScanRequest, 'consistency'>) => Promise<ScanAnswer>,
+  read: (page: Omit<ScanRequest, 'consistency'>) => Promise<ScanResponse>,
 ): AsyncGenerator<EntryOf[]> {
   const { reverse, keysOnly = false } = range
   let { start, end, limit: left } = range
@@ -228,9 +231,9 @@ function copyValue(found: Found | undefined): OwnedBytes | undefined {
   return found && ownBytes(found.value)
 }
 
-function fromAnswer(answer: BatchItemAnswer): BatchResult {
-  if (!answer.ok) return { ok: false, error: new FlotillaError(answer.error) }
-  const { result } = answer
+function fromResponse(response: BatchItemResponse): BatchResult {
+  if (!response.ok) return { ok: false, error: new FlotillaError(response.error) }
+  const { result } = response
   return result.kind === 'condition-failed' ? { ok: false, error: preconditionFailed(result) } : fromResult(result)
 }
 

@@ -64,10 +64,10 @@ export class Transactions {
       (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
     // If the reads cannot be validated, the error that prompted the check is reported.
     const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
-    let answer: T
+    let response: T
     try {
       if (lock !== undefined) await tx.requireLease(leaseOf(lock))
-      answer = await run(tx)
+      response = await run(tx)
       for (const work of tx.deferred) await work
     } catch (error) {
       tx.end()
@@ -79,7 +79,7 @@ export class Transactions {
     try {
       if (tx.needsCommit && !(await send(tx.toRequest()))) return CONFLICT
       for (const notify of tx.afterCommit) notify()
-      return answer
+      return response
     } catch (error) {
       // An increment may have failed only because its delta was computed from an inconsistent view.
       const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'

@@ -10,7 +10,7 @@ const OVERHEAD_BYTES = 1024
 /** The part of a store's call that the executor needs. */
 export interface Caller {
   readonly deadlineMs: number
-  answer(reply: Reply): void
+  respond(reply: Reply): void
 }
 
 export class Command {
@@ -37,7 +37,7 @@ export class Command {
     this.#caller = caller
   }
 
-  get isAnswered(): boolean {
+  get hasResponse(): boolean {
     return this.#caller === undefined
   }
 
@@ -51,18 +51,18 @@ export class Command {
   }
 
   complete(outcome: CommandOutcome): void {
-    this.#answer({ kind: 'execute', outcome })
+    this.#respond({ kind: 'execute', outcome })
   }
 
   /** Fails this attempt only. */
   fail(error: ErrorValue): void {
-    this.#answer({ kind: 'error', error: toPlainError(error) })
+    this.#respond({ kind: 'error', error: toPlainError(error) })
   }
 
-  #answer(reply: Reply): void {
+  #respond(reply: Reply): void {
     const caller = this.#caller
     this.#caller = undefined
-    caller?.answer(reply)
+    caller?.respond(reply)
   }
 }
 

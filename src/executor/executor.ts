@@ -86,7 +86,7 @@ export class Executor {
     }
     const host = this.#hosts.get(request.machine)
     if (host === undefined) {
-      caller.answer({ kind: 'execute', outcome: { kind: 'no-machine' } })
+      caller.respond({ kind: 'execute', outcome: { kind: 'no-machine' } })
       return
     }
     const command = new Command(request, host, caller)
@@ -126,9 +126,9 @@ export class Executor {
   #coordinate(name: OperationName, request: ExecuteRequest, caller: Caller): void {
     const command: Command = new Command(request, undefined, {
       deadlineMs: caller.deadlineMs,
-      answer: (reply) => {
+      respond: (reply) => {
         this.#removed(command)
-        caller.answer(reply)
+        caller.respond(reply)
       },
     })
     const error = this.#admissionError(command)

@@ -66,7 +66,7 @@ export class Group {
     let bytes = 0
     for (const command of queued) {
       if (command.host !== queued[0]?.host || bytes > COMMAND_BYTES_MAX) break
-      if (command.isAnswered || this.#addDuplicate(command)) continue
+      if (command.hasResponse || this.#addDuplicate(command)) continue
       this.#candidates.push(command)
       bytes += command.bytes
     }
@@ -86,7 +86,7 @@ export class Group {
       if (evaluation === undefined || this.#evaluated.length === 0) return
       const keyed = this.#evaluated.filter(({ command }) => command.request.once !== undefined)
       const conflicts = await this.#commit(evaluation, keyed.map(receiptOf))
-      if (conflicts === undefined) for (const evaluated of this.#evaluated) this.#answer(evaluated)
+      if (conflicts === undefined) for (const evaluated of this.#evaluated) this.#respond(evaluated)
       else for (const [position, { command }] of keyed.entries()) this.#answerRetry(command, conflicts[position])
     } finally {
       this.memory.release()
@@ -118,7 +118,7 @@ export class Group {
     const { clock, client } = this.#context
     if (!(await this.memory.reserve(this.#deadlineMs))) for (const each of this.#candidates) each.fail(outOfMemory())
     // A command that expired during the wait was reported as having no effect.
-    const commands = this.#candidates.filter(({ isAnswered }) => !isAnswered)
+    const commands = this.#candidates.filter(({ hasResponse }) => !hasResponse)
     const [first] = commands
     if (first?.host === undefined) return undefined
     this.#setRunning(commands, true)
@@ -140,7 +140,7 @@ export class Group {
 
   /** The next group commits the verdict, unless the caller has already given up. */
   #recordVerdict(command: Command | undefined, verdict: Verdict): void {
-    if (command?.isAnswered === true) this.#context.stats.record(command.request.machine, verdict)
+    if (command?.hasResponse === true) this.#context.stats.record(command.request.machine, verdict)
     else if (command !== undefined) command.verdict = verdict
   }
 
@@ -169,7 +169,7 @@ export class Group {
     return undefined
   }
 
-  #answer({ command, verdict }: Evaluated): void {
+  #respond({ command, verdict }: Evaluated): void {
     this.#context.stats.record(command.request.machine, verdict)
     command.complete(verdict)
     for (const duplicate of this.#duplicates.get(command.request.once?.key) ?? [])

@@ -39,7 +39,7 @@ export class InstanceQueue {
   /** Fails the commands whose deadline is at or before `nowMs`. */
   expire(nowMs: number, errorOf: (outcome: Outcome) => ErrorValue): void {
     for (const command of this.#commands)
-      if (command.deadlineMs <= nowMs && !command.isAnswered)
+      if (command.deadlineMs <= nowMs && !command.hasResponse)
         command.fail(errorOf(command.isRunning ? 'unknown' : 'none'))
   }
 
@@ -51,13 +51,13 @@ export class InstanceQueue {
     const { members } = group
     const mustHalve = error !== undefined && this.#handle(error, members)
     for (const command of members) command.isRunning = false
-    const open = members.filter(({ isAnswered }) => !isAnswered).length
+    const open = members.filter(({ hasResponse }) => !hasResponse).length
     this.#limit = open === 0 ? GROUP_COMMANDS_MAX : Math.ceil(open / (mustHalve ? 2 : 1))
     if (open === 0) this.#conflicts = 0
     if (this.#conflicts > 1) await this.#backOff()
     this.#commands = this.#commands.filter((command) => {
-      if (command.isAnswered) this.#removed(command)
-      return !command.isAnswered
+      if (command.hasResponse) this.#removed(command)
+      return !command.hasResponse
     })
   }
 

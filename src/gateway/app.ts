@@ -3,7 +3,7 @@
  * a deadline respond before they have finished. Each Hono handler returns the `Response` that the exchange produces.
  */
 import { type Handler, Hono, type MiddlewareHandler } from 'hono'
-import { refusal } from './failures.ts'
+import { rejection } from './failures.ts'
 import type { Exchange } from './http/exchange.ts'
 import type { Middleware } from './middleware/chain.ts'
 import type { Method, RouteDefinition } from './openapi/route-definition.ts'
@@ -36,7 +36,7 @@ export function createApp(
   }
   app.notFound(({ env: { exchange } }) => {
     if (exchange.path === '*') return rejectMethod(exchange, 'DELETE, GET, HEAD, POST, PUT')
-    throw refusal('ROUTE_NOT_FOUND', 'there is no such route', 'GET /openapi.json lists the routes.')
+    throw rejection('ROUTE_NOT_FOUND', 'there is no such route', 'GET /openapi.json lists the routes.')
   })
   return app
 }
@@ -78,5 +78,5 @@ function allowedMethods(routes: readonly RouteDefinition[]): string {
 
 function rejectMethod(exchange: Exchange, allowed: string): never {
   exchange.header('Allow', allowed)
-  throw refusal('METHOD_NOT_ALLOWED', `the method must be one of ${allowed}`)
+  throw rejection('METHOD_NOT_ALLOWED', `the method must be one of ${allowed}`)
 }

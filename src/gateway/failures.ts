@@ -4,12 +4,12 @@ import { type ErrorCode, type ErrorValue, errorValue, FlotillaError } from '../p
 import type { Served } from '../router/index.ts'
 
 /** Rejects a request that had no effect. `hint` overrides the default hint for the code. */
-export function refusal(code: ErrorCode, message: string, hint?: string): FlotillaError {
+export function rejection(code: ErrorCode, message: string, hint?: string): FlotillaError {
   return new FlotillaError(errorValue(code, message, hint === undefined ? {} : { hint }))
 }
 
 export function invalidArgument(message: string, hint?: string): FlotillaError {
-  return refusal('INVALID_ARGUMENT', message, hint)
+  return rejection('INVALID_ARGUMENT', message, hint)
 }
 
 /** Returned rather than thrown. `revision` is the key's current revision, or undefined if it is absent. */

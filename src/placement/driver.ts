@@ -24,7 +24,7 @@ import {
   shardsOf,
 } from '../machine/index.ts'
 import { callStore, errorValue, type OperateRequest } from '../protocol/index.ts'
-import { answerError, type Call, notLeader, type RequestContext } from '../store/index.ts'
+import { type Call, notLeader, type RequestContext, respondWithError } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { operate } from './admin/operate.ts'
 import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
@@ -239,18 +239,18 @@ export class Driver {
 
   operate(call: Call, request: OperateRequest, machine: PlacementMachine): void {
     if (machine.map.shards.length === 0) {
-      answerError(call, errorValue('NOT_READY', 'the cluster is not bootstrapped yet'))
+      respondWithError(call, errorValue('NOT_READY', 'the cluster is not bootstrapped yet'))
       return
     }
     if (request.what !== 'start') {
-      this.#answer(call, request, machine)
+      this.#respond(call, request, machine)
       return
     }
     refreshGroups(request.request, machine.map, this.#calls, (report) => {
       const now = this.#context.machine()
-      if (now === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
-      else if (report.kind === 'refused') call.answer({ kind: 'operate', answer: { ok: false, error: report.error } })
-      else if (report.kind === 'not-yet') answerError(call, { ...report.error, leader: this.#self })
+      if (now === undefined) respondWithError(call, notLeader(PLACEMENT_SHARD, undefined))
+      else if (report.kind === 'refused') call.respond({ kind: 'operate', answer: { ok: false, error: report.error } })
+      else if (report.kind === 'not-yet') respondWithError(call, { ...report.error, leader: this.#self })
       else this.#learn(report.groups, () => this.#startManual(call, request, report.groups))
     })
   }
@@ -262,14 +262,14 @@ export class Driver {
     this.#asLeader(call, (machine) => {
       // The operators of a round that is still being committed are not in the state machine yet.
       const isBusy = this.#starting || groups.some(({ description }) => isScheduled(machine, description.shard.id))
-      if (!isBusy || clock.nowMs() + MANUAL_RETRY_MS > untilMs) this.#answer(call, request, machine)
+      if (!isBusy || clock.nowMs() + MANUAL_RETRY_MS > untilMs) this.#respond(call, request, machine)
       else clock.after(MANUAL_RETRY_MS, () => this.#asLeader(call, (now) => this.operate(call, request, now)))
     })
   }
 
   #asLeader(call: Call, proceed: (machine: PlacementMachine) => void): void {
     const machine = this.#context.machine()
-    if (machine === undefined) answerError(call, notLeader(PLACEMENT_SHARD, undefined))
+    if (machine === undefined) respondWithError(call, notLeader(PLACEMENT_SHARD, undefined))
     else proceed(machine)
   }
 
@@ -283,7 +283,7 @@ export class Driver {
     )
   }
 
-  #answer(call: Call, request: OperateRequest, machine: PlacementMachine): void {
+  #respond(call: Call, request: OperateRequest, machine: PlacementMachine): void {
     const wallMs = this.#wallMs()
     const context = {
       machine,
@@ -301,7 +301,7 @@ export class Driver {
       isLive: (id: StoreId) => this.#isLive(id),
       spread: (done: (unreached: readonly StoreId[]) => void) => this.spread(machine, done),
     }
-    operate(request, context, (answer) => call.answer({ kind: 'operate', answer }))
+    operate(request, context, (answer) => call.respond({ kind: 'operate', answer }))
   }
 
   /** Pushes the cluster settings to all live stores and reports those that did not acknowledge. */

@@ -9,7 +9,7 @@ export function driverLost(leaderlessMs: number): ErrorValue {
 }
 
 /** Converts a planner's rejection into an API error with a hint. */
-export function planRefused({ code, message, shard: blockingShard }: PlanRefusal, requested?: number): ErrorValue {
+export function planRejected({ code, message, shard: blockingShard }: PlanRefusal, requested?: number): ErrorValue {
   const shard = blockingShard ?? requested
   const subject = shard === undefined ? {} : { shard }
   switch (code) {

@@ -2,7 +2,7 @@ import { type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../.
 import { FORMAT_FIRST } from '../base/index.ts'
 import type { PlacementResult } from '../machine/index.ts'
 import { formatInUse, type PlacementCommand, type PlacementMachine, raiseFormat } from '../machine/index.ts'
-import type { FormatsAnswer, StoreFormats, StoreHeartbeat } from '../protocol/index.ts'
+import type { FormatsResponse, StoreFormats, StoreHeartbeat } from '../protocol/index.ts'
 import { SUSPECT_AFTER_MS } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
 
@@ -73,7 +73,7 @@ export class FormatUpgrade {
     machine: PlacementMachine,
     mayRaise: boolean,
     raised: () => void,
-  ): FormatsAnswer {
+  ): FormatsResponse {
     const ms = this.#options.clock.nowMs()
     this.#reports.set(info.id, { ms, info, formats })
     if (formats.wanted === undefined) this.#requesters.delete(info.id)

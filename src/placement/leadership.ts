@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type StoreId } from '../../shard-map/index.ts'
-import { answerError, type Call, LocalCall, notLeader, type Replica, type RequestContext } from '../store/index.ts'
+import { type Call, LocalCall, notLeader, type Replica, type RequestContext, respondWithError } from '../store/index.ts'
 import { driverLost } from './errors.ts'
 
 /**
@@ -21,7 +21,7 @@ export function whenConfirmed(store: RequestContext, call: Call, proceed: (repli
   const request = { kind: 'read-shard', shard: PLACEMENT_SHARD } as const
   const read = new LocalCall(request, nowMs, Math.max(1, call.deadlineMs - nowMs), (reply) => {
     const replica = store.replicas.get(PLACEMENT_SHARD)
-    if (reply.kind === 'error') answerError(call, reply.error)
+    if (reply.kind === 'error') respondWithError(call, reply.error)
     // The read is still valid after losing leadership, but this store can no longer act on the request.
     else if (replica?.isLeader !== true) rejectAsNonLeader(store, call)
     else proceed(replica)
@@ -35,15 +35,15 @@ export function rejectAsNonLeader(store: RequestContext | undefined, call: Call)
   const sinceMs = replica?.leaderlessSinceMs
   const leaderlessMs = sinceMs === undefined || store === undefined ? 0 : store.options.clock.nowMs() - sinceMs
   if (replica !== undefined && leaderlessMs <= LEADERLESS_MS_MAX) {
-    answerError(call, notLeader(PLACEMENT_SHARD, replica.leaderStore))
+    respondWithError(call, notLeader(PLACEMENT_SHARD, replica.leaderStore))
     return
   }
   // A replica that missed its own removal sees no leader, but its store may know one from heartbeat responses.
   const leader = store === undefined ? undefined : remoteLeader(store)
   const isFromStore = call.request.kind === 'store-heartbeat' || call.request.kind === 'allocate-ids'
   if (leader !== undefined || replica === undefined || isFromStore)
-    answerError(call, notLeader(PLACEMENT_SHARD, leader))
-  else answerError(call, driverLost(leaderlessMs))
+    respondWithError(call, notLeader(PLACEMENT_SHARD, leader))
+  else respondWithError(call, driverLost(leaderlessMs))
 }
 
 /** The remote leader of group 1 according to recent heartbeat responses. */

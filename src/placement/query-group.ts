@@ -23,7 +23,7 @@ export function queryGroup(
   { id, replicas }: Shard,
   calls: Pick<LeaderCalls, 'callStore' | 'isAbsent'>,
   timeoutMs: number,
-  done: (answer: GroupState) => void,
+  done: (response: GroupState) => void,
 ): void {
   const queried = new Set<StoreId>()
   const silent: StoreId[] = []
@@ -31,10 +31,10 @@ export function queryGroup(
   let lost: string | undefined
   let isOver = false
 
-  const end = (answer: GroupState): void => {
+  const end = (response: GroupState): void => {
     if (isOver) return
     isOver = true
-    done(answer)
+    done(response)
   }
   const onDone = (): void => {
     open--

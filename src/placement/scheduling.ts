@@ -29,7 +29,7 @@ export interface DatedDecision extends Decision {
 export class Scheduling {
   readonly #actions: DatedDecision[] = []
   /** The last decision not to act, by scheduler and subject. */
-  readonly #refusals = new Map<string, DatedDecision>()
+  readonly #rejections = new Map<string, DatedDecision>()
   readonly #lastRunMs = new Map<SchedulerName, number>()
   readonly #hotSpells = new HotSpells()
   readonly #decided: (decisions: readonly Decision[]) => void
@@ -42,7 +42,7 @@ export class Scheduling {
 
   reset(): void {
     this.#actions.length = 0
-    this.#refusals.clear()
+    this.#rejections.clear()
     this.#lastRunMs.clear()
     this.#hotSpells.forgetAll()
   }
@@ -99,7 +99,7 @@ export class Scheduling {
     const isSame = (a: Decision, b: Decision): boolean =>
       a.scheduler === b.scheduler && a.reason === b.reason && a.action === b.action
     // A repeated decision not to act is shown with its current numbers. Past actions keep their original numbers.
-    const history = [...this.#actions, ...this.#refusals.values()]
+    const history = [...this.#actions, ...this.#rejections.values()]
       .filter(isAbout)
       .filter((decision) => decision.action !== null || !now.some((other) => isSame(decision, other)))
     const fresh = now.filter((decision) => !history.some((other) => isSame(decision, other)))
@@ -113,9 +113,9 @@ export class Scheduling {
       return
     }
     const subject = `${decision.scheduler} ${decision.shard ?? ''} ${decision.store ?? ''}`
-    this.#refusals.delete(subject)
-    this.#refusals.set(subject, decision)
-    const [oldest] = this.#refusals.keys()
-    if (this.#refusals.size > REFUSALS_MAX && oldest !== undefined) this.#refusals.delete(oldest)
+    this.#rejections.delete(subject)
+    this.#rejections.set(subject, decision)
+    const [oldest] = this.#rejections.keys()
+    if (this.#rejections.size > REFUSALS_MAX && oldest !== undefined) this.#rejections.delete(oldest)
   }
 }

@@ -17,13 +17,13 @@ import {
 } from '../machine/index.ts'
 import type { OperateRequest, PlacementStatus, Reply, StoreHeartbeat } from '../protocol/index.ts'
 import {
-  answerError,
   type Call,
   LocalCall,
   notLeader,
   type PlacementHandler,
   type Replica,
   type RequestContext,
+  respondWithError,
 } from '../store/index.ts'
 import { Driver } from './driver.ts'
 import { FormatUpgrade } from './format-upgrade.ts'
@@ -119,20 +119,20 @@ export class PlacementService implements PlacementHandler {
         return
       case 'placement-status':
         whenConfirmed(store, call, (confirmed) =>
-          call.answer({ kind: 'placement-status', status: this.#status(confirmed) }),
+          call.respond({ kind: 'placement-status', status: this.#status(confirmed) }),
         )
         return
       case 'allocate-ids':
         this.#propose({ kind: 'allocate-ids', count: request.count }, (result) => {
-          if (result?.kind === 'ids') call.answer({ kind: 'allocate-ids', first: result.first })
-          else answerError(call, notLeader(PLACEMENT_SHARD, replica.leaderStore))
+          if (result?.kind === 'ids') call.respond({ kind: 'allocate-ids', first: result.first })
+          else respondWithError(call, notLeader(PLACEMENT_SHARD, replica.leaderStore))
         })
         return
       case 'map':
         whenConfirmed(store, call, (confirmed) => {
           const map = this.#map(confirmed)
           // Compare for equality: a caller with a higher version has the map of an earlier cluster with the same name.
-          call.answer({ kind: 'map', map: map.version === request.since ? undefined : map, leaders: this.#leaders() })
+          call.respond({ kind: 'map', map: map.version === request.since ? undefined : map, leaders: this.#leaders() })
         })
         return
       case 'operate':
@@ -272,7 +272,7 @@ export class PlacementService implements PlacementHandler {
       for (const { shard } of heartbeat.led) hasChanged = this.#reports.record(shard, map) || hasChanged
       if (hasChanged) this.#takeReports(map)
     }
-    call.answer({
+    call.respond({
       kind: 'store-heartbeat',
       answer: {
         resend: !complete,

@@ -15,12 +15,12 @@ export function callStore(
   timeoutMs: number,
   done: (reply: Reply | undefined, failure?: RequestFailure) => void,
 ): void {
-  transport.request(store, encodeRequest(request), timeoutMs, (answer) => {
-    if (typeof answer === 'string') {
-      done(undefined, answer)
+  transport.request(store, encodeRequest(request), timeoutMs, (response) => {
+    if (typeof response === 'string') {
+      done(undefined, response)
       return
     }
-    const reply = decodeReply(answer)
+    const reply = decodeReply(response)
     done(reply.ok ? reply.value : undefined)
   })
 }

@@ -2,12 +2,12 @@
 export { callStore } from './call-store.ts'
 export { DIAGNOSTICS_TOPICS, type DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
 export { MapCache } from './cluster/map-cache.ts'
-export type { OperateAnswer, OperateRequest } from './cluster/operate.ts'
+export type { OperateRequest, OperateResponse } from './cluster/operate.ts'
 export type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 export type {
   Condition,
   FollowedShard,
-  FormatsAnswer,
+  FormatsResponse,
   HotKey,
   LedShard,
   Load,
@@ -19,7 +19,7 @@ export type {
   StoreDescription,
   StoreFormats,
   StoreHeartbeat,
-  StoreHeartbeatAnswer,
+  StoreHeartbeatResponse,
   StoreTime,
 } from './cluster/reports.ts'
 export {

@@ -34,8 +34,13 @@ import {
   readDescription,
   readPlacementStatus,
 } from './cluster/description-codec.ts'
-import { heartbeatAnswerToPlain, leadersToPlain, readHeartbeatAnswer, readLeaders } from './cluster/heartbeat-codec.ts'
-import { operateAnswerToPlain, readOperateAnswer } from './cluster/operate-codec.ts'
+import {
+  heartbeatResponseToPlain,
+  leadersToPlain,
+  readHeartbeatResponse,
+  readLeaders,
+} from './cluster/heartbeat-codec.ts'
+import { operateResponseToPlain, readOperateResponse } from './cluster/operate-codec.ts'
 import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
 import { readKey } from './cluster/shard-request-codec.ts'
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
@@ -156,13 +161,13 @@ export function encodeReply(reply: Reply): Uint8Array {
     case 'describe-replica':
       return cold(reply.kind, [reply.replica])
     case 'store-heartbeat':
-      return cold(reply.kind, heartbeatAnswerToPlain(reply.answer))
+      return cold(reply.kind, heartbeatResponseToPlain(reply.answer))
     case 'placement-status':
       return cold(reply.kind, placementStatusToPlain(reply.status))
     case 'allocate-ids':
       return cold(reply.kind, [reply.first])
     case 'operate':
-      return cold(reply.kind, operateAnswerToPlain(reply.answer))
+      return cold(reply.kind, operateResponseToPlain(reply.answer))
     case 'recall':
       return cold(reply.kind, [reply.document])
     case 'identity':
@@ -342,13 +347,13 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
     case 'describe-replica':
       return { kind, replica: fields.any() ?? null }
     case 'store-heartbeat':
-      return { kind, answer: readHeartbeatAnswer(fields) }
+      return { kind, answer: readHeartbeatResponse(fields) }
     case 'placement-status':
       return readPlacementStatus(fields)
     case 'allocate-ids':
       return { kind, first: fields.count() }
     case 'operate':
-      return { kind, answer: readOperateAnswer(fields) }
+      return { kind, answer: readOperateResponse(fields) }
     case 'recall':
       return { kind, document: fields.any() ?? null }
     case 'identity':

@@ -6,7 +6,7 @@ import type { Epoch, Key, ReplicaId, Shard, ShardId, ShardMap, StoreId } from '.
 import type { DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
 import type { DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
-import type { OperateAnswer, OperateRequest } from './cluster/operate.ts'
+import type { OperateRequest, OperateResponse } from './cluster/operate.ts'
 import type { RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 import type {
   FollowedShard,
@@ -14,7 +14,7 @@ import type {
   ShardDescription,
   StoreDescription,
   StoreHeartbeat,
-  StoreHeartbeatAnswer,
+  StoreHeartbeatResponse,
 } from './cluster/reports.ts'
 import type { StoreInstance } from './cluster/store-instance.ts'
 import type { ErrorValue } from './errors/errors.ts'
@@ -346,10 +346,10 @@ export type Reply =
   /** `key` is undefined if the shard has no suitable split key. */
   | { readonly kind: 'middle'; readonly key: Key | undefined }
   | UsageReply
-  | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatAnswer }
+  | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatResponse }
   | { readonly kind: 'placement-status'; readonly status: PlacementStatus }
   | { readonly kind: 'allocate-ids'; readonly first: number }
-  | { readonly kind: 'operate'; readonly answer: OperateAnswer }
+  | { readonly kind: 'operate'; readonly answer: OperateResponse }
   /** Undefined if the store is unknown, or ran only releases that do not announce their instances. */
   | { readonly kind: 'identity'; readonly life: StoreInstance | undefined }
   /** A JSON response. */

@@ -18,8 +18,8 @@ export type { ProgressState } from './progress.ts'
 export { RaftNode } from './raft-node.ts'
 export type { AppendAck, AppendWork, ApplyWork, AsyncReady, Ready, SyncReady } from './ready.ts'
 export type {
-  MembershipRefusal,
-  ProposalRefusal,
+  MembershipRejection,
+  ProposalRejection,
   ProposeMembershipResult,
   ProposeResult,
   ReadIndexResult,

@@ -8,14 +8,14 @@ import { changesMembership, entryBytes } from './entry.ts'
 import { changeMembership, isJoint } from './membership.ts'
 import { decodeMembershipChange, encodeMembershipChange } from './membership-codec.ts'
 import { broadcastAppend } from './replication.ts'
-import type { MembershipRefusal, ProposalRefusal } from './results.ts'
+import type { MembershipRejection, ProposalRejection } from './results.ts'
 import type { Entry } from './types.ts'
 
 export type Payload = Pick<Entry, 'type' | 'data'>
 
 export type LeaderProposal =
-  | { readonly ok: true; readonly firstIndex: number; readonly membershipRefusal: MembershipRefusal | undefined }
-  | { readonly ok: false; readonly reason: ProposalRefusal }
+  | { readonly ok: true; readonly firstIndex: number; readonly membershipRefusal: MembershipRejection | undefined }
+  | { readonly ok: false; readonly reason: ProposalRejection }
 
 const EMPTY_PAYLOAD: Payload = { type: 'normal', data: EMPTY_BYTES }
 
@@ -49,8 +49,8 @@ export function appendOwnEntries(core: RaftCore, payloads: readonly Payload[]): 
 
 /** Accepts either all of the payloads or none. */
 export function proposeAsLeader(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
-  const refusal = checkProposal(core)
-  if (refusal !== undefined) return { ok: false, reason: refusal }
+  const rejection = checkProposal(core)
+  if (rejection !== undefined) return { ok: false, reason: rejection }
   if (isOverloadedBy(core, payloads)) return { ok: false, reason: 'overloaded' }
   return admit(core, payloads)
 }
@@ -65,7 +65,7 @@ export function leaveJointIfDue(core: RaftCore): void {
   if (admitted.ok) core.options.trace?.({ kind: 'leaving-joint-membership', index: admitted.firstIndex })
 }
 
-function checkProposal(core: RaftCore): ProposalRefusal | undefined {
+function checkProposal(core: RaftCore): ProposalRejection | undefined {
   if (!core.tracker.has(core.id)) return 'removed'
   if (core.transferee !== 0) return 'transferring'
   return undefined
@@ -81,7 +81,7 @@ function isOverloadedBy(core: RaftCore, payloads: readonly Payload[]): boolean {
 
 function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
   let admitted = payloads
-  let membershipRefusal: MembershipRefusal | undefined
+  let membershipRefusal: MembershipRejection | undefined
   for (let i = 0; i < payloads.length; i++) {
     const payload = payloads[i] as Payload
     if (payload.type === 'shard') {
@@ -105,7 +105,7 @@ function admit(core: RaftCore, payloads: readonly Payload[]): LeaderProposal {
   return { ok: true, firstIndex, membershipRefusal }
 }
 
-function checkMembershipChange(core: RaftCore, payload: Payload): MembershipRefusal | undefined {
+function checkMembershipChange(core: RaftCore, payload: Payload): MembershipRejection | undefined {
   const decoded = decodeMembershipChange(payload.data)
   if (!decoded.ok) return 'malformed'
   if (!core.options.validateMembership) return undefined

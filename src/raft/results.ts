@@ -7,13 +7,13 @@ import type { ReplicaId } from './types.ts'
  * - `overloaded`: the uncommitted-bytes limit is reached. Retry after entries commit.
  * - `removed`: this leader is no longer a member. Retry at another replica.
  */
-export type ProposalRefusal = 'not-leader' | 'transferring' | 'overloaded' | 'removed'
+export type ProposalRejection = 'not-leader' | 'transferring' | 'overloaded' | 'removed'
 
 export type ProposeResult =
   | { readonly ok: true; readonly forwarded: false; readonly firstIndex: number; readonly term: number }
   /** Forwarded to the known leader. Delivery is not confirmed. */
   | { readonly ok: true; readonly forwarded: true; readonly leader: ReplicaId }
-  | { readonly ok: false; readonly reason: ProposalRefusal; readonly leader: ReplicaId }
+  | { readonly ok: false; readonly reason: ProposalRejection; readonly leader: ReplicaId }
 
 /**
  * - `change-pending`: an earlier change, or the log of previous terms, is not yet applied. Retry later.
@@ -22,14 +22,14 @@ export type ProposeResult =
  * - `illegal`: the change is invalid for the current membership, for example because it removes all voters.
  * - `malformed`: a forwarded change could not be decoded.
  */
-export type MembershipRefusal = 'change-pending' | 'joint' | 'not-joint' | 'illegal' | 'malformed'
+export type MembershipRejection = 'change-pending' | 'joint' | 'not-joint' | 'illegal' | 'malformed'
 
 export type ProposeMembershipResult =
   | { readonly ok: true; readonly forwarded: false; readonly index: number; readonly term: number }
   | { readonly ok: true; readonly forwarded: true; readonly leader: ReplicaId }
-  | { readonly ok: false; readonly reason: ProposalRefusal; readonly leader: ReplicaId }
+  | { readonly ok: false; readonly reason: ProposalRejection; readonly leader: ReplicaId }
   /** The change was replaced by an empty entry at `index`, as happens to a rejected forwarded change. */
-  | { readonly ok: false; readonly reason: MembershipRefusal; readonly index: number; readonly term: number }
+  | { readonly ok: false; readonly reason: MembershipRejection; readonly index: number; readonly term: number }
 
 /**
  * - `not-leader`: retry at `leader`, which is 0 if unknown.

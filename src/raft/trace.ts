@@ -1,5 +1,5 @@
 /** Trace events for logging and tests. They never affect behaviour and are built only if a trace callback is set. */
-import type { MembershipRefusal } from './results.ts'
+import type { MembershipRejection } from './results.ts'
 import type { MembershipState, ReplicaId } from './types.ts'
 
 export type CampaignKind = 'pre-election' | 'election' | 'transfer'
@@ -23,7 +23,7 @@ export type TraceEvent =
   | { readonly kind: 'snapshot-restored'; readonly index: number; readonly term: number }
   | { readonly kind: 'snapshot-ignored'; readonly index: number; readonly term: number }
   | { readonly kind: 'write-superseded'; readonly index: number; readonly term: number }
-  | { readonly kind: 'membership-refused'; readonly reason: MembershipRefusal }
+  | { readonly kind: 'membership-refused'; readonly reason: MembershipRejection }
   | { readonly kind: 'leaving-joint-membership'; readonly index: number }
   | { readonly kind: 'transfer-started'; readonly to: ReplicaId }
   | { readonly kind: 'transfer-aborted'; readonly to: ReplicaId }

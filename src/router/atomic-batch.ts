@@ -10,7 +10,7 @@ import type { RoutingContext } from './routing-context.ts'
 import { contains } from './scatter.ts'
 import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
 import { crossShardBatch } from './transactions/cross-shard-batch.ts'
-import type { AdminRouter, BatchItemAnswer, CallOptions, Router } from './types.ts'
+import type { AdminRouter, BatchItemResponse, CallOptions, Router } from './types.ts'
 import { asBatchItem, crossShard, writeRequest } from './write-shapes.ts'
 
 export interface AtomicBatch {
@@ -24,15 +24,15 @@ export async function sendAtomicBatch(
   context: RoutingContext,
   router: Pick<Router, 'getMany'> & { readonly admin: AdminRouter },
   { operations, options, retry }: AtomicBatch,
-): Promise<BatchItemAnswer[]> {
+): Promise<BatchItemResponse[]> {
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
   const shard = present(context.view.locate(present(operations[0], 'an operation').key), 'the shard of a key')
   if (operations.every(({ key }) => contains(shard, key))) {
     // Fetching the map may have used part of the timeout.
     const left = until(context, options, deadlineMs)
-    const answer = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, retry }))
-    if (answer !== undefined) return answer
+    const response = await unlessCrossShard(batchInOneShard(context, router, { operations, options: left, retry }))
+    if (response !== undefined) return response
   }
   const left = until(context, options, deadlineMs)
   const { results, isDeduplicated } = await crossShardBatch(context, router, {
@@ -50,22 +50,22 @@ async function batchInOneShard(
   context: RoutingContext,
   router: Pick<Router, 'getMany'> & { readonly admin: AdminRouter },
   { operations, options, retry }: AtomicBatch,
-): Promise<BatchItemAnswer[]> {
+): Promise<BatchItemResponse[]> {
   const firstWrite = operations.findIndex(({ kind }) => kind !== 'get')
   const crossShardError = (shard: Shard): FlotillaError | undefined => {
     const outside = operations.findIndex(({ key }) => !contains(shard, key))
     return outside < 0 ? undefined : crossShard(outside === 0 ? firstWrite : outside)
   }
-  const answer = await sendWholeWrite(context, router.admin, {
+  const response = await sendWholeWrite(context, router.admin, {
     primaryKey: present(operations[firstWrite], 'a write operation').key,
     crossShardError,
     request: (shard, once) => writeRequest(shard, operations, true, once),
     options,
     retry,
   })
-  const results = atomicResults(answer, retry)
-  if (!answer.isDeduplicated) return results.map((result) => asBatchItem(result))
-  return await withReads(router, operations, results, until(context, options, answer.deadlineMs))
+  const results = atomicResults(response, retry)
+  if (!response.isDeduplicated) return results.map((result) => asBatchItem(result))
+  return await withReads(router, operations, results, until(context, options, response.deadlineMs))
 }
 
 /** Adds the gets to a deduplicated result. Their values are not stored, so they are read again. */
@@ -74,7 +74,7 @@ async function withReads(
   operations: readonly KvOperation[],
   results: readonly KvOperationResult[],
   options: CallOptions,
-): Promise<BatchItemAnswer[]> {
+): Promise<BatchItemResponse[]> {
   const keys = operations.filter(({ kind }) => kind === 'get').map(({ key }) => key)
   const found =
     keys.length === 0

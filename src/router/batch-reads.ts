@@ -24,13 +24,13 @@ export function withReads(
   known: ReadonlyMap<Key, Found | undefined>,
 ): KvOperationResult[] {
   const now = new Map(known)
-  const answers = written.values()
+  const responses = written.values()
   return operations.map((operation): KvOperationResult => {
     if (operation.kind === 'get') {
       const found = now.get(operation.key)
       return found === undefined ? { kind: 'get', found: false } : { kind: 'get', found: true, ...found }
     }
-    const result = answers.next().value as KvOperationResult
+    const result = responses.next().value as KvOperationResult
     if (operation.kind === 'delete') now.set(operation.key, undefined)
     else if (operation.kind === 'put' && result.kind === 'put')
       now.set(operation.key, { value: operation.value, revision: result.revision })

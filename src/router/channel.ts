@@ -126,12 +126,12 @@ export class Channel {
     timeoutMs: number,
     done: (reply: Reply | RequestFailure) => void,
   ): void {
-    this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, (answer) => {
-      if (typeof answer === 'string') {
-        done(answer)
+    this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, (response) => {
+      if (typeof response === 'string') {
+        done(response)
         return
       }
-      const reply = decodeReply(answer)
+      const reply = decodeReply(response)
       // An undecodable reply is treated as lost, because the write may have been applied.
       done(reply.ok ? reply.value : 'no-answer')
     })

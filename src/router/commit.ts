@@ -11,7 +11,7 @@ import { contains } from './scatter.ts'
 import { atomicResults, sendWholeWrite } from './single-shard-write.ts'
 import { commitCrossShard } from './transactions/cross-shard-commit.ts'
 import { storedResults } from './transactions/stored-results.ts'
-import type { AdminRouter, CommitAnswer, CommitRequest, WriteCallOptions } from './types.ts'
+import type { AdminRouter, CommitRequest, CommitResponse, WriteCallOptions } from './types.ts'
 import { requestOf, severalShards } from './write-shapes.ts'
 
 export interface Commit {
@@ -20,7 +20,7 @@ export interface Commit {
   readonly retry: IdempotentRetry | undefined
 }
 
-export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
+export function commit(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitResponse> {
   const primaryKey = primaryKeyOf(work.request)
   if (primaryKey === undefined) return Promise.resolve({ results: [] })
   const shard = context.view.locate(primaryKey)
@@ -31,7 +31,11 @@ export function commit(context: RoutingContext, admin: AdminRouter, work: Commit
   return commitInOneShard(context, primaryKey, work)
 }
 
-async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter, work: Commit): Promise<CommitAnswer> {
+async function commitWhenMapIsKnown(
+  context: RoutingContext,
+  admin: AdminRouter,
+  work: Commit,
+): Promise<CommitResponse> {
   const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
@@ -39,7 +43,7 @@ async function commitWhenMapIsKnown(context: RoutingContext, admin: AdminRouter,
 }
 
 /** The common case. If a split has separated the keys, the command has no effect and two-phase commit takes over. */
-function commitInOneShard(context: RoutingContext, primaryKey: Key, work: Commit): Promise<CommitAnswer> {
+function commitInOneShard(context: RoutingContext, primaryKey: Key, work: Commit): Promise<CommitResponse> {
   const { request, options } = work
   const deadlineMs = deadlineOf(context, options)
   const target: CallTarget = {
@@ -67,10 +71,10 @@ async function commitIdempotent(
   admin: AdminRouter,
   primaryKey: Key,
   work: Commit,
-): Promise<CommitAnswer> {
+): Promise<CommitResponse> {
   const { request, options, retry } = work
   const deadlineMs = deadlineOf(context, options)
-  const answer = await unlessCrossShard(
+  const response = await unlessCrossShard(
     sendWholeWrite(context, admin, {
       primaryKey,
       crossShardError: (shard) => crossShardErrorOf(shard, request),
@@ -79,8 +83,8 @@ async function commitIdempotent(
       retry,
     }),
   )
-  if (answer === undefined) return await commitInSeveralShards(context, primaryKey, work, deadlineMs)
-  return { results: atomicResults(answer, retry) }
+  if (response === undefined) return await commitInSeveralShards(context, primaryKey, work, deadlineMs)
+  return { results: atomicResults(response, retry) }
 }
 
 async function commitInSeveralShards(
@@ -88,7 +92,7 @@ async function commitInSeveralShards(
   primaryKey: Key,
   { request, options, retry }: Commit,
   deadlineMs: number,
-): Promise<CommitAnswer> {
+): Promise<CommitResponse> {
   const { results } = await commitCrossShard(context, {
     transaction: request,
     options,
@@ -111,9 +115,11 @@ function transactionRequest(
 }
 
 /** Resolves to undefined if the request had no effect because its keys span shards. */
-export async function unlessCrossShard<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
+export async function unlessCrossShard<ClientResponse>(
+  response: Promise<ClientResponse>,
+): Promise<ClientResponse | undefined> {
   try {
-    return await answer
+    return await response
   } catch (error) {
     if (isSpread(error)) return undefined
     throw error

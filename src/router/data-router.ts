@@ -31,39 +31,39 @@ import { commitReceipts } from './transactions/commit-receipts.ts'
 import { runTxn } from './txn.ts'
 import type {
   AdminRouter,
-  BatchItemAnswer,
+  BatchItemResponse,
   CallOptions,
   ChangesPage,
-  CommitAnswer,
   CommitRequest,
-  CountAnswer,
+  CommitResponse,
   CountRequest,
-  DeleteRangeAnswer,
+  CountResponse,
   DeleteRangeOptions,
-  GetAnswer,
+  DeleteRangeResponse,
+  GetResponse,
   PositionConsistency,
   RouterStats,
-  ScanAnswer,
   ScanRequest,
+  ScanResponse,
   Served,
   Snapshot,
   SnapshotCallOptions,
   StoreRouter,
   StreamPosition,
-  TxnAnswer,
   TxnRequest,
+  TxnResponse,
   Watch,
   WatchRequest,
-  WriteAnswer,
   WriteCallOptions,
+  WriteResponse,
 } from './types.ts'
 import { fetchChanges, fetchPosition } from './watch/change-stream.ts'
 import { WatchHub } from './watch/watch-hub.ts'
 import {
-  answerTooLarge,
   asBatchItem,
   fingerprintOf,
   keyReused,
+  responseTooLarge,
   transactionTooLarge,
   writeRequest,
   writeResults,
@@ -101,7 +101,7 @@ export class DataRouter implements StoreRouter {
   get(
     key: Key,
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
-  ): Promise<GetAnswer> {
+  ): Promise<GetResponse> {
     return new Promise((resolve, reject) => {
       const isStale = options.consistency === 'stale'
       const target: CallTarget = {
@@ -140,25 +140,25 @@ export class DataRouter implements StoreRouter {
     value: Uint8Array,
     condition: KvCondition,
     options: WriteCallOptions & { readonly ttlSeconds?: number | undefined; readonly keepTtl?: boolean | undefined },
-  ): Promise<WriteAnswer> {
+  ): Promise<WriteResponse> {
     return this.#write(
       { kind: 'put', key, value, condition, ttlSeconds: options.ttlSeconds, keepTtl: options.keepTtl },
       options,
     )
   }
 
-  touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer> {
+  touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteResponse> {
     return this.#write({ kind: 'touch', key, condition, ttlSeconds }, options)
   }
 
-  delete(key: Key, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer> {
+  delete(key: Key, condition: KvCondition, options: WriteCallOptions): Promise<WriteResponse> {
     return this.#write({ kind: 'delete', key, condition }, options)
   }
 
   getMany(
     keys: readonly Key[],
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
-  ): Promise<GetAnswer['found'][]> {
+  ): Promise<GetResponse['found'][]> {
     return withReservation(this.#context, options, (reserved) =>
       this.#getMany(keys, reserved, options.consistency, options.withLifetimes),
     )
@@ -169,9 +169,9 @@ export class DataRouter implements StoreRouter {
     options: CallOptions,
     consistency: Consistency,
     withLifetimes?: boolean,
-  ): Promise<GetAnswer['found'][]> {
+  ): Promise<GetResponse['found'][]> {
     let bytes = 0
-    return scatter<Key, GetAnswer['found']>(this.#context, {
+    return scatter<Key, GetResponse['found']>(this.#context, {
       items: keys,
       keyOf: (key) => key,
       isRead: true,
@@ -188,7 +188,7 @@ export class DataRouter implements StoreRouter {
       results: (reply) => {
         if (reply.kind !== 'get') assert(false, `unexpected reply ${reply.kind} to get`)
         bytes += storedBytesOf(reply)
-        if (bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
+        if (bytes > LIMITS.batchAnswerBytesMax) throw responseTooLarge()
         return reply.values
       },
       failed: (error) => {
@@ -200,7 +200,7 @@ export class DataRouter implements StoreRouter {
   batch(
     operations: readonly KvOperation[],
     options: WriteCallOptions & { readonly atomic: boolean },
-  ): Promise<BatchItemAnswer[]> {
+  ): Promise<BatchItemResponse[]> {
     if (operations.length === 0) return Promise.resolve([])
     const first = operations.findIndex((operation) => operation.kind !== 'get')
     if (first < 0) return this.#batchOfGets(operations, options)
@@ -214,7 +214,7 @@ export class DataRouter implements StoreRouter {
   async #batchWithWrites(
     operations: readonly KvOperation[],
     options: WriteCallOptions & { readonly atomic: boolean },
-  ): Promise<BatchItemAnswer[]> {
+  ): Promise<BatchItemResponse[]> {
     const { atomic, idempotencyKey } = options
     const retry =
       idempotencyKey === undefined
@@ -222,7 +222,7 @@ export class DataRouter implements StoreRouter {
         : this.#newRetry(idempotencyKey, { kind: 'operations', rangeEpoch: 0, atomic, operations })
     if (atomic) return await sendAtomicBatch(this.#context, this, { operations, options, retry })
     let bytes = 0
-    const answers = await scatter<KvOperation, BatchItemAnswer>(this.#context, {
+    const responses = await scatter<KvOperation, BatchItemResponse>(this.#context, {
       items: operations,
       keyOf: (operation) => operation.key,
       isRead: false,
@@ -234,20 +234,20 @@ export class DataRouter implements StoreRouter {
       results: (reply, which) => {
         const read = storedBytesOf(reply)
         bytes += read
-        if (read > 0 && bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge('unknown')
+        if (read > 0 && bytes > LIMITS.batchAnswerBytesMax) throw responseTooLarge('unknown')
         return writeResults(reply).map((result) => asBatchItem(result, which.retry?.lost))
       },
       failed: (error) => ({ ok: false, error }),
     })
-    if (retry !== undefined) refuseReused(answers)
-    return answers
+    if (retry !== undefined) rejectReused(responses)
+    return responses
   }
 
-  commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
+  commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitResponse> {
     return withFinalRejection(this.#context, request.operations[0]?.key, options, this.#commit(request, options))
   }
 
-  #commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer> {
+  #commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitResponse> {
     const excess = transactionExcess(request)
     if (excess !== undefined) return Promise.reject(transactionTooLarge(excess))
     const { idempotencyKey } = options
@@ -271,18 +271,18 @@ export class DataRouter implements StoreRouter {
     return coordinate(this.#context, ...call)
   }
 
-  txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer> {
+  txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnResponse> {
     // All attempts share the idempotency key, so it is retired only after the last.
     const steps = { getMany: this.getMany.bind(this), scan: this.scan.bind(this), commit: this.#commit.bind(this) }
     const write = runTxn(this.#context, steps, request, options)
     return withFinalRejection(this.#context, request.whenTrue[0]?.key, options, write, ({ succeeded }) => !succeeded)
   }
 
-  scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
+  scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {
     return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
   }
 
-  async #scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
+  async #scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {
     const items: Item[] = []
     let { start, end } = request
     let stalenessMs = 0
@@ -317,11 +317,11 @@ export class DataRouter implements StoreRouter {
     }
   }
 
-  count(request: CountRequest, options: CallOptions): Promise<CountAnswer> {
+  count(request: CountRequest, options: CallOptions): Promise<CountResponse> {
     return countPage(this.#context, request, options)
   }
 
-  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer> {
+  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeResponse> {
     return deleteRange(this.#context, start, end, options)
   }
 
@@ -376,11 +376,11 @@ export class DataRouter implements StoreRouter {
     return new IdempotentRetry(idempotencyKey, fingerprintOf(command), this.#context.time)
   }
 
-  #write(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {
+  #write(operation: KvOperation, options: WriteCallOptions): Promise<WriteResponse> {
     return withFinalRejection(this.#context, operation.key, options, this.#sendWrite(operation, options), hasFailed)
   }
 
-  #sendWrite(operation: KvOperation, options: WriteCallOptions): Promise<WriteAnswer> {
+  #sendWrite(operation: KvOperation, options: WriteCallOptions): Promise<WriteResponse> {
     const operations = [operation]
     const { idempotencyKey } = options
     const retry =
@@ -416,7 +416,7 @@ export class DataRouter implements StoreRouter {
     })
   }
 
-  async #batchOfGets(operations: readonly KvOperation[], options: CallOptions): Promise<BatchItemAnswer[]> {
+  async #batchOfGets(operations: readonly KvOperation[], options: CallOptions): Promise<BatchItemResponse[]> {
     const keys = operations.map((operation) => operation.key)
     const found = await withReservation(this.#context, options, (reserved) =>
       this.#getMany(keys, reserved, 'linearizable'),
@@ -484,12 +484,12 @@ function writesBefore(operations: readonly KvOperation[], positions: readonly nu
 }
 
 /** Reuse of an idempotency key fails the whole batch, not individual operations. */
-function refuseReused(answers: readonly BatchItemAnswer[]): void {
-  const isReused = answers.some((answer) => !answer.ok && answer.error.code === 'IDEMPOTENCY_KEY_REUSED')
+function rejectReused(responses: readonly BatchItemResponse[]): void {
+  const isReused = responses.some((response) => !response.ok && response.error.code === 'IDEMPOTENCY_KEY_REUSED')
   if (!isReused) return
-  throw keyReused(answers.every((answer) => !answer.ok && answer.error.outcome === 'none') ? 'none' : 'unknown')
+  throw keyReused(responses.every((response) => !response.ok && response.error.outcome === 'none') ? 'none' : 'unknown')
 }
 
-function hasFailed({ result }: WriteAnswer): boolean {
+function hasFailed({ result }: WriteResponse): boolean {
   return result.kind === 'condition-failed'
 }

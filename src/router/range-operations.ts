@@ -6,14 +6,14 @@ import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
-import type { CallOptions, CountAnswer, CountRequest, DeleteRangeAnswer, DeleteRangeOptions } from './types.ts'
+import type { CallOptions, CountRequest, CountResponse, DeleteRangeOptions, DeleteRangeResponse } from './types.ts'
 import { fingerprintOf, keyReused, requestOf } from './write-shapes.ts'
 
 export async function countPage(
   context: RoutingContext,
   { start, end, consistency }: CountRequest,
   options: CallOptions,
-): Promise<CountAnswer> {
+): Promise<CountResponse> {
   if (!isBefore(start, end)) return { count: 0, next: undefined }
   const target: CallTarget = {
     shard: () => context.view.locate(start),
@@ -62,7 +62,7 @@ export async function deleteRange(
   start: Key,
   end: Key | undefined,
   options: DeleteRangeOptions,
-): Promise<DeleteRangeAnswer> {
+): Promise<DeleteRangeResponse> {
   const { idempotencyKey, shouldContinue } = options
   const deadlineMs = deadlineOf(context, options)
   const whole =

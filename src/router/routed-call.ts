@@ -54,7 +54,7 @@ export interface CallTarget {
 export class RoutedCall implements CallAccount {
   readonly #context: RoutingContext
   readonly #target: CallTarget
-  readonly #done: (answer: Reply, shard: Shard, store: StoreId) => void
+  readonly #done: (response: Reply, shard: Shard, store: StoreId) => void
   readonly #failed: (error: FlotillaError) => void
   readonly #deadlineMs: number
   readonly #signal: CancelSignal | undefined
@@ -82,7 +82,7 @@ export class RoutedCall implements CallAccount {
     context: RoutingContext,
     target: CallTarget,
     options: CallOptions,
-    done: (answer: Reply, shard: Shard, store: StoreId) => void,
+    done: (response: Reply, shard: Shard, store: StoreId) => void,
     failed: (error: FlotillaError) => void,
   ) {
     this.#context = context
@@ -143,7 +143,7 @@ export class RoutedCall implements CallAccount {
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
-      this.#answered(unserved, shard, store, view)
+      this.#onReply(unserved, shard, store, view)
       return
     }
     this.#attempts++
@@ -195,7 +195,7 @@ export class RoutedCall implements CallAccount {
       this.#backpressure = new Backpressure(this.#context, this.#memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
     if (!(admitted instanceof Promise)) {
-      this.#answered(admitted, shard, store, view)
+      this.#onReply(admitted, shard, store, view)
       return
     }
     // A reply that arrives too late would waste the memory and bandwidth that the request has waited for.
@@ -206,11 +206,11 @@ export class RoutedCall implements CallAccount {
     void admitted.then((mayRetry) => (mayRetry ? this.#later() : this.#fail(error)))
   }
 
-  #answered(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
+  #onReply(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
     if (this.#over) return
     if (typeof reply === 'string' || reply.kind === 'error') this.#recordAttempt(store, reply)
     if (typeof reply === 'string') {
-      this.#unanswered(reply, shard, store)
+      this.#onFailure(reply, shard, store)
       return
     }
     if (reply.kind !== 'error') {
@@ -238,8 +238,8 @@ export class RoutedCall implements CallAccount {
       return
     }
     const { unserved } = this.#target
-    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#answered(unserved, shard, store, view)
-    else this.#refused(reply.error, shard, store)
+    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#onReply(unserved, shard, store, view)
+    else this.#onRejection(reply.error, shard, store)
   }
 
   #recordAttempt(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {
@@ -248,7 +248,7 @@ export class RoutedCall implements CallAccount {
     this.detours = [...this.detours.slice(1 - DETOURS_MAX), detour]
   }
 
-  #unanswered(failure: RequestFailure, shard: Shard, store: StoreId): void {
+  #onFailure(failure: RequestFailure, shard: Shard, store: StoreId): void {
     const { view } = this.#context
     if (failure === 'closed') {
       // A write in flight may have reached its store, and the reply will never be received.
@@ -310,7 +310,7 @@ export class RoutedCall implements CallAccount {
     this.#fail({ code: 'TIMEOUT', message, outcome: 'none', retryable: false, shard: shard.id })
   }
 
-  #refused(error: ErrorValue, shard: Shard, store: StoreId): void {
+  #onRejection(error: ErrorValue, shard: Shard, store: StoreId): void {
     const { view, clock } = this.#context
     if (error.outcome === 'unknown' && this.#target.retry !== undefined) {
       if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)

@@ -94,7 +94,7 @@ function sendParts<Item, Result>(
     }
     if (open === 0) resolve(job.results)
     for (const part of parts) {
-      const answered = (reply: Reply | FlotillaError): void => {
+      const onReply = (reply: Reply | FlotillaError): void => {
         try {
           const rest = take(job, part, reply)
           if (rest === undefined) onDone()
@@ -103,7 +103,7 @@ function sendParts<Item, Result>(
           reject(error)
         }
       }
-      new RoutedCall(job.context, new PartTarget(job, part), options, answered, answered).start()
+      new RoutedCall(job.context, new PartTarget(job, part), options, onReply, onReply).start()
     }
   })
 }
@@ -123,9 +123,9 @@ function take<Item, Result>(
     if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendSlices(job, part, reply.bytes)
     if (reply.outcome === 'unknown') job.unresolved = (job.unresolved ?? new Map()).set(positions[0], reply)
   }
-  const answer = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
+  const response = reply instanceof FlotillaError ? reply : resultsOf(work, reply, part)
   for (let i = 0; i < positions.length; i++) {
-    const result = answer instanceof FlotillaError ? work.failed(answer) : (answer[i] as Result)
+    const result = response instanceof FlotillaError ? work.failed(response) : (response[i] as Result)
     results[present(positions[i], 'position')] = result
   }
   return undefined

@@ -10,7 +10,7 @@ import type { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { AdminRouter, CallOptions } from './types.ts'
-import { refusalOf, type requestOf, resultsOf, writeRequest } from './write-shapes.ts'
+import { rejectionOf, type requestOf, resultsOf, writeRequest } from './write-shapes.ts'
 
 export interface SingleShardWrite {
   /** The first written key, or any key of a read-only request. */
@@ -22,7 +22,7 @@ export interface SingleShardWrite {
   readonly retry: IdempotentRetry | undefined
 }
 
-export interface WholeAnswer {
+export interface WholeResponse {
   readonly result: KvResult
   readonly shard: Shard
   /** True if the keys now span shards and `result` comes from the deduplication record. */
@@ -35,22 +35,22 @@ export async function sendWholeWrite(
   context: RoutingContext,
   admin: AdminRouter,
   { primaryKey, crossShardError, request, options, retry }: SingleShardWrite,
-): Promise<WholeAnswer> {
+): Promise<WholeResponse> {
   const { view, refresher } = context
   const deadlineMs = deadlineOf(context, options)
   if (view.isEmpty) await refresher.whenKnown(options.timeoutMs)
   // The cache may not reflect a merge yet, so refresh it. An unknown split is detected by the leader.
   if (crossShardError(present(view.locate(primaryKey), 'the shard of a key')) !== undefined)
     await learnShardOf(context, admin, primaryKey, options, deadlineMs)
-  let refusal: FlotillaError | undefined
+  let rejection: FlotillaError | undefined
   const { reply, shard } = await route(
     context,
     {
       shard: () => view.locate(primaryKey),
       request: (shard) => {
-        refusal = crossShardError(shard)
-        if (refusal === undefined) return request(shard, retry?.envelope())
-        if (retry === undefined) return refusal
+        rejection = crossShardError(shard)
+        if (rejection === undefined) return request(shard, retry?.envelope())
+        if (retry === undefined) return rejection
         return writeRequest(shard, [{ kind: 'get', key: primaryKey }], true, retry.envelope())
       },
       isRead: false,
@@ -61,22 +61,22 @@ export async function sendWholeWrite(
   )
   assert(reply.kind === 'write', `unexpected reply ${reply.kind} to write`)
   const { result } = reply
-  if (refusal === undefined) return { result, shard, isDeduplicated: false, deadlineMs }
+  if (rejection === undefined) return { result, shard, isDeduplicated: false, deadlineMs }
   // Without a record, the shard executes the lookup's placeholder get.
   const [first, second] = resultsOf(result)
   if (first?.kind !== 'get' || second !== undefined) return { result, shard, isDeduplicated: true, deadlineMs }
-  throw retry?.lost === undefined ? refusal : new FlotillaError(retry.lost)
+  throw retry?.lost === undefined ? rejection : new FlotillaError(retry.lost)
 }
 
 /** Returns the results in operation order. Throws if a condition or validation failed. */
 export function atomicResults(
-  { result, shard }: Pick<WholeAnswer, 'result' | 'shard'>,
+  { result, shard }: Pick<WholeResponse, 'result' | 'shard'>,
   retry: IdempotentRetry | undefined,
 ): readonly KvOperationResult[] {
   const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'
   // An earlier attempt with an unknown outcome may itself have caused this failure.
   if (isRefusal && retry?.lost !== undefined) throw new FlotillaError(retry.lost)
-  if (result.kind === 'aborted' || result.kind === 'conflict') throw refusalOf(result, shard)
+  if (result.kind === 'aborted' || result.kind === 'conflict') throw rejectionOf(result, shard)
   return resultsOf(result)
 }
 

@@ -12,12 +12,12 @@ import { deadlineOf, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type {
   CallOptions,
-  CommitAnswer,
   CommitRequest,
+  CommitResponse,
   Router,
-  TxnAnswer,
   TxnCondition,
   TxnRequest,
+  TxnResponse,
   WriteCallOptions,
 } from './types.ts'
 import { conflict } from './write-shapes.ts'
@@ -33,7 +33,7 @@ export async function runTxn(
   router: Reader,
   request: TxnRequest,
   options: WriteCallOptions,
-): Promise<TxnAnswer> {
+): Promise<TxnResponse> {
   const deadlineMs = deadlineOf(context, options)
   const hasElse = request.whenFalse.length > 0
   let direct = directCommit(request)
@@ -42,8 +42,8 @@ export async function runTxn(
     const left = attempt === 1 ? options : until(context, options, deadlineMs)
     try {
       if (direct !== undefined) {
-        const answer = await commitDirectly(router, direct, left)
-        if (answer.succeeded || !hasElse) return answer
+        const response = await commitDirectly(router, direct, left)
+        if (response.succeeded || !hasElse) return response
         direct = undefined
       }
       return await new TxnAttempt(router, left).take(request)
@@ -72,15 +72,15 @@ function directCommit({ conditions, whenTrue }: TxnRequest): CommitRequest | und
 }
 
 /** Rejects with a conflict if locks prevented the conditions from being evaluated. */
-function commitDirectly(router: Reader, request: CommitRequest, options: WriteCallOptions): Promise<TxnAnswer> {
+function commitDirectly(router: Reader, request: CommitRequest, options: WriteCallOptions): Promise<TxnResponse> {
   return router.commit(request, options).then(asSucceeded, asFailed)
 }
 
-function asSucceeded({ results }: CommitAnswer): TxnAnswer {
+function asSucceeded({ results }: CommitResponse): TxnResponse {
   return { succeeded: true, results }
 }
 
-function asFailed(error: unknown): TxnAnswer {
+function asFailed(error: unknown): TxnResponse {
   if (isConflict(error) && error.index !== undefined) return { succeeded: false, results: [] }
   throw error
 }
@@ -98,7 +98,7 @@ class TxnAttempt {
     this.#options = options
   }
 
-  async take({ conditions, whenTrue, whenFalse }: TxnRequest): Promise<TxnAnswer> {
+  async take({ conditions, whenTrue, whenFalse }: TxnRequest): Promise<TxnResponse> {
     await this.#read(conditions.flatMap((condition) => (condition.kind === 'range' ? [] : [condition.key])))
     const broken = await this.#firstBroken(conditions)
     const succeeded = broken === undefined

@@ -101,7 +101,7 @@ export interface Served {
   readonly applyMs: number
 }
 
-export interface GetAnswer {
+export interface GetResponse {
   readonly found: Found | undefined
   readonly served: Served
   /**
@@ -111,20 +111,20 @@ export interface GetAnswer {
   readonly stalenessMs: number
 }
 
-export interface WriteAnswer {
+export interface WriteResponse {
   /** A failed condition is returned as a result, with the current revision, instead of being thrown. */
   readonly result: KvOperationResult
   readonly served: Served
 }
 
-export type BatchItemAnswer =
+export type BatchItemResponse =
   | { readonly ok: true; readonly result: KvOperationResult }
   | { readonly ok: false; readonly error: ErrorValue }
 
 /** A read set to validate and writes to apply atomically. */
 export type CommitRequest = KvTransaction
 
-export interface CommitAnswer {
+export interface CommitResponse {
   /** In the order of the operations. */
   readonly results: readonly KvOperationResult[]
 }
@@ -143,7 +143,7 @@ export interface TxnRequest {
   readonly whenFalse: readonly KvOperation[]
 }
 
-export interface TxnAnswer {
+export interface TxnResponse {
   /** Whether the conditions held. */
   readonly succeeded: boolean
   /** The results of the chosen branch, in order. */
@@ -160,7 +160,7 @@ export interface ScanRequest {
   readonly withLifetimes?: boolean
 }
 
-export interface ScanAnswer {
+export interface ScanResponse {
   readonly items: readonly Item[]
   /** Where the next page begins (its `start`, or with `reverse` its `end`); undefined at the end of the range. */
   readonly next: Key | undefined
@@ -169,7 +169,7 @@ export interface ScanAnswer {
 
 export type CountRequest = Pick<ScanRequest, 'start' | 'end' | 'consistency'>
 
-export interface CountAnswer {
+export interface CountResponse {
   readonly count: number
   /** The start of the uncounted remainder, if any. */
   readonly next: Key | undefined
@@ -185,7 +185,7 @@ export interface DeleteRangeOptions extends WriteCallOptions {
   readonly shouldContinue?: (() => boolean) | undefined
 }
 
-export interface DeleteRangeAnswer {
+export interface DeleteRangeResponse {
   readonly deleted: number
   /** The start of the remainder, if `shouldContinue` ended the call. */
   readonly next?: Key
@@ -266,7 +266,7 @@ export type SnapshotScan = Omit<ScanRequest, 'consistency' | 'withLifetimes'>
 export type ChunkRequest = Omit<ViewRequest & { readonly kind: 'export-view' }, 'kind' | 'view'>
 
 /** `next` is the start of the rest of the range, or undefined at its end. */
-export type ChunkAnswer = Omit<ViewChunkReply, 'kind' | 'more'> & { readonly next: Key | undefined }
+export type ChunkResponse = Omit<ViewChunkReply, 'kind' | 'more'> & { readonly next: Key | undefined }
 
 /** A point-in-time snapshot of a key range across shards. Remaining TTLs are relative to that point. */
 export interface Snapshot {
@@ -280,9 +280,9 @@ export interface Snapshot {
   readonly revision: number
   /** Rejects with SNAPSHOT_LOST if one of its stores has restarted, or it was unused for a minute. */
   getMany(keys: readonly Key[], options: CallOptions): Promise<(Found | undefined)[]>
-  scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer>
+  scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse>
   /** Returns the first chunk of a range, which may be empty. Rejects with NOT_READY if its store is too old. */
-  chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkAnswer>
+  chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse>
   close(): Promise<void>
 }
 
@@ -292,39 +292,39 @@ export interface Router {
   get(
     key: Key,
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
-  ): Promise<GetAnswer>
+  ): Promise<GetResponse>
   /** Values in the order of the keys; one request per shard. */
   getMany(
     keys: readonly Key[],
     options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
-  ): Promise<GetAnswer['found'][]>
+  ): Promise<GetResponse['found'][]>
   /** With `ttlSeconds`, the key expires after that time. */
   put(
     key: Key,
     value: Uint8Array,
     condition: KvCondition,
     options: WriteCallOptions & { readonly ttlSeconds?: number | undefined; readonly keepTtl?: boolean | undefined },
-  ): Promise<WriteAnswer>
+  ): Promise<WriteResponse>
   /** Sets a new TTL, starting now. */
-  touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer>
-  delete(key: Key, condition: KvCondition, options: WriteCallOptions): Promise<WriteAnswer>
+  touch(key: Key, ttlSeconds: number, condition: KvCondition, options: WriteCallOptions): Promise<WriteResponse>
+  delete(key: Key, condition: KvCondition, options: WriteCallOptions): Promise<WriteResponse>
   /** Returns results in operation order. An atomic batch rejects with PRECONDITION_FAILED and the failed `index`. */
   batch(
     operations: readonly KvOperation[],
     options: WriteCallOptions & { readonly atomic: boolean },
-  ): Promise<BatchItemAnswer[]>
+  ): Promise<BatchItemResponse[]>
   /**
    * Rejects with PRECONDITION_FAILED and the operation's `index` if a condition fails. Rejects with
    * TRANSACTION_CONFLICT if a read was invalidated; `index` then counts the checks followed by the ranges. Persistent
    * lock conflicts reject with the same code and no `index`.
    */
-  commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitAnswer>
+  commit(request: CommitRequest, options: WriteCallOptions): Promise<CommitResponse>
   /**
    * Evaluates conditions, reads and writes atomically. Rejects like `commit`, but with TRANSACTION_CONFLICT only after
    * repeated conflicts. An idempotency key requires revision or range conditions, no gets and no `else` branch;
    * otherwise it rejects with INVALID_ARGUMENT.
    */
-  txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnAnswer>
+  txn(request: TxnRequest, options: WriteCallOptions): Promise<TxnResponse>
   /** Runs a command of an application state machine, and resolves with its result as JSON text. */
   execute(command: MachineCommand, options: WriteCallOptions): Promise<string>
   /**
@@ -332,7 +332,7 @@ export interface Router {
    * its leader runs an older release.
    */
   coordinate(name: OperationName, target: Key, fields: object, options: WriteCallOptions): Promise<object>
-  scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer>
+  scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse>
   /**
    * Without `initial`, a `progress` event signals that the watch is established and will see all later writes. An idle
    * watch gets another at least every 10 s. Fails with WATCH_COMPACTED if the history after `from` is gone, and throws
@@ -358,9 +358,9 @@ export interface Router {
   /** Measures the first page of `rest`, which is the remaining range of the prefix. */
   usage(prefix: Key, rest: KeySpan, options: CallOptions): Promise<UsageReply>
   /** Counts the first page of a range on its store. The caller continues at `next`. */
-  count(request: CountRequest, options: CallOptions): Promise<CountAnswer>
+  count(request: CountRequest, options: CallOptions): Promise<CountResponse>
   /** Deletes a range in key order, one atomic slice at a time. */
-  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeAnswer>
+  deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeResponse>
   /** Writes puts in ascending key order, yielding to other requests. It is not atomic. */
   ingest(puts: readonly (KvOperation & { readonly kind: 'put' })[], options: CallOptions): Promise<void>
   /** Makes all later writes take revisions above `revision`, which must not exceed `LIMITS.raisedRevisionMax`. */
@@ -387,7 +387,7 @@ export interface StoreRouter extends Router {
     request: CommitRequest,
     receipts: Receipts,
     options: WriteCallOptions,
-  ): Promise<CommitAnswer & { readonly conflicts?: readonly (ReceiptConflict | undefined)[] }>
+  ): Promise<CommitResponse & { readonly conflicts?: readonly (ReceiptConflict | undefined)[] }>
 }
 
 export interface SnapshotCallOptions extends CallOptions {

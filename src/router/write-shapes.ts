@@ -9,7 +9,7 @@ import {
   type KvResult,
 } from '../machine/index.ts'
 import { type ErrorValue, errorValue, FlotillaError, incrementFailed, type Reply } from '../protocol/index.ts'
-import type { BatchItemAnswer } from './types.ts'
+import type { BatchItemResponse } from './types.ts'
 
 /** Builds write requests, and converts shard replies into results and errors. */
 
@@ -48,7 +48,7 @@ export function resultsOf(result: KvResult): readonly KvOperationResult[] {
 }
 
 /** `lost` is the error of an earlier attempt with an unknown outcome, which makes a failed condition inconclusive. */
-export function asBatchItem(result: KvOperationResult, lost?: ErrorValue): BatchItemAnswer {
+export function asBatchItem(result: KvOperationResult, lost?: ErrorValue): BatchItemResponse {
   if (result.kind !== 'condition-failed') return { ok: true, result }
   if (lost !== undefined) return { ok: false, error: lost }
   if (result.reason !== undefined) return { ok: false, error: incrementFailed(result.reason, result.revision ?? null) }
@@ -112,7 +112,7 @@ export function conflict(at: { readonly shard?: number; readonly index?: number 
 }
 
 /** Converts a failed atomic write into an error. */
-export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'conflict' }, shard: Shard): FlotillaError {
+export function rejectionOf(result: KvResult & { readonly kind: 'aborted' | 'conflict' }, shard: Shard): FlotillaError {
   const { index } = result
   if (result.kind === 'conflict') return conflict({ shard: shard.id, index })
   if (result.reason !== undefined)
@@ -129,7 +129,7 @@ export function refusalOf(result: KvResult & { readonly kind: 'aborted' | 'confl
 }
 
 /** The error for a batch of reads that exceeds the response size limit. */
-export function answerTooLarge(outcome: 'none' | 'unknown' = 'none'): FlotillaError {
+export function responseTooLarge(outcome: 'none' | 'unknown' = 'none'): FlotillaError {
   return new FlotillaError({
     code: 'BATCH_TOO_LARGE',
     message: `the requested values exceed ${LIMITS.batchAnswerBytesMax} bytes in total`,

@@ -1,5 +1,5 @@
 /** The multi-Raft host: the store loop, request handling, replica lifecycle, Raft snapshots and background tasks. */
-export { answerError, type Call, LocalCall } from './replica/call.ts'
+export { type Call, LocalCall, respondWithError } from './replica/call.ts'
 export type { DirectoryRollback } from './replica/corruption.ts'
 export { notLeader, wrongDirectoryMessage } from './replica/errors.ts'
 export { INITIAL_INDEX } from './replica/initial-state.ts'

@@ -201,10 +201,10 @@ async function lateKey(world: World, name: string): Promise<string | undefined> 
     )
   await world.sleep((1000 + OVERDUE_MS_MAX) / (1 - world.plan.driftPerMillionMax / 1e6))
   for (const key of keys) {
-    const answer = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
+    const response = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
       router.get(key, { timeoutMs: LAST_TIMEOUT_MS, consistency: 'linearizable' }),
     )
-    if (answer?.found !== undefined) return key
+    if (response?.found !== undefined) return key
   }
   return undefined
 }
@@ -281,11 +281,11 @@ function firstKeysOfShards(world: World): string[] {
 
 async function lastRead(world: World, gateway: Gateway, key: string): Promise<void> {
   const calledMs = world.nowMs
-  const answer = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
+  const response = await retryUntilSuccess(world, gateway, `read ${key}`, (router) =>
     router.get(key, { timeoutMs: LAST_TIMEOUT_MS, consistency: 'linearizable' }),
   )
-  if (answer === undefined) return
-  const { found } = answer
+  if (response === undefined) return
+  const { found } = response
   const text = found === undefined ? '' : Buffer.from(found.value).toString('latin1')
   world.recorder.operation({
     client: `last reader at ${gateway.process.name}`,

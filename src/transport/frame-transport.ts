@@ -114,7 +114,7 @@ export class FrameTransport implements Transport {
       this.#sender,
       this.#counters,
       {
-        answer: (to, toSession, id, body) => this.#answer(to, toSession, id, body),
+        respond: (to, toSession, id, body) => this.#respond(to, toSession, id, body),
         hasRoom: (to, bytes, callerBytesMax, totalBytesMax) =>
           this.#sender.hasRoomForReply(to, bytes, callerBytesMax, totalBytesMax),
       },
@@ -165,13 +165,13 @@ export class FrameTransport implements Transport {
 
   request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone): void {
     if (this.#state === 'closed') {
-      this.#refuse(done, 'closed')
+      this.#reject(done, 'closed')
       return
     }
     const stream = this.#streamTo(to, REQUEST)
     stream.peer.isWanted = true
     if (stream.peer.absence === 'left') {
-      this.#refuse(done, 'not-sent')
+      this.#reject(done, 'not-sent')
       this.#maintainSoon()
       return
     }
@@ -180,7 +180,7 @@ export class FrameTransport implements Transport {
     const nowMs = this.#clock.nowMs()
     const id = canLeave ? this.#pending.open(nowMs, waitMs, done) : undefined
     if (id === undefined) {
-      this.#refuse(done, 'not-sent')
+      this.#reject(done, 'not-sent')
       return
     }
     this.#pending.queued(id, stream, this.#sender.append(stream, REQUEST_ENTRY, id, waitMs, body))
@@ -294,7 +294,7 @@ export class FrameTransport implements Transport {
     this.#logger.log('warn', message)
   }
 
-  #answer(to: PeerAddress, toSession: number, id: number, body: Uint8Array): void {
+  #respond(to: PeerAddress, toSession: number, id: number, body: Uint8Array): void {
     if (this.#state === 'closed') return
     const peer = this.#peers.find(to)
     const stream = peer?.session === toSession ? this.#streamTo(to, REQUEST) : undefined
@@ -308,7 +308,7 @@ export class FrameTransport implements Transport {
     this.#sender.append(stream, REPLY, id, 0, body)
   }
 
-  #refuse(done: RequestDone, failure: RequestFailure): void {
+  #reject(done: RequestDone, failure: RequestFailure): void {
     this.#refused.push({ done, failure })
     if (this.#refused.length > 1) return
     this.#clock.soon(() => {

@@ -66,7 +66,7 @@ export class LateTransport implements Transport {
     to: PeerAddress,
     body: Uint8Array,
     timeoutMs: number,
-    done: (answer: Uint8Array | RequestFailure) => void,
+    done: (response: Uint8Array | RequestFailure) => void,
   ): void {
     if (this.#real !== undefined) this.#real.request(to, body, timeoutMs, done)
     else this.#soon(() => done(this.#isClosed ? 'closed' : 'not-sent'))

@@ -9,7 +9,7 @@ import type { Stream } from './peer.ts'
 import { TimerWheel } from './timer-wheel.ts'
 import type { RequestFailure } from './transport.ts'
 
-export type RequestDone = (answer: Uint8Array | RequestFailure) => void
+export type RequestDone = (response: Uint8Array | RequestFailure) => void
 
 const SLOTS = LIMITS.inflightRequestsMax
 
@@ -57,11 +57,11 @@ export class PendingRequests {
   }
 
   /** Completes request `id`. Returns false if it has already completed. */
-  settle(id: number, answer: Uint8Array | RequestFailure): boolean {
+  settle(id: number, response: Uint8Array | RequestFailure): boolean {
     if (!this.has(id)) return false
     const index = id % SLOTS
     this.#wheel.disarm(index)
-    this.#finish(index, answer)
+    this.#finish(index, response)
     return true
   }
 
@@ -106,8 +106,8 @@ export class PendingRequests {
     }
   }
 
-  settleAll(answer: RequestFailure): void {
-    for (const [index, slot] of this.#slots.entries()) this.settle(slot.generation * SLOTS + index, answer)
+  settleAll(response: RequestFailure): void {
+    for (const [index, slot] of this.#slots.entries()) this.settle(slot.generation * SLOTS + index, response)
   }
 
   /**
@@ -135,7 +135,7 @@ export class PendingRequests {
     }
   }
 
-  #finish(index: number, answer: Uint8Array | RequestFailure): void {
+  #finish(index: number, response: Uint8Array | RequestFailure): void {
     const slot = this.#at(index)
     const { done } = slot
     if (done === undefined) assert(false, `request slot ${index} completed twice`)
@@ -143,7 +143,7 @@ export class PendingRequests {
     slot.stream = undefined
     slot.generation++
     this.#free.push(index)
-    done(answer)
+    done(response)
   }
 
   #at(index: number): Slot {

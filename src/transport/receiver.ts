@@ -220,7 +220,7 @@ export class Receiver {
 }
 
 interface Responder {
-  answer(to: PeerAddress, session: number, id: number, body: Uint8Array): void
+  respond(to: PeerAddress, session: number, id: number, body: Uint8Array): void
   hasRoom(to: PeerAddress, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean
 }
 
@@ -260,6 +260,6 @@ class ReceivedRequest implements IncomingRequest {
     const responder = this.#responder
     if (responder === undefined) return
     this.#responder = undefined
-    responder.answer(this.from, this.#session, this.#id, body)
+    responder.respond(this.from, this.#session, this.#id, body)
   }
 }

@@ -102,7 +102,7 @@ export interface Transport {
     to: PeerAddress,
     body: Uint8Array,
     timeoutMs: number,
-    done: (answer: Uint8Array | RequestFailure) => void,
+    done: (response: Uint8Array | RequestFailure) => void,
   ): void
   /**
    * Whether the peer sent a goodbye, or ignored probes for about 1.5 s while a request was pending. An absent peer is

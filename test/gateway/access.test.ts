@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import type { Clock, EventRecord } from '../../src/base/index.ts'
-import { refusal } from '../../src/gateway/failures.ts'
+import { rejection } from '../../src/gateway/failures.ts'
 import type { Exchange } from '../../src/gateway/http/exchange.ts'
 import { type AccessToken, Grant, TokenSet } from '../../src/gateway/middleware/access.ts'
 import { DenialAudit } from '../../src/gateway/middleware/denial-audit.ts'
@@ -317,7 +317,7 @@ test('a flood of refused attempts does not fill the history', () => {
   const audit = new DenialAudit(clock, { emit, wants: () => true })
   const exchange = { target: { kind: 'path', path: '/x' }, remoteAddress: 'a', requestId: 'r' } as unknown as Exchange
   const route = { tag: 'operating', operationId: 'o', path: '/x' } as unknown as RouteDefinition
-  const refuse = () => audit.note(exchange, route, refusal('UNAUTHENTICATED', 'no'))
+  const refuse = () => audit.note(exchange, route, rejection('UNAUTHENTICATED', 'no'))
   for (let i = 0; i < 1_000; i++) refuse()
   assert.deepEqual(untold, new Array(10).fill(undefined))
   nowMs = 1_500
@@ -327,8 +327,8 @@ test('a flood of refused attempts does not fill the history', () => {
   nowMs = 60_000
   for (let i = 0; i < 20; i++) refuse()
   assert.deepEqual(untold.slice(11), [1, ...new Array(9).fill(undefined)])
-  audit.note(exchange, route, refusal('NO_LEADER', 'no'))
-  audit.note(exchange, { ...route, tag: 'data' }, refusal('UNAUTHENTICATED', 'no'))
+  audit.note(exchange, route, rejection('NO_LEADER', 'no'))
+  audit.note(exchange, { ...route, tag: 'data' }, rejection('UNAUTHENTICATED', 'no'))
   assert.equal(untold.length, 21)
 })
 

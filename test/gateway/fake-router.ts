@@ -22,28 +22,28 @@ import {
   type StoreDescription,
 } from '../../src/protocol/index.ts'
 import type {
-  BatchItemAnswer,
+  BatchItemResponse,
   CallOptions,
-  CommitAnswer,
   CommitRequest,
+  CommitResponse,
   RecoveryView,
   Router,
-  ScanAnswer,
   ScanRequest,
+  ScanResponse,
   Served,
   Snapshot,
-  TxnAnswer,
   TxnRequest,
+  TxnResponse,
   Watch,
   WatchRequest,
-  WriteAnswer,
+  WriteResponse,
 } from '../../src/router/index.ts'
 import { runTxn } from '../../src/router/txn.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { ScriptedWatch } from './scripted-watch.ts'
 
 type Operation = Parameters<Router['batch']>[0][number]
-type OperationResult = WriteAnswer['result']
+type OperationResult = WriteResponse['result']
 type Condition = Parameters<Router['put']>[2]
 
 interface Record {
@@ -150,21 +150,21 @@ export class FakeRouter implements Router {
     value: Uint8Array,
     condition: Condition,
     options: CallOptions & { readonly ttlSeconds?: number | undefined },
-  ): Promise<WriteAnswer> {
+  ): Promise<WriteResponse> {
     return this.#call('put', options, () => ({
       result: this.#apply({ kind: 'put', key, value, condition, ttlSeconds: options.ttlSeconds }),
       served: this.#served(key),
     }))
   }
 
-  touch(key: Key, ttlSeconds: number, condition: Condition, options: CallOptions): Promise<WriteAnswer> {
+  touch(key: Key, ttlSeconds: number, condition: Condition, options: CallOptions): Promise<WriteResponse> {
     return this.#call('touch', options, () => ({
       result: this.#apply({ kind: 'touch', key, condition, ttlSeconds }),
       served: this.#served(key),
     }))
   }
 
-  delete(key: Key, condition: Condition, options: CallOptions): Promise<WriteAnswer> {
+  delete(key: Key, condition: Condition, options: CallOptions): Promise<WriteResponse> {
     return this.#call('delete', options, () => ({
       result: this.#apply({ kind: 'delete', key, condition }),
       served: this.#served(key),
@@ -174,14 +174,14 @@ export class FakeRouter implements Router {
   batch(
     operations: readonly Operation[],
     options: CallOptions & { readonly atomic: boolean },
-  ): Promise<BatchItemAnswer[]> {
+  ): Promise<BatchItemResponse[]> {
     return this.#call('batch', options, () => {
       if (options.atomic) this.#checkAtomic(operations)
-      return operations.map((operation): BatchItemAnswer => ({ ok: true, result: this.#apply(operation) }))
+      return operations.map((operation): BatchItemResponse => ({ ok: true, result: this.#apply(operation) }))
     })
   }
 
-  commit(request: CommitRequest, options: CallOptions): Promise<CommitAnswer> {
+  commit(request: CommitRequest, options: CallOptions): Promise<CommitResponse> {
     return this.#call('commit', options, () => {
       const revisionOf = (key: Key): number => this.records.get(key)?.revision ?? 0
       const isBroken = [
@@ -199,12 +199,12 @@ export class FakeRouter implements Router {
     })
   }
 
-  txn(request: TxnRequest, options: CallOptions): Promise<TxnAnswer> {
+  txn(request: TxnRequest, options: CallOptions): Promise<TxnResponse> {
     this.calls.push('txn')
     return runTxn({ clock: systemClock }, this, request, options)
   }
 
-  scan(request: ScanRequest, options: CallOptions): Promise<ScanAnswer> {
+  scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {
     return this.#call('scan', options, () => {
       const itemsMax = Math.min(request.itemsMax, this.pageItemsMax)
       const keys = this.#keysIn(request.start, request.end)

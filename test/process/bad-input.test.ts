@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { type HttpAnswer, type HttpRequest, NoAnswer, problem } from '../../tools/dev/cluster/http.ts'
+import { type HttpRequest, NoResponse, problem, type RawResponse } from '../../tools/dev/cluster/http.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 
 const KiB = 1024
@@ -236,13 +236,13 @@ test('every store rejects invalid requests with the documented problem and keeps
     await cluster.leaders()
     for (const [position, { what, request, status, code }] of REFUSED.entries()) {
       const id = cluster.ids[position % 3] ?? 's1'
-      let answer: HttpAnswer
+      let answer: RawResponse
       try {
         answer = await cluster.http(id, request)
       } catch (error) {
         // The server may stop reading a rejected body, which can lose the response. It must not hang.
         assert(
-          error instanceof NoAnswer && error.kind === 'lost' && request.body !== undefined,
+          error instanceof NoResponse && error.kind === 'lost' && request.body !== undefined,
           `${what}: ${String(error)}`,
         )
         continue

@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { connect } from '../../src/index.ts'
 import { Counter } from '../../src/recipes/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { type HttpAnswer, json } from '../../tools/dev/cluster/http.ts'
+import { json, type RawResponse } from '../../tools/dev/cluster/http.ts'
 import { FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
 import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
@@ -17,13 +17,13 @@ import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
 const WITH_ONE_FORMAT = '36f22d7'
 const WAIT_MS = 30_000
 
-function putForAMinute(cluster: ProcessCluster, id: string): Promise<HttpAnswer> {
+function putForAMinute(cluster: ProcessCluster, id: string): Promise<RawResponse> {
   const headers = { 'Flotilla-Timeout-Ms': '2000' }
   return cluster.http(id, { method: 'PUT', path: '/kv/session?ttl=60', headers, body: 'ann' })
 }
 
 /** A transaction over several shards. */
-function putBoth(cluster: ProcessCluster, value: string): Promise<HttpAnswer> {
+function putBoth(cluster: ProcessCluster, value: string): Promise<RawResponse> {
   const ops = ['alpha', 'zulu'].map((key) => ({ op: 'put', key, value }))
   const headers = { 'Flotilla-Timeout-Ms': '2000' }
   return cluster.http('s1', { method: 'POST', path: '/txn', headers, body: JSON.stringify({ then: ops }) })
@@ -48,7 +48,7 @@ async function leadAll(cluster: ProcessCluster, store: string): Promise<void> {
  * An upgraded leader may need a heartbeat to learn which store blocks the upgrade. Until then, its error must be
  * retryable.
  */
-async function isRefusedForS3(ask: () => Promise<HttpAnswer>): Promise<void> {
+async function isRefusedForS3(ask: () => Promise<RawResponse>): Promise<void> {
   await poll('the older store is named', WAIT_MS, async () => {
     const answer = await ask()
     const said = `${answer.status} ${answer.body}`

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { type HttpAnswer, http, json } from '../../tools/dev/cluster/http.ts'
+import { http, json, type RawResponse } from '../../tools/dev/cluster/http.ts'
 import { buildConsole } from '../support/browser.ts'
 import { SchemaChecker } from '../support/json-schema.ts'
 import { ROOT } from '../support/places.ts'
@@ -80,7 +80,7 @@ async function faultsAt(cluster: ProcessCluster, address: string, untold: readon
 
 const IS_EVENT = /^data: (.+)\n\n/m
 
-function send(address: string, method: string, { path, body, headers }: Attempt): Promise<HttpAnswer> {
+function send(address: string, method: string, { path, body, headers }: Attempt): Promise<RawResponse> {
   return http(address, {
     method,
     path,
@@ -94,7 +94,7 @@ function send(address: string, method: string, { path, body, headers }: Attempt)
 }
 
 function faultsOf(
-  { status, headers, body }: HttpAnswer,
+  { status, headers, body }: RawResponse,
   { status: expected, code }: Attempt,
   { responses }: Operation,
   checker: SchemaChecker,

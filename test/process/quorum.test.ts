@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { type HttpAnswer, http, problem } from '../../tools/dev/cluster/http.ts'
+import { http, problem, type RawResponse } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
@@ -13,7 +13,7 @@ async function timed(address: string, method: string, key: string, timeoutMs: nu
   const startedMs = performance.now()
   const headers = { 'Flotilla-Timeout-Ms': String(timeoutMs) }
   const body = method === 'PUT' ? { body: 'v' } : {}
-  const answer: HttpAnswer = await http(address, { method, path: `/kv/${key}`, headers, ...body })
+  const answer: RawResponse = await http(address, { method, path: `/kv/${key}`, headers, ...body })
   return { answer, tookMs: performance.now() - startedMs }
 }
 

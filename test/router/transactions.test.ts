@@ -163,8 +163,8 @@ function loseAnswerToDecision(cluster: TestCluster, isTaken: boolean): { count: 
       const isLeader = request.kind === 'write' && store.replicas.get(request.shard)?.isLeader === true
       if (lost.count > 0 || !isLeader || command?.kind !== 'decide' || command.commit === undefined) return submit(call)
       lost.count++
-      if (isTaken) store.request(request, 5_000, () => call.answer(silence))
-      else call.answer(silence)
+      if (isTaken) store.request(request, 5_000, () => call.respond(silence))
+      else call.respond(silence)
     }
   }
   return lost
@@ -433,7 +433,7 @@ test('a decision that is rerouted until its own timeout does not fail a call tha
         if (command?.kind !== 'decide' || command.commit === undefined) return submit(call)
         first ??= command.attempt.id
         if (command.attempt.id !== first) return submit(call)
-        call.answer({ kind: 'error', error: staleEpoch(request.shard, []) })
+        call.respond({ kind: 'error', error: staleEpoch(request.shard, []) })
       }
     }
     await cluster.router.commit(writing(put('a', '2'), put('x', '2')), { timeoutMs: 30_000 })
@@ -455,7 +455,7 @@ test('a txn keeps its single-use key while it retries lock conflicts', async () 
         if (!isPrepare || rejections === 0) return submit(call)
         rejections--
         const epoch = { range: request.rangeEpoch, membership: 1 }
-        call.answer({ kind: 'write', epoch, result: { kind: 'locks-full' }, timing: { raftMs: 0, applyMs: 0 } })
+        call.respond({ kind: 'write', epoch, result: { kind: 'locks-full' }, timing: { raftMs: 0, applyMs: 0 } })
       }
     }
     const request = { conditions: [], whenTrue: [put('a', '2'), put('x', '2')], whenFalse: [] }

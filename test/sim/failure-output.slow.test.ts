@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { MUTANTS, Workshop } from '../../tools/dev/mutants/index.ts'
+import { MUTANTS, WorkingCopy } from '../../tools/dev/mutants/index.ts'
 import { compileCopy } from '../support/compiled-copy.ts'
 import { ROOT } from '../support/places.ts'
 
@@ -29,7 +29,7 @@ function run(directory: string, words: readonly string[]): Run {
 test('a failing seed prints seed, commit, what is wrong, the shortest trace and the command that replays it', async () => {
   const mutant = MUTANTS.find(({ id }) => id === PLANTED)
   assert(mutant !== undefined)
-  const workshop = new Workshop(ROOT)
+  const workshop = new WorkingCopy(ROOT)
   try {
     await workshop.with(mutant, async () => {
       const compiled = compileCopy(workshop.directory)
@@ -80,7 +80,7 @@ test('a seed that hangs or crashes is reported, and the campaign continues', asy
     breaks: 'the simulator itself',
   } as const
   const harm = "if (seed === 1) for (;;);\n  if (seed === 2) process.kill(process.pid, 'SIGKILL')\n"
-  const workshop = new Workshop(ROOT)
+  const workshop = new WorkingCopy(ROOT)
   try {
     await workshop.with({ ...places, after: `${places.before}  ${harm}` }, async () => {
       const compiled = compileCopy(workshop.directory)

@@ -118,7 +118,7 @@ test('a divided batch ends at a piece whose outcome is unknown', (t) =>
     const errors = [errorValue('BATCH_TOO_LARGE', ''), errorValue('TIMEOUT', '', { outcome: 'unknown' })]
     t.mock.method(loop, 'submitWrite', (...[replica, call]: Parameters<typeof submit>) => {
       const error = replica.group === 1 ? undefined : errors.shift()
-      return error === undefined ? submit(replica, call) : call.answer({ kind: 'error', error })
+      return error === undefined ? submit(replica, call) : call.respond({ kind: 'error', error })
     })
     const results = await cluster.client.batch([...touches(['a']), { op: 'delete', key: 'a' }])
     assert.deepEqual(

@@ -14,7 +14,7 @@ function race() {
   const lose = (count: number, key = 'a', timeoutMs = 10_000): void => {
     for (let i = 0; i < count; i++) {
       const loser = losers++
-      const call = { deadlineMs: clock.nowMs() + timeoutMs, answer: () => responded.push(loser) } as unknown as Call
+      const call = { deadlineMs: clock.nowMs() + timeoutMs, respond: () => responded.push(loser) } as unknown as Call
       pacing.reject(key, call, { kind: 'done' })
     }
   }

@@ -181,7 +181,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
   const machine = new KvMachine({ start: '', end: undefined, epoch: { range: 1 } })
   const put = { kind: 'put', key: 'a', value: Buffer.from('x'), condition: { kind: 'none' }, ttlSeconds: 30 } as const
   const command = encodeKvCommand({ kind: 'operations', rangeEpoch: 1, atomic: false, operations: [put] })
-  const call = { request: { kind: 'write', rangeEpoch: 1, command }, answer: (reply: Reply) => replies.push(reply) }
+  const call = { request: { kind: 'write', rangeEpoch: 1, command }, respond: (reply: Reply) => replies.push(reply) }
   const replies: Reply[] = []
   const commands: Uint8Array[] = []
   const replica = {

@@ -21,7 +21,7 @@ test('proposed writes fail with outcome unknown, queued writes with none, and un
   const answers: Record<string, Reply> = {}
   const makeCall = (name: string): Call =>
     ({
-      answer(reply: Reply) {
+      respond(reply: Reply) {
         assert(answers[name] === undefined, `${name} is answered twice`)
         answers[name] = reply
       },

@@ -20,7 +20,7 @@ test('a read that becomes ready in the turn that accepts a snapshot waits for th
   } as unknown as Ready
   let isAccepted = false
   const reads = new WaitingReads()
-  reads.enqueue({ answer: () => assert.fail('it was answered') } as unknown as Call)
+  reads.enqueue({ respond: () => assert.fail('it was answered') } as unknown as Call)
   reads.confirmQueued(5)
   const replica = {
     group: 7,

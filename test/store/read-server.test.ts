@@ -77,7 +77,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     {
       waitForLock: (_replica: Replica, call: LocalCall, met: LockConflict) => {
         about.waits?.(met)
-        call.answer({ kind: 'done' })
+        call.respond({ kind: 'done' })
       },
     } as unknown as ContentionManager,
     scheduler,

@@ -41,7 +41,7 @@ function waiting(deadlines: readonly number[]): Scene {
     const answer = (reply: Reply): void => {
       refused.push(reply.kind === 'error' ? reply.error.code : reply.kind)
     }
-    reads.submit(follower, { deadlineMs: startMs + afterMs, answer } as unknown as Call)
+    reads.submit(follower, { deadlineMs: startMs + afterMs, respond: answer } as unknown as Call)
   }
   return { clock, served, refused, replica, settle: () => reads.settled(follower) }
 }

@@ -1,7 +1,7 @@
 /** A workload target that uses HTTP keep-alive connections and records responses that violate the API contract. */
 import type { Agent } from 'node:http'
 import type { Action, Outcome } from '../../src/testing/index.ts'
-import { http, keptConnections, NoAnswer } from '../../tools/dev/cluster/http.ts'
+import { http, keptConnections, NoResponse } from '../../tools/dev/cluster/http.ts'
 import { conditionHeaders, methodOf, OutcomeClassifier } from '../../tools/dev/cluster/outcome-classifier.ts'
 import { delay } from '../../tools/dev/cluster/poll.ts'
 import type { Target } from './workload.ts'
@@ -45,7 +45,7 @@ export class HttpTarget implements Target {
       if (outcome.kind === 'unknown') this.doubts.push(`${action.kind} ${key} at ${address}: ${answer.body.toString()}`)
       return outcome
     } catch (error) {
-      if (!(error instanceof NoAnswer)) throw error
+      if (!(error instanceof NoResponse)) throw error
       if (error.kind === 'hang') this.complaints.push(error.message)
       if (error.kind === 'refused') return undefined
       this.doubts.push(`${error.message} (${address})`)

@@ -9,19 +9,19 @@ import {
   evidenceOf,
   fails,
   formatVerdict,
-  type HuntLimits,
-  huntAgain,
-  huntWithTests,
-  KeptVerdicts,
+  killWithTests,
   MUTANTS,
   type Mutant,
   parseVerdicts,
   plant,
+  repeatKill,
   resultsTable,
   runChild,
   type Scene,
+  type SearchLimits,
   summary,
-  Workshop,
+  VerdictCache,
+  WorkingCopy,
 } from '../../tools/dev/mutants/index.ts'
 import { ROOT } from '../support/places.ts'
 
@@ -36,12 +36,12 @@ function sourceOf({ file }: Mutant): string {
   return readFileSync(path.join(ROOT, file), 'utf8')
 }
 
-const LIMITS: HuntLimits = { seeds: 1, ticks: 100, simulationMs: 60_000, testsMs: 60_000 }
+const LIMITS: SearchLimits = { seeds: 1, ticks: 100, simulationMs: 60_000, testsMs: 60_000 }
 
 /** A setup in which all baseline checks pass, or all fail. */
-function sceneIn({ directory }: Workshop, passes = true): Scene {
-  const sound = { passesFile: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
-  return { directory, sound, costs: new Map<string, number>() }
+function sceneIn({ directory }: WorkingCopy, passes = true): Scene {
+  const baseline = { passesFile: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
+  return { directory, baseline, costs: new Map<string, number>() }
 }
 
 test('a mutant is applied and killed in a copy, leaving the sources unchanged', {
@@ -51,7 +51,7 @@ test('a mutant is applied and killed in a copy, leaving the sources unchanged', 
   assert(mutant !== undefined)
   const before = sourceOf(mutant)
   const file = 'test/machine/placement-machine.test.ts'
-  const workshop = new Workshop(ROOT)
+  const workshop = new WorkingCopy(ROOT)
   try {
     assert.equal((await fails(workshop.directory, file)).isFailing, false, 'it fails without the bug')
     const sources = workshop.fingerprint()
@@ -59,13 +59,13 @@ test('a mutant is applied and killed in a copy, leaving the sources unchanged', 
     await workshop.with(mutant, async () => {
       assert.notEqual(workshop.fingerprint(), sources, 'other sources have the same name')
       assert.equal(sourceOf(mutant), before)
-      assert.equal(await huntWithTests(scene, [file], LIMITS), file)
+      assert.equal(await killWithTests(scene, [file], LIMITS), file)
       const known = { simulation: undefined, tests: file }
-      assert.deepEqual(await huntAgain(scene, known, LIMITS), known)
-      const accused = await huntWithTests(sceneIn(workshop, false), [file], LIMITS)
+      assert.deepEqual(await repeatKill(scene, known, LIMITS), known)
+      const accused = await killWithTests(sceneIn(workshop, false), [file], LIMITS)
       assert.equal(accused, undefined, 'what fails without the bug too has noticed nothing')
     })
-    assert.equal(await huntWithTests(scene, [], LIMITS), undefined)
+    assert.equal(await killWithTests(scene, [], LIMITS), undefined)
     assert.equal(workshop.fingerprint(), sources)
     assert.equal(readFileSync(path.join(workshop.directory, mutant.file), 'utf8'), before, 'the bug is taken out again')
   } finally {
@@ -79,15 +79,15 @@ test('a cached kill lasts until the mutant, its source or its test changes; surv
   assert(mutant !== undefined)
   const caught = { simulation: undefined, tests: 'test/machine/placement-machine.test.ts' }
   const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-kept-'))
-  const workshop = new Workshop(ROOT)
+  const workshop = new WorkingCopy(ROOT)
   try {
     const file = path.join(folder, 'new', 'kept.jsonl')
-    new KeptVerdicts(file).keep({ id: mutant.id, ...caught, evidence: evidenceOf(mutant, caught, workshop) })
-    const kept = new KeptVerdicts(file)
+    new VerdictCache(file).keep({ id: mutant.id, ...caught, evidence: evidenceOf(mutant, caught, workshop) })
+    const kept = new VerdictCache(file)
     assert.equal(kept.verdict(mutant.id)?.tests, caught.tests)
-    assert(kept.stands(mutant, workshop))
-    assert(!kept.stands({ ...mutant, after: `${mutant.after} ` }, workshop))
-    assert(!kept.stands({ ...mutant, area: 'leases' }, workshop), 'that test does not answer for this area')
+    assert(kept.isCurrent(mutant, workshop))
+    assert(!kept.isCurrent({ ...mutant, after: `${mutant.after} ` }, workshop))
+    assert(!kept.isCurrent({ ...mutant, area: 'leases' }, workshop), 'that test does not answer for this area')
     for (const [changed, remains] of [
       [mutant.file, false],
       [caught.tests, false],
@@ -97,7 +97,7 @@ test('a cached kill lasts until the mutant, its source or its test changes; surv
       await workshop.edit(
         changed,
         (source) => `${source}\n`,
-        () => assert.equal(kept.stands(mutant, workshop), remains, changed),
+        () => assert.equal(kept.isCurrent(mutant, workshop), remains, changed),
       )
     // A test's fingerprint includes its imports from `test/`.
     const helped = { simulation: undefined, tests: 'test/placement/shard-reports.test.ts' }
@@ -106,20 +106,20 @@ test('a cached kill lasts until the mutant, its source or its test changes; surv
       workshop.edit(
         file,
         (source) => `${source}\n`,
-        () => assert.equal(kept.stands(mutant, workshop), remains, file),
+        () => assert.equal(kept.isCurrent(mutant, workshop), remains, file),
       )
     await edited('test/shard-map/arbitraries.ts', false)
     await edited('test/shard-map/plan-clusters.ts', true)
     const survived = { simulation: undefined, tests: undefined }
     kept.keep({ id: mutant.id, ...survived, evidence: evidenceOf(mutant, survived, workshop) })
-    assert(kept.stands(mutant, workshop))
+    assert(kept.isCurrent(mutant, workshop))
     await workshop.edit(
       'src/base/limits.ts',
       (source) => `${source}\n`,
-      () => assert(!kept.stands(mutant, workshop)),
+      () => assert(!kept.isCurrent(mutant, workshop)),
     )
     kept.keep({ id: mutant.id, ...caught })
-    assert(!kept.stands(mutant, workshop), 'a verdict without evidence is a hint')
+    assert(!kept.isCurrent(mutant, workshop), 'a verdict without evidence is a hint')
   } finally {
     workshop.close()
     rmSync(folder, { recursive: true })
@@ -144,7 +144,7 @@ test('the report lists the test that killed each mutant, and the survivors', () 
   )
   assert.match(
     summary(MUTANTS, verdicts),
-    /^2 of 3 planted bugs caught \(66.7 %\): 1 by the simulator, 1 by tests of their area, 1 by the simulator alone$/,
+    /^2 of 3 mutants caught \(66.7 %\): 1 by the simulator, 1 by tests of their area, 1 by the simulator alone$/,
   )
   const table = resultsTable(MUTANTS, verdicts)
   assert(table.includes(`| core | ${first.id} | ${first.breaks} | seed 3 | - |`), table)
@@ -170,7 +170,7 @@ test('the report separates earlier results and counts untested mutants', () => {
   const table = resultsTable(mutants, new Map([[first.id, { id: first.id, ...caught }]]), earlier)
   assert.match(
     table,
-    /^1 of 1 planted .* Of the other 3 in the list, 1 have the row of an earlier hunt, and 2 have none\.\n/,
+    /^1 of 1 mutants .* Of the other 3 in the list, 1 have the row of an earlier run, and 2 have none\.\n/,
   )
   assert(table.includes(`| ${first.breaks} | - | test/raft/x.test.ts | last |`), table)
   assert(table.includes(`| ${second.breaks} | seed 3 | - | earlier |`), table)

@@ -3,7 +3,7 @@ import { AdminApi } from '../../src/client/admin/index.ts'
 import { FlotillaError } from '../../src/protocol/error-api/index.ts'
 import { UsageError } from './cli-error.ts'
 import type { HttpClient } from './http-client.ts'
-import { parseAnswer } from './session.ts'
+import { parseResponse } from './session.ts'
 
 /** Returns the result of `call`, and the response bodies for `--output raw`. */
 export async function callAdmin<Document>(
@@ -15,7 +15,7 @@ export async function callAdmin<Document>(
     const json = body && { headers: { 'Content-Type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) }
     const text = (await client.send({ method, path, ...json })).body.toString('utf8')
     bodies.push(text)
-    return parseAnswer(text)
+    return parseResponse(text)
   })
   const document = await call(admin).catch((error: unknown) => {
     // Requests fail with `CliError`, so this one comes from the validation of an argument.

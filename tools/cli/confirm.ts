@@ -10,12 +10,12 @@ export async function confirm(context: Context, isSure: boolean, what: string): 
   if (!isInteractive(context)) throw new UsageError(`to ${what} needs -y when not run in a terminal`)
   await write(stderr, `${what.charAt(0).toUpperCase()}${what.slice(1)}? [y/N] `)
   const lines = createInterface({ input: stdin })
-  const answer = await new Promise<string>((resolve) => {
+  const response = await new Promise<string>((resolve) => {
     lines.once('line', resolve)
     lines.once('close', () => resolve(''))
   })
   lines.close()
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError(EXIT.failed, 'ABORTED', 'nothing was done')
+  if (!/^y(es)?$/i.test(response.trim())) throw new CliError(EXIT.failed, 'ABORTED', 'nothing was done')
 }
 
 /** Like `confirm`, but a script needs no `-y`. `describe` runs only on a terminal; undefined means nothing is at risk. */

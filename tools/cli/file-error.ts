@@ -30,7 +30,7 @@ export function asFileError(error: unknown, name?: string): CliError | undefined
 }
 
 /** Throws `UsageError` for a URL, or a path with unexpanded shell syntax. `what` names the option or argument. */
-export function refuseShellPath(what: string, path: string, expected = 'a local path'): void {
+export function rejectShellPath(what: string, path: string, expected = 'a local path'): void {
   const scheme = urlSchemeOf(path)
   // Only the scheme is printed, because a URL may contain credentials.
   if (scheme !== undefined) throw new UsageError(`${what} must be ${expected}; ${scheme}:// URLs are not supported`)

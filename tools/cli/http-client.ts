@@ -28,7 +28,7 @@ export interface ClientRequest {
   readonly signal?: AbortSignal
 }
 
-export interface Answer {
+export interface ClientResponse {
   readonly status: number
   readonly headers: HttpResponse['headers']
   readonly body: Buffer
@@ -55,7 +55,7 @@ export class HttpClient {
   }
 
   /** Resolves with a 2xx response, and rejects with `CliError` otherwise. */
-  async send(request: ClientRequest): Promise<Answer> {
+  async send(request: ClientRequest): Promise<ClientResponse> {
     const { path, untilMs = Number.POSITIVE_INFINITY, extraMs = 0 } = request
     const timeoutMs = Math.min(this.#options.timeoutMs + extraMs, untilMs - this.#options.clock.nowMs())
     const isWrite = request.method !== 'GET' && request.isHarmless !== true && !path.endsWith('?dry_run=true')
@@ -72,7 +72,7 @@ export class HttpClient {
         throw error instanceof NoResponseError ? transportError(error, path) : error
       })
     if (!response.ok || !response.isVerified) throw responseError(response, path, isWrite)
-    return answerOf(response)
+    return responseOf(response)
   }
 
   /** Yields server-sent events until the connection ends. Rejects with `CliError` if it cannot be opened. */
@@ -90,7 +90,7 @@ export class HttpClient {
   }
 }
 
-function answerOf({ status, headers, body }: HttpResponse): Answer {
+function responseOf({ status, headers, body }: HttpResponse): ClientResponse {
   return { status, headers, body: Buffer.from(body.buffer, body.byteOffset, body.length) }
 }
 

@@ -3,8 +3,8 @@ export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm, confirmOnTerminal } from './confirm.ts'
 export { type Context, isColoured, type Signal, write } from './context.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
-export { asFileError, fileError, refuseShellPath } from './file-error.ts'
-export type { Answer, ClientRequest, HttpClient } from './http-client.ts'
+export { asFileError, fileError, rejectShellPath } from './file-error.ts'
+export type { ClientRequest, ClientResponse, HttpClient } from './http-client.ts'
 export { argumentBytes, type JsonKey, jsonKey, keyArgument, keyPath, percentEncode } from './keys.ts'
 export { lostArgument } from './lost-argument.ts'
 export {
@@ -25,8 +25,8 @@ export {
   type Elsewhere,
   isDuration,
   outputFormat,
-  parseAnswer,
   parseDuration,
+  parseResponse,
   parseWhole,
   printResult,
   type Result,

@@ -15,13 +15,13 @@ export function lostArgument(words: readonly string[]): CliError | undefined {
   const given = givenArguments()?.slice(-words.length)
   if (given === undefined) {
     const sentence = `${JSON.stringify(words[suspects[0] ?? 0])} has U+FFFD, which stands for bytes that are not UTF-8`
-    return refusal(sentence, 'BASE64')
+    return rejection(sentence, 'BASE64')
   }
   // The argument may contain a genuine U+FFFD.
   const lost = suspects.map((index) => given[index]).find((bytes) => bytes !== undefined && !isUtf8(bytes))
   if (lost === undefined) return undefined
   const shown = lost.toString('latin1').replace(/[^ -~]/g, (character) => `\\x${character.charCodeAt(0).toString(16)}`)
-  return refusal(`the argument ${shown} is not UTF-8, and would lose bytes`, lost.toString('base64'))
+  return rejection(`the argument ${shown} is not UTF-8, and would lose bytes`, lost.toString('base64'))
 }
 
 /** Returns the raw arguments, or undefined if the system does not expose them. */
@@ -38,7 +38,7 @@ function givenArguments(): readonly Buffer[] | undefined {
   return words.map((word) => Buffer.from(word, 'latin1'))
 }
 
-function refusal(sentence: string, base64: string): CliError {
+function rejection(sentence: string, base64: string): CliError {
   return new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [
     `flotilla get --key-base64 ${base64}    for a key`,
     'flotilla put KEY - < FILE    for a value',

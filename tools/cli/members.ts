@@ -1,5 +1,5 @@
 /** Lists the stores' gateways, for commands that contact every store. */
-import { CliError, parseAnswer, type Session } from './index.ts'
+import { CliError, parseResponse, type Session } from './index.ts'
 
 export interface Member {
   readonly store: string
@@ -27,7 +27,7 @@ async function identifyEndpoints(session: Session): Promise<ReadonlyMap<string |
   for (const endpoint of session.endpoints) {
     try {
       const { body } = await session.clientAt(endpoint).send({ method: 'GET', path: '/health' })
-      endpoints.set(parseAnswer<{ readonly store: string | null }>(body.toString('utf8')).store, endpoint)
+      endpoints.set(parseResponse<{ readonly store: string | null }>(body.toString('utf8')).store, endpoint)
     } catch (error) {
       // The store behind an unavailable endpoint remains without one, which callers report.
       if (!(error instanceof CliError)) throw error

@@ -111,7 +111,7 @@ export class Session {
     const headers = { Accept: 'application/json' }
     const { body } = await this.client.send({ method: 'GET', path, headers, untilMs })
     const text = body.toString('utf8')
-    return { document: parseAnswer<Document>(text), text }
+    return { document: parseResponse<Document>(text), text }
   }
 
   /** Pass `format` to override the session's, for example if the gateway has already formatted the text. */
@@ -146,7 +146,7 @@ function formatted<Item>({ document, items, columns, table }: Result<Item>, form
   }
 }
 
-export function parseAnswer<Document>(text: string): Document {
+export function parseResponse<Document>(text: string): Document {
   try {
     return JSON.parse(text) as Document
   } catch {

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { decodeTextFile, fileFailure } from '../../src/base/index.ts'
 import { UsageError } from './cli-error.ts'
-import { refuseShellPath } from './file-error.ts'
+import { rejectShellPath } from './file-error.ts'
 
 /** PEM text. Without `ca`, Node's certificate authorities are trusted. */
 export interface ClientTls {
@@ -29,7 +29,7 @@ export function readClientTls(
 
 /** Reads the text file given by `flag`. */
 export function readClientFile(flag: string, file: string): string {
-  refuseShellPath(flag, file)
+  rejectShellPath(flag, file)
   const named = `${flag} ${JSON.stringify(file)}`
   let bytes: Uint8Array
   try {

@@ -130,18 +130,18 @@ class Demo {
     const deadlineMs = clock.nowMs() + PORT_WAIT_MS
     for (let i = 0; i < STORES.length; i++) {
       const port = this.#options.port + i
-      let refusal = await probePort(port)
-      while (refusal === 'EADDRINUSE' && clock.nowMs() < deadlineMs) {
+      let rejection = await probePort(port)
+      while (rejection === 'EADDRINUSE' && clock.nowMs() < deadlineMs) {
         await this.#pause()
-        refusal = await probePort(port)
+        rejection = await probePort(port)
       }
-      if (refusal === undefined) continue
-      if (refusal === 'EADDRINUSE') {
+      if (rejection === undefined) continue
+      if (rejection === 'EADDRINUSE') {
         throw new CliError(EXIT.failed, 'UNAVAILABLE', `port ${port} is in use by another process`, [
           `flotilla demo --port ${this.#options.port + 1000}`,
         ])
       }
-      throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `cannot listen on port ${port} (${refusal})`, [
+      throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `cannot listen on port ${port} (${rejection})`, [
         'flotilla demo --port 8080',
       ])
     }

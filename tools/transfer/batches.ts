@@ -1,6 +1,6 @@
 /** Groups writes into `POST /batch` requests and sends them with retries. */
 import { LIMITS } from '../../src/base/index.ts'
-import { CliError, EXIT, parseAnswer, printable, type Session } from '../cli/index.ts'
+import { CliError, EXIT, parseResponse, printable, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { type Put, putOfLine } from './import/line.ts'
 import { InvalidLineError, type Line } from './import/line-file.ts'
@@ -197,5 +197,5 @@ export async function sendBatch(
     },
     body: Buffer.from(JSON.stringify({ ops, ...more }), 'utf8'),
   })
-  return parseAnswer<{ readonly results: readonly OpResult[] }>(body.toString('utf8')).results
+  return parseResponse<{ readonly results: readonly OpResult[] }>(body.toString('utf8')).results
 }

@@ -1,7 +1,7 @@
 /** The client of the gateway's change stream. It does not retry. */
 import { type Change, decodeChanges, type KeySpan } from '../../src/protocol/index.ts'
 import { type PositionConsistency, type StreamPosition, tokenReaches } from '../../src/router/index.ts'
-import { CliError, EXIT, parseAnswer, type Session } from '../cli/index.ts'
+import { CliError, EXIT, parseResponse, type Session } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
 import { isUserKey, keyToBase64 } from './keys.ts'
 
@@ -22,7 +22,7 @@ export class ChangeStream {
 
   /** Rejects with WATCH_COMPACTED if the cluster is evidently behind the reader's position `from`. */
   async position(consistency: PositionConsistency, from?: string): Promise<StreamPosition> {
-    const current = parseAnswer<StreamPosition>(String(await this.#post('/changes/position', { consistency })))
+    const current = parseResponse<StreamPosition>(String(await this.#post('/changes/position', { consistency })))
     if (consistency !== 'stale' && from !== undefined && !tokenReaches(this.#span, current.position, from))
       throw new CliError(EXIT.failed, 'WATCH_COMPACTED', 'the cluster has lower revisions than it had before')
     return current

@@ -3,7 +3,7 @@ import type { Key } from '../../shard-map/index.ts'
 import { LIMITS } from '../../src/base/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { type HttpClient, parseAnswer, percentEncode, type Session } from '../cli/index.ts'
+import { type HttpClient, parseResponse, percentEncode, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 import { ALL_KEYS, boundsOf, keyAfter, keyOf } from './keys.ts'
 import type { PageSize } from './page-size.ts'
@@ -48,7 +48,7 @@ export async function* scanPages(session: Session, options: ScanOptions): AsyncG
     const request = { method: 'GET', path: `/kv?${query.join('&')}`, headers: { Accept: 'application/json' } } as const
     const sentMs = clock.nowMs()
     const text = (await retry((untilMs) => client.send({ ...request, untilMs }))).body.toString('utf8')
-    const { items, next } = parseAnswer<Pick<ScanPage, 'items' | 'next'>>(text)
+    const { items, next } = parseResponse<Pick<ScanPage, 'items' | 'next'>>(text)
     pageSize?.learn(items)
     yield { items, next, text, tookMs: clock.nowMs() - sentMs }
     remaining -= items.length

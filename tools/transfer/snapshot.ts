@@ -1,6 +1,6 @@
 /** Point-in-time snapshots for commands that read a whole range. A store restart can lose a snapshot. */
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, parseAnswer, type Session } from '../cli/index.ts'
+import { CliError, parseResponse, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 
 export function isSnapshotLost(error: unknown): boolean {
@@ -45,7 +45,7 @@ async function request({ client }: Session, fields: object, untilMs: number | un
     headers: { 'Content-Type': 'application/json' },
     body: Buffer.from(JSON.stringify(fields), 'utf8'),
   })
-  return parseAnswer<SnapshotDocument>(body.toString('utf8'))
+  return parseResponse<SnapshotDocument>(body.toString('utf8'))
 }
 
 function isOlder({ code, reason, message }: CliError): boolean {

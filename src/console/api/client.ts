@@ -46,8 +46,8 @@ export class Client {
 
   /** Returns the parsed body. All methods reject with Failure. */
   async json<Shape>(path: string, options: RequestOptions = {}): Promise<Shape> {
-    const answer = await this.send(path, options)
-    return (answer.status === 204 ? undefined : await whole(answer.json())) as Shape
+    const response = await this.send(path, options)
+    return (response.status === 204 ? undefined : await whole(response.json())) as Shape
   }
 
   async text(path: string, options: RequestOptions = {}): Promise<string> {
@@ -83,9 +83,9 @@ export class Client {
     const headers: Record<string, string> = { Accept: 'application/json', ...options.headers }
     if (token !== undefined) headers.Authorization = `Bearer ${token}`
     const body = options.bytes ?? (options.json === undefined ? undefined : JSON.stringify(options.json))
-    let answer: Response
+    let response: Response
     try {
-      answer = await fetch(path, {
+      response = await fetch(path, {
         method: options.method ?? 'GET',
         headers,
         // An application that mounts the console may authenticate it with cookies or HTTP Basic.
@@ -97,15 +97,15 @@ export class Client {
       // A network error, a timeout or an abort.
       throw unanswered(error)
     }
-    if (answer.ok) return answer
-    const failure = await failureOf(answer)
+    if (response.ok) return response
+    const failure = await failureOf(response)
     if (failure.status === 401) this.#credentials.refused(failure)
     throw failure
   }
 }
 
-export async function bytesOf(answer: Response): Promise<Uint8Array<ArrayBuffer>> {
-  return new Uint8Array(await whole(answer.arrayBuffer()))
+export async function bytesOf(response: Response): Promise<Uint8Array<ArrayBuffer>> {
+  return new Uint8Array(await whole(response.arrayBuffer()))
 }
 
 /** Awaits a response body, converting errors to Failure. */
@@ -130,14 +130,14 @@ function unanswered(error: unknown): Failure {
       )
 }
 
-async function failureOf(answer: Response): Promise<Failure> {
+async function failureOf(response: Response): Promise<Failure> {
   try {
-    const problem = (await answer.json()) as Readonly<Record<string, string | undefined>>
-    const message = problem.detail ?? problem.title ?? `status ${answer.status}`
-    return new Failure(message, problem.code ?? 'UNKNOWN', answer.status, problem.hint, problem.requestId)
+    const problem = (await response.json()) as Readonly<Record<string, string | undefined>>
+    const message = problem.detail ?? problem.title ?? `status ${response.status}`
+    return new Failure(message, problem.code ?? 'UNKNOWN', response.status, problem.hint, problem.requestId)
   } catch {
     // The body is not JSON, so the response probably came from a proxy.
-    return new Failure(`status ${answer.status}`, 'UNKNOWN', answer.status)
+    return new Failure(`status ${response.status}`, 'UNKNOWN', response.status)
   }
 }
 

@@ -64,9 +64,9 @@ export function follow(client: Client, world: World, path: string, follower: Fol
     const decoder = new TextDecoder()
     const headers: Record<string, string> = { Accept: 'text/event-stream' }
     if (lastId !== '') headers['Last-Event-ID'] = lastId
-    const answer = await client.send(path, { headers, signal: over.signal })
+    const response = await client.send(path, { headers, signal: over.signal })
     follower.state('live')
-    const reader = answer.body?.getReader()
+    const reader = response.body?.getReader()
     for (;;) {
       const part = await reader?.read()
       if (part === undefined || part.done) return

@@ -64,14 +64,14 @@ export class Frame {
       this.#begin()
     })
     const client = new Client(this.#session)
-    const answers = (): ResponseCache => this.#responses
+    const responses = (): ResponseCache => this.#responses
     this.#context = {
       client,
       world,
       dialogs: this.#dialogs,
       readings: new Readings(),
       get responses() {
-        return answers()
+        return responses()
       },
       endpoint: new URL('.', location.href).href.slice(0, -1),
       redraw,

@@ -29,7 +29,7 @@ export function openElection(context: Context, route: Route): Page {
         .json<{ calls: readonly Call[] }>(
           `rpc-log?group=${encodeURIComponent(group)}&type=RequestVote,PreVote,TimeoutNow&limit=1000`,
         )
-        .then((answer) => answer.calls)
+        .then((response) => response.calls)
         // Events alone are enough for a diagram.
         .catch(() => []),
     ])

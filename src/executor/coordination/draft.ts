@@ -5,7 +5,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { assert, latin1ToBytes } from '../../base/index.ts'
 import { errorValue, FlotillaError, type Found } from '../../protocol/index.ts'
-import type { CallOptions, CommitRequest, Router, ScanAnswer } from '../../router/index.ts'
+import type { CallOptions, CommitRequest, Router, ScanResponse } from '../../router/index.ts'
 
 type Write = CommitRequest['operations'][number]
 
@@ -52,14 +52,14 @@ export class Draft {
   }
 
   /** Fetches a page of stored entries, without the buffered writes. */
-  async scan(start: Key, end: Key, itemsMax: number): Promise<ScanAnswer> {
+  async scan(start: Key, end: Key, itemsMax: number): Promise<ScanResponse> {
     const page = await this.#page(start, end, itemsMax, false, false)
     for (const item of page.items) if (!this.#fetched.has(item.key)) this.#fetched.set(item.key, item)
     return page
   }
 
   /** Lists a page of stored keys, without the buffered writes. */
-  list(start: Key, end: Key, itemsMax: number, reverse = false): Promise<ScanAnswer> {
+  list(start: Key, end: Key, itemsMax: number, reverse = false): Promise<ScanResponse> {
     return this.#page(start, end, itemsMax, true, reverse)
   }
 
@@ -121,7 +121,7 @@ export class Draft {
     return this.#writes.has(key) ? (this.peek(key)?.revision ?? 0) : this.#checks.get(key)
   }
 
-  #page(start: Key, end: Key, itemsMax: number, keysOnly: boolean, reverse: boolean): Promise<ScanAnswer> {
+  #page(start: Key, end: Key, itemsMax: number, keysOnly: boolean, reverse: boolean): Promise<ScanResponse> {
     return this.#router.scan({ start, end, itemsMax, keysOnly, reverse, consistency: 'linearizable' }, this.#options)
   }
 }

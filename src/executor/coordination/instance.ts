@@ -113,7 +113,7 @@ export class Instance {
       })
       this.#needsRound = false
       if (this.#queued.length + this.#waiters.size > 0) await this.#step()
-      this.#queued = this.#queued.filter(({ command }) => !command.isAnswered)
+      this.#queued = this.#queued.filter(({ command }) => !command.hasResponse)
     }
     this.#isRunning = false
     this.#usedMs = clock.nowMs()
@@ -152,7 +152,7 @@ export class Instance {
       for (const each of this.#queued) {
         const key = each.command.request.once?.key
         if (selected.length === limit) break
-        if (addsData(each.operation) !== isPush || each.command.isAnswered || keys.has(key ?? '')) continue
+        if (addsData(each.operation) !== isPush || each.command.hasResponse || keys.has(key ?? '')) continue
         if (key !== undefined) keys.add(key)
         each.command.isRunning = true
         selected.push(each)
@@ -201,7 +201,7 @@ export class Instance {
 
   /** Undoes a grant that was not passed to its caller. */
   #revoke({ command, poll: { name, request, grant } }: OpenPoll): void {
-    const caller = { deadlineMs: this.#context.clock.nowMs() + ROUND_TIMEOUT_MS, answer() {} }
+    const caller = { deadlineMs: this.#context.clock.nowMs() + ROUND_TIMEOUT_MS, respond() {} }
     const operation = { name: abandonOf(name), request, grant } as const
     this.#queued.push({ command: new Command(command.request, undefined, caller), operation })
   }

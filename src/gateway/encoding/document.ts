@@ -19,7 +19,7 @@ export function documentTypeOf(contentType: string | undefined): DocumentType {
 }
 
 /** The response uses the request's type unless Accept prefers the other. */
-export function answerTypeOf(accept: string | undefined, requestType: DocumentType): DocumentType {
+export function responseTypeOf(accept: string | undefined, requestType: DocumentType): DocumentType {
   if (accept === undefined) return requestType
   const preferred = preferredType(
     accept,

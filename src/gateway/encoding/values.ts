@@ -4,7 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, utf8Encode } from '../../base/index.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import type { Fields } from './document.ts'
 import { isAscii } from './json-bytes.ts'
 import { base64Decode } from './percent.ts'
@@ -42,7 +42,7 @@ export function keyField(fields: Fields): Key {
   const key = keyBytesField(fields, 'key', fields.all.key)
   if (key.length === 0) throw fields.refuse('key', '1 to 4096 bytes')
   if (key.length > LIMITS.keyBytesMax) {
-    throw refusal('KEY_TOO_LARGE', `a key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
+    throw rejection('KEY_TOO_LARGE', `a key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
   }
   return key
 }
@@ -71,5 +71,5 @@ export function optionalKeyField(fields: Fields): Key | undefined {
 }
 
 export function valueTooLarge(bytesMax: number): Error {
-  return refusal('VALUE_TOO_LARGE', `a value must be at most ${bytesMax} bytes`)
+  return rejection('VALUE_TOO_LARGE', `a value must be at most ${bytesMax} bytes`)
 }

@@ -95,16 +95,16 @@ export class FastConnection implements Responder {
    */
   #sendAndWait(head: string, body: ResponseBody, isLast: boolean): void {
     const { socket } = this
-    const answer = Object.assign(new EventEmitter(), { writableLength: 0, destroyed: false })
+    const response = Object.assign(new EventEmitter(), { writableLength: 0, destroyed: false })
     socket.cork()
     socket.write(head, 'latin1')
     socket.write(body, () => {
-      answer.emit('close')
+      response.emit('close')
       if (socket.writable) this.#sent(isLast)
     })
     socket.uncork()
-    answer.writableLength = socket.writableLength
-    this.#host.unread.note(answer, socket)
+    response.writableLength = socket.writableLength
+    this.#host.unread.note(response, socket)
   }
 
   /** Uses chunked transfer coding, so the response must have a body. */

@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http'
 import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 
 export const NO_BODY = Buffer.from(EMPTY_BYTES)
 
@@ -34,7 +34,7 @@ export interface WantedBody {
 }
 
 export function bodyTooLarge(code: BodyTooLargeCode, bytesMax: number): FlotillaError {
-  return refusal(code, `the request body must be at most ${bytesMax} bytes`)
+  return rejection(code, `the request body must be at most ${bytesMax} bytes`)
 }
 
 export interface BodySink {

@@ -5,7 +5,7 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, LIMITS, type MemoryPool, present, type Timer } from '../../base/index.ts'
 import { type FlotillaError, timeout } from '../../protocol/index.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import { CONTENDED_STALL_MS, DEADLINE_GRACE_MS, SWEEP_INTERVAL_MS } from '../limits.ts'
 import type { GatewayLimits } from '../options.ts'
 import type { Exchange } from './exchange.ts'
@@ -126,7 +126,7 @@ export class ExchangeSet {
       if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
       else if (this.#hasLostAccess(exchange) && (exchange.phase === 'reading' || exchange.services.waits.has(exchange)))
-        exchange.sendError(refusal('UNAUTHENTICATED', 'the token was revoked or has expired'))
+        exchange.sendError(rejection('UNAUTHENTICATED', 'the token was revoked or has expired'))
       else if (exchange.phase === 'reading') this.#sweepReading(exchange, nowMs)
       else if (
         (exchange.phase === 'working' || exchange.phase === 'waiting') &&
@@ -182,5 +182,5 @@ function leave(list: Exchange[], exchange: Exchange): void {
 }
 
 function slowBody(): FlotillaError {
-  return refusal('REQUEST_TIMEOUT', 'the request body did not arrive in time')
+  return rejection('REQUEST_TIMEOUT', 'the request body did not arrive in time')
 }

@@ -15,7 +15,7 @@ import {
 import { ERROR_TABLE, type ErrorValue, FlotillaError, internal, memoryExhausted } from '../../protocol/index.ts'
 import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import type { Grant } from '../middleware/access.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
 import type { Services } from '../services.ts'
@@ -76,7 +76,7 @@ export class Exchange implements BodySink, CallWitness {
   /** The limiter that admitted this data request. */
   limiter: LoadLimiter | undefined
   /** Called with the response status. */
-  whenAnswered: ((status: number) => void) | undefined
+  whenResponded: ((status: number) => void) | undefined
   /** Index and sequence number, maintained by `ExchangeSet`. */
   place = 0
   number = 0
@@ -287,10 +287,10 @@ export class Exchange implements BodySink, CallWitness {
     // Positive only if the length was not declared. Such a body cannot wait.
     const missingBytes = Math.max(0, this.receivedBytes - this.memory.bytes)
     this.memory.pool.charge(this.memory, missingBytes)
-    if (this.receivedBytes > bytesMax) this.#refuseBody(bodyTooLarge(tooLargeCode, bytesMax))
+    if (this.receivedBytes > bytesMax) this.#rejectBody(bodyTooLarge(tooLargeCode, bytesMax))
     else if (missingBytes === 0 || this.receivedBytes <= LIMITS.smallRequestBytes || !this.memory.pool.isExhausted)
       return true
-    else this.#refuseBody(new FlotillaError(memoryExhausted()))
+    else this.#rejectBody(new FlotillaError(memoryExhausted()))
     return false
   }
 
@@ -303,7 +303,7 @@ export class Exchange implements BodySink, CallWitness {
     else this.#wanted?.resolve(this.reserve(missingBytes).then(() => body))
   }
 
-  #refuseBody(error: FlotillaError): void {
+  #rejectBody(error: FlotillaError): void {
     this.phase = 'working'
     this.#wanted?.reject(error)
   }
@@ -481,7 +481,7 @@ export class Exchange implements BodySink, CallWitness {
   failBody(error: FlotillaError): void {
     if (this.phase !== 'reading') return
     this.#closesConnection = true
-    this.#refuseBody(error)
+    this.#rejectBody(error)
   }
 
   /** Ends the exchange without a response. */
@@ -528,7 +528,7 @@ export class Exchange implements BodySink, CallWitness {
     this.phase = 'done'
     this.memory.pool.close(this.memory)
     this.#owner.remove(this)
-    this.whenAnswered?.(status)
+    this.whenResponded?.(status)
     if (this.span !== undefined) endRequestSpan(this.services, this.span, this, status)
     const tookMs = (this.#waitBeganMs ?? this.services.clock.nowMs()) - this.startedMs
     const { slow } = this.services
@@ -543,5 +543,5 @@ export class Exchange implements BodySink, CallWitness {
 }
 
 function clientGone(): FlotillaError {
-  return refusal('CLOSED', 'the client closed the connection')
+  return rejection('CLOSED', 'the client closed the connection')
 }

@@ -15,7 +15,7 @@ import { LIMITS } from '../../base/index.ts'
 import { ERROR_TABLE, type FlotillaError } from '../../protocol/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
 import { percentEncode } from '../encoding/percent.ts'
-import { invalidArgument, refusal } from '../failures.ts'
+import { invalidArgument, rejection } from '../failures.ts'
 import { SWEEP_INTERVAL_MS } from '../limits.ts'
 import type { GatewayTls } from '../options.ts'
 import type { Services } from '../services.ts'
@@ -67,10 +67,10 @@ export function createHttpServer(
   server.on('checkContinue', accept('continue'))
   server.on('checkExpectation', accept('unknown'))
   server.on('connect', (_incoming: IncomingMessage, socket: Duplex) => {
-    answerRaw(
+    respondRaw(
       services,
       socket,
-      refusal('METHOD_NOT_ALLOWED', 'CONNECT is not supported'),
+      rejection('METHOD_NOT_ALLOWED', 'CONNECT is not supported'),
       'Allow: DELETE, GET, HEAD, POST, PUT\r\n',
     )
   })
@@ -120,7 +120,7 @@ function onClientError(
     return
   }
   const last = set.openOn(socket).at(-1)
-  const reject = (): void => answerRaw(services, socket, failureOf(error))
+  const reject = (): void => respondRaw(services, socket, failureOf(error))
   if (last?.phase === 'reading' && !last.carrier.isComplete)
     last.failBody(invalidArgument('the request body is malformed'))
   else if (lastResponse === undefined || lastResponse.writableFinished) reject()
@@ -130,12 +130,12 @@ function onClientError(
 function failureOf(error: ParserError): FlotillaError {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
-      return refusal(
+      return rejection(
         'HEADERS_TOO_LARGE',
         `the request line and headers must be at most ${LIMITS.httpHeadBytesMax} bytes`,
       )
     case HEAD_TIMEOUT:
-      return refusal('REQUEST_TIMEOUT', 'the request headers did not arrive in time')
+      return rejection('REQUEST_TIMEOUT', 'the request headers did not arrive in time')
     case 'HPE_INVALID_URL':
       return invalidArgument(addressMistake(error.rawPacket))
     default:
@@ -157,7 +157,7 @@ function addressMistake(packet: Buffer | undefined): string {
 }
 
 /** Writes an error directly to the socket and closes it. */
-function answerRaw(services: Services, socket: Duplex, error: FlotillaError, extraHeaders = ''): void {
+function respondRaw(services: Services, socket: Duplex, error: FlotillaError, extraHeaders = ''): void {
   if (!socket.writable) return
   const requestId = services.nextRequestId()
   const status = ERROR_TABLE[error.code].httpStatus

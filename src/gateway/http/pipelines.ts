@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import type { GatewayLimits } from '../options.ts'
 import type { Exchange } from './exchange.ts'
 
@@ -35,7 +35,7 @@ export class Pipelines {
       if (!isSafe) this.#lastWrite.set(socket, exchange)
       run()
     } else if (this.#waiting >= this.#limits.inflightMax) {
-      exchange.sendError(refusal('OVERLOADED', 'too many pipelined requests are queued'))
+      exchange.sendError(rejection('OVERLOADED', 'too many pipelined requests are queued'))
     } else this.#wait(exchange, isSafe, socket, outgoing, run)
   }
 
@@ -47,11 +47,11 @@ export class Pipelines {
   #wait(exchange: Exchange, isSafe: boolean, socket: Socket, outgoing: ServerResponse, run: () => void): void {
     this.#count(1, isSafe, socket)
     exchange.phase = 'waiting'
-    exchange.whenAnswered = () => this.#count(-1, isSafe, socket)
+    exchange.whenResponded = () => this.#count(-1, isSafe, socket)
     outgoing.once('socket', () => {
       if (exchange.phase !== 'waiting') return
       this.#count(-1, isSafe, socket)
-      exchange.whenAnswered = undefined
+      exchange.whenResponded = undefined
       exchange.phase = 'working'
       if (!isSafe) this.#lastWrite.set(socket, exchange)
       run()

@@ -7,7 +7,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { durationToMs, LIMITS, latin1ToBytes, utf8Decode } from '../../base/index.ts'
 import type { Consistency } from '../../protocol/index.ts'
 import { percentDecode } from '../encoding/percent.ts'
-import { invalidArgument, refusal } from '../failures.ts'
+import { invalidArgument, rejection } from '../failures.ts'
 
 /** A bound may be the successor of the longest key: the key and one zero byte. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
@@ -46,7 +46,7 @@ export class Query {
   bound(name: string): Key | undefined {
     const value = this.#parameters.get(name)
     if (value !== undefined && value.length > BOUND_BYTES_MAX) {
-      throw refusal('KEY_TOO_LARGE', `${name} must be at most ${LIMITS.keyBytesMax} bytes, but is ${value.length}`)
+      throw rejection('KEY_TOO_LARGE', `${name} must be at most ${LIMITS.keyBytesMax} bytes, but is ${value.length}`)
     }
     return value
   }

@@ -17,16 +17,16 @@ export interface RequestSpan {
 export function beginRequestSpan(
   { tracer, nextSpanId }: Services,
   header: string | string[] | undefined,
-  answerHeaders: string[],
+  responseHeaders: string[],
 ): RequestSpan | undefined {
   const caller = typeof header === 'string' ? parseTraceParent(header) : undefined
   const isSampled = caller !== undefined && (Number.parseInt(caller.flags, 16) & SAMPLED) !== 0
   const context = tracer.begin(caller === undefined ? undefined : { traceId: caller.traceId, isSampled })
   if (context !== undefined) {
-    answerHeaders.push('traceparent', `00-${context.traceId}-${context.spanId}-${caller?.flags ?? '01'}`)
+    responseHeaders.push('traceparent', `00-${context.traceId}-${context.spanId}-${caller?.flags ?? '01'}`)
     return { context, parentSpanId: caller?.spanId }
   }
-  if (caller !== undefined) answerHeaders.push('traceparent', `00-${caller.traceId}-${nextSpanId()}-${caller.flags}`)
+  if (caller !== undefined) responseHeaders.push('traceparent', `00-${caller.traceId}-${nextSpanId()}-${caller.flags}`)
   return undefined
 }
 

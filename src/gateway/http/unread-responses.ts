@@ -13,7 +13,7 @@ const STREAM_GRACE_MS = 250
 const SMALL_BYTES = 16 * 1024
 
 /** The required part of a response. It emits `close` once flushed. */
-interface Answer {
+interface ClientResponse {
   readonly writableLength: number
   readonly destroyed: boolean
   once(event: 'close', run: () => void): unknown
@@ -32,10 +32,10 @@ interface Backlog {
 export class UnreadResponses {
   readonly #limits: UnreadLimits
   /** Oldest first, with their bytes. */
-  readonly #waiting = new Map<Answer, Backlog & { readonly socket: Socket }>()
+  readonly #waiting = new Map<ClientResponse, Backlog & { readonly socket: Socket }>()
   /** The streams that wait for their clients, oldest first. */
   readonly #streams = new Map<ResponseStream, Backlog>()
-  readonly #onSocket = new Map<Socket, Set<Answer>>()
+  readonly #onSocket = new Map<Socket, Set<ClientResponse>>()
   readonly #watched = new WeakSet<Socket>()
   readonly #clock: Clock
   readonly #memory: Reservation
@@ -53,10 +53,10 @@ export class UnreadResponses {
   }
 
   /** Tracks a completed response. Cheap if it is already flushed. */
-  note(answer: Answer, socket: Socket): void {
-    const bytes = answer.writableLength
-    if (bytes < SMALL_BYTES || answer.destroyed || socket.destroyed) return
-    this.#waiting.set(answer, { bytes, socket, sinceMs: this.#clock.nowMs() })
+  note(response: ClientResponse, socket: Socket): void {
+    const bytes = response.writableLength
+    if (bytes < SMALL_BYTES || response.destroyed || socket.destroyed) return
+    this.#waiting.set(response, { bytes, socket, sinceMs: this.#clock.nowMs() })
     this.#memory.pool.charge(this.#memory, bytes)
     let others = this.#onSocket.get(socket)
     if (others === undefined) {
@@ -65,8 +65,8 @@ export class UnreadResponses {
       // Node closes the connection after this long without progress.
       socket.setTimeout(this.#limits.stallMsMax)
     }
-    others.add(answer)
-    answer.once('close', () => this.#forget(answer))
+    others.add(response)
+    response.once('close', () => this.#forget(response))
     this.#watch(socket)
     this.makeRoom()
   }
@@ -87,7 +87,7 @@ export class UnreadResponses {
     if (this.#watched.has(socket)) return
     this.#watched.add(socket)
     socket.once('close', () => {
-      for (const answer of this.#onSocket.get(socket) ?? []) this.#forget(answer)
+      for (const response of this.#onSocket.get(socket) ?? []) this.#forget(response)
     })
   }
 
@@ -99,9 +99,9 @@ export class UnreadResponses {
       this.#release(backlog.bytes)
       stream.abort()
     }
-    for (const [answer, backlog] of this.#waiting) {
+    for (const [response, backlog] of this.#waiting) {
       if (!this.#mustYield(backlog, 0)) break
-      this.#forget(answer)
+      this.#forget(response)
       backlog.socket.destroy()
     }
   }
@@ -116,14 +116,14 @@ export class UnreadResponses {
     this.#memory.pool.shrinkTo(this.#memory, this.#memory.bytes - bytes)
   }
 
-  #forget(answer: Answer): void {
-    const unread = this.#waiting.get(answer)
+  #forget(response: ClientResponse): void {
+    const unread = this.#waiting.get(response)
     if (unread === undefined) return
     const { bytes, socket } = unread
-    this.#waiting.delete(answer)
+    this.#waiting.delete(response)
     this.#release(bytes)
     const others = this.#onSocket.get(socket)
-    others?.delete(answer)
+    others?.delete(response)
     if (others === undefined || others.size > 0) return
     this.#onSocket.delete(socket)
     // If the connection is idle, Node has already set its keep-alive timeout.

@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, type Clock, type KeyRange, latin1ToBytes, prefixEnd } from '../../base/index.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import { RateLimit, TokenUsage } from './token-usage.ts'
 
 /** Each role includes the preceding ones. */
@@ -96,7 +96,7 @@ export class Grant {
 }
 
 export function outOfScope(message: string): Error {
-  return refusal('PERMISSION_DENIED', message, 'Stay within the prefixes of the token, or use another token.')
+  return rejection('PERMISSION_DENIED', message, 'Stay within the prefixes of the token, or use another token.')
 }
 
 function isBelow(key: Key, end: Key | undefined): boolean {

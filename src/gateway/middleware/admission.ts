@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/index.ts'
 import { CALLS_PATH } from '../../protocol/calls/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import { DelayedRejections } from './delayed-rejections.ts'
@@ -10,7 +10,11 @@ import type { LoadLimiter } from './load-limiter.ts'
 
 export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
   const held = new DelayedRejections(clock)
-  const overloaded = refusal('OVERLOADED', 'too many requests are in progress', 'Retry shortly, or use another store.')
+  const overloaded = rejection(
+    'OVERLOADED',
+    'too many requests are in progress',
+    'Retry shortly, or use another store.',
+  )
   const throttled = rateExceeded()
   return (exchange, route) => {
     // The calls of a list are admitted individually.

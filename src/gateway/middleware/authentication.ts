@@ -1,6 +1,6 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import { callerOf } from '../http/caller.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
@@ -21,14 +21,14 @@ export class Authentication {
   #tokens = new TokenSet([])
   readonly #origins: readonly string[]
   readonly #allowsAnonymous: boolean
-  readonly #refusals: DenialAudit
+  readonly #rejections: DenialAudit
 
   constructor(services: Services, options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous'>) {
     this.#services = services
     this.setTokens(options.tokens ?? [])
     this.#origins = options.cors?.origins ?? []
     this.#allowsAnonymous = options.allowAnonymous === true
-    this.#refusals = new DenialAudit(services.clock, services.events)
+    this.#rejections = new DenialAudit(services.clock, services.events)
   }
 
   get usage(): TokenSet['usage'] {
@@ -49,14 +49,14 @@ export class Authentication {
     // Unlike a listener, a mounted gateway cannot know whether it is reachable from the network.
     if (this.configured.length === 0 && exchange.isMounted && !this.#allowsAnonymous) {
       const hint = 'Set gateway.tokens, or set gateway.allowAnonymous if the application authenticates its callers.'
-      throw refusal('PERMISSION_DENIED', 'a mounted gateway requires gateway.tokens or gateway.allowAnonymous', hint)
+      throw rejection('PERMISSION_DENIED', 'a mounted gateway requires gateway.tokens or gateway.allowAnonymous', hint)
     }
     if (route.access === 'open') return true
     try {
       this.#identify(exchange, route)
     } catch (error) {
       // Audit the rejection without altering it.
-      this.#refusals.note(exchange, route, error)
+      this.#rejections.note(exchange, route, error)
       throw error
     }
     if (isAdministration(route)) this.#audit(exchange, route)
@@ -66,7 +66,7 @@ export class Authentication {
   #identify(exchange: Exchange, route: RouteDefinition): void {
     if (this.configured.length > 0) this.#authorize(exchange, route, this.#tokens)
     else if (route.access === 'local' && !isLoopback(exchange.remoteAddress)) {
-      throw refusal('PERMISSION_DENIED', 'this route requires a token or a loopback address')
+      throw rejection('PERMISSION_DENIED', 'this route requires a token or a loopback address')
     } else if (!this.#allowsAnonymous) rejectRebinding(exchange, this.#origins)
     if (route.method === 'POST') rejectCrossSite(exchange, this.#origins)
   }
@@ -75,27 +75,27 @@ export class Authentication {
     const grant = exchange.carrier.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
     // After a restart, a 401 would make clients give up on a valid token.
     if (grant === undefined && this.#stored === undefined && storedNameOf(exchange.requestHeaders.authorization))
-      throw refusal('NOT_READY', 'this gateway has not received the stored tokens yet')
+      throw rejection('NOT_READY', 'this gateway has not received the stored tokens yet')
     if (grant === undefined || grant.hasEnded(this.#services.clock)) {
       exchange.header('WWW-Authenticate', 'Bearer')
-      throw refusal('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
+      throw rejection('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
     }
     exchange.grant = grant
     const role = roleFor(route)
     if (!grant.includes(role)) {
       exchange.header('WWW-Authenticate', 'Bearer error="insufficient_scope"')
-      throw refusal('PERMISSION_DENIED', `the token does not have the role ${role}`)
+      throw rejection('PERMISSION_DENIED', `the token does not have the role ${role}`)
     }
     // Fail closed if a route does not declare that it checks keys.
     if (grant.isScoped && route.tag === 'data' && route.checksKeys !== true) {
-      throw refusal('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
+      throw rejection('PERMISSION_DENIED', 'this route is not available to tokens that are restricted to key prefixes')
     }
   }
 
   /** Emits an audit event once the response is sent. */
   #audit(exchange: Exchange, route: RouteDefinition): void {
     const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
-    exchange.whenAnswered = (status) =>
+    exchange.whenResponded = (status) =>
       this.#services.events.emit({
         type: 'admin_action',
         ...(route.auditLevel === undefined ? {} : { level: route.auditLevel }),

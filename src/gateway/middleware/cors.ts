@@ -1,6 +1,6 @@
 /** Cross-origin access and CSRF protection. `hono/cors` needs a Hono context, which the fast path does not have. */
 
-import { refusal } from '../failures.ts'
+import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 
 const EXPOSED_HEADERS =
@@ -39,7 +39,7 @@ export function rejectCrossSite({ requestHeaders, isMounted }: Exchange, origins
   if (requestHeaders['sec-fetch-site'] !== 'cross-site' || isAllowed(requestHeaders.origin, origins)) return
   // These types require a preflight, which the application's own CORS middleware has approved.
   if (isMounted && /^application\/(json|vnd\.msgpack)$/.test(requestHeaders['content-type'] ?? '')) return
-  throw refusal(
+  throw rejection(
     'PERMISSION_DENIED',
     'cross-origin requests from this origin are not allowed',
     'Add the origin to gateway.cors.origins.',
@@ -56,7 +56,7 @@ export function rejectRebinding({ requestHeaders: headers }: Exchange, origins: 
   if (!isBrowser || headers.connection !== 'keep-alive' || (headers['sec-fetch-mode'] ?? headers.via) !== undefined)
     return
   if (FIXED_HOST.test(headers.host ?? '') || isAllowed(`http://${headers.host}`, origins)) return
-  throw refusal(
+  throw rejection(
     'PERMISSION_DENIED',
     'a gateway without tokens serves browsers only as localhost or by its IP address',
     'Configure gateway.tokens, or add this origin to gateway.cors.origins.',

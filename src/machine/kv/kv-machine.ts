@@ -82,7 +82,7 @@ export class KvMachine implements StateMachine<KvResult> {
   readonly #executor: WriteExecutor = {
     whole: (command, data) => this.#write(command, data),
     single: (operation, data) => this.#writer.operation(operation, data),
-    refusal: (operations) => {
+    rejection: (operations) => {
       if (this.#writer.isOversized && operations.length > 0) return OVERSIZED
       const { locks } = this.#participant
       const conflict = locks && operationsConflict(operations, locks)

@@ -15,7 +15,7 @@ import type {
   OperatorCommand,
   OperatorEnd,
   OperatorRecord,
-  OperatorRefusal,
+  OperatorRejection,
   OperatorResult,
   RangeChange,
   ReachedEpoch,
@@ -310,6 +310,6 @@ function waitingStep(step: OperatorStep | StoreStep): StepRecord {
   return { step, state: 'waiting', startedMs: undefined, endedMs: undefined }
 }
 
-function refused(reason: OperatorRefusal, message: string): OperatorResult {
+function refused(reason: OperatorRejection, message: string): OperatorResult {
   return { kind: 'refused', reason, message }
 }

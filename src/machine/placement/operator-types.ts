@@ -92,7 +92,7 @@ export type OperatorCommand =
   /** An undefined `untilMs` resumes the scheduler. */
   | { readonly kind: 'pause-scheduler'; readonly scheduler: SchedulerName; readonly untilMs: number | undefined }
 
-export type OperatorRefusal = 'operator-unknown' | 'operator-conflict' | 'operator-ended'
+export type OperatorRejection = 'operator-unknown' | 'operator-conflict' | 'operator-ended'
 
 export type StartedOperator =
   | { readonly ok: true; readonly operator: OperatorRecord }
@@ -102,4 +102,4 @@ export type OperatorResult =
   | { readonly kind: 'operators-started'; readonly started: readonly StartedOperator[] }
   | { readonly kind: 'operator'; readonly operator: OperatorRecord }
   | { readonly kind: 'scheduler-paused' }
-  | { readonly kind: 'refused'; readonly reason: OperatorRefusal; readonly message: string }
+  | { readonly kind: 'refused'; readonly reason: OperatorRejection; readonly message: string }

@@ -298,6 +298,6 @@ function nameMark(store: string): string {
 }
 
 /** A synchronous output may return any value, as `list.push(...events)` does. */
-function isPromise(answer: unknown): answer is PromiseLike<unknown> {
-  return typeof answer === 'object' && answer !== null && 'then' in answer && typeof answer.then === 'function'
+function isPromise(response: unknown): response is PromiseLike<unknown> {
+  return typeof response === 'object' && response !== null && 'then' in response && typeof response.then === 'function'
 }

@@ -15,8 +15,14 @@ import {
   storeById,
 } from '../../../shard-map/index.ts'
 import type { OperatorRecord, PlacementMachine } from '../../machine/index.ts'
-import { type ErrorValue, errorValue, type OperateAnswer, type OperateRequest, timeout } from '../../protocol/index.ts'
-import { planRefused } from '../errors.ts'
+import {
+  type ErrorValue,
+  errorValue,
+  type OperateRequest,
+  type OperateResponse,
+  timeout,
+} from '../../protocol/index.ts'
+import { planRejected } from '../errors.ts'
 import type { OperatorExecutor } from '../execution/executor.ts'
 import { stepsDocument } from '../heat/heat-copy.ts'
 import type { HeatHistory } from '../heat/heat-history.ts'
@@ -46,94 +52,94 @@ export interface OperateContext extends ConfigureContext {
   readonly paused: ReadonlySet<SchedulerName>
 }
 
-type Answer = (answer: OperateAnswer) => void
+type ClientResponse = (response: OperateResponse) => void
 
-export function operate(request: OperateRequest, context: OperateContext, answer: Answer): void {
+export function operate(request: OperateRequest, context: OperateContext, respond: ClientResponse): void {
   const operation = OPERATIONS[request.what] as Operation<OperateRequest['what']>
-  operation(context, request, answer)
+  operation(context, request, respond)
 }
 
 type Operation<What extends OperateRequest['what']> = (
   context: OperateContext,
   request: Extract<OperateRequest, { readonly what: What }>,
-  answer: Answer,
+  respond: ClientResponse,
 ) => void
 
 const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> } = {
   start: startManual,
-  'list-operators': (context, _, answer) =>
-    answer(success({ operators: allOperators(context).map((operator) => documentOf(context, operator)) })),
-  'show-operator': (context, request, answer) =>
-    withOperator(context, request.operator, answer, (operator) => answer(success(documentOf(context, operator)))),
-  'cancel-operator': (context, request, answer) =>
-    withOperator(context, request.operator, answer, (operator) => cancel(context, operator, answer)),
+  'list-operators': (context, _, respond) =>
+    respond(success({ operators: allOperators(context).map((operator) => documentOf(context, operator)) })),
+  'show-operator': (context, request, respond) =>
+    withOperator(context, request.operator, respond, (operator) => respond(success(documentOf(context, operator)))),
+  'cancel-operator': (context, request, respond) =>
+    withOperator(context, request.operator, respond, (operator) => cancel(context, operator, respond)),
   drain: leave,
   decommission: leave,
-  recommission: (context, { store, dryRun }, answer) => recommission(context, store, dryRun, answer),
-  'register-store': (context, { store: id, address, labels }, answer) => {
+  recommission: (context, { store, dryRun }, respond) => recommission(context, store, dryRun, respond),
+  'register-store': (context, { store: id, address, labels }, respond) => {
     const store = { id, address, labels, incarnation: '', version: '', state: 'registered' } as const
-    change(context, { kind: 'register-store', store }, answer)
+    change(context, { kind: 'register-store', store }, respond)
   },
-  'forget-store': (context, { store }, answer) =>
-    withStore(context, store, answer, () => change(context, { kind: 'forget-store', store }, answer)),
-  'label-store': (context, { store, labels }, answer) =>
-    withStore(context, store, answer, () => change(context, { kind: 'label-store', store, labels }, answer)),
+  'forget-store': (context, { store }, respond) =>
+    withStore(context, store, respond, () => change(context, { kind: 'forget-store', store }, respond)),
+  'label-store': (context, { store, labels }, respond) =>
+    withStore(context, store, respond, () => change(context, { kind: 'label-store', store, labels }, respond)),
   snapshot: startMaintenance,
   compact: startMaintenance,
-  rebalance: (context, { dryRun }, answer) => rebalance(context, dryRun, answer),
-  'list-schedulers': (context, _, answer) =>
-    answer(success({ schedulers: SCHEDULERS.map((name) => schedulerDocument(context, name)) })),
-  'pause-scheduler': (context, { scheduler, seconds }, answer) => pause(context, scheduler, seconds, answer),
-  'explain-shard': (context, { shard }, answer) => explain(context, { shard }, answer),
-  'explain-store': (context, { store }, answer) => explain(context, { store }, answer),
-  hot: (context, _, answer) => answer(success(hotDocument(context.ledNow()))),
-  'heat-map': (context, _, answer) => answer(success(heatMapDocument(context.heat.map(context.wallMs)))),
-  'heat-steps': (context, { after }, answer) => answer(success(stepsDocument(context.heat, after))),
-  'show-settings': (context, _, answer) => answer(success(settingsDocument(context))),
-  'settings-history': (context, _, answer) => answer(success(historyDocument(context))),
-  configure: (context, request, answer) =>
+  rebalance: (context, { dryRun }, respond) => rebalance(context, dryRun, respond),
+  'list-schedulers': (context, _, respond) =>
+    respond(success({ schedulers: SCHEDULERS.map((name) => schedulerDocument(context, name)) })),
+  'pause-scheduler': (context, { scheduler, seconds }, respond) => pause(context, scheduler, seconds, respond),
+  'explain-shard': (context, { shard }, respond) => explain(context, { shard }, respond),
+  'explain-store': (context, { store }, respond) => explain(context, { store }, respond),
+  hot: (context, _, respond) => respond(success(hotDocument(context.ledNow()))),
+  'heat-map': (context, _, respond) => respond(success(heatMapDocument(context.heat.map(context.wallMs)))),
+  'heat-steps': (context, { after }, respond) => respond(success(stepsDocument(context.heat, after))),
+  'show-settings': (context, _, respond) => respond(success(settingsDocument(context))),
+  'settings-history': (context, _, respond) => respond(success(historyDocument(context))),
+  configure: (context, request, respond) =>
     configure(context, request, (document, error) =>
-      answer(error === undefined ? success(document ?? {}) : refused(error)),
+      respond(error === undefined ? success(document ?? {}) : refused(error)),
     ),
 }
 
 function startManual(
   context: OperateContext,
   { request, dryRun }: OperateRequest & { readonly what: 'start' },
-  answer: Answer,
+  respond: ClientResponse,
 ): void {
   const plan = planByHand(context.index, request)
   const { kind, shard } = request
   // A transfer to the current leader succeeds, so that it can be retried after a lost response.
   if (!plan.ok && plan.code === 'nothing-to-do' && kind === 'transfer-leader')
-    answer(success(noOpDocument(kind, shard, plan.message, context.wallMs)))
-  else if (!plan.ok) answer(refused(planRefused(plan, shard)))
-  else if (dryRun) answer(success(previewDocument(plan.operator, context.wallMs)))
-  else start(context, plan.operator, answer)
+    respond(success(noOpDocument(kind, shard, plan.message, context.wallMs)))
+  else if (!plan.ok) respond(refused(planRejected(plan, shard)))
+  else if (dryRun) respond(success(previewDocument(plan.operator, context.wallMs)))
+  else start(context, plan.operator, respond)
 }
 
-function start(context: OperateContext, operator: PlannedOperator | StoreOperator, answer: Answer): void {
+function start(context: OperateContext, operator: PlannedOperator | StoreOperator, respond: ClientResponse): void {
   const command = { kind: 'start-operators', operators: [operator], atMs: context.wallMs } as const
   context.propose(command, (result) => {
     if (result?.kind !== 'operators-started') {
-      answer(refused(outcomeUnknown('the operator may have been started')))
+      respond(refused(outcomeUnknown('the operator may have been started')))
       return
     }
     const [started] = result.started
     if (started?.ok !== true) {
-      answer(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'the operator was not started')))
+      respond(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'the operator was not started')))
       return
     }
-    answer(success(operatorDocument(started.operator, undefined)))
+    respond(success(operatorDocument(started.operator, undefined)))
     context.executor.begin([started.operator])
   })
 }
 
-function cancel(context: OperateContext, operator: OperatorRecord, answer: Answer): void {
+function cancel(context: OperateContext, operator: OperatorRecord, respond: ClientResponse): void {
   const { id, plan, state, unwinding } = operator
   if (state !== 'running') {
     const how = state === 'cancelled' ? 'been cancelled' : state
-    answer(
+    respond(
       refused(
         errorValue('OPERATOR_CONFLICT', `operator ${id} has already ${how}`, {
           hint: 'only a running operator can be cancelled',
@@ -143,14 +149,14 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
     return
   }
   if (unwinding !== undefined) {
-    answer(refused(errorValue('OPERATOR_CONFLICT', `operator ${id} is already rolling back`)))
+    respond(refused(errorValue('OPERATOR_CONFLICT', `operator ${id} is already rolling back`)))
     return
   }
   const unwind = (): void => {
     context.executor.unwind(operator, 'cancelled', 'cancelled manually', (result) => {
-      if (result?.kind === 'operator') answer(success(operatorDocument(result.operator, undefined)))
-      else if (result?.kind === 'refused') answer(refused(errorValue('OPERATOR_CONFLICT', result.message)))
-      else answer(refused(outcomeUnknown('the operator may have been cancelled')))
+      if (result?.kind === 'operator') respond(success(operatorDocument(result.operator, undefined)))
+      else if (result?.kind === 'refused') respond(refused(errorValue('OPERATOR_CONFLICT', result.message)))
+      else respond(refused(outcomeUnknown('the operator may have been cancelled')))
     })
   }
   if (!('store' in plan)) {
@@ -160,7 +166,7 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
   const back = { kind: 'set-store-state', store: plan.store, state: 'up' } as const
   context.propose({ kind: 'change', change: back }, (result) => {
     if (result?.kind === 'applied') unwind()
-    else answer(refused(outcomeUnknown(`store ${plan.store} may have been returned to service`)))
+    else respond(refused(outcomeUnknown(`store ${plan.store} may have been returned to service`)))
   })
 }
 
@@ -168,30 +174,30 @@ function cancel(context: OperateContext, operator: OperatorRecord, answer: Answe
 function leave(
   context: OperateContext,
   { what: kind, store, dryRun }: OperateRequest & { readonly what: 'drain' | 'decommission' },
-  answer: Answer,
+  respond: ClientResponse,
 ): void {
   const running = storeOperator(context, store)
   // A repeated request attaches to the running operator.
   if (running?.plan.kind === kind) {
-    answer(success(operatorDocument(running, undefined)))
+    respond(success(operatorDocument(running, undefined)))
     return
   }
   const { map } = context.machine
   const plan = planStoreOperator(map, kind, store, context.replicas)
   if (!plan.ok) {
-    answer(refused(planRefused(plan)))
+    respond(refused(planRejected(plan)))
     return
   }
   if (dryRun) {
-    answer(success(previewDocument(plan.operator, context.wallMs)))
+    respond(success(previewDocument(plan.operator, context.wallMs)))
     return
   }
   const state = kind === 'drain' ? 'draining' : 'decommissioning'
   const begin = (): void => {
     context.propose({ kind: 'change', change: { kind: 'set-store-state', store, state } }, (result) => {
-      if (result?.kind === 'applied') start(context, plan.operator, answer)
-      else if (result?.kind === 'refused') answer(refused(storeConflict(store, result.message)))
-      else answer(refused(outcomeUnknown(`store ${store} may be ${state} now`)))
+      if (result?.kind === 'applied') start(context, plan.operator, respond)
+      else if (result?.kind === 'refused') respond(refused(storeConflict(store, result.message)))
+      else respond(refused(outcomeUnknown(`store ${store} may be ${state} now`)))
     })
   }
   if (running === undefined) begin()
@@ -199,18 +205,18 @@ function leave(
   else context.executor.unwind(running, 'cancelled', `superseded by the decommission of store ${store}`, begin)
 }
 
-function recommission(context: OperateContext, store: StoreId, dryRun: boolean, answer: Answer): void {
+function recommission(context: OperateContext, store: StoreId, dryRun: boolean, respond: ClientResponse): void {
   const plan = planRecommission(context.machine.map, store)
   if (!plan.ok) {
-    answer(refused(planRefused(plan)))
+    respond(refused(planRejected(plan)))
     return
   }
   if (dryRun) {
-    answer(success(previewDocument(plan.operator, context.wallMs)))
+    respond(success(previewDocument(plan.operator, context.wallMs)))
     return
   }
   const running = storeOperator(context, store)
-  const begin = (): void => start(context, plan.operator, answer)
+  const begin = (): void => start(context, plan.operator, respond)
   if (running === undefined) begin()
   else context.executor.unwind(running, 'cancelled', `store ${store} was recommissioned`, begin)
 }
@@ -218,43 +224,48 @@ function recommission(context: OperateContext, store: StoreId, dryRun: boolean, 
 function startMaintenance(
   context: OperateContext,
   { what: kind, shard, dryRun }: OperateRequest & { readonly what: 'snapshot' | 'compact' },
-  answer: Answer,
+  respond: ClientResponse,
 ): void {
   const { machine, isLive, wallMs } = context
   const plan = planUpkeep(machine.map, kind, shard, isLive)
-  if (!plan.ok) answer(refused(planRefused(plan, shard)))
-  else if (dryRun) answer(success(previewDocument(plan.operator, wallMs)))
-  else start(context, plan.operator, answer)
+  if (!plan.ok) respond(refused(planRejected(plan, shard)))
+  else if (dryRun) respond(success(previewDocument(plan.operator, wallMs)))
+  else start(context, plan.operator, respond)
 }
 
-function rebalance(context: OperateContext, dryRun: boolean, answer: Answer): void {
+function rebalance(context: OperateContext, dryRun: boolean, respond: ClientResponse): void {
   const { scheduling, index, wallMs, paused } = context
   if (dryRun) {
     const operators = scheduling.preview(index, wallMs, paused)
-    answer(success({ operators: operators.map((operator) => previewDocument(operator, wallMs)) }))
+    respond(success({ operators: operators.map((operator) => previewDocument(operator, wallMs)) }))
     return
   }
   const operators = scheduling.run(index, wallMs, paused)
   if (operators.length === 0) {
-    answer(success({ operators: [] }))
+    respond(success({ operators: [] }))
     return
   }
   context.propose({ kind: 'start-operators', operators, atMs: wallMs }, (result) => {
     if (result?.kind !== 'operators-started') {
-      answer(refused(outcomeUnknown('operators may have been started')))
+      respond(refused(outcomeUnknown('operators may have been started')))
       return
     }
     const started = result.started.flatMap((each) => (each.ok ? [each.operator] : []))
-    answer(success({ operators: started.map((operator) => operatorDocument(operator, undefined)) }))
+    respond(success({ operators: started.map((operator) => operatorDocument(operator, undefined)) }))
     context.executor.begin(started)
   })
 }
 
-function pause(context: OperateContext, scheduler: SchedulerName, seconds: number | undefined, answer: Answer): void {
+function pause(
+  context: OperateContext,
+  scheduler: SchedulerName,
+  seconds: number | undefined,
+  respond: ClientResponse,
+): void {
   const untilMs = seconds === undefined ? undefined : context.wallMs + seconds * 1000
   context.propose({ kind: 'pause-scheduler', scheduler, untilMs }, (result) => {
-    if (result?.kind === 'scheduler-paused') answer(success(schedulerDocument(context, scheduler)))
-    else answer(refused(outcomeUnknown(`scheduler ${scheduler} may have been changed`)))
+    if (result?.kind === 'scheduler-paused') respond(success(schedulerDocument(context, scheduler)))
+    else respond(refused(outcomeUnknown(`scheduler ${scheduler} may have been changed`)))
   })
 }
 
@@ -273,30 +284,34 @@ function schedulerDocument({ machine, scheduling, wallMs }: OperateContext, name
 function explain(
   context: OperateContext,
   subject: { readonly shard: number } | { readonly store: StoreId },
-  answer: Answer,
+  respond: ClientResponse,
 ): void {
   const { scheduling, index, wallMs, paused } = context
   if ('shard' in subject) {
     const decisions = scheduling.explainShard(index, subject.shard, wallMs, paused)
     if (decisions === undefined) {
-      answer(
+      respond(
         refused(errorValue('SHARD_NOT_FOUND', `there is no shard ${subject.shard}`, { hint: 'flotilla shard ls' })),
       )
-    } else answer(success({ subject, decisions: decisions.map(decisionDocument) }))
+    } else respond(success({ subject, decisions: decisions.map(decisionDocument) }))
     return
   }
   const decisions = scheduling.explainStore(index, subject.store, wallMs, paused)
-  if (decisions === undefined) answer(refused(storeUnknown(subject.store)))
-  else answer(success({ subject, decisions: decisions.map(decisionDocument) }))
+  if (decisions === undefined) respond(refused(storeUnknown(subject.store)))
+  else respond(success({ subject, decisions: decisions.map(decisionDocument) }))
 }
 
-function change(context: OperateContext, mapChange: MapChange & { readonly store: unknown }, answer: Answer): void {
+function change(
+  context: OperateContext,
+  mapChange: MapChange & { readonly store: unknown },
+  respond: ClientResponse,
+): void {
   const { store } = mapChange
   const id = typeof store === 'string' ? store : (store as { readonly id: StoreId }).id
   context.propose({ kind: 'change', change: mapChange }, (result) => {
-    if (result?.kind === 'applied') answer(success({ store: id }))
-    else if (result?.kind === 'refused') answer(refused(storeConflict(id, result.message)))
-    else answer(refused(outcomeUnknown('the change may have been applied')))
+    if (result?.kind === 'applied') respond(success({ store: id }))
+    else if (result?.kind === 'refused') respond(refused(storeConflict(id, result.message)))
+    else respond(refused(outcomeUnknown('the change may have been applied')))
   })
 }
 
@@ -312,7 +327,7 @@ function documentOf({ executor }: OperateContext, operator: OperatorRecord): obj
 function withOperator(
   { machine }: OperateContext,
   text: string,
-  answer: Answer,
+  respond: ClientResponse,
   use: (operator: OperatorRecord) => void,
 ): void {
   const id = /^[0-9]{1,15}$/.test(text) ? Number(text) : -1
@@ -320,18 +335,18 @@ function withOperator(
   if (operator !== undefined) use(operator)
   else {
     const hint = 'flotilla operator ls lists running and recently finished operators'
-    answer(refused(errorValue('OPERATOR_NOT_FOUND', `there is no operator ${text.slice(0, 40)}`, { hint })))
+    respond(refused(errorValue('OPERATOR_NOT_FOUND', `there is no operator ${text.slice(0, 40)}`, { hint })))
   }
 }
 
 function withStore(
   { machine }: OperateContext,
   id: StoreId,
-  answer: Answer,
+  respond: ClientResponse,
   use: (info: ShardMap['stores'][number]) => void,
 ): void {
   const info = storeById(machine.map, id)
-  if (info === undefined) answer(refused(storeUnknown(id)))
+  if (info === undefined) respond(refused(storeUnknown(id)))
   else use(info)
 }
 
@@ -352,10 +367,10 @@ function outcomeUnknown(description: string): ErrorValue {
   return timeout(`the placement driver lost leadership: ${description}`, 'unknown')
 }
 
-function success(document: object): OperateAnswer {
+function success(document: object): OperateResponse {
   return { ok: true, document }
 }
 
-function refused(error: ErrorValue): OperateAnswer {
+function refused(error: ErrorValue): OperateResponse {
   return { ok: false, error }
 }

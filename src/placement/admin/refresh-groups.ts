@@ -25,12 +25,12 @@ export function refreshGroups(
   done: (result: RefreshResult) => void,
 ): void {
   const shards = subjectsOf(request, map)
-  const answers = new Map<Shard, GroupState>()
+  const responses = new Map<Shard, GroupState>()
   if (shards.length === 0) done({ kind: 'led', groups: [] })
   for (const shard of shards) {
-    queryGroup(shard, calls, TIMEOUT_MS, (answer) => {
-      answers.set(shard, answer)
-      if (answers.size === shards.length) done(summarise(answers))
+    queryGroup(shard, calls, TIMEOUT_MS, (response) => {
+      responses.set(shard, response)
+      if (responses.size === shards.length) done(summarise(responses))
     })
   }
 }
@@ -44,17 +44,17 @@ function subjectsOf(request: HandRequest, map: ShardMap): readonly Shard[] {
   return other === undefined || other === shard ? [shard] : [shard, other]
 }
 
-function summarise(answers: ReadonlyMap<Shard, GroupState>): RefreshResult {
+function summarise(responses: ReadonlyMap<Shard, GroupState>): RefreshResult {
   const groups: LedGroup[] = []
-  for (const [{ id: shard }, answer] of answers) {
-    if (answer.kind === 'led') groups.push(answer)
-    else if (answer.kind === 'merged') {
-      const message = `there is no shard ${shard}: it was merged into shard ${answer.into}`
+  for (const [{ id: shard }, response] of responses) {
+    if (response.kind === 'led') groups.push(response)
+    else if (response.kind === 'merged') {
+      const message = `there is no shard ${shard}: it was merged into shard ${response.into}`
       return refused(errorValue('SHARD_NOT_FOUND', message, { shard, hint: 'flotilla shard ls', retryable: false }))
-    } else if (answer.isLost) return refused(errorValue('QUORUM_LOST', answer.reason, { shard }))
+    } else if (response.isLost) return refused(errorValue('QUORUM_LOST', response.reason, { shard }))
     else {
       const hint = `retry shortly, or inspect its replicas: flotilla shard show ${shard}`
-      return { kind: 'not-yet', error: errorValue('NOT_READY', answer.reason, { shard, hint }) }
+      return { kind: 'not-yet', error: errorValue('NOT_READY', response.reason, { shard, hint }) }
     }
   }
   return { kind: 'led', groups }

@@ -28,7 +28,7 @@ import {
 import { DISK_STATES } from '../../base/index.ts'
 import { type ClusterConfig, readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
-import type { FormatsAnswer, StoreFormats, StoreHeartbeat, StoreHeartbeatAnswer, StoreTime } from './reports.ts'
+import type { FormatsResponse, StoreFormats, StoreHeartbeat, StoreHeartbeatResponse, StoreTime } from './reports.ts'
 import { readKey } from './shard-request-codec.ts'
 
 export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {
@@ -145,27 +145,27 @@ function optionalList<T>(fields: FieldReader, width: number, read: (fields: Fiel
   return fields.optional(() => fields.flat(width, read)) ?? []
 }
 
-export function heartbeatAnswerToPlain(answer: StoreHeartbeatAnswer): readonly unknown[] {
-  const map = answer.map === undefined ? null : mapToPlain(answer.map)
-  const config = answer.config === undefined ? null : configToPlain(answer.config)
-  const formats = answer.formats === undefined ? null : [answer.formats.mark, answer.formats.obstacle ?? null]
-  const { snapshotBytesPerSecond = null, timeMs = null } = answer
-  return [answer.resend, map, leadersToPlain(answer.leaders), config, snapshotBytesPerSecond, formats, timeMs]
+export function heartbeatResponseToPlain(response: StoreHeartbeatResponse): readonly unknown[] {
+  const map = response.map === undefined ? null : mapToPlain(response.map)
+  const config = response.config === undefined ? null : configToPlain(response.config)
+  const formats = response.formats === undefined ? null : [response.formats.mark, response.formats.obstacle ?? null]
+  const { snapshotBytesPerSecond = null, timeMs = null } = response
+  return [response.resend, map, leadersToPlain(response.leaders), config, snapshotBytesPerSecond, formats, timeMs]
 }
 
-export function readHeartbeatAnswer(fields: FieldReader): StoreHeartbeatAnswer {
+export function readHeartbeatResponse(fields: FieldReader): StoreHeartbeatResponse {
   return {
     resend: fields.flag(),
     map: fields.optional(() => fields.model(mapFromPlain)),
     leaders: readLeaders(fields),
     config: fields.optional(() => fields.nested(readConfig)),
     snapshotBytesPerSecond: fields.optional(() => Math.max(1, fields.count())),
-    formats: fields.optional(() => fields.nested(readFormatsAnswer)),
+    formats: fields.optional(() => fields.nested(readFormatsResponse)),
     timeMs: fields.optional(() => fields.count()),
   }
 }
 
-function readFormatsAnswer(fields: FieldReader): FormatsAnswer {
+function readFormatsResponse(fields: FieldReader): FormatsResponse {
   return { mark: fields.count(), obstacle: fields.optional(() => fields.text()) }
 }
 

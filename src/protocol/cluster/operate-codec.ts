@@ -29,7 +29,7 @@ import { LIMITS, unreachable } from '../../base/index.ts'
 import { readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { errorToPlain, readError } from '../errors/error-codec.ts'
-import type { OperateAnswer, OperateRequest } from './operate.ts'
+import type { OperateRequest, OperateResponse } from './operate.ts'
 import { readKey } from './shard-request-codec.ts'
 
 /** Append only: a request type is encoded as its index. */
@@ -231,11 +231,11 @@ function readManual(fields: FieldReader): HandRequest {
   }
 }
 
-export function operateAnswerToPlain(answer: OperateAnswer): readonly unknown[] {
-  return answer.ok ? [true, answer.document] : [false, errorToPlain(answer.error)]
+export function operateResponseToPlain(response: OperateResponse): readonly unknown[] {
+  return response.ok ? [true, response.document] : [false, errorToPlain(response.error)]
 }
 
-export function readOperateAnswer(fields: FieldReader): OperateAnswer {
+export function readOperateResponse(fields: FieldReader): OperateResponse {
   if (fields.flag()) return { ok: true, document: fields.any() ?? null }
   return { ok: false, error: fields.nested(readError) }
 }

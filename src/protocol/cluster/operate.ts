@@ -52,6 +52,6 @@ export type OperateRequest =
     }
 
 /** An error here is the driver's final rejection, as opposed to a routing error that the router may retry. */
-export type OperateAnswer =
+export type OperateResponse =
   | { readonly ok: true; readonly document: unknown }
   | { readonly ok: false; readonly error: ErrorValue }

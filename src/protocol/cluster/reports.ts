@@ -159,7 +159,7 @@ export interface HotKey extends Load {
   readonly key: Key
 }
 
-export interface StoreHeartbeatAnswer {
+export interface StoreHeartbeatResponse {
   /** The driver detected a gap and requests a full heartbeat. */
   readonly resend: boolean
   readonly map: ShardMap | undefined
@@ -169,12 +169,12 @@ export interface StoreHeartbeatAnswer {
   /** The Raft snapshot rate limit per direction. Undefined leaves it unchanged. */
   readonly snapshotBytesPerSecond: number | undefined
   /** Omitted by older releases. */
-  readonly formats?: FormatsAnswer | undefined
+  readonly formats?: FormatsResponse | undefined
   /** Cluster time. Undefined if the driver cannot vouch for it, and from older releases. */
   readonly timeMs?: number | undefined
 }
 
-export interface FormatsAnswer {
+export interface FormatsResponse {
   /** The format with which the store must mark its directory before an upgrade or its registration can proceed. */
   readonly mark: number
   /** A human-readable reason why the requested format is not enabled yet. */

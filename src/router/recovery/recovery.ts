@@ -95,8 +95,8 @@ export class Recovery {
       .filter(([store]) => lost.includes(store))
       .map(([store, incarnation]): FencedStore => ({ store, incarnation }))
     const step = { kind: 'give-up', stores, atMs: Math.floor(this.#context.clock.wallMs()) } as const
-    const answers = await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, step)))
-    const failure = answers.find((answer) => answer !== undefined)
+    const responses = await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, step)))
+    const failure = responses.find((response) => response !== undefined)
     if (failure !== undefined) throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
   }
 
@@ -164,7 +164,7 @@ export class Recovery {
     const votes = await Promise.all(
       votersFor(plan).map(({ store, replica }) => this.#do(store, { ...request, replica })),
     )
-    if (votes.some((refusal) => refusal !== undefined)) return false
+    if (votes.some((rejection) => rejection !== undefined)) return false
     return (await this.#do(plan.best?.store ?? '', renewal)) === undefined
   }
 

@@ -16,8 +16,8 @@ import { Backpressure, withReservation } from '../backpressure.ts'
 import { namingOlderStore } from '../older-store.ts'
 import { deadlineOf } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import type { CallOptions, ChunkAnswer, ChunkRequest, ScanAnswer, Snapshot, SnapshotScan } from '../types.ts'
-import { answerTooLarge } from '../write-shapes.ts'
+import type { CallOptions, ChunkRequest, ChunkResponse, ScanResponse, Snapshot, SnapshotScan } from '../types.ts'
+import { responseTooLarge } from '../write-shapes.ts'
 import { encodeSnapshotId } from './snapshot-id.ts'
 import { closeParts, type SnapshotPart, send } from './take-snapshot.ts'
 
@@ -104,18 +104,18 @@ export class PinnedSnapshot implements Snapshot {
       found.records.set(key, record)
       found.bytes += record.value.length
     }
-    if (found.bytes > LIMITS.batchAnswerBytesMax) throw answerTooLarge()
+    if (found.bytes > LIMITS.batchAnswerBytesMax) throw responseTooLarge()
     // The reply may be truncated at its size limit. Continue after its last item.
     const last = reply.items.at(-1)
     if (reply.more && last !== undefined)
       await this.#readKeys(part, keys.slice(keys.indexOf(last.key) + 1), found, deadlineMs, options)
   }
 
-  scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer> {
+  scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse> {
     return withReservation(this.#context, options, (reserved) => this.#scan(request, reserved))
   }
 
-  async #scan(request: SnapshotScan, options: CallOptions): Promise<ScanAnswer> {
+  async #scan(request: SnapshotScan, options: CallOptions): Promise<ScanResponse> {
     const { reverse, keysOnly, itemsMax } = request
     let { start, end } = this.#within(request)
     const deadlineMs = deadlineOf(this.#context, options)
@@ -152,7 +152,7 @@ export class PinnedSnapshot implements Snapshot {
     return { items, next: undefined, stalenessMs: 0 }
   }
 
-  async chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkAnswer> {
+  async chunk(request: ChunkRequest, options: CallOptions): Promise<ChunkResponse> {
     const { start, end } = this.#within(request)
     const range = this.#rangeOf(start)
     // Beyond this piece, the store has only follower data, which may be stale.

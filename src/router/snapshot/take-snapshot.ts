@@ -35,7 +35,7 @@ export interface SnapshotPart {
 const TRIES_MAX = 5
 const BARRIER_MS_FIRST = LIMITS.restMsMax / 5
 /** The reply timeout, in addition to the duration of the barrier. */
-const ANSWER_MS = 1_000
+const RESPONSE_MS = 1_000
 const PAUSE_MS_MIN = 10
 const PAUSE_MS_MAX = 200
 const MANY_SHARDS = 4
@@ -80,14 +80,14 @@ export function fetchRevisions(
 ): Promise<readonly SnapshotPart[]> {
   return withRetries(context, options, 'the position is unavailable', async ({ deadlineMs, round }) => {
     const targets = byLeader(context, range, round)
-    const timeoutMs = Math.min(2 * ANSWER_MS, deadlineMs - context.clock.nowMs())
+    const timeoutMs = Math.min(2 * RESPONSE_MS, deadlineMs - context.clock.nowMs())
     const replies = await Promise.all(
       targets.map(({ store, shards }) =>
         send(context, store, { kind: 'revisions', shards: shards.map(nameOf), ...range, isLinearizable }, timeoutMs),
       ),
     )
     const parts = partsIn(targets, replies)
-    const failure = refusalIn(context, targets, replies, 'pinned') ?? holeIn(range, parts)
+    const failure = rejectionIn(context, targets, replies, 'pinned') ?? holeIn(range, parts)
     return failure === undefined ? parts : { ...failure, usedBarrier: false }
   })
 }
@@ -142,7 +142,7 @@ async function attempt(
 
   if (!isOne) {
     const drained = await sendAll((shards) => ({ kind: 'drain', shards: shards.map(nameOf) }))
-    const undrained = refusalIn(context, targets, drained, 'done')
+    const undrained = rejectionIn(context, targets, drained, 'done')
     if (undrained !== undefined) return { ...undrained, usedBarrier: false }
   }
   const pins = await sendAll(
@@ -153,10 +153,10 @@ async function attempt(
       restMs: isOne ? 0 : restMs,
       ...(isBackup ? { isBackup } : {}),
     }),
-    restMs + ANSWER_MS,
+    restMs + RESPONSE_MS,
   )
   const parts = partsIn(targets, pins)
-  const unpinned = refusalIn(context, targets, pins, 'pinned') ?? holeIn(range, parts)
+  const unpinned = rejectionIn(context, targets, pins, 'pinned') ?? holeIn(range, parts)
   if (unpinned !== undefined) {
     closeParts(context, parts)
     return unpinned
@@ -165,8 +165,8 @@ async function attempt(
   const released = await sendAll((_, i) => {
     const { view } = (parts[i] as SnapshotPart).pinned
     return { kind: 'view', view, step: 'release' }
-  }, ANSWER_MS)
-  const unreleased = refusalIn(context, targets, released, 'done')
+  }, RESPONSE_MS)
+  const unreleased = rejectionIn(context, targets, released, 'done')
   if (unreleased === undefined) return parts
   closeParts(context, parts)
   return unreleased
@@ -209,7 +209,7 @@ export function send(
 }
 
 /** Returns the first unexpected reply as a failure, and updates the cache from the rejections. */
-function refusalIn(
+function rejectionIn(
   context: RoutingContext,
   targets: readonly LeaderShards[],
   replies: readonly (Reply | RequestFailure)[],
@@ -219,12 +219,12 @@ function refusalIn(
   replies.forEach((reply, i) => {
     if (typeof reply !== 'string' && reply.kind === kind) return
     const { store, shards } = targets[i] as LeaderShards
-    const refusal =
+    const rejection =
       typeof reply !== 'string' && reply.kind === 'error'
         ? refused(context, { store, shards }, reply.error)
         : unanswered(context, store, shards, reply === 'closed')
     // A permanent failure takes precedence.
-    if (first === undefined || refusal.isFinal) first = refusal
+    if (first === undefined || rejection.isFinal) first = rejection
   })
   return first
 }
@@ -237,24 +237,24 @@ function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly S
 }
 
 function refused({ view, refresher }: RoutingContext, { store, shards }: LeaderShards, error: ErrorValue): Refusal {
-  const refusal = { error, isFinal: false, usedBarrier: false }
+  const rejection = { error, isFinal: false, usedBarrier: false }
   switch (error.code) {
     case 'NOT_LEADER':
       if (error.shard !== undefined) view.learnLeader(error.shard, error.leader === store ? undefined : error.leader)
       // A rejection corrects one shard, but the leaders of hundreds may have changed.
-      if (shards.length > MANY_SHARDS) refresher.refresh(ANSWER_MS, () => {})
-      return refusal
+      if (shards.length > MANY_SHARDS) refresher.refresh(RESPONSE_MS, () => {})
+      return rejection
     case 'STALE_EPOCH':
     case 'SHARD_NOT_FOUND':
       view.learnShards(error.shards ?? [])
       // Also refresh the map for the next round, in case those descriptors are not enough.
-      refresher.refresh(ANSWER_MS, () => {})
-      return refusal
+      refresher.refresh(RESPONSE_MS, () => {})
+      return rejection
     case 'INVALID_ARGUMENT': {
       // These requests are always valid, so the store must predate them. Released tools match "older release".
       const description = `store ${store} runs an older release, which does not support this request`
       return {
-        ...refusal,
+        ...rejection,
         error: errorValue('NOT_READY', description, {
           retryable: false,
           reason: 'upgrade-required',
@@ -264,9 +264,9 @@ function refused({ view, refresher }: RoutingContext, { store, shards }: LeaderS
       }
     }
     case 'OVERLOADED':
-      return { ...refusal, isFinal: true }
+      return { ...rejection, isFinal: true }
     default:
-      return { ...refusal, usedBarrier: true, isFinal: error.reason === 'upgrade-required' }
+      return { ...rejection, usedBarrier: true, isFinal: error.reason === 'upgrade-required' }
   }
 }
 
@@ -285,7 +285,7 @@ function holeIn({ start, end }: KeySpan, parts: readonly SnapshotPart[]): Refusa
 /** Best effort, because an unclosed view expires. */
 export function closeParts(context: RoutingContext, parts: readonly SnapshotPart[]): void {
   for (const { store, pinned } of parts)
-    void send(context, store, { kind: 'view', view: pinned.view, step: 'close' }, ANSWER_MS)
+    void send(context, store, { kind: 'view', view: pinned.view, step: 'close' }, RESPONSE_MS)
 }
 
 /** Outages keep their usual codes, on which scripts rely. */

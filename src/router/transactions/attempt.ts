@@ -76,7 +76,7 @@ interface Prepared {
 /** Builds the command for the range epoch of the shard that receives it. */
 type Step = (rangeEpoch: number) => KvCommand & { readonly kind: 'prepare' | 'decide' }
 
-interface Answer {
+interface StepResponse {
   readonly result: KvResult
   readonly shard: Shard
 }
@@ -154,7 +154,7 @@ export class Attempt {
     const part = this.#parts++
     const { transaction } = partition
     const attempt = this.#attempt
-    const answer = await this.#send(partition.span, true, (rangeEpoch) => ({
+    const response = await this.#send(partition.span, true, (rangeEpoch) => ({
       kind: 'prepare',
       rangeEpoch,
       attempt,
@@ -163,12 +163,12 @@ export class Attempt {
       transaction,
       receipts: this.#staged && isWithin(this.#staged.instance, partition.span) ? this.#staged : undefined,
     }))
-    if (answer === undefined) {
+    if (response === undefined) {
       await all(repartition(partition, this.#context.view).map((smaller) => this.#prepare(smaller, isPrimary)))
       return
     }
-    const { result } = answer
-    if (result.kind !== 'prepared') throw this.#failureOf(answer, partition)
+    const { result } = response
+    if (result.kind !== 'prepared') throw this.#failureOf(response, partition)
     const name = { id: attempt.id, part, number: result.number }
     this.#prepared = appended(this.#prepared, { name, partition, results: result.results, isPrimary })
   }
@@ -196,7 +196,7 @@ export class Attempt {
     const sentMs = clock.nowMs()
     const timeoutMs = Math.min(DECISION_MS, (deadlineMs - sentMs) / 2)
     const decision = this.#send(primary.span, false, decide(attempt, commit), timeoutMs)
-    const answer = await decision.catch((error: unknown) => {
+    const response = await decision.catch((error: unknown) => {
       if (!(error instanceof FlotillaError)) throw error
       if (error.outcome === 'unknown') return this.#tryAbort()
       // Only this step has timed out, for example during a pause of this process. The call has time for another attempt.
@@ -205,9 +205,9 @@ export class Attempt {
         ? new AttemptAborted(retryResult(TIMED_OUT))
         : error
     })
-    if (answer === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
-    const { result } = answer
-    if (result.kind !== 'decided') throw this.#failureOf(answer, primary)
+    if (response === undefined) throw new AttemptAborted(retryResult('its primary shard was split'))
+    const { result } = response
+    if (result.kind !== 'decided') throw this.#failureOf(response, primary)
     if (!result.isCommitted) throw new AttemptAborted(retryResult(TIMED_OUT))
     const results = this.#shared.transaction.operations.map(() => UNKNOWN)
     for (const { partition, results: own } of elsewhere) fillIn(results, partition, own)
@@ -216,17 +216,17 @@ export class Attempt {
   }
 
   /** Tries to abort after `decide` got no reply. The result is the final decision, which may be a commit. */
-  async #tryAbort(): Promise<Answer> {
+  async #tryAbort(): Promise<StepResponse> {
     const attempt = this.#attempt
     const span = { start: attempt.home, end: `${attempt.home}\0` }
-    const answer = await this.#send(span, true, decide(attempt, undefined)).catch((error: unknown) => {
+    const response = await this.#send(span, true, decide(attempt, undefined)).catch((error: unknown) => {
       throw error instanceof FlotillaError ? undecided() : error
     })
-    const result = answer?.result
+    const result = response?.result
     // After a long pause of this process, a commit record may already have expired.
     const isSure = result?.kind === 'decided' && result.clockMs < attempt.deadlineMs + COMMIT_RETENTION_MS
-    if (answer === undefined || !isSure) throw undecided()
-    return answer
+    if (response === undefined || !isSure) throw undecided()
+    return response
   }
 
   /** The results for the deduplication record. Those of the primary shard are undefined; it fills them in. */
@@ -258,7 +258,7 @@ export class Attempt {
     isIdempotent: boolean,
     step: Step,
     timeoutMs = Number.POSITIVE_INFINITY,
-  ): Promise<Answer | undefined> {
+  ): Promise<StepResponse | undefined> {
     const context = this.#context
     const { options, deadlineMs } = this.#shared
     const target: CallTarget = {
@@ -273,17 +273,17 @@ export class Attempt {
     }
     const left = until(context, options, Math.min(deadlineMs, context.clock.nowMs() + timeoutMs))
     return new Promise((resolve, reject) => {
-      const answered = (reply: Reply, shard: Shard): void => {
+      const onReply = (reply: Reply, shard: Shard): void => {
         if (reply.kind === 'write') resolve({ result: reply.result, shard })
         else reject(new AssertionFailure(`unexpected reply ${reply.kind} to a transaction step`))
       }
       const failed = (error: FlotillaError): void => (error.code === 'STALE_EPOCH' ? resolve(undefined) : reject(error))
-      new RoutedCall(context, target, left, answered, failed).start()
+      new RoutedCall(context, target, left, onReply, failed).start()
     })
   }
 
   /** Converts a shard's rejection into the end of the attempt or an error. */
-  #failureOf({ result, shard }: Answer, partition: Partition): AttemptAborted | FlotillaError {
+  #failureOf({ result, shard }: StepResponse, partition: Partition): AttemptAborted | FlotillaError {
     const { time, resolveConflict } = this.#context
     switch (result.kind) {
       case 'conflict': {

@@ -44,7 +44,7 @@ export async function crossShardBatch(
     const found = keys.length === 0 ? [] : await router.getMany(keys, extended(left, { consistency: 'linearizable' }))
     const checks = keys.map((key, i) => ({ key, revision: found[i]?.revision ?? 0 }))
     try {
-      const answer = await commitCrossShard(context, {
+      const response = await commitCrossShard(context, {
         transaction: { checks, ranges: [], operations: writes },
         options,
         deadlineMs,
@@ -53,9 +53,9 @@ export async function crossShardBatch(
         positions,
         findStoredResults,
       })
-      if (answer.isDeduplicated) return answer
+      if (response.isDeduplicated) return response
       const known = new Map(keys.map((key, i) => [key, found[i]]))
-      return { results: withReads(operations, answer.results, known), isDeduplicated: false }
+      return { results: withReads(operations, response.results, known), isDeduplicated: false }
     } catch (error) {
       // Only an invalidated read has an index; lock conflicts do not.
       const isOutdated =

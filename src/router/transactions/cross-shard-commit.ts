@@ -4,7 +4,7 @@ import type { KvOperationResult } from '../../machine/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { unlessLate } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { refusalOf } from '../write-shapes.ts'
+import { rejectionOf } from '../write-shapes.ts'
 import { Attempt, type AttemptResult, type Shared } from './attempt.ts'
 import { HotKeyTicket } from './hot-key-ticket.ts'
 import { type Partition, partitionTransaction } from './partition.ts'
@@ -61,7 +61,7 @@ export async function commitCrossShard(context: RoutingContext, commit: CrossSha
         // The conflicting write may be an earlier request with the same idempotency key.
         const results = await commit.findStoredResults()
         if (results !== undefined) return { results, isDeduplicated: true }
-        throw refusalOf(inRequest(result.result, commit), result.shard)
+        throw rejectionOf(inRequest(result.result, commit), result.shard)
       }
       default:
         if (result.isMistimed && mistimed++ < MISTIMED_MAX) attempts--

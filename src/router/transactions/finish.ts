@@ -48,7 +48,7 @@ export function resolveIntents(
         onDone()
         return
       }
-      const answered = (reply: Reply, shard: Shard): void => {
+      const onReply = (reply: Reply, shard: Shard): void => {
         if (reply.kind !== 'write' || reply.result.kind !== 'finished') {
           reject(new AssertionFailure('unexpected reply to finish'))
           return
@@ -57,7 +57,7 @@ export function resolveIntents(
         for (const each of reply.result.written) written.push(each)
         send(part, shard.end)
       }
-      new RoutedCall(context, new FinishTarget(context, part, from, isDeferrable), OPTIONS, answered, failed).start()
+      new RoutedCall(context, new FinishTarget(context, part, from, isDeferrable), OPTIONS, onReply, failed).start()
     }
     if (open === 0) resolve({ isHeld, written })
     for (const part of parts) send(part, part.span.start)

@@ -149,7 +149,7 @@ export class InitialScan {
 
   /** Returns undefined if the request failed. */
   async #page(start: Key, end: Key | undefined): Promise<Page | undefined> {
-    const answer = await new Promise<Page | FlotillaError>((resolve) => {
+    const response = await new Promise<Page | FlotillaError>((resolve) => {
       const target = {
         shard: () => this.#context.view.locate(start),
         request: ({ id, epoch }: Shard) => ({
@@ -170,8 +170,8 @@ export class InitialScan {
       }
       new RoutedCall(this.#context, target, {}, done, resolve).start()
     })
-    if (!(answer instanceof FlotillaError)) return answer
-    await this.#pause(answer)
+    if (!(response instanceof FlotillaError)) return response
+    await this.#pause(response)
     return undefined
   }
 

@@ -88,7 +88,7 @@ class LongPoll {
       store,
       { kind: 'changes', shard: id, rangeEpoch: epoch.range, ...this.#request },
       this.#request.waitMs + CONFIRM_MS,
-      (reply) => this.#answered(reply, store),
+      (reply) => this.#onReply(reply, store),
     )
   }
 
@@ -107,7 +107,7 @@ class LongPoll {
     return this.#context.view.locate(this.#shard.start)
   }
 
-  #answered(reply: Reply | 'not-sent' | 'no-answer' | 'closed', store: StoreId): void {
+  #onReply(reply: Reply | 'not-sent' | 'no-answer' | 'closed', store: StoreId): void {
     const { view } = this.#context
     if (reply === 'closed') {
       this.#done({ kind: 'failed', error: errorValue('CLOSED', 'the client is closed') })

@@ -385,9 +385,9 @@ export class WatchHub {
   #failStart({ watcher }: WatchState): void {
     const { start, end } = watcher.range
     for (const shard of this.#context.view.covering(start, end)) {
-      const refusal = this.#feed(shard, watcher.request.previous).refusal
-      if (refusal === undefined) continue
-      watcher.fail(refusal)
+      const rejection = this.#feed(shard, watcher.request.previous).refusal
+      if (rejection === undefined) continue
+      watcher.fail(rejection)
       return
     }
   }

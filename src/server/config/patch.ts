@@ -60,14 +60,14 @@ class PatchReader {
     for (const [word, value] of Object.entries(patch)) {
       const child = Object.hasOwn(section.shape, word) ? section.shape[word] : undefined
       const childName = name === '' ? word : `${name}.${word}`
-      if (child === undefined) this.#refuseUnknown(name, word, keys)
+      if (child === undefined) this.#rejectUnknown(name, word, keys)
       else if (!(child instanceof z.ZodObject)) this.#take(childName, value)
       else if (value === null) this.#forget(childName)
       else this.read(child, value, childName)
     }
   }
 
-  #refuseUnknown(section: string, word: string, keys: readonly string[]): void {
+  #rejectUnknown(section: string, word: string, keys: readonly string[]): void {
     const name = section === '' ? word : `${section}.${word}`
     const hint = SETTINGS.has(word) ? `use nested objects: ${nested(word)}` : hintForUnknown(section, word, keys)
     this.errors.push(`unknown setting ${JSON.stringify(name)}; ${hint}`)
@@ -76,7 +76,7 @@ class PatchReader {
   #take(name: string, value: unknown): void {
     const setting = SETTINGS.get(name)
     if (setting === undefined) return
-    if (!setting.dynamic) this.#refuseStatic(setting)
+    if (!setting.dynamic) this.#rejectStatic(setting)
     else if (value === null) this.changes.set(name, null)
     else {
       const parsed = parseSetting(setting, value)
@@ -90,11 +90,11 @@ class PatchReader {
     for (const setting of SETTINGS.values()) {
       if (!setting.name.startsWith(`${section}.`)) continue
       if (setting.dynamic) this.changes.set(setting.name, null)
-      else this.#refuseStatic(setting)
+      else this.#rejectStatic(setting)
     }
   }
 
-  #refuseStatic({ name }: Setting): void {
+  #rejectStatic({ name }: Setting): void {
     this.errors.push(
       `${name} cannot be changed while the cluster runs; change the store's configuration and restart it`,
     )

@@ -103,10 +103,10 @@ export class SlowRequests implements SlowPort {
     if (written === undefined || servedBy === undefined || parts.commitMs === undefined) return request
     const query = { shard, ...written }
     const { admin } = this.#router
-    const answer = await admin
+    const response = await admin
       .queryDiagnostics(servedBy, 'write-parts', query, { timeoutMs: QUERY_TIMEOUT_MS })
       .catch(() => undefined)
-    const known = partsSchema.safeParse(answer)
+    const known = partsSchema.safeParse(response)
     if (!known.success) return request
     const { commitMs: _together, ...others } = parts
     return { ...request, parts: { ...others, ...withoutNothing(known.data) } }

@@ -203,7 +203,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
-    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.put(group, key, value)
     const dueMs = expiryOf(key, value)
     if (dueMs === undefined) return
@@ -222,22 +222,22 @@ export class OverlayDataStore implements DataStore {
   }
 
   delete(group: GroupId, key: DataKey): void {
-    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.delete(group, key)
   }
 
   putLazily(group: GroupId, row: LazyRow): LazyPut {
-    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    if (this.#busy.size !== 0) this.#rejectBusy(group)
     return this.#overlay.putLazily(group, row)
   }
 
   deleteLazily(group: GroupId, put: LazyPut): void {
-    if (this.#busy.size !== 0) this.#refuseBusy(group)
+    if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.deleteLazily(group, put)
   }
 
   setState(group: GroupId, state: GroupState): void {
-    this.#refuseBusy(group)
+    this.#rejectBusy(group)
     if (this.#damaged.has(group)) assert(false, `group ${group} is damaged and must be installed or destroyed first`)
     this.#overlay.setState(group, state)
     this.#states.set(group, state)
@@ -404,7 +404,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
-    this.#refuseBusy(group)
+    this.#rejectBusy(group)
     const ready = this.flush().then(() =>
       this.#parts.scrubber.verify?.([range, metadataRowsOf(range)].map(engineRange)),
     )
@@ -515,7 +515,7 @@ export class OverlayDataStore implements DataStore {
 
   /** Runs a long operation with exclusive access to a group. */
   #exclusively(group: GroupId, run: () => Promise<void>): Promise<void> {
-    this.#refuseBusy(group)
+    this.#rejectBusy(group)
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
     this.#readCache.clear()
@@ -537,7 +537,7 @@ export class OverlayDataStore implements DataStore {
     this.#work.add(work)
   }
 
-  #refuseBusy(group: GroupId): void {
+  #rejectBusy(group: GroupId): void {
     if (this.#busy.has(group)) assert(false, `group ${group} is being installed or destroyed`)
   }
 

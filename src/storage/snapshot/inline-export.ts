@@ -22,7 +22,7 @@ export class InlineExport implements SnapshotExport {
   constructor(kv: KvStore, group: GroupId, range: KeyRange, ready: Promise<void>, onEnd: () => void) {
     this.#onEnd = onEnd
     this.#exporter = ready.then(() => {
-      this.#refuseCancelled()
+      this.#rejectCancelled()
       return RangeExporter.open(kv, { group, range, blockBytes: INLINE_BLOCK_BYTES })
     })
     this.state = this.#exporter.then((exporter) => exporter.state)
@@ -35,7 +35,7 @@ export class InlineExport implements SnapshotExport {
 
   next(): Promise<Uint8Array | undefined> {
     const result = this.#tail.then(async () => {
-      this.#refuseCancelled()
+      this.#rejectCancelled()
       const exporter = await this.#exporter
       const chunk = await exporter.next()
       if (chunk === undefined) await this.#close(exporter)
@@ -64,7 +64,7 @@ export class InlineExport implements SnapshotExport {
     return this.#ended
   }
 
-  #refuseCancelled(): void {
+  #rejectCancelled(): void {
     if (this.#cancelled) throw new DataStoreError('CANCELLED', 'the export of the snapshot was cancelled')
   }
 }

@@ -55,8 +55,8 @@ export class ConflictFilter {
   evaluate(machine: StateMachine, command: Uint8Array, appliedIndex: number): InvalidatedRead | 'waits' | undefined {
     const comparison = machine.comparison?.(command)
     if (comparison === undefined) return undefined
-    const refusal = this.#invalidatedRead(comparison)
-    if (refusal !== undefined) return refusal
+    const rejection = this.#invalidatedRead(comparison)
+    if (rejection !== undefined) return rejection
     this.#writing = this.#writing.filter(({ index }) => index > appliedIndex)
     if (comparison.checks.some(({ key }) => this.#next.has(key) || this.#writing.some(({ keys }) => keys.has(key)))) {
       this.#uncontended = 0

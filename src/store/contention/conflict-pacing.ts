@@ -59,7 +59,7 @@ export class ConflictPacing {
       this.#queues.set(key, { held: [], record: this.#data.peek(key), quietSweeps: 0 })
       this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     }
-    call.answer(reply)
+    call.respond(reply)
   }
 
   /** Releases one response for each key that was written since the last call. */
@@ -97,5 +97,5 @@ export class ConflictPacing {
 }
 
 function release({ held }: Queue, count: number): void {
-  for (const { call, reply } of held.splice(0, count)) call.answer(reply)
+  for (const { call, reply } of held.splice(0, count)) call.respond(reply)
 }

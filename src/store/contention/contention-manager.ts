@@ -157,7 +157,8 @@ export class ContentionManager {
     const reply = unloggedWriteReply(replica, call, { kind: 'conflict', index })
     const { request } = call
     // A cross-shard transaction holds locks elsewhere until it receives the response, so it is never paced.
-    if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined) call.answer(reply)
+    if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined)
+      call.respond(reply)
     else this.#pacing.reject(key, call, reply)
   }
 }

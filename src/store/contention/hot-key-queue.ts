@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../base/index.ts'
 import { isInvalidated } from '../../machine/index.ts'
 import type { QueueTicket } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -83,7 +83,7 @@ export class HotKeyQueue {
   replicaRemoved(replica: Replica): void {
     this.#take(
       (waiting) => waiting.replica === replica,
-      ({ call }) => answerError(call, notLeader(replica.group, undefined)),
+      ({ call }) => respondWithError(call, notLeader(replica.group, undefined)),
     )
   }
 
@@ -91,7 +91,7 @@ export class HotKeyQueue {
     this.#timer?.cancel()
     this.#take(
       () => true,
-      ({ call }) => answerError(call, closing('none')),
+      ({ call }) => respondWithError(call, closing('none')),
     )
   }
 

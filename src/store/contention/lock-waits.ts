@@ -7,7 +7,7 @@
  */
 import type { Clock, Timer } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -60,7 +60,7 @@ export class LockWaits {
     this.#timer?.cancel()
     this.#take(
       () => true,
-      ({ call }) => answerError(call, closing('none')),
+      ({ call }) => respondWithError(call, closing('none')),
     )
   }
 
@@ -72,7 +72,7 @@ export class LockWaits {
   }
 
   readonly #reject = ({ replica, call, conflict }: Waiting): void => {
-    answerError(call, locked(replica.group, this.#storeId, conflict))
+    respondWithError(call, locked(replica.group, this.#storeId, conflict))
   }
 
   /** Removes waiters before handling them, because `handle` may park them again synchronously. */

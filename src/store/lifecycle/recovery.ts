@@ -3,7 +3,7 @@ import { unreachable } from '../../base/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
 import type { RecoveryStep, Reply } from '../../protocol/index.ts'
 import { EMPTY_MEMBERSHIP, type ReplicaId } from '../../raft/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { invalidChange, notReady } from '../replica/errors.ts'
 import { dataRange, INITIAL_INDEX, initialRecord } from '../replica/initial-state.ts'
 import { MemoryJournal, type RecoveryJournal } from '../replica/recovery-journal.ts'
@@ -53,7 +53,7 @@ export class StoreRecovery {
   handle(call: Call, step: RecoveryStep): void {
     switch (step.kind) {
       case 'survey':
-        call.answer({
+        call.respond({
           kind: 'survey',
           survey: inventoryOf(this.#store, this.#journal, step.after, this.#parts.settings()),
         })
@@ -62,7 +62,7 @@ export class StoreRecovery {
         this.#fence(call, step)
         return
       case 'note':
-        this.#answer(call, 0, this.#journal.addReport(step.report))
+        this.#respond(call, 0, this.#journal.addReport(step.report))
         return
       case 'settle': {
         const replica = this.#replica(call, step)
@@ -89,28 +89,35 @@ export class StoreRecovery {
 
   #fence(call: Call, { stores, atMs }: Step<'give-up'>): void {
     if (stores.some(({ store }) => store === this.#store.id)) {
-      answerError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
+      respondWithError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
       return
     }
     this.#hasStarted = true
-    this.#answer(call, 0, this.#journal.fence(stores, atMs))
+    this.#respond(call, 0, this.#journal.fence(stores, atMs))
   }
 
   /** Responds when `work` is durable, or with NOT_READY if the write fails. */
-  #answer(call: Call, shard: number, work: Promise<unknown>): void {
+  #respond(call: Call, shard: number, work: Promise<unknown>): void {
     work.then(
-      () => call.answer(DONE),
+      () => call.respond(DONE),
       (error: unknown) =>
-        answerError(call, notReady(shard, `store ${this.#store.id} could not persist the recovery step: ${error}`)),
+        respondWithError(
+          call,
+          notReady(shard, `store ${this.#store.id} could not persist the recovery step: ${error}`),
+        ),
     )
   }
 
   /** Returns the step's replica, or responds with an error if it cannot take part. */
   #replica(call: Call, { shard, replica: id }: { readonly shard: number; readonly replica: ReplicaId }) {
     const replica = this.#store.replicas.get(shard)
-    if (!this.#hasStarted) answerError(call, invalidChange(shard, 'the lost stores must be fenced on this store first'))
+    if (!this.#hasStarted)
+      respondWithError(call, invalidChange(shard, 'the lost stores must be fenced on this store first'))
     else if (replica?.id !== id || replica.installing)
-      answerError(call, notReady(shard, `replica ${id} of shard ${shard} is not running on store ${this.#store.id}`))
+      respondWithError(
+        call,
+        notReady(shard, `replica ${id} of shard ${shard} is not running on store ${this.#store.id}`),
+      )
     else return replica
     return undefined
   }
@@ -118,14 +125,14 @@ export class StoreRecovery {
   #forceCommit(call: Call, replica: Replica): void {
     const { raft, group } = replica
     if (!replica.isInitialised) {
-      answerError(call, notReady(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
+      respondWithError(call, notReady(group, `the replica of shard ${group} on store ${this.#store.id} has no state`))
       return
     }
     // The left neighbour may have a committed merge of this shard pending, which must see the state before
     // force-commit.
     const left = [...this.#store.replicas.values()].find(({ shard }) => shard.end === replica.shard.start)
     if (left !== undefined && left.group !== group && left.appliedIndex < left.raft.commitIndex) {
-      answerError(
+      respondWithError(
         call,
         notReady(group, `shard ${left.group} on store ${this.#store.id} must apply its committed entries first`),
       )
@@ -140,11 +147,14 @@ export class StoreRecovery {
   /** Polls until the condition holds. At the deadline it responds with NOT_READY, and the coordinator retries. */
   #when(call: Call, replica: Replica, condition: () => boolean): void {
     const { clock } = this.#store.options
-    if (condition()) call.answer(DONE)
+    if (condition()) call.respond(DONE)
     else if (clock.nowMs() < call.deadlineMs - POLL_MS && !replica.isRetired)
       clock.after(POLL_MS, () => this.#when(call, replica, condition))
     else
-      answerError(call, notReady(replica.group, `shard ${replica.group} has not caught up on store ${this.#store.id}`))
+      respondWithError(
+        call,
+        notReady(replica.group, `shard ${replica.group} has not caught up on store ${this.#store.id}`),
+      )
   }
 
   #yield(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'yield'>): void {
@@ -154,9 +164,9 @@ export class StoreRecovery {
     loop.receive(replica, { type: 'RequestVote', from: to, to: replica.id, term, ...log, leadershipTransfer: true })
     loop.writeSoon(() => {
       const { votedFor, term: now } = replica.raft.status()
-      if (votedFor === to && now === term) call.answer(DONE)
+      if (votedFor === to && now === term) call.respond(DONE)
       else
-        answerError(
+        respondWithError(
           call,
           notReady(
             replica.group,
@@ -173,7 +183,7 @@ export class StoreRecovery {
     const mayLead = term < step.term || (term === step.term && (votedFor === 0 || votedFor === replica.id))
     const [problem] = shardProblems(step.shard)
     if (!isAsSeen || !mayLead || problem !== undefined) {
-      answerError(call, notReady(group, `shard ${group} has changed since the recovery was planned`))
+      respondWithError(call, notReady(group, `shard ${group} has changed since the recovery was planned`))
       return
     }
     const record = this.#renewed(replica, step)
@@ -189,7 +199,7 @@ export class StoreRecovery {
         members: record.shard.replicas.map(({ store }) => store).join(' '),
       },
     })
-    this.#answer(call, group, this.#parts.creation.forceConfiguration(replica, record, durable))
+    this.#respond(call, group, this.#parts.creation.forceConfiguration(replica, record, durable))
   }
 
   #renewed(replica: Replica, { shard, term, index }: Step<'renew'>): StateRecord {
@@ -213,12 +223,12 @@ export class StoreRecovery {
     const { table, creation } = this.#parts
     const present = this.#store.replicas.get(shard.id)
     if (present?.id === replica) {
-      call.answer(DONE)
+      call.respond(DONE)
       return
     }
     const rejection = bootstrapRejection(shard, this.#hasStarted) ?? this.#findConflict(table, shard, replica)
-    if (rejection !== undefined) answerError(call, notReady(shard.id, rejection))
-    else this.#answer(call, shard.id, creation.recreateEmpty(initialRecord(shard, replica, machine)))
+    if (rejection !== undefined) respondWithError(call, notReady(shard.id, rejection))
+    else this.#respond(call, shard.id, creation.recreateEmpty(initialRecord(shard, replica, machine)))
   }
 
   #findConflict(table: ReplicaTable, shard: Shard, replica: ReplicaId): string | undefined {

@@ -68,7 +68,7 @@ const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
 export class StoreLiveness {
   readonly #options: LivenessOptions
   readonly #table: SupportTable
-  readonly #answers = new Map<StoreId, SupportResponse>()
+  readonly #responses = new Map<StoreId, SupportResponse>()
   readonly #notices = new DefortificationNotices()
   readonly #fortifyRequests = new Map<StoreId, FortifiedGroup[]>()
   /** By group, the time until which a promise made by an earlier replica or process may still be in force. */
@@ -245,7 +245,7 @@ export class StoreLiveness {
     this.#hasNewNotice = false
     const arePeersOld = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
     if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_TTL_MS : UNCHANGED_PEERS_TTL_MS)) this.#findPeers(nowMs)
-    for (const store of this.#answers.keys()) this.#notices.renewing(store, nowMs)
+    for (const store of this.#responses.keys()) this.#notices.renewing(store, nowMs)
     const notified = this.#notices.due(nowMs)
     const targets = notified.length === 0 ? this.#peers : new Set([...this.#peers, ...notified])
     if (targets.size === 0) return
@@ -254,10 +254,10 @@ export class StoreLiveness {
     for (const peer of targets) {
       if (this.#isDistant(peer)) this.#requestIntervalMs = REQUEST_INTERVAL_MS / 2
       const notices = notified.includes(peer) ? this.#notices.noticesFor(peer, request.id) : []
-      this.#send(peer, { kind: 'exchange', request, response: this.#answers.get(peer), notices })
+      this.#send(peer, { kind: 'exchange', request, response: this.#responses.get(peer), notices })
       // Sent every time, because the peer may have restarted.
       this.#send(peer, FRAMES)
-      this.#answers.delete(peer)
+      this.#responses.delete(peer)
     }
   }
 
@@ -301,7 +301,7 @@ export class StoreLiveness {
       const nowMs = this.#options.clock.nowMs()
       const response = this.#table.grant(from, item.request)
       if (response === undefined) return
-      this.#answers.set(from, response)
+      this.#responses.set(from, response)
       // Piggyback the response on our own request if that is due soon.
       if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS && !this.#options.isStuck()) this.#sendRequests(nowMs)
       else if (this.#isDistant(from) && !this.#options.isStuck())
@@ -309,13 +309,13 @@ export class StoreLiveness {
     }
   }
 
-  #answered(from: StoreId, answer: SupportResponse): void {
+  #answered(from: StoreId, response: SupportResponse): void {
     const series = this.#table.epochOf(from)
-    if (!this.#table.answered(from, answer)) return
+    if (!this.#table.answered(from, response)) return
     this.#answeredMs = this.#options.clock.nowMs()
     if (series === undefined) this.#returned(from)
-    else if (series !== answer.series) this.#dropSupportersOn(from)
-    this.#notices.answered(from, answer.id)
+    else if (series !== response.series) this.#dropSupportersOn(from)
+    this.#notices.answered(from, response.id)
   }
 
   #onNotice(from: StoreId, { group, replica: other, term }: DefortificationNotice): void {

@@ -36,7 +36,7 @@ export interface Call {
   valueReads?: number | undefined
   /** Whether a reply of about this size would find the transport congested. */
   isBacklogged?(bytes: number): boolean
-  answer(reply: Reply): void
+  respond(reply: Reply): void
 }
 
 /** Measures the latency of calls. */
@@ -68,7 +68,7 @@ export class LocalCall implements Call {
     this.#done = done
   }
 
-  answer(reply: Reply): void {
+  respond(reply: Reply): void {
     this.observer?.answered(this)
     this.#done(withinLimits(reply))
   }
@@ -105,7 +105,7 @@ export class RemoteCall implements Call {
     return this.#incoming.body.length
   }
 
-  answer(reply: Reply): void {
+  respond(reply: Reply): void {
     this.observer?.answered(this)
     this.#incoming.reply(encodeReply(withinBacklog(withinLimits(reply), this.#incoming, this.#memory)))
   }
@@ -134,8 +134,8 @@ export function acceptRemoteCall(
   return undefined
 }
 
-export function answerError(call: Call, error: ErrorValue): void {
-  call.answer({ kind: 'error', error })
+export function respondWithError(call: Call, error: ErrorValue): void {
+  call.respond({ kind: 'error', error })
 }
 
 /**

@@ -77,11 +77,11 @@ export function needsUpgrade(reason: string): boolean {
 
 /** The store cannot timestamp a TTL or a deduplication record. */
 export function timeUnknown(shard: number, leader: StoreId | undefined): ErrorValue {
-  const refusal = notReady(
+  const rejection = notReady(
     shard,
     'this store has not yet received the cluster time from the placement driver; TTLs and idempotency keys require it',
   )
-  return leader === undefined ? refusal : { ...refusal, leader }
+  return leader === undefined ? rejection : { ...rejection, leader }
 }
 
 /** A merge source serves no requests until the merge commits or is rolled back. The router should retry at `leader`. */

@@ -1,6 +1,6 @@
 /** Bounds the bytes of the client requests that a store holds, across all shards and callers. */
 import { LIMITS, type MemoryBudget } from '../../base/index.ts'
-import { answerError, type Call, type CallObserver } from '../replica/call.ts'
+import { type Call, type CallObserver, respondWithError } from '../replica/call.ts'
 import { deferredForMemory } from '../replica/errors.ts'
 
 /** Requests up to this size are always admitted, so that renewals and lock resolution never wait for other traffic. */
@@ -28,7 +28,7 @@ export class CallAdmission implements CallObserver {
     }
     if (calls.usedBytes >= calls.limitBytes * (bytes <= LIMITS.smallRequestBytes ? HEADROOM_FACTOR : 1)) {
       this.#memory.deferrals++
-      answerError(call, deferredForMemory(bytes))
+      respondWithError(call, deferredForMemory(bytes))
       return false
     }
     calls.usedBytes += bytes

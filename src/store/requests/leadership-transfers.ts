@@ -1,6 +1,6 @@
 /** Validates requests to transfer leadership (Thesis §3.10), and holds them until their outcome is known. */
 import { LIMITS } from '../../base/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, deadlinePassed, lagging, leavingStore, notLeader, replicaDamaged } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestContext } from './request-context.ts'
@@ -24,7 +24,7 @@ export class LeadershipTransfers {
     const shard = replica.group
     const to = replica.shard.replicas.find((candidate) => candidate.store === target)
     if (to === undefined || to.role === 'learner') {
-      answerError(call, {
+      respondWithError(call, {
         code: 'INVALID_ARGUMENT',
         message:
           to === undefined
@@ -43,12 +43,12 @@ export class LeadershipTransfers {
       return
     }
     if (this.#store.shutdown.isLeaving(target)) {
-      answerError(call, leavingStore(shard, target))
+      respondWithError(call, leavingStore(shard, target))
       return
     }
     const behind = tooFarBehind(replica, to)
     if (behind !== undefined) {
-      answerError(call, lagging(shard, target, behind))
+      respondWithError(call, lagging(shard, target, behind))
       return
     }
     this.#transfers.push({ replica, target, call })
@@ -60,9 +60,9 @@ export class LeadershipTransfers {
     if (this.#transfers.length === 0) return
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.replica !== replica || replica.leaderStore === undefined) return true
-      if (replica.leaderStore === transfer.target) transfer.call.answer({ kind: 'done' })
+      if (replica.leaderStore === transfer.target) transfer.call.respond({ kind: 'done' })
       else if (replica.isLeader) return true
-      else answerError(transfer.call, notLeader(replica.group, replica.leaderStore))
+      else respondWithError(transfer.call, notLeader(replica.group, replica.leaderStore))
       return false
     })
   }
@@ -71,7 +71,7 @@ export class LeadershipTransfers {
   sweep(nowMs: number): void {
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.call.deadlineMs > nowMs) return true
-      answerError(transfer.call, {
+      respondWithError(transfer.call, {
         ...deadlinePassed(transfer.replica.group, 'unknown'),
         message: `shard ${transfer.replica.group} did not transfer its leadership to ${transfer.target} in time${lagOf(transfer)}`,
         hint: 'check whether that replica is up to date: flotilla shard show',
@@ -84,13 +84,13 @@ export class LeadershipTransfers {
     // This store will not learn whether the transfer succeeded.
     this.#transfers = this.#transfers.filter((transfer) => {
       if (transfer.replica !== replica) return true
-      answerError(transfer.call, { ...replicaDamaged(replica.group, reason), outcome: 'unknown' })
+      respondWithError(transfer.call, { ...replicaDamaged(replica.group, reason), outcome: 'unknown' })
       return false
     })
   }
 
   close(): void {
-    for (const transfer of this.#transfers) answerError(transfer.call, closing('unknown'))
+    for (const transfer of this.#transfers) respondWithError(transfer.call, closing('unknown'))
     this.#transfers = []
   }
 }

@@ -3,7 +3,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import type { PrefixUsage, UsageReply, UsageRequest } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { notReady } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord } from '../replica/stored-record.ts'
@@ -33,8 +33,8 @@ export function serveUsage(
   measureUsage(options.data, replica, request)
     .finally(() => loop.reads.finish(cost, 0))
     .then(
-      (reply) => call.answer(reply),
-      (error: unknown) => answerError(call, notReady(replica.group, `the shard cannot be read: ${String(error)}`)),
+      (reply) => call.respond(reply),
+      (error: unknown) => respondWithError(call, notReady(replica.group, `the shard cannot be read: ${String(error)}`)),
     )
 }
 

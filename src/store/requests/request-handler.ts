@@ -13,7 +13,7 @@ import {
 } from '../../protocol/index.ts'
 import { DataStoreError } from '../../storage/index.ts'
 import { findMiddleKey } from '../lifecycle/middle-key.ts'
-import { answerError, type Call, LocalCall } from '../replica/call.ts'
+import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import {
   closing,
@@ -89,7 +89,7 @@ export class RequestHandler {
   handle(call: Call): void {
     const { request } = call
     if (this.#closed) {
-      answerError(call, closing('none'))
+      respondWithError(call, closing('none'))
       return
     }
     switch (request.kind) {
@@ -120,7 +120,7 @@ export class RequestHandler {
         this.#store.bulk.admit(call, request.bytes)
         return
       case 'describe':
-        call.answer(describeAll(this.#store, request.shards))
+        call.respond(describeAll(this.#store, request.shards))
         return
       case 'describe-replica':
         this.#describeReplica(call, request.shard)
@@ -164,7 +164,7 @@ export class RequestHandler {
         return
       case 'learn-settings':
         this.#store.settings.learn(request.config)
-        call.answer({ kind: 'done' })
+        call.respond({ kind: 'done' })
         return
       case 'store-leaves':
       case 'store-room':
@@ -197,14 +197,14 @@ export class RequestHandler {
       if (replica === undefined || !this.#serves(call, replica, request.rangeEpoch)) return
     }
     const { executor } = this.#store
-    if (executor === undefined) answerError(call, notReady(request.shard, 'the store is starting'))
+    if (executor === undefined) respondWithError(call, notReady(request.shard, 'the store is starting'))
     else executor.submit(request, call)
   }
 
   #describeReplica(call: Call, shard: number): void {
     const replica = this.#store.replicas.get(shard)
     if (replica === undefined) this.#rejectMissing(call, shard)
-    else call.answer({ kind: 'describe-replica', replica: describeReplica(this.#store, replica) })
+    else call.respond({ kind: 'describe-replica', replica: describeReplica(this.#store, replica) })
   }
 
   /** Handles store-level notifications, identity queries and recovery steps. */
@@ -213,18 +213,18 @@ export class RequestHandler {
     if (request.kind === 'store-leaves') store.shutdown.onAnnouncement(call, request)
     else if (request.kind === 'store-room') store.reserve.onPeerState(call, request)
     else if (request.kind === 'recover') store.recovery.handle(call, request.step)
-    else call.answer({ kind: 'identity', life: store.options.identify?.(request.store) })
+    else call.respond({ kind: 'identity', life: store.options.identify?.(request.store) })
   }
 
   #sendMap(call: Call, since: number): void {
     const { map, leaders } = this.#store.map
-    call.answer({ kind: 'map', map: map.version > since ? map : undefined, leaders })
+    call.respond({ kind: 'map', map: map.version > since ? map : undefined, leaders })
   }
 
   #forwardToDriver(call: Call): void {
     const { placement } = this.#store
     if (placement !== undefined) placement.handle(call)
-    else answerError(call, notLeader(PLACEMENT_SHARD, this.#store.map.leaders[PLACEMENT_SHARD]))
+    else respondWithError(call, notLeader(PLACEMENT_SHARD, this.#store.map.leaders[PLACEMENT_SHARD]))
   }
 
   /** Completes the pending leadership transfers of a replica whose leader has changed. */
@@ -243,13 +243,13 @@ export class RequestHandler {
       const over = (call: Call): boolean => isQuorumLost || call.deadlineMs <= nowMs
       for (const { call, proposed } of replica.writes.remove(over)) {
         const outcome = proposed ? 'unknown' : 'none'
-        answerError(
+        respondWithError(
           call,
           isQuorumLost ? quorumLost(replica.group, outcome, leaderlessMs) : deadlinePassed(replica.group, outcome),
         )
       }
       for (const call of replica.reads.remove(over)) {
-        answerError(
+        respondWithError(
           call,
           isQuorumLost ? quorumLost(replica.group, 'none', leaderlessMs) : deadlinePassed(replica.group, 'none'),
         )
@@ -270,9 +270,9 @@ export class RequestHandler {
   /** Fails all pending requests of a replica that was taken out of service. */
   replicaRemoved(replica: Replica, reason: string): void {
     for (const { call, proposed } of replica.writes.remove(() => true)) {
-      answerError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
+      respondWithError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
     }
-    for (const call of replica.reads.remove(() => true)) answerError(call, replicaDamaged(replica.group, reason))
+    for (const call of replica.reads.remove(() => true)) respondWithError(call, replicaDamaged(replica.group, reason))
     this.#transfers.replicaRemoved(replica, reason)
   }
 
@@ -285,9 +285,9 @@ export class RequestHandler {
     this.#store.loop.contention.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {
-        answerError(call, closing(proposed ? 'unknown' : 'none'))
+        respondWithError(call, closing(proposed ? 'unknown' : 'none'))
       }
-      for (const call of replica.reads.remove(() => true)) answerError(call, closing('none'))
+      for (const call of replica.reads.remove(() => true)) respondWithError(call, closing('none'))
     }
     this.#transfers.close()
   }
@@ -316,10 +316,10 @@ export class RequestHandler {
     }
     if (!this.#serves(call, replica, request.rangeEpoch)) return
     if (request.kind === 'write') {
-      const refusal =
+      const rejection =
         this.#unreadable(replica, request.command) ??
-        (request.usesReserve ? undefined : this.#store.reserve.refusal(replica, request.command))
-      if (refusal !== undefined) answerError(call, refusal)
+        (request.usesReserve ? undefined : this.#store.reserve.rejection(replica, request.command))
+      if (rejection !== undefined) respondWithError(call, rejection)
       else if (this.#admitValues(replica, call, request.command)) this.#store.loop.submitWrite(replica, call)
     } else this.#store.loop.submitRead(replica, call)
   }
@@ -336,8 +336,9 @@ export class RequestHandler {
   /** Whether the replica is an unfrozen leader at the caller's range epoch. Rejects the call otherwise. */
   #serves(call: Call, replica: Replica, rangeEpoch: number): boolean {
     if (!replica.isLeader) this.#rejectNotLeader(call, replica)
-    else if (rangeEpoch !== replica.shard.epoch.range) answerError(call, staleEpoch(replica.group, replica.successors))
-    else if (replica.merging !== undefined) answerError(call, frozenForMerge(replica.group, this.#store.id))
+    else if (rangeEpoch !== replica.shard.epoch.range)
+      respondWithError(call, staleEpoch(replica.group, replica.successors))
+    else if (replica.merging !== undefined) respondWithError(call, frozenForMerge(replica.group, this.#store.id))
     else return true
     return false
   }
@@ -372,7 +373,7 @@ export class RequestHandler {
   #readShard(call: Call, shard: number): void {
     const into = this.#store.mergedInto(shard)
     if (into !== undefined) {
-      call.answer({ kind: 'merged', into })
+      call.respond({ kind: 'merged', into })
       return
     }
     const replica = this.#leading(call, shard)
@@ -393,7 +394,7 @@ export class RequestHandler {
       return
     }
     if (this.#splitKeySearches >= SPLIT_KEY_SEARCHES_MAX) {
-      answerError(
+      respondWithError(
         call,
         notReady(shard, `this store is already searching for the split keys of ${SPLIT_KEY_SEARCHES_MAX} shards`),
       )
@@ -403,12 +404,12 @@ export class RequestHandler {
     findMiddleKey(this.#store.options.data, dataRange(replica.shard)).then(
       (key) => {
         this.#splitKeySearches--
-        call.answer({ kind: 'middle', key })
+        call.respond({ kind: 'middle', key })
       },
       (error: unknown) => {
         // The engine is unreadable or closing.
         this.#splitKeySearches--
-        answerError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
+        respondWithError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
         if (corruptionIn(error) !== undefined) this.#store.loop.contain(replica, error)
       },
     )
@@ -417,14 +418,14 @@ export class RequestHandler {
   #diagnostics(call: Call, { what, query }: Extract<Call['request'], { kind: 'recall' }>): void {
     const { queryDiagnostics } = this.#store.options
     const result = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : queryDiagnostics?.(what, query)
-    const refuse = (reason: string): void => answerError(call, diagnosticsUnavailable(this.#store.id, reason))
+    const refuse = (reason: string): void => respondWithError(call, diagnosticsUnavailable(this.#store.id, reason))
     if (result === undefined) {
       refuse('it records no diagnostics')
       return
     }
     result.then(
       (document) =>
-        document === undefined ? refuse('the query is invalid') : call.answer({ kind: 'recall', document }),
+        document === undefined ? refuse('the query is invalid') : call.respond({ kind: 'recall', document }),
       // A failed diagnostics query must not stop the store.
       (error: unknown) => refuse(String(error)),
     )
@@ -438,9 +439,9 @@ export class RequestHandler {
   }
 
   #runMaintenance(call: Call, compact: number | undefined): void {
-    const refuse = (reason: string): void => answerError(call, notReady(compact ?? PLACEMENT_SHARD, reason))
+    const refuse = (reason: string): void => respondWithError(call, notReady(compact ?? PLACEMENT_SHARD, reason))
     this.#maintenance.flushAndCompact(compact).then(
-      (reason) => (reason === undefined ? call.answer({ kind: 'done' }) : refuse(reason)),
+      (reason) => (reason === undefined ? call.respond({ kind: 'done' }) : refuse(reason)),
       (error: unknown) => {
         refuse(`applied writes could not be flushed: ${String(error)}`)
         // A disk failure already stops the store. Any other error is a bug and must crash the process.
@@ -460,8 +461,8 @@ export class RequestHandler {
 
   #rejectMissing(call: Call, shard: number): void {
     const damage = this.#store.damaged.get(shard)
-    if (damage !== undefined) answerError(call, replicaDamaged(shard, damage))
-    else answerError(call, shardNotHere(shard, this.#knownOf(shard)))
+    if (damage !== undefined) respondWithError(call, replicaDamaged(shard, damage))
+    else respondWithError(call, shardNotHere(shard, this.#knownOf(shard)))
   }
 
   /** Returns the shards that hold this shard's keys, to this store's knowledge. */
@@ -474,8 +475,8 @@ export class RequestHandler {
   #rejectNotLeader(call: Call, replica: Replica): void {
     const leaderlessMs =
       replica.leaderlessSinceMs === undefined ? 0 : this.#store.options.clock.nowMs() - replica.leaderlessSinceMs
-    if (leaderlessMs > QUORUM_LOST_AFTER_MS) answerError(call, quorumLost(replica.group, 'none', leaderlessMs))
-    else answerError(call, notLeader(replica.group, replica.leaderStore))
+    if (leaderlessMs > QUORUM_LOST_AFTER_MS) respondWithError(call, quorumLost(replica.group, 'none', leaderlessMs))
+    else respondWithError(call, notLeader(replica.group, replica.leaderStore))
   }
 
   #transfer(call: Call, shard: number, target: string): void {
@@ -486,6 +487,6 @@ export class RequestHandler {
 
 function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
   const middle = middleOfLoad(shard, load.sampler?.parts(1) ?? [], PLAN_SETTINGS_DEFAULT)
-  if (middle.ok) call.answer({ kind: 'middle', key: middle.key })
-  else answerError(call, invalidChange(group, middle.message))
+  if (middle.ok) call.respond({ kind: 'middle', key: middle.key })
+  else respondWithError(call, invalidChange(group, middle.message))
 }

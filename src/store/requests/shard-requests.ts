@@ -3,7 +3,7 @@ import { LIMITS, unreachable } from '../../base/index.ts'
 import type { ShardRequest } from '../../protocol/index.ts'
 import type { ProposeMembershipResult } from '../../raft/index.ts'
 import { isAt, planSplit } from '../lifecycle/split-plan.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { invalidChange, notLeader, notReady, overloaded, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { encodeShardCommand, type ShardCommand } from '../replica/shard-command.ts'
@@ -40,7 +40,7 @@ export class ShardRequests {
   /** `replica` must be the leader. */
   handle(replica: Replica, call: Call, request: ShardRequest): void {
     if (replica.group === PLACEMENT_SHARD && request.kind !== 'change-membership') {
-      answerError(call, invalidChange(replica.group, 'the placement shard cannot be split or merged'))
+      respondWithError(call, invalidChange(replica.group, 'the placement shard cannot be split or merged'))
       return
     }
     switch (request.kind) {
@@ -85,17 +85,17 @@ export class ShardRequests {
     if (!isAt(shard, epoch)) {
       const parts = cuts.map((cut) => replica.splitOff.find(({ id }) => id === cut.shard))
       const known = parts.filter((part) => part !== undefined)
-      if (known.length === cuts.length && cuts.length > 0) call.answer({ kind: 'shards', shards: [shard, ...known] })
-      else answerError(call, staleEpoch(group, replica.successors))
+      if (known.length === cuts.length && cuts.length > 0) call.respond({ kind: 'shards', shards: [shard, ...known] })
+      else respondWithError(call, staleEpoch(group, replica.successors))
       return
     }
     if (replica.merging !== undefined) {
-      answerError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
+      respondWithError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
       return
     }
     const used = cuts.find((each) => replica.absorbed.some((absorbed) => absorbed.shard === each.shard))
     if (used !== undefined) {
-      answerError(
+      respondWithError(
         call,
         invalidChange(group, `shard ${used.shard} was merged into shard ${group}, and its id cannot be reused`),
       )
@@ -106,7 +106,7 @@ export class ShardRequests {
       ({ key, replicas }) => key.length > LIMITS.keyBytesMax || new Set(replicas).size < replicas.length,
     )
     if (!plan.ok || cut !== undefined || cuts.length === 0 || cuts.length > CUTS_MAX) {
-      answerError(
+      respondWithError(
         call,
         invalidChange(
           group,
@@ -122,10 +122,10 @@ export class ShardRequests {
     if (this.#isBehind(replica, call, epoch)) return
     switch (verdict.kind) {
       case 'done':
-        call.answer({ kind: 'shards', shards: [verdict.shard] })
+        call.respond({ kind: 'shards', shards: [verdict.shard] })
         return
       case 'refuse':
-        answerError(call, verdict.error)
+        respondWithError(call, verdict.error)
         return
       case 'propose':
         this.#propose(replica, call, verdict.command)
@@ -140,7 +140,7 @@ export class ShardRequests {
     const { shard, group } = replica
     if (epoch.membership <= shard.epoch.membership && epoch.range <= shard.epoch.range) return false
     const requested = epochToText(epoch)
-    answerError(call, notReady(group, `this leader of shard ${group} has not applied epoch ${requested} yet`))
+    respondWithError(call, notReady(group, `this leader of shard ${group} has not applied epoch ${requested} yet`))
     return true
   }
 
@@ -148,13 +148,13 @@ export class ShardRequests {
     const { group } = replica
     const proposed = replica.raft.propose([encodeShardCommand(command)], 'shard')
     if (proposed.ok) {
-      if (proposed.forwarded) answerError(call, notLeader(group, replica.storeOf(proposed.leader)))
+      if (proposed.forwarded) respondWithError(call, notLeader(group, replica.storeOf(proposed.leader)))
       else replica.writes.proposed(proposed.firstIndex, proposed.term, call)
       this.#context.wake(replica)
-    } else if (proposed.reason === 'overloaded') answerError(call, overloaded(group))
+    } else if (proposed.reason === 'overloaded') respondWithError(call, overloaded(group))
     else if (proposed.reason === 'transferring')
-      answerError(call, notReady(group, `shard ${group} is transferring its leadership`))
-    else answerError(call, notLeader(group, replica.leaderStore))
+      respondWithError(call, notReady(group, `shard ${group} is transferring its leadership`))
+    else respondWithError(call, notLeader(group, replica.leaderStore))
   }
 
   #changeMembership(replica: Replica, call: Call, request: ShardRequest & { kind: 'change-membership' }): void {
@@ -162,27 +162,27 @@ export class ShardRequests {
     const { step, epoch } = request
     if (this.#isBehind(replica, call, { membership: epoch.membership, range: 0 })) return
     if (epoch.membership !== shard.epoch.membership) {
-      if (isStepDone(shard, step)) call.answer({ kind: 'shards', shards: [shard] })
-      else answerError(call, staleEpoch(group, [shard]))
+      if (isStepDone(shard, step)) call.respond({ kind: 'shards', shards: [shard] })
+      else respondWithError(call, staleEpoch(group, [shard]))
       return
     }
     if (replica.merging !== undefined) {
-      answerError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
+      respondWithError(call, notReady(group, `shard ${group} is being merged into shard ${replica.merging.target.id}`))
       return
     }
     const { lastIndex, progress } = replica.raft.status()
     const verdict = validateStep(step, { shard, self: this.#context.storeId, lastIndex, progress })
     switch (verdict.kind) {
       case 'done':
-        call.answer({ kind: 'shards', shards: [shard] })
+        call.respond({ kind: 'shards', shards: [shard] })
         return
       case 'refuse':
-        answerError(call, verdict.error)
+        respondWithError(call, verdict.error)
         return
       case 'hand-over':
         replica.raft.transferLeader(verdict.to.id)
         this.#context.wake(replica)
-        answerError(
+        respondWithError(
           call,
           notReady(
             group,
@@ -203,7 +203,7 @@ export class ShardRequests {
     // Even a rejected change appends an empty entry.
     this.#context.wake(replica)
     if (proposed.ok) {
-      if (proposed.forwarded) answerError(call, notLeader(group, replica.storeOf(proposed.leader)))
+      if (proposed.forwarded) respondWithError(call, notLeader(group, replica.storeOf(proposed.leader)))
       else replica.writes.proposed(proposed.index, proposed.term, call)
       return
     }
@@ -211,22 +211,22 @@ export class ShardRequests {
     switch (reason) {
       case 'not-leader':
       case 'removed':
-        answerError(call, notLeader(group, replica.leaderStore))
+        respondWithError(call, notLeader(group, replica.leaderStore))
         return
       case 'transferring':
-        answerError(call, notReady(group, `shard ${group} is transferring its leadership`))
+        respondWithError(call, notReady(group, `shard ${group} is transferring its leadership`))
         return
       case 'overloaded':
-        answerError(call, overloaded(group))
+        respondWithError(call, overloaded(group))
         return
       case 'change-pending':
-        answerError(call, notReady(group, `another membership change of shard ${group} is in progress`))
+        respondWithError(call, notReady(group, `another membership change of shard ${group} is in progress`))
         return
       case 'joint':
       case 'not-joint':
       case 'illegal':
       case 'malformed':
-        answerError(
+        respondWithError(
           call,
           invalidChange(group, `the membership of shard ${group} does not allow this change: ${reason}`),
         )

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/index.ts'
 import { CHUNK_BYTES, RecordPacker } from '../../chunks/index.ts'
 import { overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
 import type { DataStore, PinnedData } from '../../storage/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
 import { type BulkPacer, BYTES_PER_SECOND_MIN } from './bulk-pacer.ts'
 
@@ -46,12 +46,12 @@ export class BulkService {
   /** Responds once `bytes` may be written. */
   admit(call: Call, bytes: number): void {
     if (this.#pacer.backlogMs > BACKLOG_MS_MAX) {
-      answerError(call, overloaded('ingestion is throttled in favour of other requests'))
+      respondWithError(call, overloaded('ingestion is throttled in favour of other requests'))
       return
     }
     const delayMs = this.#pacer.reserveIngest(bytes)
-    if (delayMs === 0) call.answer({ kind: 'done' })
-    else this.#clock.after(delayMs, () => call.answer({ kind: 'done' }))
+    if (delayMs === 0) call.respond({ kind: 'done' })
+    else this.#clock.after(delayMs, () => call.respond({ kind: 'done' }))
   }
 
   /** Returns the first chunk of the range. Rejects with DataStoreError. */

@@ -1,6 +1,6 @@
 import type { StateMachine } from '../../machine/index.ts'
 import type { SnapshotMeta } from '../../raft/index.ts'
-import { answerError } from '../replica/call.ts'
+import { respondWithError } from '../replica/call.ts'
 import { notLeader, outcomeUnknown } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StateRecord } from '../replica/state-record.ts'
@@ -14,7 +14,7 @@ export function beginInstall(replica: Replica): void {
   replica.queue.clear()
   for (const { call, proposed } of replica.writes.remove(() => true)) {
     // There is no way to tell whether the snapshot includes a proposed write.
-    answerError(call, proposed ? outcomeUnknown(replica.group) : notLeader(replica.group, replica.leaderStore))
+    respondWithError(call, proposed ? outcomeUnknown(replica.group) : notLeader(replica.group, replica.leaderStore))
   }
 }
 

@@ -134,10 +134,10 @@ export class SnapshotReceiver {
       this.#abort(store, item.transfer, 'the snapshot is not needed')
       return
     }
-    const refusal = typeof promised === 'string' ? promised : this.#rejectionReason(replica, promised)
-    if (refusal !== undefined) {
-      this.#failed(item.group, store, refusal)
-      this.#abort(store, item.transfer, refusal)
+    const rejection = typeof promised === 'string' ? promised : this.#rejectionReason(replica, promised)
+    if (rejection !== undefined) {
+      this.#failed(item.group, store, rejection)
+      this.#abort(store, item.transfer, rejection)
       return
     }
     const running = this.#incoming.get(item.group)
@@ -232,9 +232,9 @@ export class SnapshotReceiver {
       return
     }
     // Other replicas and claims may have changed since the transfer began.
-    const refusal = this.#rejectionReason(replica, record)
-    if (refusal !== undefined) {
-      this.#drop(incoming, refusal)
+    const rejection = this.#rejectionReason(replica, record)
+    if (rejection !== undefined) {
+      this.#drop(incoming, rejection)
       return
     }
     this.#incoming.delete(replica.group)

@@ -4,7 +4,7 @@ import { decodeMembershipChange, type Entry } from '../../raft/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import type { Call } from '../replica/call.ts'
-import { answerError } from '../replica/call.ts'
+import { respondWithError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { commandTooLarge, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -228,7 +228,7 @@ export class Applier {
       return
     }
     if (result.kind === 'malformed' && result.oversized !== undefined) {
-      answerError(call, commandTooLarge(replica.group, result.reason, result.oversized))
+      respondWithError(call, commandTooLarge(replica.group, result.reason, result.oversized))
       return
     }
     if (result.kind === 'conflict') this.#contention.conflictApplied(replica)
@@ -240,7 +240,7 @@ export class Applier {
     const timing = { raftMs: committedMs - call.arrivedMs, applyMs: Math.max(0, startedMs - committedMs) }
     this.#slow.seconds.observe((timing.raftMs + timing.applyMs) / 1000)
     if (timing.raftMs >= this.#slow.afterMs) this.#slow.keep(replica.group, call, committedMs, timing)
-    call.answer({ kind: 'write', result: withResumeKey(call, result), timing, epoch: replica.shard.epoch })
+    call.respond({ kind: 'write', result: withResumeKey(call, result), timing, epoch: replica.shard.epoch })
   }
 
   /** Returns false if the change must wait for another replica on this store. */
@@ -249,7 +249,7 @@ export class Applier {
     if (reply === undefined) return false
     replica.queue.drop(1)
     replica.raft.applied(entry.index)
-    replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))?.answer(reply)
+    replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))?.respond(reply)
     return true
   }
 
@@ -260,13 +260,13 @@ export class Applier {
     const before = replica.shard
     const membership = replica.raft.applyMembership(change.value)
     replica.describe(shardWithMembership(replica.shard, membership, change.value), membership)
-    call?.answer({ kind: 'shards', shards: [replica.shard] })
+    call?.respond({ kind: 'shards', shards: [replica.shard] })
     this.#hooks.membershipChanged(replica, before)
   }
 }
 
 function rejectOverwritten(call: Call, replica: Replica): void {
-  answerError(call, notLeader(replica.group, replica.leaderStore))
+  respondWithError(call, notLeader(replica.group, replica.leaderStore))
 }
 
 /** Adds the keys that the command writes to `heads`, unless they are listed there, or in `keys` after `from`. */

@@ -8,7 +8,7 @@
 import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/index.ts'
 import { encodeKvCommand } from '../../machine/index.ts'
 import { type ChangesRequest, type ErrorValue, errorValue, type Reply } from '../../protocol/index.ts'
-import { answerError, type Call, LocalCall } from '../replica/call.ts'
+import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { closing, frozenForMerge, notLeader, notReady, replicaReplaced, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { type WaitingPoll, WaitingPolls } from '../replica/waiting-polls.ts'
@@ -47,11 +47,11 @@ export class ChangePolls {
   /** `request` must be the request of `call`, and `replica` must belong to a data shard. */
   submit(replica: Replica, call: Call, request: ChangesRequest): void {
     this.#supersede(replica, request.feed)
-    const refusal =
+    const rejection =
       validatePoll(replica, request) ??
       (replica.isLeader ? this.ensureRetention(replica, request.withPrevious) : undefined)
-    if (refusal !== undefined) {
-      answerError(call, refusal)
+    if (rejection !== undefined) {
+      respondWithError(call, rejection)
       return
     }
     const dueMs = call.arrivedMs + Math.min(request.waitMs, LIMITS.changesWaitMsMax)
@@ -72,7 +72,7 @@ export class ChangePolls {
   /** Completes a poll whose ReadIndex round has been confirmed. Called by `ReadServer`. */
   serve(replica: Replica, call: Call, request: ChangesRequest): void {
     const poll: WaitingPoll = { call, request, dueMs: 0, after: request.after }
-    if (!this.#tryComplete(replica, poll, true)) answerError(call, notReady(replica.group, NOT_RETAINED))
+    if (!this.#tryComplete(replica, poll, true)) respondWithError(call, notReady(replica.group, NOT_RETAINED))
   }
 
   /** Completes polls whose wait time has elapsed. */
@@ -82,7 +82,7 @@ export class ChangePolls {
         if (poll.dueMs > nowMs) return false
         if (replica.changes !== undefined) return this.#confirm(replica, poll)
         if (poll.call.deadlineMs > nowMs) return false
-        answerError(poll.call, notReady(replica.group, NOT_RETAINED))
+        respondWithError(poll.call, notReady(replica.group, NOT_RETAINED))
         return true
       })
     }
@@ -107,13 +107,13 @@ export class ChangePolls {
 
   #rejectAll(replica: Replica, error: ErrorValue): void {
     this.#removeCompleted(replica, ({ call }) => {
-      answerError(call, error)
+      respondWithError(call, error)
       return true
     })
   }
 
-  #removeCompleted(replica: Replica, isAnswered: (poll: WaitingPoll) => boolean): void {
-    replica.polls?.remove(isAnswered)
+  #removeCompleted(replica: Replica, hasResponse: (poll: WaitingPoll) => boolean): void {
+    replica.polls?.remove(hasResponse)
     if (replica.polls?.size !== 0) return
     replica.polls = undefined
     this.#polled.delete(replica)
@@ -124,7 +124,7 @@ export class ChangePolls {
     if (replica.polls === undefined) return
     this.#removeCompleted(replica, ({ call, request }) => {
       if (request.feed !== feed) return false
-      call.answer({ kind: 'changes', more: false, sections: [] })
+      call.respond({ kind: 'changes', more: false, sections: [] })
       return true
     })
   }
@@ -136,22 +136,22 @@ export class ChangePolls {
   #tryComplete(replica: Replica, poll: WaitingPoll, isConfirmed = false): boolean {
     const { call, request, after } = poll
     const { changes, group, machine } = replica
-    const refusal = validatePoll(replica, request)
-    if (refusal !== undefined) {
-      answerError(call, refusal)
+    const rejection = validatePoll(replica, request)
+    if (rejection !== undefined) {
+      respondWithError(call, rejection)
       return true
     }
     const isRetained = changes !== undefined && (!request.withPrevious || changes.keepsPrevious)
     // Wait for the `watched` entry that the leader has proposed.
     if (!isRetained && replica.isLeader) return false
     if (!isRetained && after.length === 0) {
-      answerError(call, notLeader(group, replica.leaderStore))
+      respondWithError(call, notLeader(group, replica.leaderStore))
       return true
     }
     const { spans, bytesMax, withPrevious, withExpiry } = request
     const query = { after, spans, bytesMax, withPrevious, withExpiry }
     if (!isRetained || (after.length > 0 && !changes.reaches(query))) {
-      answerError(
+      respondWithError(
         call,
         errorValue(
           'WATCH_COMPACTED',
@@ -162,16 +162,16 @@ export class ChangePolls {
     }
     const present = machine.revision ?? 0
     if (after.length > 0) {
-      const answer = changes.read(query, present)
-      if (!answer.isEmpty || answer.more || isConfirmed) {
-        call.answer({ kind: 'changes', more: answer.more, sections: answer.sections })
+      const response = changes.read(query, present)
+      if (!response.isEmpty || response.more || isConfirmed) {
+        call.respond({ kind: 'changes', more: response.more, sections: response.sections })
         return true
       }
       // No change matched, so the next evaluation can start here.
       poll.after = [{ start: replica.shard.start, revision: present }]
     } else if (isConfirmed) {
       const { start, end } = replica.shard
-      call.answer({ kind: 'changes', more: false, sections: [{ start, end, revision: present, changes: NOTHING }] })
+      call.respond({ kind: 'changes', more: false, sections: [{ start, end, revision: present, changes: NOTHING }] })
       return true
     }
     return (after.length === 0 || this.#options.clock.nowMs() >= poll.dueMs) && this.#confirm(replica, poll)

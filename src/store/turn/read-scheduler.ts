@@ -8,7 +8,7 @@
  * Reads also wait while their replies could not be sent, because they would only be rejected afterwards.
  */
 import { type Clock, LIMITS, type MemoryBudget, type MemoryShare, type Timer } from '../../base/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, deferredForMemory } from '../replica/errors.ts'
 
 const BACKLOG_MS = 100
@@ -99,12 +99,12 @@ export class ReadScheduler {
   sweep(nowMs: number): void {
     for (const call of this.#remove(({ call }) => nowMs >= (call.arrivedMs + call.deadlineMs) / 2)) {
       this.#memory.deferrals++
-      answerError(call, deferredForMemory(0))
+      respondWithError(call, deferredForMemory(0))
     }
   }
 
   close(): void {
-    for (const call of this.#remove(() => true)) answerError(call, closing('none'))
+    for (const call of this.#remove(() => true)) respondWithError(call, closing('none'))
   }
 
   #remove(matches: (read: WaitingRead) => boolean): Call[] {

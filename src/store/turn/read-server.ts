@@ -18,7 +18,7 @@ import {
 } from '../../protocol/index.ts'
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { notLeader, replicaDamaged, replicaReplaced, responseTooLarge, staleEpoch } from '../replica/errors.ts'
 import { ageMs } from '../replica/freshness.ts'
@@ -84,20 +84,20 @@ export class ReadServer {
     const { asOfMs } = replica.freshness
     for (const call of calls) {
       const { request } = call
-      if (request.kind === 'read-shard') call.answer({ kind: 'shards', shards: [replica.shard] })
+      if (request.kind === 'read-shard') call.respond({ kind: 'shards', shards: [replica.shard] })
       // A transfer to the current leader only needs its leadership confirmed.
-      if (request.kind === 'transfer-leader') call.answer({ kind: 'done' })
+      if (request.kind === 'transfer-leader') call.respond({ kind: 'done' })
       if (request.kind === 'changes') this.#polls.serve(replica, call, request)
       if (!isDataRead(request)) continue
       if (request.rangeEpoch !== replica.shard.epoch.range) {
-        answerError(call, staleEpoch(replica.group, replica.successors))
+        respondWithError(call, staleEpoch(replica.group, replica.successors))
         continue
       }
       if (request.kind === 'get') this.#get(replica, call, request, confirmedMs, asOfMs)
       else if (request.kind === 'scan') this.#scan(replica, call, request, confirmedMs, asOfMs)
       else if (request.kind === 'list') this.#list(replica, call, request)
       else if (request.kind === 'decision') this.#decision(replica, call, request)
-      else call.answer({ kind: 'locks', locks: replica.machine.locks?.all ?? [] })
+      else call.respond({ kind: 'locks', locks: replica.machine.locks?.all ?? [] })
     }
   }
 
@@ -109,7 +109,7 @@ export class ReadServer {
     const { dataGeneration } = replica
     this.#scheduler.wait(call, cost, () => {
       if (replica.isReadable && replica.dataGeneration === dataGeneration) this.serve(replica, [call])
-      else answerError(call, replicaReplaced(replica.group))
+      else respondWithError(call, replicaReplaced(replica.group))
     })
   }
 
@@ -138,7 +138,7 @@ export class ReadServer {
       asOfMs = Number.NEGATIVE_INFINITY
     }
     replica.load.read(keys, request.voucher?.unseen)
-    if (cost === 0) this.#answerGet(replica, call, values, confirmedMs, asOfMs)
+    if (cost === 0) this.#respondToGet(replica, call, values, confirmedMs, asOfMs)
     else this.#fetch(replica, call, keys, cost, confirmedMs, asOfMs)
   }
 
@@ -157,11 +157,11 @@ export class ReadServer {
       for (let i = 0; i < keys.length; i++) bytes += fetched[offset + i]?.length ?? 0
       scheduler.finish(cost, bytes)
       if (replica.dataGeneration !== dataGeneration) {
-        answerError(call, replicaReplaced(replica.group))
+        respondWithError(call, replicaReplaced(replica.group))
         return
       }
       if (fetched.length < keys.length) {
-        answerError(call, responseTooLarge('none', Math.ceil((bytes / fetched.length) * keys.length)))
+        respondWithError(call, responseTooLarge('none', Math.ceil((bytes / fetched.length) * keys.length)))
         return
       }
       const found: (KvRecord | undefined)[] = []
@@ -169,7 +169,7 @@ export class ReadServer {
         const record = fetched[offset + i]
         found.push(record === undefined ? undefined : readRecord(record))
       }
-      this.#answerGet(replica, call, found, confirmedMs, asOfMs)
+      this.#respondToGet(replica, call, found, confirmedMs, asOfMs)
     }
     scheduler.start(cost)
     const { sliceKeys } = scheduler
@@ -196,10 +196,10 @@ export class ReadServer {
   /** Rejects a read that hit corruption. The replica keeps running if its data has been replaced since. */
   #rejectCorrupt(replica: Replica, dataGeneration: number, call: Call, reason: string): void {
     if (replica.dataGeneration === dataGeneration) this.#damaged(replica, reason)
-    answerError(call, replicaDamaged(replica.group, reason))
+    respondWithError(call, replicaDamaged(replica.group, reason))
   }
 
-  #answerGet(
+  #respondToGet(
     replica: Replica,
     call: Call,
     records: readonly (KvRecord | undefined)[],
@@ -210,7 +210,7 @@ export class ReadServer {
     if (request.kind === 'get' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
     const wantsTtls = request.kind === 'get' && request.withLifetimes === true
     const values = wantsTtls ? this.#withTtls(replica, records) : records
-    call.answer({
+    call.respond({
       kind: 'get',
       values,
       timing: { raftMs: confirmedMs - call.arrivedMs, applyMs: this.#clock.nowMs() - confirmedMs },
@@ -259,7 +259,7 @@ export class ReadServer {
         return isLimited ? extended(item, this.#remainingTtl(replica, record)) : item
       })
       if (request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
-      call.answer({
+      call.respond({
         kind: 'scan',
         items,
         more: page.more,
@@ -280,7 +280,7 @@ export class ReadServer {
         return
       }
       const items = page.items.map(({ key, value }): Item => ({ key, ...readRecord(value) }))
-      call.answer({ kind: 'list', items, more: page.more, revision })
+      call.respond({ kind: 'list', items, more: page.more, revision })
     })
   }
 
@@ -293,8 +293,8 @@ export class ReadServer {
     const clockMs = replica.machine.clockMs ?? 0
     const run = (fetched: FetchedValues, offset: number): void => {
       const row = fetched[offset]
-      if (replica.dataGeneration !== dataGeneration) answerError(call, replicaReplaced(replica.group))
-      else call.answer({ kind: 'decision', clockMs, decision: row && decodeTransactionRecord(row) })
+      if (replica.dataGeneration !== dataGeneration) respondWithError(call, replicaReplaced(replica.group))
+      else call.respond({ kind: 'decision', clockMs, decision: row && decodeTransactionRecord(row) })
     }
     this.#fetcher.fetch([transactionRecordRow(request)], run, (reason) =>
       this.#rejectCorrupt(replica, dataGeneration, call, reason),
@@ -304,7 +304,7 @@ export class ReadServer {
   /** Only the leader lets requests wait for locks, because it learns of their release first. */
   #locked(replica: Replica, call: Call, conflict: LockConflict): void {
     if (replica.isLeader) this.#contention.waitForLock(replica, call, conflict)
-    else answerError(call, notLeader(replica.group, replica.leaderStore))
+    else respondWithError(call, notLeader(replica.group, replica.leaderStore))
   }
 
   /**
@@ -316,7 +316,7 @@ export class ReadServer {
     call: Call,
     request: PageRequest,
     unseen: number | undefined,
-    answer: (page: ScanPage, conflict: LockConflict | undefined) => void,
+    respond: (page: ScanPage, conflict: LockConflict | undefined) => void,
   ): void {
     const cost = scanCost(request.bytesMax)
     if (!this.#scheduler.admits(call, cost)) {
@@ -336,8 +336,8 @@ export class ReadServer {
       (page) => {
         this.#scheduler.finish(cost, bytesOfItems(page.items))
         const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
-        if (replica.dataGeneration === dataGeneration) answer(page, conflict)
-        else answerError(call, replicaReplaced(replica.group))
+        if (replica.dataGeneration === dataGeneration) respond(page, conflict)
+        else respondWithError(call, replicaReplaced(replica.group))
       },
       (error: unknown) => this.#failRead(replica, dataGeneration, call, cost, error),
     )

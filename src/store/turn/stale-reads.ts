@@ -1,5 +1,5 @@
 import type { Clock, SuspendAwareClock, Timer } from '../../base/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, replicaReplaced } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
@@ -42,12 +42,12 @@ export class StaleReads {
   submit(replica: Replica, call: Call): void {
     const nowMs = this.#clock.nowMs()
     if (!replica.isReadable) {
-      this.#answer(replica, [call])
+      this.#respond(replica, [call])
       return
     }
     const isRefreshing = this.refresh(replica)
     if (!isRefreshing || this.#passed.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS)
-      this.#answer(replica, [call])
+      this.#respond(replica, [call])
     else this.#wait(replica, call, nowMs)
   }
 
@@ -57,13 +57,13 @@ export class StaleReads {
     if (waiting === undefined) return
     this.#waiting.delete(replica)
     waiting.timer.cancel()
-    this.#answer(replica, waiting.calls)
+    this.#respond(replica, waiting.calls)
   }
 
   close(): void {
     for (const { calls, timer } of this.#waiting.values()) {
       timer.cancel()
-      for (const call of calls) answerError(call, closing('none'))
+      for (const call of calls) respondWithError(call, closing('none'))
     }
     this.#waiting.clear()
   }
@@ -104,11 +104,11 @@ export class StaleReads {
   #waited(replica: Replica): void {
     const { calls = [] } = this.#waiting.get(replica) ?? {}
     this.#waiting.delete(replica)
-    this.#answer(replica, calls)
+    this.#respond(replica, calls)
   }
 
-  #answer(replica: Replica, calls: readonly Call[]): void {
+  #respond(replica: Replica, calls: readonly Call[]): void {
     if (replica.isReadable) this.#serve(replica, calls)
-    else for (const call of calls) answerError(call, replicaReplaced(replica.group))
+    else for (const call of calls) respondWithError(call, replicaReplaced(replica.group))
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../base/index.ts'
 import { withLargerSlice, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
-import { answerError, type Call, type LogWrite } from '../replica/call.ts'
+import { type Call, type LogWrite, respondWithError } from '../replica/call.ts'
 import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
@@ -48,7 +48,7 @@ export function proposeWrites(
   for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
     if (call.request.rangeEpoch !== replica.shard.epoch.range) {
-      answerError(call, staleEpoch(replica.group, replica.successors))
+      respondWithError(call, staleEpoch(replica.group, replica.successors))
       continue
     }
     const { command: requested, withPlace } = call.request
@@ -62,12 +62,12 @@ export function proposeWrites(
     const bounded =
       withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(requested, call.valueReads)
     if (bounded === undefined) {
-      answerError(call, deferredForMemory(0))
+      respondWithError(call, deferredForMemory(0))
       continue
     }
     const command = withTimestamp(replica, bounded, time)
     if (command === undefined) {
-      answerError(call, timeUnknown(replica.group, replica.leaderStore))
+      respondWithError(call, timeUnknown(replica.group, replica.leaderStore))
       continue
     }
     if (!contention.admitWrite(replica, call, command)) continue
@@ -79,11 +79,11 @@ export function proposeWrites(
   const proposed = replica.raft.propose(commands)
   if (!proposed.ok) {
     contention.abandonProposals(replica)
-    const refusal =
+    const rejection =
       proposed.reason === 'overloaded'
         ? overloaded(replica.group)
         : notLeader(replica.group, replica.storeOf(proposed.leader))
-    for (const call of calls) answerError(call, refusal)
+    for (const call of calls) respondWithError(call, rejection)
     return 0
   }
   if (proposed.forwarded) assert(false, `group ${replica.group}: a proposal was forwarded`)
@@ -111,7 +111,7 @@ const NO_LOCKS = { kind: 'locks-full' } as const
 function passBarrier(replica: Replica, barrier: WriteBarrier, calls: readonly Call[]): readonly Call[] {
   const { proposed, waiting, refused } = barrier.partition(replica.machine, calls)
   for (const call of waiting) replica.writes.enqueue(call)
-  for (const call of refused) call.answer(unloggedWriteReply(replica, call, NO_LOCKS))
+  for (const call of refused) call.respond(unloggedWriteReply(replica, call, NO_LOCKS))
   return proposed
 }
 
@@ -163,5 +163,6 @@ export function beginReads(replica: Replica, leases: Leases): boolean {
 }
 
 export function rejectReads(replica: Replica): void {
-  for (const call of replica.reads.takeUnconfirmed()) answerError(call, notLeader(replica.group, replica.leaderStore))
+  for (const call of replica.reads.takeUnconfirmed())
+    respondWithError(call, notLeader(replica.group, replica.leaderStore))
 }

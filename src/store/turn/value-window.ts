@@ -7,7 +7,7 @@
  */
 import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
-import { answerError, type Call, type CallObserver } from '../replica/call.ts'
+import { type Call, type CallObserver, respondWithError } from '../replica/call.ts'
 import { closing, deferredForMemory } from '../replica/errors.ts'
 import type { ApplyReads } from './apply-reads.ts'
 import type { FetchedValues } from './fetcher.ts'
@@ -116,7 +116,7 @@ export class ValueWindow {
 
   close(): void {
     this.#timer?.cancel()
-    for (const write of this.#held) answerError(this.#remove(write), closing('none'))
+    for (const write of this.#held) respondWithError(this.#remove(write), closing('none'))
   }
 
   #advance(write: HeldWrite): void {
@@ -152,7 +152,7 @@ export class ValueWindow {
     for (const write of this.#held) {
       const { arrivedMs, deadlineMs } = write.call
       if (nowMs - arrivedMs >= Math.min(WAIT_MS_MAX, (deadlineMs - arrivedMs) / 2))
-        answerError(this.#remove(write), deferredForMemory(Math.min(write.bytes, WINDOW_BYTES)))
+        respondWithError(this.#remove(write), deferredForMemory(Math.min(write.bytes, WINDOW_BYTES)))
     }
     this.#toMeasure = this.#toMeasure.filter((write) => this.#held.has(write))
     this.#timer = this.#held.size === 0 ? undefined : this.#clock.after(SWEEP_MS, () => this.#sweep())

@@ -50,7 +50,7 @@ export class DiskReserve {
   }
 
   /** Returns an error if rule 1 rejects the write. Returns immediately while no store is low on space. */
-  refusal(replica: Replica, command: Uint8Array): ErrorValue | undefined {
+  rejection(replica: Replica, command: Uint8Array): ErrorValue | undefined {
     const { disk } = this.#store
     if (this.#peers.size === 0 && !isBelowReserve(disk.state)) return undefined
     if (replica.machine.grows?.(command) === false) return undefined
@@ -82,7 +82,7 @@ export class DiskReserve {
       this.#peers.set(store, { state, receivedMs: this.#store.options.clock.nowMs(), bytes: new Map(bytes) })
     } else this.#peers.delete(store)
     this.#updateReplication(store)
-    call.answer({ kind: 'done' })
+    call.respond({ kind: 'done' })
   }
 
   /** Expires old notifications. Called several times per second. */
@@ -150,8 +150,8 @@ export class DiskReserve {
   #hasQuorumWithout(replica: Replica, member: ReplicaId): boolean {
     const { progress } = replica.raft.status()
     return isQuorum(replica, (store, id) => {
-      const answers = id === replica.id || progress.get(id)?.heardLately === true
-      return id !== member && answers && this.#stateOf(store) !== 'exhausted'
+      const responses = id === replica.id || progress.get(id)?.heardLately === true
+      return id !== member && responses && this.#stateOf(store) !== 'exhausted'
     })
   }
 }

@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import { FORMAT_FIRST, FORMAT_READ, type FormatsInUse } from '../../base/index.ts'
 import { formatInUse } from '../../machine/index.ts'
-import type { FormatsAnswer, StoreFormats } from '../../protocol/index.ts'
+import type { FormatsResponse, StoreFormats } from '../../protocol/index.ts'
 import type { StoreOptions } from '../turn/store-context.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
@@ -79,11 +79,11 @@ export class Formats implements FormatsInUse {
     return { reads: formatRead, marked: formatMark.format, wanted }
   }
 
-  /** Handles the driver's response to the last report. `answer` is undefined if the driver runs an older release. */
-  answered(answer: FormatsAnswer | undefined, driver: StoreId): void {
+  /** Handles the driver's response to the last report. `response` is undefined if the driver runs an older release. */
+  answered(response: FormatsResponse | undefined, driver: StoreId): void {
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
-    this.#blockedReason = answer === undefined ? isOld : answer.obstacle
-    if (answer !== undefined && answer.mark > this.#host.options.formatMark.format) this.#mark(answer.mark)
+    this.#blockedReason = response === undefined ? isOld : response.obstacle
+    if (response !== undefined && response.mark > this.#host.options.formatMark.format) this.#mark(response.mark)
   }
 
   #mark(format: number): void {

@@ -266,8 +266,8 @@ export class Readiness {
     const request = encodeRequest({ kind: 'describe-replica', shard: NO_SHARD })
     for (let count = Math.min(PROBES_PER_ROUND, others.length); count > 0; count--) {
       const other = others[this.#nextProbed++ % others.length] as string
-      transport.request(other, request, ANSWER_TIMEOUT_MS, (answer) => {
-        if (typeof answer !== 'string') this.recordResponse()
+      transport.request(other, request, ANSWER_TIMEOUT_MS, (response) => {
+        if (typeof response !== 'string') this.recordResponse()
       })
     }
     transport.flush()

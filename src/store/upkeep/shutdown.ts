@@ -1,7 +1,7 @@
 import type { StoreId } from '../../../shard-map/index.ts'
 import { callStore, type Request } from '../../protocol/index.ts'
 import { type Message, NO_REPLICA } from '../../raft/index.ts'
-import { answerError, type Call } from '../replica/call.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
 import { closing } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -43,8 +43,8 @@ export class Shutdown {
   onAnnouncement(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
     if (isBack) this.#leaving.delete(store)
     else this.#markLeaving(store)
-    if (this.#isLeaving) answerError(call, closing('none'))
-    else call.answer({ kind: 'done' })
+    if (this.#isLeaving) respondWithError(call, closing('none'))
+    else call.respond({ kind: 'done' })
   }
 
   /**

@@ -9,7 +9,7 @@ import {
   type ViewRequest,
 } from '../../protocol/index.ts'
 import { type DataKey, type DataStore, DataStoreError, type PinnedData } from '../../storage/index.ts'
-import { answerError, type Call, LocalCall } from '../replica/call.ts'
+import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { notReady, snapshotLost } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
@@ -122,7 +122,7 @@ export class PinnedViews {
     const { data, flush } = this.#options
     const waitForTransactions = (): void => {
       const hasNone = replicas.every(({ machine }) => machine.transactionStep === undefined)
-      if (hasNone) call.answer({ kind: 'done' })
+      if (hasNone) call.respond({ kind: 'done' })
       else this.#afterTransactions(call, replicas)
     }
     if (data.overlayBytes < (this.#isOverBudget ? CHARGED_BYTES_ENOUGH : MEMORY_BYTES_ENOUGH)) {
@@ -130,7 +130,7 @@ export class PinnedViews {
       return
     }
     flush().then(waitForTransactions, (error: unknown) => {
-      answerError(
+      respondWithError(
         call,
         notReady(replicas[0]?.group ?? 0, `what is applied could not be made durable: ${String(error)}`),
       )
@@ -142,9 +142,9 @@ export class PinnedViews {
   #afterTransactions(call: Call, replicas: readonly Replica[]): void {
     const { clock } = this.#options
     const begin = (): void => {
-      if (this.#isClosed) answerError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
+      if (this.#isClosed) respondWithError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
       // Keep blocking new transactions briefly, normally until the pin arrives.
-      else this.#setBarrier(call, replicas, DRAIN_MS, true, () => call.answer({ kind: 'done' }))
+      else this.#setBarrier(call, replicas, DRAIN_MS, true, () => call.respond({ kind: 'done' }))
     }
     const nowMs = clock.nowMs()
     const turnMs = this.#barrierLiftedMs + TURN_MS - nowMs
@@ -161,11 +161,14 @@ export class PinnedViews {
     const pinning = [...this.#barriers].filter((barrier) => !barrier.isDraining).length
     if (this.#views.size + pinning >= LIMITS.pinnedViewsMax + (request.isBackup ? LIMITS.backupViewsReserved : 0)) {
       const { id } = this.#options.store
-      answerError(call, overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`))
+      respondWithError(
+        call,
+        overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`),
+      )
       return
     }
     if (!request.isBackup && this.#chargedBytes > CHARGED_FRACTION * this.#options.memory.limitBytes) {
-      answerError(
+      respondWithError(
         call,
         overloaded(`the snapshots of store ${this.#options.store.id} retain too much memory; close some`),
       )
@@ -176,13 +179,13 @@ export class PinnedViews {
       return
     }
     if (isBarrierTooOld(replicas, this.#options.clock.nowMs())) {
-      answerError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
+      respondWithError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
     this.#setBarrier(call, replicas, request.restMs, false, (barrier) => {
       this.#endDrains()
       const view = this.#take(replicas, request, barrier)
-      call.answer(pinnedReply(view))
+      call.respond(pinnedReply(view))
     })
   }
 
@@ -193,18 +196,18 @@ export class PinnedViews {
   #pinWithoutBarrier(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
     const unready = replicas.find((replica) => !showsAllWrites(replica))
     if (unready !== undefined) {
-      answerError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
+      respondWithError(call, notReady(unready.group, `shard ${unready.group} has not applied all committed writes`))
       return
     }
     if (this.#isOverBudget && this.#options.data.overlayBytes >= CHARGED_BYTES_ENOUGH) {
       // The router's next attempt starts with `drain`, which flushes.
-      answerError(call, notReady(replicas[0]?.group ?? 0, 'the store must flush before it takes another snapshot'))
+      respondWithError(call, notReady(replicas[0]?.group ?? 0, 'the store must flush before it takes another snapshot'))
       return
     }
     const view = this.#take(replicas, request, undefined)
     this.#prove(view, call.deadlineMs, (deposed) => {
-      if (deposed === undefined) call.answer(pinnedReply(view))
-      else this.#refuse(call, view, deposed)
+      if (deposed === undefined) call.respond(pinnedReply(view))
+      else this.#reject(call, view, deposed)
     })
   }
 
@@ -236,7 +239,7 @@ export class PinnedViews {
         const description = isDraining
           ? 'has unfinished transactions'
           : 'did not reach the write barrier: its writes are slow'
-        answerError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
+        respondWithError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
       },
     })
     this.#barriers.add(shared)
@@ -281,18 +284,19 @@ export class PinnedViews {
     const view = this.#views.get(request.view)
     if (request.kind === 'view' && request.step === 'close') {
       if (view !== undefined) this.#forceRelease(view, 'its reader has closed it')
-      call.answer({ kind: 'done' })
+      call.respond({ kind: 'done' })
       return
     }
     if (view === undefined) {
       const reason = this.#reasons.get(request.view) ?? 'it was restarted, or released the snapshot long ago'
-      answerError(call, snapshotLost(this.#options.store.id, reason))
+      respondWithError(call, snapshotLost(this.#options.store.id, reason))
       return
     }
     view.usedMs = this.#options.clock.nowMs()
     if (request.kind === 'view' && request.step === 'release') this.#release(call, view)
-    else if (!view.isSound) answerError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
-    else if (request.kind === 'view') call.answer(pinnedReply(view))
+    else if (!view.isSound)
+      respondWithError(call, snapshotLost(this.#options.store.id, 'its creation was not completed'))
+    else if (request.kind === 'view') call.respond(pinnedReply(view))
     else if (request.kind === 'export-view') this.#respond(call, view, this.#options.bulk.export(view, request))
     else this.#read(call, view, request)
   }
@@ -317,18 +321,18 @@ export class PinnedViews {
     view.barrier?.end()
     view.barrier = undefined
     if (changed !== undefined) {
-      this.#refuse(call, view, changed)
+      this.#reject(call, view, changed)
       return
     }
     this.#prove(view, call.deadlineMs, (deposed) => {
-      if (deposed === undefined) call.answer({ kind: 'done' })
-      else this.#refuse(call, view, deposed)
+      if (deposed === undefined) call.respond({ kind: 'done' })
+      else this.#reject(call, view, deposed)
     })
   }
 
-  #refuse(call: Call, view: View, { replica: { group } }: Mark): void {
+  #reject(call: Call, view: View, { replica: { group } }: Mark): void {
     this.#forceRelease(view, 'one of its shards changed during its creation')
-    answerError(call, notReady(group, `shard ${group} has changed while it was pinned`))
+    respondWithError(call, notReady(group, `shard ${group} has changed while it was pinned`))
   }
 
   /** Confirms leadership of all the view's shards, and passes any lost one to `done`. */
@@ -358,7 +362,7 @@ export class PinnedViews {
     reading.then(
       (reply) => {
         view.usedMs = this.#options.clock.nowMs()
-        call.answer(reply)
+        call.respond(reply)
       },
       (error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
@@ -366,7 +370,7 @@ export class PinnedViews {
         // The data store determines which replicas own these records now.
         if (error.code === 'DAMAGED') for (const span of view.spans) data.examine(span)
         this.#forceRelease(view, error.message)
-        answerError(call, snapshotLost(store.id, error.message))
+        respondWithError(call, snapshotLost(store.id, error.message))
       },
     )
   }

@@ -2,7 +2,7 @@
 import { type Clock, type ClusterTime, FORMAT_TOUCH_REVISIONS } from '../../base/index.ts'
 import type { ErrorValue, KeySpan, PinnedReply, Reply, ViewRequest } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
-import { answerError, type Call, LocalCall } from '../replica/call.ts'
+import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { formatNotInUse, notReady, timeUnknown } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
@@ -22,8 +22,8 @@ export function serveRevisions(
     const moved = replicas.find(({ shard, isRetired }, index) => isRetired || shard.epoch.range !== epochs[index])
     if (moved !== undefined) failure ??= notReady(moved.group, `shard ${moved.group} has changed its range`)
     if (time.high() === undefined) failure ??= timeUnknown(replicas[0]?.group ?? 0, store.id)
-    if (failure === undefined) call.answer({ kind: 'pinned', view: 0, ...revisionsOf(replicas, request, time) })
-    else answerError(call, failure)
+    if (failure === undefined) call.respond({ kind: 'pinned', view: 0, ...revisionsOf(replicas, request, time) })
+    else respondWithError(call, failure)
   }
   let waiting = failure === undefined && request.isLinearizable ? replicas.length : 0
   if (waiting === 0) {

@@ -94,10 +94,10 @@ class Growth {
         const appended = own.get(key) ?? []
         const length = elements.length - appended.length
         if (appended.some((element, position) => elements[length + position] !== element))
-          return this.#refuse(key, 'a transaction does not find what it has appended itself', index)
+          return this.#reject(key, 'a transaction does not find what it has appended itself', index)
         const before = lengths.get(key)
         if (before !== undefined && before !== length)
-          return this.#refuse(key, 'a transaction reads the same list twice and finds two', index)
+          return this.#reject(key, 'a transaction reads the same list twice and finds two', index)
         if (before !== undefined) continue
         lengths.set(key, length)
         const problem = this.#read(index, found, length)
@@ -125,18 +125,18 @@ class Growth {
     const list = this.#listOf(key)
     const known = Math.min(length, list.elements.length)
     for (let position = 0; position < known; position++) {
-      if (elements[position] !== list.elements[position]) return this.#refuseFork(reader, elements, list, position)
+      if (elements[position] !== list.elements[position]) return this.#rejectFork(reader, elements, list, position)
       if (list.authors[position] === reader)
-        return this.#refuse(key, 'a transaction reads what it appends only afterwards', reader)
+        return this.#reject(key, 'a transaction reads what it appends only afterwards', reader)
     }
     for (let position = known; position < length; position++) {
       const element = elements[position] as string
       const author = this.#authors.get(key)?.get(element)
-      if (author === undefined) return this.#refuse(key, `${element} was read, but no client appended it`, reader)
-      if (author === reader) return this.#refuse(key, 'a transaction reads what it appends only afterwards', reader)
-      if (elements.indexOf(element) !== position) return this.#refuse(key, `${element} is there twice`, author, reader)
+      if (author === undefined) return this.#reject(key, `${element} was read, but no client appended it`, reader)
+      if (author === reader) return this.#reject(key, 'a transaction reads what it appends only afterwards', reader)
+      if (elements.indexOf(element) !== position) return this.#reject(key, `${element} is there twice`, author, reader)
       if (this.#history[author]?.outcome === 'aborted')
-        return this.#refuse(
+        return this.#reject(
           key,
           `${element} was read, and the transaction that appended it was aborted`,
           author,
@@ -175,21 +175,21 @@ class Growth {
         const last = authors[length - 1]
         const next = length === authors.length ? halfRead : authors[length]
         if (last !== undefined && last === next)
-          return this.#refuse(key, 'a transaction was read when only half of it had happened', last, reader)
+          return this.#reject(key, 'a transaction was read when only half of it had happened', last, reader)
       }
     }
     return undefined
   }
 
-  #refuseFork(reader: number, elements: readonly string[], list: ListVersions, position: number): Verdict {
+  #rejectFork(reader: number, elements: readonly string[], list: ListVersions, position: number): Verdict {
     const { key } = list
     const other = list.readers.find(({ length }) => length > position)?.reader ?? reader
     const description = `element ${position + 1} was lost or replaced: ${describeList(list.elements, position)} was read, and ${describeList(elements, position)}`
     const authors = [list.elements[position], elements[position]].map((each) => this.#authors.get(key)?.get(each ?? ''))
-    return this.#refuse(key, description, ...new Set([...authors, other, reader].filter((each) => each !== undefined)))
+    return this.#reject(key, description, ...new Set([...authors, other, reader].filter((each) => each !== undefined)))
   }
 
-  #refuse(key: string, description: string, ...positions: readonly number[]): Verdict {
+  #reject(key: string, description: string, ...positions: readonly number[]): Verdict {
     const involved = positions.flatMap((index) => this.#history[index] ?? [])
     return violation([`list ${JSON.stringify(key)}: ${description}`, ...involved.map(describeTransaction)].join('\n'), {
       key,

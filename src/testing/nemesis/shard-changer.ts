@@ -236,6 +236,6 @@ export class ShardChanger {
 function textOf(request: ShardChange, reply: Reply): string {
   const { epoch } = request
   const description = request.kind === 'change-membership' ? request.step.kind : request.kind
-  const answer = reply.kind === 'error' ? `${reply.error.code} ${reply.error.message}` : JSON.stringify(reply)
-  return `${description} of shard ${request.shard} at ${epoch.membership}.${epoch.range}: ${answer}`
+  const response = reply.kind === 'error' ? `${reply.error.code} ${reply.error.message}` : JSON.stringify(reply)
+  return `${description} of shard ${request.shard} at ${epoch.membership}.${epoch.range}: ${response}`
 }

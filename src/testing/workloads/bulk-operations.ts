@@ -36,7 +36,7 @@ export const INGEST: OperationKind = {
       recordOutcome(recorder, span, end) {
         // The response has no revisions, so it proves only that every put has taken effect.
         const outcome: Outcome =
-          end.kind === 'answer'
+          end.kind === 'response'
             ? { kind: 'unknown', happenedByMs: span.returnedMs }
             : { kind: end.kind === 'error' && end.error.outcome === 'none' ? 'none' : 'unknown' }
         for (const { key, value } of writes)

@@ -39,7 +39,7 @@ function push({ random, newValue }: DrawContext): PlannedOperation {
     perform: (router, timeoutMs) => router.coordinate('queues/push', QUEUE, fields, { timeoutMs, idempotencyKey }),
     recordOutcome({ coordination }, _, end) {
       const isNone = end.kind === 'error' && end.error.outcome === 'none'
-      coordination.pushes.set(job, end.kind === 'answer' ? 'done' : isNone ? 'none' : 'unknown')
+      coordination.pushes.set(job, end.kind === 'response' ? 'done' : isNone ? 'none' : 'unknown')
     },
   }
 }

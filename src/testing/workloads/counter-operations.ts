@@ -5,7 +5,7 @@
 import { assert, bytesToLatin1, latin1ToBytes, present } from '../../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../../machine/index.ts'
 import type { ErrorValue } from '../../protocol/index.ts'
-import type { BatchItemAnswer } from '../../router/index.ts'
+import type { BatchItemResponse } from '../../router/index.ts'
 import type { Operation, Outcome } from '../check/index.ts'
 import type { DrawContext, OperationEnd, OperationKind } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
@@ -59,7 +59,7 @@ function drawIncrement({ random }: DrawContext): Operation['action'] {
 function outcomeAt(end: OperationEnd, position: number): Outcome {
   if (end.kind === 'lost') return { kind: 'unknown' }
   if (end.kind === 'error') return failure(end.error, end.error.index === position)
-  const item = present((end.answer as readonly BatchItemAnswer[])[position], 'a result')
+  const item = present((end.response as readonly BatchItemResponse[])[position], 'a result')
   return item.ok ? success(item.result) : failure(item.error, true)
 }
 

@@ -63,8 +63,8 @@ export const REPEATED: OperationKind = {
       keys: [key],
       perform: (router, timeoutMs) => (isRead ? read(router, key, timeoutMs) : write(router, drawn, timeoutMs)),
       recordOutcome(recorder, span, end) {
-        if (end.kind !== 'answer') return
-        const action = end.answer as IdempotentStep['action']
+        if (end.kind !== 'response') return
+        const action = end.response as IdempotentStep['action']
         if (!isRead && action.kind === 'write') requests.answered(drawn, action.revision)
         recorder.repeated({ client, key, ...span, action })
       },

@@ -4,7 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { KvCheck, KvCondition, KvWrite } from '../../machine/index.ts'
-import type { Router, WriteAnswer } from '../../router/index.ts'
+import type { Router, WriteResponse } from '../../router/index.ts'
 import type { FoundList, ListStep, ListTransaction } from '../check/index.ts'
 import { decodeValue, encodeValue } from './padded-values.ts'
 import type { DrawContext, OperationKind, PlannedCommit, PlannedOperation } from './planned-operation.ts'
@@ -166,7 +166,7 @@ export const LIST_GET: OperationKind = {
         }
       },
       recordOutcome(recorder, _, end) {
-        if (end.kind === 'answer') for (const read of reads) recorder.transaction(read)
+        if (end.kind === 'response') for (const read of reads) recorder.transaction(read)
       },
     }
   },
@@ -200,8 +200,8 @@ export const LIST_PUT: OperationKind = {
           return
         }
         const { elements } = list
-        const isDone = end.kind === 'answer' && (end.answer as WriteAnswer).result.kind === 'put'
-        const isNothing = end.kind === 'answer' || (end.kind === 'error' && end.error.outcome === 'none')
+        const isDone = end.kind === 'response' && (end.response as WriteResponse).result.kind === 'put'
+        const isNothing = end.kind === 'response' || (end.kind === 'error' && end.error.outcome === 'none')
         const steps = [{ kind: 'read', key, elements } as const, { kind: 'append', key, element } as const]
         const outcome = isDone ? 'committed' : isNothing ? 'aborted' : 'unknown'
         recorder.transaction({ client, steps, ...span, outcome })

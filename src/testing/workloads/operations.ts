@@ -7,7 +7,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { assert } from '../../base/index.ts'
 import type { KvCondition, KvOperation, KvOperationResult } from '../../machine/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
-import type { BatchItemAnswer, Router } from '../../router/index.ts'
+import type { BatchItemResponse, Router } from '../../router/index.ts'
 import type { Action, Condition, Operation, Outcome } from '../check/index.ts'
 import { INGEST } from './bulk-operations.ts'
 import { COORDINATION } from './coordination-operations.ts'
@@ -88,7 +88,7 @@ function single(
     keys: [key],
     perform,
     recordOutcome(recorder, span, end) {
-      const outcome = end.kind === 'answer' ? (end.answer as Outcome) : failedOutcome(end)
+      const outcome = end.kind === 'response' ? (end.response as Outcome) : failedOutcome(end)
       recordSeen(context, key, outcome)
       recorder.operation({ client: context.client, key, action, ...span, outcome })
     },
@@ -145,8 +145,8 @@ const STALE_GET: OperationKind = {
       keys: [key],
       perform: (router, timeoutMs) => router.get(key, { timeoutMs, consistency: 'stale' }),
       recordOutcome(recorder, span, end) {
-        if (end.kind !== 'answer') return
-        const { found, stalenessMs } = end.answer as Awaited<ReturnType<Router['get']>>
+        if (end.kind !== 'response') return
+        const { found, stalenessMs } = end.response as Awaited<ReturnType<Router['get']>>
         recorder.staleRead({
           client: context.client,
           key,
@@ -181,8 +181,8 @@ const SCAN: OperationKind = {
       keys: [],
       perform: (router, timeoutMs) => router.scan(request, { timeoutMs }),
       recordOutcome(recorder, span, result) {
-        if (result.kind !== 'answer') return
-        const { items, next, stalenessMs } = result.answer as Awaited<ReturnType<Router['scan']>>
+        if (result.kind !== 'response') return
+        const { items, next, stalenessMs } = result.response as Awaited<ReturnType<Router['scan']>>
         recorder.page({
           client: context.client,
           start,
@@ -270,8 +270,8 @@ function drawBatch(context: DrawContext, atomic: boolean): PlannedOperation {
 }
 
 function batchOutcome(end: OperationEnd, position: number, isFirstOnKey: boolean, returnedMs: number): Outcome {
-  if (end.kind === 'answer') {
-    const item = (end.answer as readonly BatchItemAnswer[])[position]
+  if (end.kind === 'response') {
+    const item = (end.response as readonly BatchItemResponse[])[position]
     assert(item !== undefined, `a batch was answered without a result for operation ${position}`)
     if (item.ok) return outcomeOf(item.result, returnedMs)
     if (item.error.code === 'PRECONDITION_FAILED')
@@ -308,7 +308,7 @@ const DELETE_RANGE: OperationKind = {
             action: { kind: 'delete', condition: { kind: 'none' } },
             outcome: { kind: 'unknown' },
           })
-          if (result.kind === 'answer')
+          if (result.kind === 'response')
             recorder.operation({ ...operation, action: { kind: 'get' }, outcome: { kind: 'read', found: undefined } })
         }
       },

@@ -56,8 +56,8 @@ export interface OwnCommits {
   /** Picks an unresolved or committed transaction to retry. */
   pickRetry(random: SeededRandom): { readonly sent: SentCommit; readonly isAnswered: boolean } | undefined
   open(sent: SentCommit): void
-  /** Marks it resolved. `isAnswered` means that it committed. */
-  closed(sent: SentCommit, isAnswered: boolean): void
+  /** Marks it resolved. `hasResponse` means that it committed. */
+  closed(sent: SentCommit, hasResponse: boolean): void
 }
 
 /** The client state from which operations are generated. */
@@ -103,7 +103,7 @@ export interface PlannedOperation {
 }
 
 export type OperationEnd =
-  | { readonly kind: 'answer'; readonly answer: unknown }
+  | { readonly kind: 'response'; readonly response: unknown }
   | { readonly kind: 'error'; readonly error: FlotillaError }
   | { readonly kind: 'lost' }
 

@@ -19,7 +19,7 @@ export async function retryUntilSuccess<T>(
   for (;;) {
     if (world.isOver || isLost(world, gateway)) return undefined
     const result = await attempt(world, gateway, run)
-    if (result.ok) return result.answer
+    if (result.ok) return result.response
     if (world.nowMs > deadlineMs) {
       world.fail(`${gateway.process.name} cannot ${description} although everything is well: ${result.reason}`)
       return undefined
@@ -33,7 +33,7 @@ function isLost(world: World, gateway: Gateway): boolean {
   return world.stores.some((store) => store.id === gateway.process.name && store.isLost)
 }
 
-type Attempt<T> = { readonly ok: true; readonly answer: T } | { readonly ok: false; readonly reason: string }
+type Attempt<T> = { readonly ok: true; readonly response: T } | { readonly ok: false; readonly reason: string }
 
 function attempt<T>(world: World, gateway: Gateway, run: (router: Router) => Promise<T>): Promise<Attempt<T>> {
   return new Promise((resolve) => {
@@ -43,7 +43,7 @@ function attempt<T>(world: World, gateway: Gateway, run: (router: Router) => Pro
     }
     gateway.process.arrival(0, () => {
       run(gateway.router).then(
-        (answer) => resolve({ ok: true, answer }),
+        (response) => resolve({ ok: true, response }),
         (error: unknown) => {
           if (!(error instanceof FlotillaError)) world.onError(gateway.process, error)
           resolve({ ok: false, reason: String(error) })

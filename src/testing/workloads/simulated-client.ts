@@ -136,7 +136,7 @@ export class SimulatedClient {
   #perform(open: OpenOperation): void {
     const { router, process } = open.gateway
     open.planned.perform(router, open.timeoutMs, process.clock).then(
-      (answer) => this.#end(open, { kind: 'answer', answer }),
+      (response) => this.#end(open, { kind: 'response', response }),
       (error: unknown) => {
         const expected = expectedError(error)
         if (expected !== undefined) {
@@ -179,7 +179,7 @@ export class SimulatedClient {
     // A dead process delivers no response.
     const result: OperationEnd = gateway.process.isAlive ? end : { kind: 'lost' }
     const { counts, kinds } = this.#recorder
-    if (result.kind === 'answer') {
+    if (result.kind === 'response') {
       counts.done++
       kinds.set(planned.kind, (kinds.get(planned.kind) ?? 0) + 1)
     } else if (result.kind === 'lost' || result.error.outcome === 'unknown') counts.unknown++
@@ -193,12 +193,12 @@ export class SimulatedClient {
     const shown =
       result.kind === 'error'
         ? `${result.error.code} (${result.error.outcome})`
-        : result.kind === 'answer'
+        : result.kind === 'response'
           ? 'done'
           : 'lost'
     this.#hooks.log(result.kind === 'lost' ? 'lost' : 'return', this.name, planned.keys, `${planned.text}: ${shown}`)
     // Usually switch gateways after a failure.
-    if (result.kind !== 'answer' && this.#random.chance(600)) this.#gateway = undefined
+    if (result.kind !== 'response' && this.#random.chance(600)) this.#gateway = undefined
     this.#think()
   }
 

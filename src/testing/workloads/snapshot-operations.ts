@@ -48,8 +48,8 @@ export const SNAPSHOT: OperationKind = {
         return { takenMs, items }
       },
       recordOutcome(recorder, { calledMs }, end) {
-        if (end.kind !== 'answer') return
-        const { takenMs, items } = end.answer as Seen
+        if (end.kind !== 'response') return
+        const { takenMs, items } = end.response as Seen
         const seen = items
           .filter(({ key }) => !isReserved(key))
           .sort((a, b) => (a.key < b.key ? -1 : 1))

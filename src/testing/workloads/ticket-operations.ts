@@ -41,6 +41,6 @@ export const TICKET: OperationKind = {
 }
 
 function outcomeOf(end: OperationEnd, isShared: boolean): TicketCall['outcome'] {
-  if (end.kind === 'answer') return end.answer as TicketCall['outcome']
+  if (end.kind === 'response') return end.response as TicketCall['outcome']
   return end.kind === 'error' && end.error.outcome === 'none' && !isShared ? 'none' : 'unknown'
 }

@@ -38,9 +38,9 @@ export class SentCommits implements OwnCommits {
     this.#open = sent
   }
 
-  closed(sent: SentCommit, isAnswered: boolean): void {
+  closed(sent: SentCommit, hasResponse: boolean): void {
     if (this.#open === sent) this.#open = undefined
-    if (!isAnswered || this.#answered.includes(sent)) return
+    if (!hasResponse || this.#answered.includes(sent)) return
     this.#answered.push(sent)
     if (this.#answered.length > RETAINED_MAX) this.#answered.shift()
   }
@@ -76,7 +76,7 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
     recordOutcome(recorder, span, end) {
       if (request === undefined) return
       const isNothing = end.kind === 'error' && end.error.outcome === 'none'
-      const outcome = end.kind === 'answer' ? 'committed' : isNothing ? 'aborted' : 'unknown'
+      const outcome = end.kind === 'response' ? 'committed' : isNothing ? 'aborted' : 'unknown'
       planned.recordOutcome(recorder, span, outcome)
       // Read-only transactions have no deduplication record.
       if (name === undefined || isNothing || request.operations.length === 0) return
@@ -87,7 +87,7 @@ function commit({ commits, random, newValue }: DrawContext, planned: PlannedComm
   }
 }
 
-function repeat({ client, commits }: DrawContext, sent: SentCommit, isAnswered: boolean): PlannedOperation {
+function repeat({ client, commits }: DrawContext, sent: SentCommit, hasResponse: boolean): PlannedOperation {
   const { planned, request, name, calledMs } = sent
   return {
     kind: 'repeated-transaction',
@@ -96,14 +96,14 @@ function repeat({ client, commits }: DrawContext, sent: SentCommit, isAnswered: 
     perform: (router, timeoutMs) => router.commit(request, { timeoutMs, idempotencyKey: name }),
     recordOutcome(recorder, { returnedMs }, end) {
       const isConflict = end.kind === 'error' && end.error.outcome === 'none' && CONFLICTS.has(end.error.code)
-      if (isAnswered) {
+      if (hasResponse) {
         if (isConflict)
           recorder.violations.push(
             `${client} at ${returnedMs} ms: transaction ${name} was committed, and its repetition refused with ${end.error.code} (${end.error.message}): ${planned.text}`,
           )
         return
       }
-      if (end.kind === 'answer') {
+      if (end.kind === 'response') {
         planned.recordOutcome(recorder, { calledMs, returnedMs }, 'committed')
         commits.closed(sent, true)
       } else if (isConflict) commits.closed(sent, false)

@@ -48,7 +48,7 @@ export const TTL_OPERATION: OperationKind = {
       keys: [key],
       perform: (router, timeoutMs) => planned.run(router, key, timeoutMs),
       recordOutcome(recorder, span, end) {
-        if (end.kind === 'answer') recorder.recordTtlStep({ client, key, ...span, action: end.answer as Action })
+        if (end.kind === 'response') recorder.recordTtlStep({ client, key, ...span, action: end.response as Action })
         else if (!hadNoEffect(end)) ownKeys.abandon()
       },
     }

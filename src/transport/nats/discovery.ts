@@ -94,14 +94,14 @@ export async function findBrokerFailure(
 }
 
 /** Responds to discovery requests for one store until `wire` closes. */
-export function answerDiscovery(wire: Wire, clusterId: string, address: PeerAddress): void {
-  const answer = encode([VERSION, clusterId, address])
+export function serveDiscovery(wire: Wire, clusterId: string, address: PeerAddress): void {
+  const response = encode([VERSION, clusterId, address])
   wire.subscribe(HELLO, (bytes) => {
     const request = readMessage(bytes)
     if (request === undefined) return
     const [token, requested] = request
     if (!isAddress(token) || (requested !== '' && requested !== clusterId)) return
-    wire.publish(`${HELLO}.${token}`, answer.slice())
+    wire.publish(`${HELLO}.${token}`, response.slice())
   })
 }
 
@@ -114,14 +114,14 @@ async function query(
 ): Promise<DiscoveredCluster> {
   const found = new Map<string, Set<PeerAddress>>()
   const token = nuid.next()
-  let onAnswer: (() => void) | undefined
+  let onResponse: (() => void) | undefined
   wire.subscribe(`${HELLO}.${token}`, (bytes) => {
-    const answer = readMessage(bytes)
-    if (answer === undefined || !answer.every(isAddress)) return
-    const [cluster, store] = answer
+    const response = readMessage(bytes)
+    if (response === undefined || !response.every(isAddress)) return
+    const [cluster, store] = response
     const stores = found.get(cluster) ?? new Set()
     found.set(cluster, stores.add(store))
-    onAnswer?.()
+    onResponse?.()
   })
   const endMs = clock.nowMs() + waitMsMax
   const pause = (delayMs: number): Promise<void> =>
@@ -134,7 +134,7 @@ async function query(
   while (found.size === 0 && clock.nowMs() < endMs) {
     wire.publish(`${HELLO}`, encode([VERSION, token, clusterId]))
     const answered = new Promise<void>((resolve) => {
-      onAnswer = resolve
+      onResponse = resolve
     })
     await Promise.race([answered, pause(RETRY_MS)])
   }

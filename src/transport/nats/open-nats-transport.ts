@@ -8,7 +8,7 @@ import type { BrokerPort } from '../selection/broker-port.ts'
 import type { Transport } from '../transport.ts'
 import { hostPort } from './broker-address.ts'
 import { ConnectionLog } from './connection-log.ts'
-import { answerDiscovery } from './discovery.ts'
+import { serveDiscovery } from './discovery.ts'
 import { type NatsServerOptions, shownServers, toConnectionOptions } from './nats-options.ts'
 import { NatsWire } from './nats-wire.ts'
 import type { BrokerServer } from './server-list.ts'
@@ -50,7 +50,7 @@ export async function openNatsTransport(options: NatsTransportOptions): Promise<
     for (const channel of channels) wireOf[channel] = wire
   }
   const transport = new FrameTransport(options, wireOf, await brokerPort(options, wires))
-  if (role === 'store') answerDiscovery(present(wireOf[CONTROL], 'control wire'), options.clusterId, address)
+  if (role === 'store') serveDiscovery(present(wireOf[CONTROL], 'control wire'), options.clusterId, address)
   const failure = await new Promise<Error | undefined>((resolve) => {
     const timer = clock.after(options.startWaitMsMax ?? START_WAIT_MS_DEFAULT, () => resolve(undefined))
     const outcomes = wires.map(async (wire) => {

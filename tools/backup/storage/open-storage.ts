@@ -1,5 +1,5 @@
 /** Chooses the storage adapter for a location. */
-import { type Context, refuseShellPath, UsageError } from '../../cli/index.ts'
+import { type Context, rejectShellPath, UsageError } from '../../cli/index.ts'
 import { FolderStorage } from './folder-storage.ts'
 import type { Storage } from './storage.ts'
 
@@ -7,7 +7,7 @@ import type { Storage } from './storage.ts'
 export async function openStorage(location: string, context: Pick<Context, 'env' | 'clock'>): Promise<Storage> {
   if (location === '') throw new UsageError('the backup location must not be empty')
   if (!/^s3:/i.test(location)) {
-    refuseShellPath('the backup location', location, 'a path or s3://BUCKET/PREFIX')
+    rejectShellPath('the backup location', location, 'a path or s3://BUCKET/PREFIX')
     return new FolderStorage(location)
   }
   const [, bucket, prefix = ''] = /^s3:\/\/(\w[\w.-]*)(\/[^?#]*)?$/i.exec(location) ?? []

@@ -6,7 +6,15 @@
 import { randomInt } from 'node:crypto'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { Action, Operation, Outcome } from '../../../src/testing/index.ts'
-import { CliError, EXIT, type HttpClient, keyPath, parseAnswer, percentEncode, type Session } from '../../cli/index.ts'
+import {
+  CliError,
+  EXIT,
+  type HttpClient,
+  keyPath,
+  parseResponse,
+  percentEncode,
+  type Session,
+} from '../../cli/index.ts'
 import { clusterMembers } from '../../cli/members.ts'
 import { pause, withRetries } from '../../cli/retry.ts'
 import { type Finding, finding } from './check-finding.ts'
@@ -81,13 +89,13 @@ async function perform(client: HttpClient, key: string, action: Action): Promise
     switch (action.kind) {
       case 'get': {
         const { body } = await client.send({ method: 'GET', path, headers: { Accept: 'application/json' } })
-        const { value = '', revision } = parseAnswer<EntryDocument>(body.toString('utf8'))
+        const { value = '', revision } = parseResponse<EntryDocument>(body.toString('utf8'))
         return { kind: 'read', found: { value, revision } }
       }
       case 'put': {
         const headers: Record<string, string> = action.condition.kind === 'absent' ? { 'If-None-Match': '*' } : {}
-        const answer = await client.send({ method: 'PUT', path, headers, body: Buffer.from(action.value, 'utf8') })
-        return { kind: 'written', revision: Number(answer.headers['flotilla-revision']) }
+        const response = await client.send({ method: 'PUT', path, headers, body: Buffer.from(action.value, 'utf8') })
+        return { kind: 'written', revision: Number(response.headers['flotilla-revision']) }
       }
       case 'delete': {
         const { headers } = await client.send({ method: 'DELETE', path })

@@ -1,7 +1,7 @@
 /** `flotilla operator ls|show|cancel|wait`: inspects and cancels the placement driver's operators. */
 import type { Command } from 'commander'
 import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
-import { type Column, formatTable, parseAnswer } from '../../cli/index.ts'
+import { type Column, formatTable, parseResponse } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import {
   DRY_RUN_HELP,
@@ -71,9 +71,9 @@ export function addOperator(parent: Command, registry: Registry): void {
     .addHelpText('after', examples('flotilla operator cancel 7', 'flotilla operator cancel 7 --dry-run'))
     .action((id: string, _flags: object, command: Command) =>
       withSession(registry, command, async (session) => {
-        const answer = await session.client.send({ method: 'DELETE', path: withDryRun(operatorPath(id), command) })
-        const raw = answer.body.toString('utf8')
-        await printOperator(session, parseAnswer<OperatorDocument>(raw), raw)
+        const response = await session.client.send({ method: 'DELETE', path: withDryRun(operatorPath(id), command) })
+        const raw = response.body.toString('utf8')
+        await printOperator(session, parseResponse<OperatorDocument>(raw), raw)
       }),
     )
   operator

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import type { SchedulerDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
-import { type Column, formatTable, parseAnswer, parseWhole, percentEncode } from '../../cli/index.ts'
+import { type Column, formatTable, parseResponse, parseWhole, percentEncode } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DRY_RUN_HELP, OPERATOR_COLUMNS, withDryRun } from './operator-request.ts'
 
@@ -64,14 +64,14 @@ export function addScheduler(parent: Command, registry: Registry): void {
     )
   const change = (command: Command, name: string, what: 'pause' | 'resume', body: object): Promise<void> =>
     withSession(registry, command, async (session) => {
-      const answer = await session.client.send({
+      const response = await session.client.send({
         method: 'POST',
         path: withDryRun(`/admin/schedulers/${percentEncode(Buffer.from(name, 'utf8'))}/${what}`, command),
         headers: { 'Content-Type': 'application/json' },
         body: Buffer.from(JSON.stringify(body), 'utf8'),
       })
-      const raw = answer.body.toString('utf8')
-      const document = parseAnswer<SchedulerDocument>(raw)
+      const raw = response.body.toString('utf8')
+      const document = parseResponse<SchedulerDocument>(raw)
       const table = (): string => formatTable([document], SCHEDULER_COLUMNS)
       await session.print({ document, items: [document], columns: SCHEDULER_COLUMNS, table, raw })
     })

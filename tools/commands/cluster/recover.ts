@@ -8,7 +8,7 @@ import {
   confirm,
   EXIT,
   formatTable,
-  parseAnswer,
+  parseResponse,
   percentEncode,
   printable,
   type Session,
@@ -157,14 +157,14 @@ async function applyUntilDone(
   beginEmpty: boolean,
 ): Promise<RecoveryResponse> {
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    const answer = await session.client.send({
+    const response = await session.client.send({
       method: 'POST',
       path: '/admin/recovery',
       headers: { 'Content-Type': 'application/json' },
       body: Buffer.from(JSON.stringify({ lost, beginEmpty }), 'utf8'),
     })
-    const text = answer.body.toString('utf8')
-    const document = parseAnswer<RecoveryDocument>(text)
+    const text = response.body.toString('utf8')
+    const document = parseResponse<RecoveryDocument>(text)
     const isUndone = ({ state, shard }: LostShard): boolean =>
       state === 'lost' || (state === 'gone' && (beginEmpty || shard === PLACEMENT_SHARD))
     if (!document.lost.some(isUndone)) return { document, text }

@@ -1,6 +1,6 @@
 /** `flotilla store drain|decommission|recommission|label|register|forget`: store membership and metadata. */
 import type { Command } from 'commander'
-import { confirm, parseAnswer, percentEncode, printable, type Session, UsageError } from '../../cli/index.ts'
+import { confirm, parseResponse, percentEncode, printable, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DRY_RUN_HELP, type OperatorFlags, operatorOptions, requestOperator, withDryRun } from './operator-request.ts'
 
@@ -47,14 +47,14 @@ export function addStoreChanges<Store>(
     .action((id: string, words: readonly string[], _flags: object, command: Command) => {
       const labels = Object.fromEntries(words.map(parseLabel))
       return withSession(registry, command, async (session) => {
-        const answer = await session.client.send({
+        const response = await session.client.send({
           method: 'PATCH',
           path: withDryRun(storePath(id), command),
           headers: { 'Content-Type': 'application/json' },
           body: Buffer.from(JSON.stringify({ labels }), 'utf8'),
         })
-        const raw = answer.body.toString('utf8')
-        await print(session, parseAnswer<Store>(raw), raw)
+        const raw = response.body.toString('utf8')
+        await print(session, parseResponse<Store>(raw), raw)
       })
     })
   addStoreRegistration(store, registry, print)
@@ -79,14 +79,14 @@ function addStoreRegistration<Store>(
     .action((id: string, address: string, words: readonly string[], _flags: object, command: Command) => {
       const labels = Object.fromEntries(words.map(parseLabel))
       return withSession(registry, command, async (session) => {
-        const answer = await session.client.send({
+        const response = await session.client.send({
           method: 'POST',
           path: withDryRun('/admin/nodes', command),
           headers: { 'Content-Type': 'application/json' },
           body: Buffer.from(JSON.stringify({ id, address, labels }), 'utf8'),
         })
-        const raw = answer.body.toString('utf8')
-        await print(session, parseAnswer<Store>(raw), raw)
+        const raw = response.body.toString('utf8')
+        await print(session, parseResponse<Store>(raw), raw)
       })
     })
   store
@@ -98,9 +98,9 @@ function addStoreRegistration<Store>(
     .action((id: string, flags: OperatorFlags, command: Command) =>
       withSession(registry, command, async (session) => {
         const path = `/admin/nodes/${percentEncode(Buffer.from(id, 'utf8'))}`
-        const answer = await session.client.send({ method: 'DELETE', path: withDryRun(path, command) })
-        const raw = answer.body.toString('utf8')
-        const document = parseAnswer<{ readonly store: string }>(raw)
+        const response = await session.client.send({ method: 'DELETE', path: withDryRun(path, command) })
+        const raw = response.body.toString('utf8')
+        const document = parseResponse<{ readonly store: string }>(raw)
         await session.print({
           document,
           items: [document],

@@ -10,7 +10,7 @@ import {
   confirmOnTerminal,
   EXIT,
   formatTable,
-  parseAnswer,
+  parseResponse,
   printable,
   type Session,
   UsageError,
@@ -164,14 +164,14 @@ async function patchSetting(
   isDryRun: boolean,
 ): Promise<{ readonly document: ShownSettings; readonly raw: string }> {
   const { settingFromText } = await import('../../../src/server/config/index.ts')
-  const answer = await session.client.send({
+  const response = await session.client.send({
     method: 'PATCH',
     path: `${CONFIG_PATH}${isDryRun ? '?dry_run=true' : ''}`,
     headers: { 'Content-Type': 'application/merge-patch+json' },
     body: Buffer.from(JSON.stringify(nested(name, settingFromText(name, text))), 'utf8'),
   })
-  const raw = answer.body.toString('utf8')
-  return { document: parseAnswer<ShownSettings>(raw), raw }
+  const raw = response.body.toString('utf8')
+  return { document: parseResponse<ShownSettings>(raw), raw }
 }
 
 /** Returns undefined unless the planned settings remove replicas. */

@@ -5,7 +5,7 @@ import { parseInterval } from '../../backup/schedule.ts'
 import {
   type Column,
   formatTable,
-  parseAnswer,
+  parseResponse,
   parseWhole,
   printable,
   type Session,
@@ -86,7 +86,7 @@ export function addStoredTokens(parent: Command, registry: Registry): void {
 
 async function change(session: Session, request: Parameters<Session['client']['send']>[0]): Promise<void> {
   const { body } = await session.client.send(request)
-  const document = parseAnswer<Changed>(body.toString())
+  const document = parseResponse<Changed>(body.toString())
   const { name, token, unreached } = document
   await session.print({
     document,

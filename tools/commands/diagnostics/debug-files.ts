@@ -1,7 +1,7 @@
 /** `flotilla debug profile|bundle`: downloads a profile or support bundle from the store at the endpoint. */
 import { writeFile } from 'node:fs/promises'
 import type { Command } from 'commander'
-import type { Answer, Session } from '../../cli/index.ts'
+import type { ClientResponse, Session } from '../../cli/index.ts'
 import { CliError, EXIT, fileError, formatDetails, parseWhole, UsageError, write } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -67,19 +67,19 @@ async function fetchFile(
   samplingMs: number,
   wanted: string | undefined,
 ): Promise<void> {
-  const answer = await session.client.send({ method: 'GET', path, extraMs: samplingMs + EXTRA_MS })
+  const response = await session.client.send({ method: 'GET', path, extraMs: samplingMs + EXTRA_MS })
   if (wanted === '-') {
-    await write(session.context.stdout, answer.body)
+    await write(session.context.stdout, response.body)
     return
   }
-  const file = wanted ?? nameOf(answer)
+  const file = wanted ?? nameOf(response)
   try {
     // Overwrite only a file that the user named, because an earlier capture may still be needed.
-    await writeFile(file, answer.body, { flag: wanted === undefined ? 'wx' : 'w' })
+    await writeFile(file, response.body, { flag: wanted === undefined ? 'wx' : 'w' })
   } catch (error) {
     throw fileError('written', file, error, ['--file PATH'])
   }
-  const written: Written = { file, bytes: answer.body.length }
+  const written: Written = { file, bytes: response.body.length }
   await session.print({
     document: written,
     items: [written],
@@ -97,7 +97,7 @@ async function fetchFile(
 }
 
 /** Returns the file name suggested by the gateway. Only plain names are accepted, to prevent path traversal. */
-function nameOf({ headers }: Answer): string {
+function nameOf({ headers }: ClientResponse): string {
   const name = /filename="([A-Za-z0-9._-]{1,200})"/.exec(headers['content-disposition'] ?? '')?.[1]
   if (name === undefined || name.startsWith('.'))
     throw new CliError(EXIT.failed, 'UNAVAILABLE', 'the gateway did not return a valid file name', ['--file PATH'])

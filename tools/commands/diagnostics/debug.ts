@@ -6,7 +6,7 @@ import {
   type Column,
   EXIT,
   formatTable,
-  parseAnswer,
+  parseResponse,
   parseWhole,
   percentEncode,
   printable,
@@ -164,7 +164,7 @@ async function describe(
       method: 'GET',
       path: `/debug/raft/${shard}?store=${percentEncode(Buffer.from(store, 'utf8'))}`,
     })
-    const { replica } = parseAnswer<{ readonly replica: Described }>(body.toString('utf8'))
+    const { replica } = parseResponse<{ readonly replica: Described }>(body.toString('utf8'))
     const { role, term, firstIndex, lastIndex, commitIndex, appliedIndex, flushedIndex, logBytes, logTail } = replica
     return {
       role,

@@ -6,8 +6,8 @@ import {
   EXIT,
   formatTable,
   type HttpClient,
-  parseAnswer,
   parseDuration,
+  parseResponse,
   parseWhole,
   printable,
   type Session,
@@ -126,7 +126,7 @@ async function ping(
   try {
     // The first request includes connection setup, so it is not timed.
     const { body } = await client.send({ method: 'GET', path: '/version' })
-    version = parseAnswer(body.toString('utf8'))
+    version = parseResponse(body.toString('utf8'))
   } catch (error) {
     reason = reasonOf(error)
   }

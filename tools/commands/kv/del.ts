@@ -34,14 +34,14 @@ export function addDel(parent: Command, registry: Registry): void {
       const key = keyArgument(text, flags.keyBase64 === true)
       const headers = flags.ifRevision === undefined ? {} : ifRevisionHeader(flags.ifRevision)
       return withSession(registry, command, async (session) => {
-        const answer = await session.client.send({ method: 'DELETE', path: keyPath(key), headers })
-        const deleted = { ...jsonKey(key), deleted: Number(answer.headers['flotilla-deleted'] ?? 0) }
+        const response = await session.client.send({ method: 'DELETE', path: keyPath(key), headers })
+        const deleted = { ...jsonKey(key), deleted: Number(response.headers['flotilla-deleted'] ?? 0) }
         await session.print({
           document: deleted,
           items: [deleted],
           columns: COLUMNS,
           table: () => (deleted.deleted > 0 ? 'deleted' : 'nothing to delete: the key did not exist'),
-          raw: answer.body,
+          raw: response.body,
         })
       })
     })

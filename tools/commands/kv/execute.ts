@@ -1,7 +1,7 @@
 /** `flotilla execute MACHINE KEY COMMAND|-`: runs a command of an application state machine. */
 import type { Command } from 'commander'
 import { decodeTextFile } from '../../../src/base/index.ts'
-import { keyArgument, parseAnswer, percentEncode, UsageError } from '../../cli/index.ts'
+import { keyArgument, parseResponse, percentEncode, UsageError } from '../../cli/index.ts'
 import { formatJson } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { readValue } from './put.ts'
@@ -43,7 +43,7 @@ export function addExecute(parent: Command, registry: Registry): void {
         return withSession(registry, command, async (session) => {
           const json = text === '-' ? decodeInput(await readValue(registry.context.stdin)) : text
           const { body } = await session.client.send({ method: 'POST', path, headers, body: Buffer.from(json) })
-          const document = parseAnswer<Executed>(body.toString())
+          const document = parseResponse<Executed>(body.toString())
           const columns = [{ name: 'result', value: ({ result }: Executed) => JSON.stringify(result) }]
           await session.print({
             document,

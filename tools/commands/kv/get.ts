@@ -1,7 +1,7 @@
 /** `flotilla get KEY`: prints a value. Piped output is exactly the stored bytes. */
 import type { Command } from 'commander'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { formatDetails, keyArgument, keyPath, parseAnswer, printable, type Session, write } from '../../cli/index.ts'
+import { formatDetails, keyArgument, keyPath, parseResponse, printable, type Session, write } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { entryColumns } from './entry-columns.ts'
 
@@ -34,7 +34,7 @@ async function get(session: Session, path: string): Promise<void> {
     await write(session.context.stdout, body)
     return
   }
-  const entry = parseAnswer<EntryDocument>(body.toString('utf8'))
+  const entry = parseResponse<EntryDocument>(body.toString('utf8'))
   await session.print({
     document: entry,
     items: [entry],

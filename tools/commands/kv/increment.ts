@@ -1,6 +1,6 @@
 /** `flotilla increment KEY [DELTA]`: atomically adds to an integer and prints the result. */
 import type { Command } from 'commander'
-import { type Column, type JsonKey, jsonKey, keyArgument, parseAnswer, UsageError } from '../../cli/index.ts'
+import { type Column, type JsonKey, jsonKey, keyArgument, parseResponse, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { ttlOf } from './touch.ts'
 
@@ -62,7 +62,7 @@ export function addIncrement(parent: Command, registry: Registry): void {
           // A failed increment fails the whole of an atomic batch, which produces the right exit code.
           body: Buffer.from(JSON.stringify({ ops: [op], atomic: true })),
         })
-        const [result] = parseAnswer<{ results: [{ number: number; revision: number }] }>(body.toString()).results
+        const [result] = parseResponse<{ results: [{ number: number; revision: number }] }>(body.toString()).results
         const row = { ...jsonKey(key), value: result.number, revision: result.revision }
         await session.print({ document: row, items: [row], columns: COLUMNS, table: () => `${row.value}`, raw: body })
       })

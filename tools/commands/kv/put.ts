@@ -105,14 +105,14 @@ async function put(
   keepTtl: boolean,
 ): Promise<void> {
   const query = ttl === undefined ? '' : `?ttl=${ttl}`
-  const answer = await session.client.send({
+  const response = await session.client.send({
     method: 'PUT',
     path: keyPath(key) + (keepTtl ? '?keep_ttl=true' : query),
     headers: { 'Content-Type': 'application/octet-stream', ...condition },
     body,
   })
   // Prefer the revision header, because compressing proxies modify the ETag.
-  const revision = answer.headers['flotilla-revision'] ?? (answer.headers.etag ?? '').replaceAll('"', '')
+  const revision = response.headers['flotilla-revision'] ?? (response.headers.etag ?? '').replaceAll('"', '')
   const expiry = ttl === undefined ? {} : { expiresIn: ttl }
   const written = { ...jsonKey(key), revision: Number(revision), ...expiry }
   await session.print({
@@ -120,6 +120,6 @@ async function put(
     items: [written],
     columns: COLUMNS,
     table: () => `stored, revision ${written.revision}${ttl === undefined ? '' : `, expires in ${ttl} s`}`,
-    raw: answer.body,
+    raw: response.body,
   })
 }

@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander'
 import { type Arguments, isQuery, type OperationName, type Results } from '../../../src/protocol/coordination/index.ts'
 import { confirm } from '../../cli/confirm.ts'
-import { CliError, EXIT, formatTable, parseAnswer, printable, type Session, UsageError } from '../../cli/index.ts'
+import { CliError, EXIT, formatTable, parseResponse, printable, type Session, UsageError } from '../../cli/index.ts'
 import { known, shortDuration } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -132,5 +132,5 @@ async function send<Name extends OperationName>(
     body: Buffer.from(JSON.stringify({ queue, ...fields })),
     isHarmless: isQuery(name),
   })
-  return parseAnswer(body.toString())
+  return parseResponse(body.toString())
 }

@@ -1,6 +1,6 @@
 /** `flotilla count` and `flotilla delete-range`. Both send a series of short requests, so a range can have any size. */
 import type { Command } from 'commander'
-import { confirmOnTerminal, parseAnswer, type Session, UsageError } from '../../cli/index.ts'
+import { confirmOnTerminal, parseResponse, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DeleteProgress } from './delete-progress.ts'
 import { type ScanFlags, scanParameters, withRange } from './scan.ts'
@@ -53,7 +53,7 @@ async function run(
   for (let cursor = ''; ; ) {
     const path = `/kv?${parameters.join('&')}${isDelete ? '' : '&count=true'}&partial=true${cursor}`
     const { body } = await session.client.send({ method: isDelete ? 'DELETE' : 'GET', path })
-    const page = parseAnswer<Record<typeof field, number> & { next: string | null }>(body.toString())
+    const page = parseResponse<Record<typeof field, number> & { next: string | null }>(body.toString())
     total += page[field]
     if (page.next === null) return total
     cursor = `&cursor=${encodeURIComponent(page.next)}`

@@ -8,7 +8,7 @@ import {
   type JsonKey,
   jsonKey,
   keyArgument,
-  parseAnswer,
+  parseResponse,
   parseWhole,
   type Session,
 } from '../../cli/index.ts'
@@ -70,7 +70,9 @@ async function touch(session: Session, key: Uint8Array, ttl: number, ifRevision:
     // In an atomic batch, a failed condition fails the whole request, which produces the right exit code.
     body: Buffer.from(JSON.stringify({ ops: [op], atomic: true }), 'utf8'),
   })
-  const { results } = parseAnswer<{ readonly results: readonly { readonly found?: boolean }[] }>(body.toString('utf8'))
+  const { results } = parseResponse<{ readonly results: readonly { readonly found?: boolean }[] }>(
+    body.toString('utf8'),
+  )
   if (results[0]?.found !== true) throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', 'the key does not exist')
   const touched = { ...jsonKey(key), expiresIn: ttl }
   await session.print({

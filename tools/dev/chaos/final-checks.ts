@@ -3,7 +3,7 @@
  * replicas are equal, the logs have no unexpected errors, and the history is linearizable.
  */
 import { checkHistory, checkTransactions, type History } from '../../../src/testing/check/index.ts'
-import { NoAnswer } from '../cluster/http.ts'
+import { NoResponse } from '../cluster/http.ts'
 import { poll } from '../cluster/poll.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import { HttpTarget } from './http-target.ts'
@@ -206,7 +206,7 @@ export async function readinessIsTrue(scene: ChaosCluster): Promise<void> {
       if (unexplained.length > 0)
         scene.fail(`${id} serves and says that it is not ready: ${JSON.stringify(unexplained)}`)
     } catch (error) {
-      if (!(error instanceof NoAnswer)) throw error
+      if (!(error instanceof NoResponse)) throw error
       scene.fail(`${id} does not answer /readyz: ${error.message}`)
     }
   }

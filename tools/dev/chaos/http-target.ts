@@ -1,7 +1,7 @@
 /** The HTTP target of a chaos client. */
 import type { Agent } from 'node:http'
 import type { Action, Outcome, ScannedItem } from '../../../src/testing/check/index.ts'
-import { type HttpAnswer, http, json, keptConnections, NoAnswer, problem } from '../cluster/http.ts'
+import { http, json, keptConnections, NoResponse, problem, type RawResponse } from '../cluster/http.ts'
 import { conditionHeaders, methodOf, OutcomeClassifier } from '../cluster/outcome-classifier.ts'
 import { encodeKey, textOfJson } from './keys.ts'
 import {
@@ -9,7 +9,7 @@ import {
   type CommitOutcome,
   type ListCommit,
   type Page,
-  type StaleAnswer,
+  type StaleResponse,
   type Target,
   TOLERATED_CODES,
 } from './target.ts'
@@ -113,7 +113,7 @@ export class HttpTarget implements Target {
     return { items: page.items.map(scannedItem), isLast: page.next === null, stalenessMs: 0 }
   }
 
-  async staleGet(key: string): Promise<StaleAnswer | undefined> {
+  async staleGet(key: string): Promise<StaleResponse | undefined> {
     const response = await this.#send('GET', `/kv/${encodeKey(key)}?consistency=stale`, {}, undefined)
     if (typeof response === 'string') return undefined
     const stalenessMs = Number(response.headers['flotilla-staleness-ms'])
@@ -141,7 +141,7 @@ export class HttpTarget implements Target {
     path: string,
     headers: Record<string, string>,
     body: string | undefined,
-  ): Promise<HttpAnswer | 'refused' | 'lost'> {
+  ): Promise<RawResponse | 'refused' | 'lost'> {
     const { address: choose, timeoutMs, complain } = this.#options
     const address = choose()
     if (address === undefined) return 'refused'
@@ -155,7 +155,7 @@ export class HttpTarget implements Target {
         ...(body === undefined ? {} : { body }),
       })
     } catch (error) {
-      if (!(error instanceof NoAnswer)) throw error
+      if (!(error instanceof NoResponse)) throw error
       if (error.kind === 'hang') complain(error.message)
       return error.kind === 'refused' ? 'refused' : 'lost'
     }

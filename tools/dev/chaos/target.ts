@@ -16,7 +16,7 @@ export interface Page {
   readonly stalenessMs: number
 }
 
-export interface StaleAnswer {
+export interface StaleResponse {
   readonly found: { readonly value: string; readonly revision: number } | undefined
   readonly stalenessMs: number
 }
@@ -45,7 +45,7 @@ export interface Target {
   commit(request: ListCommit, name: string | undefined): Promise<CommitOutcome | undefined>
   /** Undefined on failure. */
   scan(start: string, end: string, itemsMax: number, reverse: boolean): Promise<Page | undefined>
-  staleGet(key: string): Promise<StaleAnswer | undefined>
+  staleGet(key: string): Promise<StaleResponse | undefined>
   close(): Promise<void>
 }
 

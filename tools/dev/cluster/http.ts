@@ -6,7 +6,7 @@ import { Agent, request } from 'node:http'
 import type { Socket } from 'node:net'
 import { credentials } from './test-token.ts'
 
-export interface HttpAnswer {
+export interface RawResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string | string[] | undefined>>
   readonly body: Buffer
@@ -25,7 +25,7 @@ export interface HttpRequest {
 }
 
 /** A request that got no response. */
-export class NoAnswer extends Error {
+export class NoResponse extends Error {
   /**
    * `refused`: nothing was sent. `lost`: the connection broke, and the request may have been received. `hang`: timeout.
    */
@@ -44,13 +44,13 @@ const RECHECK_MS = 500
 export function http(
   address: string,
   { method, path, headers, body, hangMs, agent, isEnough }: HttpRequest,
-): Promise<HttpAnswer> {
+): Promise<RawResponse> {
   const { hostname, port } = new URL(`http://${address}`)
   return new Promise((resolve, reject) => {
     const allHeaders = { ...credentials(address), ...headers }
     const outgoing = request({ hostname, port, method, path, headers: allHeaders, agent: agent ?? false })
     const onHang = (): void => {
-      reject(new NoAnswer('hang', `${method} ${path} at ${address}: no answer within ${hangMs ?? HANG_MS} ms`))
+      reject(new NoResponse('hang', `${method} ${path} at ${address}: no answer within ${hangMs ?? HANG_MS} ms`))
       outgoing.destroy()
     }
     // Two timers, so that pending input is read first after a pause of this process.
@@ -74,7 +74,7 @@ export function http(
     })
     const fail = (error: NodeJS.ErrnoException): void => {
       clearTimeout(hang)
-      reject(new NoAnswer(error.code === 'ECONNREFUSED' ? 'refused' : 'lost', `${method} ${path}: ${error.message}`))
+      reject(new NoResponse(error.code === 'ECONNREFUSED' ? 'refused' : 'lost', `${method} ${path}: ${error.message}`))
     }
     outgoing.on('error', fail)
     outgoing.end(body)
@@ -88,7 +88,7 @@ export function keptConnections(count: number): Agent & { readonly sockets: Reco
   }
 }
 
-export function json(response: HttpAnswer): unknown {
+export function json(response: RawResponse): unknown {
   return JSON.parse(response.body.toString('utf8'))
 }
 
@@ -111,7 +111,7 @@ export interface ReadinessCause {
 }
 
 /** Undefined unless the response is a problem document. */
-export function problem(response: HttpAnswer): Problem | undefined {
+export function problem(response: RawResponse): Problem | undefined {
   if (response.headers['content-type'] !== 'application/problem+json') return undefined
   return json(response) as Problem
 }

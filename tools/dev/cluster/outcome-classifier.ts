@@ -4,7 +4,7 @@
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { connect } from '../../../src/server/index.ts'
 import type { Action, Condition, Outcome } from '../../../src/testing/check/index.ts'
-import { type HttpAnswer, problem } from './http.ts'
+import { problem, type RawResponse } from './http.ts'
 
 type Client = Awaited<ReturnType<typeof connect>>
 type Conditions = { readonly ifRevision?: number; readonly ifAbsent?: boolean }
@@ -30,7 +30,7 @@ export class OutcomeClassifier {
   }
 
   /** Classifies the response of a single-key route. */
-  answered(response: HttpAnswer, key: string, action: Action): Outcome {
+  answered(response: RawResponse, key: string, action: Action): Outcome {
     const { status, headers, body } = response
     const revision = Number(headers['flotilla-revision'])
     if (action.kind === 'get' && status === 200)
@@ -46,7 +46,7 @@ export class OutcomeClassifier {
   }
 
   /** Classifies an error response by whether it guarantees no effect. */
-  failed(response: HttpAnswer, what: string): 'none' | 'unknown' {
+  failed(response: RawResponse, what: string): 'none' | 'unknown' {
     const failure = problem(response)
     if (failure !== undefined) return this.refused(failure, what)
     const body = response.body.toString('utf8').slice(0, 200)

@@ -10,7 +10,7 @@ import type { StatusDocument } from '../../../src/gateway/documents/index.ts'
 import { ClusterLauncher, type Sections, waitUntilServing } from '../../../src/subprocess/index.ts'
 import { STORE_ENVIRONMENT } from '../../store-environment.ts'
 import { type BrokerKind, type BrokerProcess, startBrokerProcess } from './broker-process.ts'
-import { type HttpAnswer, type HttpRequest, http, json } from './http.ts'
+import { type HttpRequest, http, json, type RawResponse } from './http.ts'
 import { type Exit, ManagedProcess } from './managed-process.ts'
 import type { NetworkNamespace } from './network-namespace.ts'
 import { poll } from './poll.ts'
@@ -199,7 +199,7 @@ export class ProcessCluster {
     return this.#launcher.address(id)
   }
 
-  http(id: string, request: HttpRequest): Promise<HttpAnswer> {
+  http(id: string, request: HttpRequest): Promise<RawResponse> {
     return http(this.address(id), request)
   }
 

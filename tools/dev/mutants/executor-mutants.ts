@@ -23,7 +23,7 @@ export const EXECUTOR_MUTANTS: readonly Mutant[] = [
     area: 'executor',
     file: 'src/executor/group.ts',
     before: 'const conflicts = await',
-    after: 'for (const each of this.#evaluated) this.#answer(each); const conflicts = await',
+    after: 'for (const each of this.#evaluated) this.#respond(each); const conflicts = await',
     breaks: 'no result is returned before the group has committed',
   },
   {

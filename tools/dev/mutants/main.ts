@@ -3,21 +3,21 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { Baseline } from './baseline.ts'
 import {
+  type BaselineSources,
   type Catches,
-  type HuntLimits,
-  huntAgain,
-  huntLikeliestFirst,
-  huntWithBoth,
-  type SoundSources,
+  killLikeliestFirst,
+  killWithBoth,
+  repeatKill,
+  type SearchLimits,
   testFiles,
-} from './hunt.ts'
-import { countsFor, evidenceOf, KeptVerdicts, type Verdict } from './kept.ts'
+} from './kill.ts'
 import { MUTANTS } from './list.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
 import { catchesInResults, describeVerdict, resultsTable, summary } from './report.ts'
-import { SoundCopy } from './sound.ts'
-import { Workshop } from './workshop.ts'
+import { countsFor, evidenceOf, type Verdict, VerdictCache } from './verdict-cache.ts'
+import { WorkingCopy } from './working-copy.ts'
 
 const HELP = `Usage: npm run mutants -- [options]
 
@@ -90,20 +90,20 @@ async function main(words: readonly string[]): Promise<number> {
     ({ id, area }) => values.only.length === 0 || values.only.some((part) => id.includes(part) || area.includes(part)),
   )
   if (chosen.length === 0) throw new UsageError('no planted bug has such a name')
-  const kept = new KeptVerdicts(values.keep)
-  const sources = new Workshop(ROOT)
+  const cache = new VerdictCache(values.keep)
+  const sources = new WorkingCopy(ROOT)
   try {
-    const sound = new SoundCopy(sources, limits)
-    const left = values.resume ? chosen.filter((mutant) => !kept.stands(mutant, sources)) : [...chosen]
+    const baseline = new Baseline(sources, limits)
+    const left = values.resume ? chosen.filter((mutant) => !cache.isCurrent(mutant, sources)) : [...chosen]
     console.log(`${chosen.length - left.length} of ${chosen.length} verdicts stand`)
     const queue = values['at-most'] === undefined ? left : left.slice(0, whole('at-most', values['at-most']))
     const published = catchesInResults(readResults())
-    const judge = () => judgeQueue(queue, { kept, published, sound, limits, isFast: values.fast })
+    const judge = () => testQueue(queue, { cache, published, baseline, limits, isFast: values.fast })
     await Promise.all(Array.from({ length: Math.min(whole('jobs', values.jobs), queue.length) }, judge))
     const standing = new Map<string, Verdict>()
     for (const mutant of MUTANTS) {
-      const verdict = kept.verdict(mutant.id)
-      if (verdict !== undefined && kept.stands(mutant, sources)) standing.set(mutant.id, verdict)
+      const verdict = cache.verdict(mutant.id)
+      if (verdict !== undefined && cache.isCurrent(mutant, sources)) standing.set(mutant.id, verdict)
     }
     console.log(summary(chosen, standing))
     if (values.results) writeResults(resultsTable(MUTANTS, standing, published), values.fast)
@@ -113,42 +113,45 @@ async function main(words: readonly string[]): Promise<number> {
   }
 }
 
-interface Inquiry {
-  readonly kept: KeptVerdicts
+interface MutationRun {
+  readonly cache: VerdictCache
   /** Hints for mutants without a cached verdict. */
   readonly published: ReadonlyMap<string, Catches>
-  readonly sound: SoundSources
-  readonly limits: HuntLimits
+  readonly baseline: BaselineSources
+  readonly limits: SearchLimits
   readonly isFast: boolean
 }
 
 /** Processes the queue in its own working copy. */
-async function judgeQueue(queue: Mutant[], { kept, published, sound, limits, isFast }: Inquiry): Promise<void> {
-  const workshop = new Workshop(ROOT)
+async function testQueue(
+  queue: Mutant[],
+  { cache, published, baseline, limits, isFast }: MutationRun,
+): Promise<void> {
+  const copy = new WorkingCopy(ROOT)
   try {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
-      const { directory } = workshop
+      const { directory } = copy
       const { id, area } = mutant
-      const scene = { directory, sound, costs: kept }
+      const scene = { directory, baseline, costs: cache }
       const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
-      const last = kept.verdict(id) ?? published.get(id)
+      const last = cache.verdict(id) ?? published.get(id)
       const known = last !== undefined && countsFor(mutant, last) ? last : undefined
-      const catches = await workshop.with(mutant, async (): Promise<Catches> => {
-        if (!isFast) return huntWithBoth(scene, files, limits)
-        const again = known === undefined ? undefined : await huntAgain(scene, known, limits)
-        return again ?? huntLikeliestFirst(scene, mutant.file, files, limits)
+      const catches = await copy.with(mutant, async (): Promise<Catches> => {
+        if (!isFast) return killWithBoth(scene, files, limits)
+        const again = known === undefined ? undefined : await repeatKill(scene, known, limits)
+        return again ?? killLikeliestFirst(scene, mutant.file, files, limits)
       })
       const { simulation, tests, isCutShort } = catches
       if (isCutShort === true && simulation === undefined) {
         console.log(`TIME IS OVER  ${area}: ${id}`)
         continue
       }
-      const verdict = { id, simulation, tests, evidence: evidenceOf(mutant, catches, workshop) }
-      kept.keep(verdict)
+      const verdict = { id, simulation, tests, evidence: evidenceOf(mutant, catches, copy) }
+      cache.keep(verdict)
       console.log(describeVerdict(mutant, verdict))
     }
   } finally {
-    workshop.close()
+    copy.close()
   }
 }
 

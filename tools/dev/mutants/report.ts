@@ -1,9 +1,9 @@
 /** Formats mutation results for the terminal and for `RESULTS.md`. */
-import type { Catch, Catches } from './hunt.ts'
-import type { Verdict } from './kept.ts'
+import type { Catch, Catches } from './kill.ts'
 import type { Mutant } from './mutant.ts'
+import type { Verdict } from './verdict-cache.ts'
 
-const COLUMNS = ['area', 'planted bug', 'breaks', 'simulator', 'tests', 'hunt']
+const COLUMNS = ['area', 'mutant', 'breaks', 'simulator', 'tests', 'run']
 
 export function describeVerdict(mutant: Mutant, { simulation, tests }: Verdict): string {
   const isCaught = simulation !== undefined || tests !== undefined
@@ -18,7 +18,7 @@ export function summary(mutants: readonly Mutant[], verdicts: ReadonlyMap<string
   const onlySimulation = bySimulation.filter(({ tests }) => tests === undefined)
   const rate = judged.length === 0 ? 0 : Math.round((1000 * caught.length) / judged.length) / 10
   return (
-    `${caught.length} of ${judged.length} planted bugs caught (${rate} %): ` +
+    `${caught.length} of ${judged.length} mutants caught (${rate} %): ` +
     `${bySimulation.length} by the simulator, ${byTests.length} by tests of their area, ${onlySimulation.length} by the simulator alone`
   )
 }
@@ -31,12 +31,12 @@ export function resultsTable(
 ): string {
   const unjudged = mutants.filter(({ id }) => !verdicts.has(id))
   const older = unjudged.filter(({ id }) => earlier.has(id)).length
-  const rest = ` Of the other ${unjudged.length} in the list, ${older} have the row of an earlier hunt, and ${unjudged.length - older} have none.`
+  const rest = ` Of the other ${unjudged.length} in the list, ${older} have the row of an earlier run, and ${unjudged.length - older} have none.`
   const rows = mutants.map((mutant) => {
     const verdict = verdicts.get(mutant.id) ?? earlier.get(mutant.id)
     if (verdict === undefined) return undefined
-    const hunt = verdicts.has(mutant.id) ? 'last' : 'earlier'
-    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(verdict.simulation), verdict.tests ?? '-', hunt]
+    const run = verdicts.has(mutant.id) ? 'last' : 'earlier'
+    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(verdict.simulation), verdict.tests ?? '-', run]
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
   })
   const survivors = mutants.filter(({ id }) => {
@@ -50,7 +50,7 @@ export function resultsTable(
     `|${'---|'.repeat(COLUMNS.length)}`,
     ...rows.filter((row) => row !== undefined),
     '',
-    survivors.length === 0 ? 'None survived the last hunt.' : 'Survivors of the last hunt, and why:',
+    survivors.length === 0 ? 'None survived the last run.' : 'Survivors of the last run, and why:',
     '',
     ...survivors.map(({ id, survives }) => `- ${id}: ${survives ?? 'not known yet'}`),
   ].join('\n')

@@ -112,8 +112,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     area: 'store',
     file: 'src/store/snapshots/install-snapshot.ts',
     before:
-      'answerError(call, proposed ? outcomeUnknown(replica.group) : notLeader(replica.group, replica.leaderStore))',
-    after: 'answerError(call, notLeader(replica.group, replica.leaderStore))',
+      'respondWithError(call, proposed ? outcomeUnknown(replica.group) : notLeader(replica.group, replica.leaderStore))',
+    after: 'respondWithError(call, notLeader(replica.group, replica.leaderStore))',
     breaks: 'a write with outcome none is never applied',
   },
   {
@@ -267,7 +267,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'take a broken answer for no delivery',
     area: 'router',
     file: 'src/router/channel.ts',
-    before: "done(reply.ok ? reply.value : 'no-answer')",
+    before: "done(reply.ok ? reply.value : 'no-response')",
     after: "done(reply.ok ? reply.value : 'not-sent')",
     breaks: 'a write with an unknown outcome is not retried',
   },
@@ -275,8 +275,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'repeat a write of unknown outcome',
     area: 'router',
     file: 'src/router/routed-call.ts',
-    before: "if (failure === 'no-answer' && !this.#target.isRead) {",
-    after: "if (failure === 'no-answer' && this.#attempts > 5) {",
+    before: "if (failure === 'no-response' && !this.#target.isRead) {",
+    after: "if (failure === 'no-response' && this.#attempts > 5) {",
     breaks: 'a write happens at most once',
   },
   {

@@ -33,7 +33,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'decide although a shard has refused its part',
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
-    before: "if (result.kind !== 'prepared') throw this.#failureOf(answer, partition)",
+    before: "if (result.kind !== 'prepared') throw this.#failureOf(response, partition)",
     after: "if (result.kind !== 'prepared') return",
     breaks: 'all of a transaction happens, or nothing',
   },

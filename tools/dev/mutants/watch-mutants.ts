@@ -108,8 +108,8 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     id: 'give a page the revision of the moment at which it is answered',
     area: 'watches',
     file: 'src/store/turn/read-server.ts',
-    before: "call.answer({ kind: 'list', items, more: page.more, revision })",
-    after: "call.answer({ kind: 'list', items, more: page.more, revision: replica.machine.revision ?? revision })",
+    before: "call.respond({ kind: 'list', items, more: page.more, revision })",
+    after: "call.respond({ kind: 'list', items, more: page.more, revision: replica.machine.revision ?? revision })",
     breaks: 'a page of what is there meets the changes that follow it',
   },
   {

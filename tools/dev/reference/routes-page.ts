@@ -113,7 +113,7 @@ function routeText(title: string, operation: Operation): string {
     const { description, content } = operation.requestBody
     parts.push(`Body: ${contentText(content)}. ${description}.`)
   }
-  const answers = Object.entries(operation.responses)
+  const responses = Object.entries(operation.responses)
     .filter(([status]) => status !== 'default')
     .map(([status, { description, content = {}, headers = {} }]) => [
       status,
@@ -124,7 +124,7 @@ function routeText(title: string, operation: Operation): string {
         .map(code)
         .join(', '),
     ])
-  parts.push(table(['status', 'meaning', 'body', 'headers'], answers))
+  parts.push(table(['status', 'meaning', 'body', 'headers'], responses))
   return `${parts.join('\n\n')}\n`
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
-import { CliError, EXIT, type HttpClient, parseAnswer, type Session, write } from '../../cli/index.ts'
+import { CliError, EXIT, type HttpClient, parseResponse, type Session, write } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
 import { boundsOfShard, dataShards } from '../../cli/shard-ranges.ts'
 import { jsonKeyOf } from '../keys.ts'
@@ -87,6 +87,6 @@ async function operate(client: HttpClient, shard: number, action: string, fields
     body: Buffer.from(JSON.stringify(fields), 'utf8'),
     extraMs: WAIT_MS,
   })
-  const { state, error } = parseAnswer<OperatorDocument>(body.toString('utf8'))
+  const { state, error } = parseResponse<OperatorDocument>(body.toString('utf8'))
   if (state !== 'finished') throw new CliError(EXIT.failed, 'ABORTED', `${action} of shard ${shard}: ${error ?? state}`)
 }

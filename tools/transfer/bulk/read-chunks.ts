@@ -4,7 +4,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../../src/base/index.ts'
 import { addChecksums, type ChunkHeader, encodeRecords, RecordPacker } from '../../../src/chunks/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, type HttpClient, parseAnswer, type Session } from '../../cli/index.ts'
+import { CliError, EXIT, type HttpClient, parseResponse, type Session } from '../../cli/index.ts'
 import { boundsOf, keyAfter, keyFromBase64, keyOf, keyToBase64 } from '../keys.ts'
 import { PageSize } from '../page-size.ts'
 import { scanPages } from '../scan.ts'
@@ -42,7 +42,7 @@ export async function* readChunks(session: Session, options: ChunkOptions): Asyn
     const body = await sendBulk(session, client, { method: 'GET', path: `/snapshots/${snapshot}/chunk?${query}` })
     if (body === undefined) return yield* scanChunks(session, { ...options, span })
     const headerEnd = body.indexOf('\n')
-    const header = parseAnswer<ChunkHeader>(body.toString('utf8', 0, headerEnd))
+    const header = parseResponse<ChunkHeader>(body.toString('utf8', 0, headerEnd))
     const bytes = body.subarray(headerEnd + 1)
     if (crc32(bytes) !== header.checksum)
       throw new CliError(EXIT.unavailable, 'UNAVAILABLE', 'a chunk was corrupted on its way from the store')
@@ -78,7 +78,7 @@ export async function rangeChecksum(session: Session, range: SnapshotRange): Pro
     const path = `/snapshots/${range.snapshot}/checksum?${boundsOf(span).join('&')}`
     const body = await sendBulk(session, range.client, { method: 'GET', path })
     if (body === undefined) return undefined
-    const { checksum, next } = parseAnswer<Pick<ChunkHeader, 'checksum' | 'next'>>(body.toString('utf8'))
+    const { checksum, next } = parseResponse<Pick<ChunkHeader, 'checksum' | 'next'>>(body.toString('utf8'))
     sum = addChecksums(sum, checksum)
     span = next === null ? undefined : restOf(span, keyFromBase64(next))
   }

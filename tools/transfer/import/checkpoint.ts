@@ -63,9 +63,9 @@ export class CheckpointFile {
   /** Returns false if no path is writable, with the reason in `writeError`. Failed paths are not retried. */
   async write(checkpoint: Omit<Checkpoint, 'size'>): Promise<boolean> {
     while (this.#path !== undefined) {
-      const refusal = await this.#writeTo(this.#path, checkpoint)
-      if (refusal === undefined) return true
-      this.#writeError ||= refusal
+      const rejection = await this.#writeTo(this.#path, checkpoint)
+      if (rejection === undefined) return true
+      this.#writeError ||= rejection
       // Remove the stale checkpoint, which would take precedence over the one at the next path.
       await rm(this.#path, { force: true }).catch(() => {})
       this.#path = this.#paths[this.#paths.indexOf(this.#path) + 1]

@@ -36,13 +36,13 @@ export interface Action {
   /** Renders a local preview. If absent, the request is sent with `dry_run=true`. */
   dryRun?(values: Values): Child
   /** Returns whether a dry-run response means that no change is needed. */
-  isNothing?(answer: unknown): boolean
+  isNothing?(response: unknown): boolean
   /** Renders a dry-run response. By default it is shown as operators. */
-  preview?(answer: unknown): Child
+  preview?(response: unknown): Child
   /** Renders the response after the action succeeds. */
-  result?(answer: unknown): Child
+  result?(response: unknown): Child
   /** Called with the response after the action succeeds. */
-  done?(answer: unknown): void
+  done?(response: unknown): void
 }
 
 export function act(context: Context, action: Action): void {
@@ -112,11 +112,11 @@ class ActionDialog implements Dialog {
     this.#phase = 'doing'
     this.#failure = undefined
     try {
-      const answer = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
+      const response = await this.#context.client.json<unknown>(plan.path, requestOf(plan))
       this.#phase = 'done'
-      this.#response = answer
-      if (isOperator(answer) && answer.id !== null) this.#follow(answer)
-      this.#action.done?.(answer)
+      this.#response = response
+      if (isOperator(response) && response.id !== null) this.#follow(response)
+      this.#action.done?.(response)
     } catch (error) {
       this.#phase = 'asking'
       this.#failure = asFailure(error)
@@ -216,8 +216,8 @@ function requestOf({ method, json, bytes, headers }: Plan) {
   }
 }
 
-function isOperator(answer: unknown): answer is Operator {
-  return typeof answer === 'object' && answer !== null && 'steps' in answer && 'state' in answer
+function isOperator(response: unknown): response is Operator {
+  return typeof response === 'object' && response !== null && 'steps' in response && 'state' in response
 }
 
 function lineOf({ command, input, method, path }: Plan, endpoint: string): string {

@@ -13,7 +13,7 @@ export function rebalanceAction(): Action {
     about: 'Runs all schedulers immediately.',
     verb: 'Start operators',
     plan: () => ({ method: 'POST', path: 'admin/rebalance', command: ['rebalance', 'run'] }),
-    isNothing: (answer) => (answer as { operators: readonly Operator[] }).operators.length === 0,
+    isNothing: (response) => (response as { operators: readonly Operator[] }).operators.length === 0,
   }
 }
 
@@ -29,7 +29,10 @@ export function cancelAction(operator: Operator): Action {
       path: `admin/operators/${encodeURIComponent(id)}`,
       command: ['operator', 'cancel', id],
     }),
-    preview: (answer) => [h('p', 'The operator will stop. Current progress:'), stepList((answer as Operator).steps)],
+    preview: (response) => [
+      h('p', 'The operator will stop. Current progress:'),
+      stepList((response as Operator).steps),
+    ],
   }
 }
 
@@ -56,8 +59,8 @@ export function pauseAction(scheduler: Scheduler, nowMs: number): Action {
       const path = `admin/schedulers/${name}/pause`
       return { method: 'POST', path, json: { seconds }, command: ['scheduler', 'pause', name, String(seconds)] }
     },
-    preview: (answer) => {
-      const { pausedUntil } = answer as Scheduler
+    preview: (response) => {
+      const { pausedUntil } = response as Scheduler
       return h('p', `${name} will be paused until `, pausedUntil === null ? 'now' : timeOfDay(pausedUntil, nowMs), '.')
     },
   }

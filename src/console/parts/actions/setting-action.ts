@@ -54,7 +54,7 @@ export function settingAction(name: string, setting: Setting, changed: () => voi
         command: ['config', 'set', name, value.trim()],
       }
     },
-    preview: (answer) => previewOf(answer as Readonly<Record<string, Setting>>),
+    preview: (response) => previewOf(response as Readonly<Record<string, Setting>>),
     done: changed,
   }
 }

@@ -70,7 +70,7 @@ export function labelsAction(store: Store): Action {
       const path = `admin/stores/${encodeURIComponent(store.id)}`
       return { method: 'PATCH', path, json: { labels: patch }, command: ['store', 'label', store.id, ...args] }
     },
-    preview: (answer) => h('p', 'The labels will be ', labelList((answer as Store).labels), '.'),
+    preview: (response) => h('p', 'The labels will be ', labelList((response as Store).labels), '.'),
   }
 }
 

@@ -64,9 +64,9 @@ export function durationText(durationMs: number): string {
 }
 
 /** Renders a dry-run response, which is one operator or a list. */
-export function operatorPreview(answer: unknown): Child {
+export function operatorPreview(response: unknown): Child {
   const operators =
-    'operators' in (answer as object) ? (answer as { operators: Operator[] }).operators : [answer as Operator]
+    'operators' in (response as object) ? (response as { operators: Operator[] }).operators : [response as Operator]
   if (operators.length === 0) return h('p.muted', 'No changes are needed.')
   return operators.map((operator) => [
     operators.length > 1 &&

@@ -43,7 +43,7 @@ export async function loadReplicas(client: Client, shard: Shard | undefined): Pr
         return undefined
       }),
   )
-  return (await Promise.all(requests)).flatMap((answer) => (answer === undefined ? [] : [answer.replica]))
+  return (await Promise.all(requests)).flatMap((response) => (response === undefined ? [] : [response.replica]))
 }
 
 export function replicaLogs(replicas: readonly ReplicaDetails[], palette: Palette): Child {

@@ -47,7 +47,7 @@ export class ValuePanel {
   #form: Form | undefined
   #draft: Draft | undefined
   /** Why the last selected file was rejected. */
-  #refusal: string | undefined
+  #rejection: string | undefined
 
   /** `changed` is called after a save or delete. */
   constructor(context: Context, key: Uint8Array<ArrayBuffer>, changed: () => void) {
@@ -101,7 +101,7 @@ export class ValuePanel {
           this.#upload((file) => uploadAction(this.key, file, this.#changed)),
         ),
       ],
-      this.#refusal !== undefined && h('p.notice.warn', { role: 'alert' }, this.#refusal),
+      this.#rejection !== undefined && h('p.notice.warn', { role: 'alert' }, this.#rejection),
       stored !== undefined && this.#render(stored),
     )
   }
@@ -153,7 +153,7 @@ export class ValuePanel {
   /** The upload is conditional on the revision that was displayed when the button was pressed. */
   #upload(actionOf: (file: ChosenFile) => Action): VirtualNode {
     return uploadButton('Upload …', (file) => {
-      this.#refusal = typeof file === 'string' ? file : undefined
+      this.#rejection = typeof file === 'string' ? file : undefined
       if (typeof file !== 'string') act(this.#context, actionOf(file))
       this.#context.redraw()
     })

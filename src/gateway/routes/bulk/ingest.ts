@@ -7,7 +7,7 @@ import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { countOperations } from '../../middleware/admission.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
-import { refuseConditions } from '../kv/conditions.ts'
+import { rejectConditions } from '../kv/conditions.ts'
 import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
 /** However short a block is, it can expand to the largest batch, with an object for each record. */
@@ -37,7 +37,7 @@ export const ingestRoute: RouteDefinition = {
 }
 
 async function ingest(exchange: Exchange): Promise<void> {
-  refuseConditions(exchange, 'an ingest')
+  rejectConditions(exchange, 'an ingest')
   if (idempotencyKeyOf(exchange) !== undefined) throw invalidArgument('an ingest must not have an Idempotency-Key')
   const block = await exchange.readBody(LIMITS.batchBytesMax, 'BATCH_TOO_LARGE')
   await exchange.reserve(DECODED_BYTES - exchange.memory.bytes)

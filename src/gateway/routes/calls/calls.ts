@@ -5,14 +5,14 @@
 import { LIMITS } from '../../../base/index.ts'
 import { CALLS_PATH, CALLS_TYPE, RESULTS_TYPE, type WireCall } from '../../../protocol/calls/index.ts'
 import { decodeDocument, Fields } from '../../encoding/document.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import { isDataRoute } from '../../fast-path/hot-routes.ts'
 import { bodyCost } from '../../http/body.ts'
 import { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
-import { refuseConditions } from '../kv/conditions.ts'
+import { rejectConditions } from '../kv/conditions.ts'
 import { timeout } from '../kv/parameters.ts'
 import { CallCarrier } from './call-carrier.ts'
 import { ResultStream } from './result-stream.ts'
@@ -57,7 +57,7 @@ export function callsRoute(set: ExchangeSet, dispatch: (call: Exchange) => void)
 }
 
 async function runCalls(exchange: Exchange, set: ExchangeSet, dispatch: (call: Exchange) => void): Promise<void> {
-  refuseConditions(exchange, 'a list of calls')
+  rejectConditions(exchange, 'a list of calls')
   if (exchange.requestHeaders['idempotency-key'] !== undefined)
     throw invalidArgument('Idempotency-Key must be set on each call, not on the list')
   const body =
@@ -83,7 +83,7 @@ export function parseCalls(document: unknown): { calls: readonly WireCall[]; hol
   const { calls, holdMs } = fields.all
   if (!Array.isArray(calls) || calls.length === 0) throw fields.refuse('calls', 'a list of at least one call')
   if (calls.length > LIMITS.batchOpsMax)
-    throw refusal('BATCH_TOO_LARGE', `a request must have at most ${LIMITS.batchOpsMax} calls`)
+    throw rejection('BATCH_TOO_LARGE', `a request must have at most ${LIMITS.batchOpsMax} calls`)
   if (holdMs !== undefined && !isDuration(holdMs, HOLD_MS_MIN))
     throw fields.refuse('holdMs', `a whole number from ${HOLD_MS_MIN} to ${LIMITS.requestTimeoutMsMax}`)
   for (let i = 0; i < calls.length; i++) {

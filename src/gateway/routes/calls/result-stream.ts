@@ -35,7 +35,7 @@ export class ResultStream {
     this.#holdMs = holdMs ?? LINGER_MS
     this.#progressMs = exchange.services.clock.nowMs()
     if (holdMs !== undefined) this.#checkHold()
-    exchange.whenAnswered = () => this.#close()
+    exchange.whenResponded = () => this.#close()
     exchange.carrier.whenClosed(() => exchange.abandon())
   }
 

@@ -161,9 +161,9 @@ function partOptions(exchange: Inquiry, timeoutMs = PART_TIMEOUT_MS): CallOption
 }
 
 /** Maps timeouts and unavailability to undefined, and rethrows other errors. */
-async function unlessUnreachable<T>(answer: Promise<T>): Promise<T | undefined> {
+async function unlessUnreachable<T>(response: Promise<T>): Promise<T | undefined> {
   try {
-    return await answer
+    return await response
   } catch (error) {
     if (isUnreachable(error)) return undefined
     throw error

@@ -8,7 +8,7 @@ import { LIMITS } from '../../../base/index.ts'
 import type { ShardDescription } from '../../../protocol/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import { allShards } from '../../health/cluster-state.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { absent, json, operating, shardParameter, storeParameter } from '../../openapi/admin-definitions.ts'
@@ -108,7 +108,7 @@ export async function showStore(exchange: Exchange): Promise<void> {
   const id = exchange.pathParameter('store')
   const view = await viewCluster(exchange)
   const info = view.map.stores.find((store) => store.id === id)
-  if (info === undefined) throw refusal('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
+  if (info === undefined) throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
   exchange.sendJson(200, await viewStore(exchange, view, info))
 }
 
@@ -153,14 +153,15 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
   const key = exchange.query.bytes('key')
   if (key === undefined || key === '')
     throw invalidArgument('key is missing', 'GET /admin/shards/lookup?key=<percent-encoded bytes>')
-  if (key.length > LIMITS.keyBytesMax) throw refusal('KEY_TOO_LARGE', `key must be at most ${LIMITS.keyBytesMax} bytes`)
+  if (key.length > LIMITS.keyBytesMax)
+    throw rejection('KEY_TOO_LARGE', `key must be at most ${LIMITS.keyBytesMax} bytes`)
   const options = { timeoutMs: exchange.remainingMs, signal: exchange.signal }
   let shard = await exchange.services.router.locate(key, options)
   let description = await describeShard(exchange, shard)
   // The local map may lag behind a split or merge. The placement driver learns of it shortly after the shard.
   while (!holds(description.shard, key)) {
     if (exchange.remainingMs <= RETRY_MS || exchange.signal.aborted) {
-      throw refusal('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)
+      throw rejection('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)
     }
     await pause(exchange, RETRY_MS)
     shard = locate((await viewCluster(exchange)).map, key) ?? shard
@@ -201,5 +202,5 @@ export function shardId(exchange: Exchange): number {
 }
 
 function shardNotFound(id: number): Error {
-  return refusal('SHARD_NOT_FOUND', `there is no shard ${id}`, 'GET /admin/shards lists them.')
+  return rejection('SHARD_NOT_FOUND', `there is no shard ${id}`, 'GET /admin/shards lists them.')
 }

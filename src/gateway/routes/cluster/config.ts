@@ -5,7 +5,7 @@
 
 import { FlotillaError } from '../../../protocol/index.ts'
 import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { ADMIN_BODY_BYTES_MAX } from '../../limits.ts'
 import { isTokenSetting } from '../../middleware/stored-tokens.ts'
@@ -188,6 +188,7 @@ export function kept(document: unknown): Kept {
 }
 
 function present(port: SettingsPort | undefined): SettingsPort {
-  if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this standalone gateway does not expose its configuration')
+  if (port === undefined)
+    throw rejection('ROUTE_NOT_FOUND', 'this standalone gateway does not expose its configuration')
   return port
 }

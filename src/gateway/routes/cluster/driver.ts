@@ -5,7 +5,7 @@ import { type Key, SCHEDULERS, type SchedulerName } from '../../../../shard-map/
 import type { Load } from '../../../protocol/index.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
 import { percentEncode } from '../../encoding/percent.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { absent, dryRunParameter, json, operating, storeParameter } from '../../openapi/admin-definitions.ts'
 import { anyDocument } from '../../openapi/common-schemas.ts'
@@ -184,7 +184,7 @@ function schedulerOf(exchange: Exchange): SchedulerName {
   const name = exchange.pathParameter('scheduler')
   const scheduler = SCHEDULERS.find((each) => each === name)
   if (scheduler !== undefined) return scheduler
-  throw refusal('SCHEDULER_NOT_FOUND', 'there is no such scheduler', `One of ${SCHEDULERS.join(', ')}.`)
+  throw rejection('SCHEDULER_NOT_FOUND', 'there is no such scheduler', `One of ${SCHEDULERS.join(', ')}.`)
 }
 
 export async function explain(exchange: Exchange): Promise<void> {
@@ -255,6 +255,6 @@ export const patchStore: Handler = async (exchange) => {
 async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {
   const view = await viewCluster(exchange)
   const info = view.map.stores.find((store) => store.id === id)
-  if (info === undefined) throw refusal('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
+  if (info === undefined) throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
   exchange.sendJson(status, await viewStore(exchange, view, info))
 }

@@ -3,7 +3,7 @@
  * cluster state without changing it.
  */
 import { applyChange, type MapChange, type StoreId, type StoreInfo } from '../../../../shard-map/index.ts'
-import { refusal } from '../../failures.ts'
+import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { type ClusterView, viewCluster, viewStore } from './cluster-view.ts'
 import { requestFromDriver } from './driver-request.ts'
@@ -28,7 +28,7 @@ export async function tryCancel(exchange: Exchange, id: string): Promise<void> {
     readonly state: string
   }
   if (operator.state !== 'running') {
-    throw refusal('OPERATOR_CONFLICT', `operator ${id} is ${operator.state} already`, 'nothing is left to cancel')
+    throw rejection('OPERATOR_CONFLICT', `operator ${id} is ${operator.state} already`, 'nothing is left to cancel')
   }
   exchange.sendJson(200, operator)
 }
@@ -39,7 +39,7 @@ export async function tryPause(exchange: Exchange, name: string, untilMs: number
     readonly schedulers: readonly { readonly name: string }[]
   }
   const scheduler = schedulers.find((each) => each.name === name)
-  if (scheduler === undefined) throw refusal('SCHEDULER_NOT_FOUND', 'there is no such scheduler')
+  if (scheduler === undefined) throw rejection('SCHEDULER_NOT_FOUND', 'there is no such scheduler')
   const pausedUntil = untilMs === undefined ? null : new Date(untilMs).toISOString()
   exchange.sendJson(200, { ...scheduler, paused: untilMs !== undefined, pausedUntil })
 }
@@ -51,10 +51,10 @@ async function tryChange(
   const view = await viewCluster(exchange)
   const applied = applyChange(view.map, change)
   if (applied.ok) return { view, stores: applied.map.stores }
-  if (applied.reason === 'store-unknown') throw refusal('STORE_NOT_FOUND', applied.message, 'flotilla store ls')
-  throw refusal('OPERATOR_CONFLICT', applied.message, 'flotilla store ls')
+  if (applied.reason === 'store-unknown') throw rejection('STORE_NOT_FOUND', applied.message, 'flotilla store ls')
+  throw rejection('OPERATOR_CONFLICT', applied.message, 'flotilla store ls')
 }
 
 function storeUnknown(id: StoreId): Error {
-  return refusal('STORE_NOT_FOUND', `there is no store ${id}`, 'flotilla store ls')
+  return rejection('STORE_NOT_FOUND', `there is no store ${id}`, 'flotilla store ls')
 }

@@ -46,7 +46,7 @@ const waitParameter: ParameterDefinition = {
   description: 'Wait up to this long for the operator to finish, for example 30s',
 }
 
-const OPERATOR_ANSWERS: readonly ResponseDefinition[] = [
+const OPERATOR_RESPONSES: readonly ResponseDefinition[] = [
   { ...json(schemas.operator, 'The operator is running', 202), headers: ['Location'] },
   { ...json(schemas.operator, 'The operator has finished, or this was a dry run'), headers: ['Location'] },
   absent('shard or store'),
@@ -69,7 +69,7 @@ export function operatorRoutes(): RouteDefinition[] {
       operationId: 'compactShard',
       summary: "Compact a shard's log on every replica, as far as its followers allow",
       parameters: [shardParameter, dryRunParameter, waitParameter],
-      responses: OPERATOR_ANSWERS,
+      responses: OPERATOR_RESPONSES,
     }),
     operating({
       method: 'POST',
@@ -82,7 +82,7 @@ export function operatorRoutes(): RouteDefinition[] {
         description: 'The shard; all shards by default',
         content: [{ type: 'application/json', schema: schemas.snapshotRequest }],
       },
-      responses: OPERATOR_ANSWERS,
+      responses: OPERATOR_RESPONSES,
     }),
     ...['/admin/stores', '/admin/nodes'].flatMap(storeChanges),
     ...trackingRoutes(),
@@ -113,7 +113,7 @@ function shardChange(kind: HandRequest['kind'], operationId: string, summary: st
       description: 'The parameters of the operator',
       content: [{ type: 'application/json', schema: schemas.handRequests[kind] }],
     },
-    responses: OPERATOR_ANSWERS,
+    responses: OPERATOR_RESPONSES,
   })
 }
 
@@ -128,7 +128,7 @@ function storeChanges(path: string): RouteDefinition[] {
       operationId: `${name}${suffix}`,
       summary,
       parameters: [storeParameter, dryRunParameter, waitParameter],
-      responses: OPERATOR_ANSWERS,
+      responses: OPERATOR_RESPONSES,
     })
   return [
     change('drain', 'drain', 'Drain a store: transfer its leaders and keep its replicas'),
@@ -207,7 +207,7 @@ export function changeShard(kind: HandRequest['kind']): Handler {
     const waitMs = waitOf(exchange)
     const shard = shardId(exchange)
     const request = await readRequest(exchange, kind, shard)
-    await startAndAnswer(exchange, { what: 'start', request, dryRun }, dryRun, waitMs)
+    await startAndRespond(exchange, { what: 'start', request, dryRun }, dryRun, waitMs)
   }
 }
 
@@ -215,7 +215,7 @@ export function changeStore(what: 'drain' | 'decommission' | 'recommission'): Ha
   return async (exchange) => {
     const dryRun = exchange.query.boolean('dry_run')
     const store = exchange.pathParameter('store')
-    await startAndAnswer(exchange, { what, store, dryRun }, dryRun, waitOf(exchange))
+    await startAndRespond(exchange, { what, store, dryRun }, dryRun, waitOf(exchange))
   }
 }
 
@@ -224,7 +224,7 @@ export async function snapshot(exchange: Exchange): Promise<void> {
   const dryRun = exchange.query.boolean('dry_run')
   const waitMs = waitOf(exchange)
   const { shard } = await validatedBody(exchange, schemas.snapshotRequest)
-  await startAndAnswer(exchange, { what: 'snapshot', shard, dryRun }, dryRun, waitMs)
+  await startAndRespond(exchange, { what: 'snapshot', shard, dryRun }, dryRun, waitMs)
 }
 
 /** Compacts a shard's log on every replica. */
@@ -233,7 +233,7 @@ export async function compact(exchange: Exchange): Promise<void> {
   const waitMs = waitOf(exchange)
   const shard = shardId(exchange)
   await validatedBody(exchange, schemas.emptyRequest)
-  await startAndAnswer(exchange, { what: 'compact', shard, dryRun }, dryRun, waitMs)
+  await startAndRespond(exchange, { what: 'compact', shard, dryRun }, dryRun, waitMs)
 }
 
 export async function rebalance(exchange: Exchange): Promise<void> {
@@ -264,19 +264,19 @@ function waitOf(exchange: Exchange): number | undefined {
   return exchange.query.durationMs('wait', WAIT_MS_MAX)
 }
 
-interface OperatorAnswer {
+interface OperatorResponse {
   readonly id: string | null
   readonly state: string
 }
 
-async function startAndAnswer(
+async function startAndRespond(
   exchange: Exchange,
   request: OperateRequest,
   isDryRun: boolean,
   waitMs: number | undefined,
 ): Promise<void> {
   exchange.mayHaveWritten = !isDryRun
-  let operator = (await requestFromDriver(exchange, request)) as OperatorAnswer
+  let operator = (await requestFromDriver(exchange, request)) as OperatorResponse
   const { id } = operator
   if (isDryRun || id === null) {
     exchange.sendJson(200, operator)
@@ -304,9 +304,9 @@ async function startAndAnswer(
  * Returns the operator's current state, or its last known state if the placement driver is unreachable. A failed poll
  * must not suggest that it never started.
  */
-async function newest(exchange: Exchange, id: string, known: OperatorAnswer): Promise<OperatorAnswer> {
+async function newest(exchange: Exchange, id: string, known: OperatorResponse): Promise<OperatorResponse> {
   try {
-    return (await requestFromDriver(exchange, { what: 'show-operator', operator: id })) as OperatorAnswer
+    return (await requestFromDriver(exchange, { what: 'show-operator', operator: id })) as OperatorResponse
   } catch (error) {
     // The next leader will know the operator.
     if (error instanceof FlotillaError && (error.retryable || error.code === 'TIMEOUT')) return known

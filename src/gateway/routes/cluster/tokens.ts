@@ -5,7 +5,7 @@ import { LIMITS, latin1ToBytes, utf8Decode, utf8Encode } from '../../../base/ind
 import { TOKEN_SETTING_PREFIX } from '../../../machine/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
 import type { TokenDocument } from '../../documents/index.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { AccessToken } from '../../middleware/access.ts'
 import { type StoredToken, storedTokensIn } from '../../middleware/stored-tokens.ts'
@@ -101,7 +101,7 @@ async function createToken(exchange: Exchange, port: SettingsPort | undefined): 
   const { grant, services } = exchange
   if (grant === undefined) {
     const hint = 'Add an admin token to gateway.tokens first: flotilla token new'
-    throw refusal(
+    throw rejection(
       'PRECONDITION_FAILED',
       'this gateway does not authenticate requests, so a token would restrict nothing',
       hint,
@@ -116,7 +116,11 @@ async function createToken(exchange: Exchange, port: SettingsPort | undefined): 
   const stored = { hash, role, prefixes, rate, createdAtMs, createdBy: grant.name, expiresAtMs }
   const document = await change(exchange, port, name, stored, (tokens) => {
     if (tokens.has(name) || isConfigured(exchange, name))
-      throw refusal('PRECONDITION_FAILED', `a token named ${name} already exists`, 'Choose another name, or revoke it.')
+      throw rejection(
+        'PRECONDITION_FAILED',
+        `a token named ${name} already exists`,
+        'Choose another name, or revoke it.',
+      )
     if (Buffer.byteLength(JSON.stringify([...tokens, stored])) > STORED_BYTES_MAX)
       throw invalidArgument(`the stored tokens must total at most ${STORED_BYTES_MAX} bytes`, 'Revoke unused tokens.')
     return stored
@@ -133,7 +137,7 @@ async function revokeToken(exchange: Exchange, port: SettingsPort | undefined): 
     const hint = isConfigured(exchange, name)
       ? 'Remove it from gateway.tokens on each store, and send SIGHUP.'
       : undefined
-    throw refusal('TOKEN_NOT_FOUND', 'the cluster stores no token with this name', hint)
+    throw rejection('TOKEN_NOT_FOUND', 'the cluster stores no token with this name', hint)
   })
   exchange.sendJson(200, document)
 }
@@ -168,7 +172,7 @@ async function change(
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : undefined
       if (code === 'INVALID_ARGUMENT')
-        throw refusal(
+        throw rejection(
           'NOT_READY',
           'the placement driver runs an older release, which cannot store tokens; upgrade all stores',
         )

@@ -1,6 +1,6 @@
 /** Serves the console's static files. They contain no cluster data, so they need no token. */
 
-import { refusal } from '../../failures.ts'
+import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { type ConsoleFile, consoleFiles } from './console-files.ts'
@@ -83,7 +83,7 @@ export function consoleHandlers(): { readonly page: Handler; readonly file: Hand
     reading ??= consoleFiles().catch(() => {
       // The console is not built yet, so retry on the next request.
       reading = undefined
-      throw refusal('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
+      throw rejection('ROUTE_NOT_FOUND', 'this build has no console', 'Run npm run build.')
     })
     return reading
   }
@@ -103,7 +103,7 @@ export function consoleHandlers(): { readonly page: Handler; readonly file: Hand
 }
 
 function send(exchange: Exchange, file: ConsoleFile | undefined): void {
-  if (file === undefined) throw refusal('ROUTE_NOT_FOUND', 'the console has no such file', 'Open /console.')
+  if (file === undefined) throw rejection('ROUTE_NOT_FOUND', 'the console has no such file', 'Open /console.')
   exchange.header('ETag', file.etag)
   exchange.header('Vary', 'Accept-Encoding')
   exchange.header('X-Content-Type-Options', 'nosniff')

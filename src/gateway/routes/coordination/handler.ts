@@ -14,10 +14,10 @@ import {
 import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
 import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
 import { boundField, keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
-import { refuseConditions } from '../kv/conditions.ts'
+import { rejectConditions } from '../kv/conditions.ts'
 import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
 const ARGUMENT_BYTES_MAX = 64 * 1024
@@ -29,7 +29,7 @@ const FEW_WAITS = 256
 
 export async function runOperation(exchange: Exchange, name: OperationName, known: readonly string[]): Promise<void> {
   const { router, limits } = exchange.services
-  refuseConditions(exchange, 'a lock or queue operation')
+  rejectConditions(exchange, 'a lock or queue operation')
   const idempotencyKey = isQuery(name) ? undefined : idempotencyKeyOf(exchange)
   if (idempotencyKey !== undefined && isWaiting(name))
     throw invalidArgument(`/${name} must not have an Idempotency-Key`, 'Use `request` and `sequence` to repeat it.')
@@ -63,7 +63,7 @@ function targetOf({ grant }: Exchange, name: OperationName, fields: Fields): Key
   const queue = boundField(fields, 'queue')
   if (queue === undefined) throw fields.wrongType('queue', 'a string')
   if (queue.length > LIMITS.queueNameBytesMax)
-    throw refusal('KEY_TOO_LARGE', `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes`)
+    throw rejection('KEY_TOO_LARGE', `the name of a queue must have at most ${LIMITS.queueNameBytesMax} bytes`)
   grant?.requireRange(`${queue}/`, `${queue}0`)
   return queue
 }
@@ -97,7 +97,7 @@ async function wait(
     if (isDraining()) throw new FlotillaError(draining())
     const reserve = usage !== undefined && usage.waits < FEW_WAITS ? RESERVED_WAITS : 0
     if (waits.size >= WAITS_MAX + reserve)
-      throw refusal('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
+      throw rejection('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
     waits.add(exchange)
     if (usage !== undefined) usage.waits++
     exchange.beginWait(values.request === undefined ? values.wait + POLL_MS : 0)
@@ -137,7 +137,7 @@ async function pollForCaller(
           { timeoutMs: limitMs, signal, trace: exchange.span?.context },
         ),
     })
-    if (exchange.isAbandoned) throw refusal('CLOSED', 'the client closed the connection')
+    if (exchange.isAbandoned) throw rejection('CLOSED', 'the client closed the connection')
     return { ...result, waited: Math.floor(leaseStartMs - startedMs) }
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED')) {

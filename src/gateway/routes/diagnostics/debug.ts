@@ -1,7 +1,7 @@
 /** `/debug/profile/*` and `/debug/bundle`. Only one runs at a time, because each would distort the other. */
 
 import { abortSignalOf } from '../../../base/index.ts'
-import { refusal } from '../../failures.ts'
+import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type {
   Handler,
@@ -86,9 +86,9 @@ export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
     seconds: number,
     make: (port: DebugPort) => Promise<void>,
   ): Promise<void> => {
-    if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process does not expose debug information')
+    if (port === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process does not expose debug information')
     if (busy !== undefined)
-      throw refusal('OVERLOADED', `a ${busy} is already in progress`, 'Retry when it has finished.')
+      throw rejection('OVERLOADED', `a ${busy} is already in progress`, 'Retry when it has finished.')
     busy = what
     exchange.deadlineMs += seconds * 1000 + WRITE_MS_MAX
     try {

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { LIMITS, type LogLevel } from '../../../base/index.ts'
 import { type CsvValue, csvText } from '../../encoding/csv.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { printable } from '../../http/served-headers.ts'
@@ -80,7 +80,7 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
 
 export function listEvents(port: EventsPort | undefined): Handler {
   return async (exchange) => {
-    if (port === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no history of events')
+    if (port === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no history of events')
     const request: EventsRequest = {
       port,
       filter: filterOf(exchange, port),

@@ -11,7 +11,7 @@ import { type MissingStore, targetStores } from './fan-out.ts'
 const HOLD_MS = 100
 /** The long-poll timeout. */
 const WAIT_MS = 8_000
-const ANSWER_MS = 1_000
+const RESPONSE_MS = 1_000
 const AGAIN_MS = 1_000
 /** The interval for discovering new stores. */
 const STORES_EVERY_MS = 10_000
@@ -94,9 +94,9 @@ export class FollowedEvents {
     while (!this.#isOver) {
       const query = { feed, waitMs: WAIT_MS, filter: this.#filter, ...(sinceMs === undefined ? {} : { sinceMs }) }
       try {
-        const timeoutMs = isNew ? ANSWER_MS : WAIT_MS + ANSWER_MS
-        const answer = await router.admin.queryDiagnostics(store, 'events', query, { timeoutMs })
-        this.#take((answer as { readonly events?: readonly EventView[] }).events ?? [])
+        const timeoutMs = isNew ? RESPONSE_MS : WAIT_MS + RESPONSE_MS
+        const response = await router.admin.queryDiagnostics(store, 'events', query, { timeoutMs })
+        this.#take((response as { readonly events?: readonly EventView[] }).events ?? [])
         receivedMs = clock.wallMs()
         sinceMs = undefined
         isMissing = false

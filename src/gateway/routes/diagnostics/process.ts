@@ -1,7 +1,7 @@
 /** Process routes: liveness, readiness, metrics and version. */
 
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
-import { refusal } from '../../failures.ts'
+import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
 import type { LoadLimiter } from '../../middleware/load-limiter.ts'
@@ -197,7 +197,7 @@ export function showVersion(options: GatewayOptions): Handler {
 export async function showIdentity(exchange: Exchange): Promise<void> {
   const { stores } = await viewMap(exchange)
   const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
-  if (incarnations.length === 0) throw refusal('NOT_READY', 'no store has registered with the cluster yet')
+  if (incarnations.length === 0) throw rejection('NOT_READY', 'no store has registered with the cluster yet')
   exchange.sendJson(200, { incarnations })
 }
 
@@ -205,7 +205,7 @@ export function showMetrics(options: GatewayOptions): Handler {
   const status = new StatusCache(options)
   return async (exchange) => {
     const page = options.metricsPage
-    if (page === undefined) throw refusal('ROUTE_NOT_FOUND', 'this process keeps no metrics')
+    if (page === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no metrics')
     exchange.sendText(200, page.contentType, await page.metrics(await status.read(exchange.services)))
   }
 }
@@ -248,5 +248,5 @@ async function leaderOf(exchange: Exchange): Promise<string> {
   const [described] = await describeShards(exchange, [shard])
   if (described?.leader !== undefined) return described.leader
   const stores = shard.replicas.map((replica) => replica.store).join(', ')
-  throw refusal('NO_LEADER', `shard ${shard.id} has no leader`, `Name one of its stores with ?store=: ${stores}.`)
+  throw rejection('NO_LEADER', `shard ${shard.id} has no leader`, `Name one of its stores with ?store=: ${stores}.`)
 }

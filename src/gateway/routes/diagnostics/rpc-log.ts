@@ -1,7 +1,7 @@
 /** `GET /rpc-log` and `/rpc-log/stats`: this store's outgoing RPCs and their outcomes. */
 
 import { type CsvValue, csvText } from '../../encoding/csv.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { anyDocument } from '../../openapi/common-schemas.ts'
@@ -143,10 +143,14 @@ async function stream(exchange: Exchange, log: RpcLogPort, filter: CallQuery, li
 
 function present(port: RpcLogPort | undefined): RpcLogPort {
   if (port === undefined) {
-    throw refusal('ROUTE_NOT_FOUND', 'a standalone gateway has no RPC log', 'Use the gateway of a store.')
+    throw rejection('ROUTE_NOT_FOUND', 'a standalone gateway has no RPC log', 'Use the gateway of a store.')
   }
   if (port.isOn !== false) return port
-  throw refusal('ROUTE_NOT_FOUND', 'the RPC log is disabled on this store', 'Set observability.rpcLog.enabled to true.')
+  throw rejection(
+    'ROUTE_NOT_FOUND',
+    'the RPC log is disabled on this store',
+    'Set observability.rpcLog.enabled to true.',
+  )
 }
 
 function filterOf(exchange: Exchange): CallQuery {

@@ -1,15 +1,15 @@
 /** `POST /batch`, in JSON or MessagePack. The whole batch is validated before any operation runs. */
 
 import { extended } from '../../../base/index.ts'
-import type { BatchItemAnswer, GetAnswer } from '../../../router/index.ts'
+import type { BatchItemResponse, GetResponse } from '../../../router/index.ts'
 import {
-  answerTypeOf,
   type DocumentType,
   decodeDocument,
   documentTypeOf,
   encodeMsgpack,
   Fields,
   MSGPACK_TYPE,
+  responseTypeOf,
 } from '../../encoding/document.ts'
 import { jsonTtl } from '../../encoding/json-bytes.ts'
 import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
@@ -20,7 +20,7 @@ import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import { countOperations } from '../../middleware/admission.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvOperation, KvOperationResult } from '../../ports/router-types.ts'
-import { refuseConditions } from './conditions.ts'
+import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
 import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
@@ -63,14 +63,14 @@ export function batchRoutes(): RouteDefinition[] {
 
 export async function runBatch(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
-  refuseConditions(exchange, 'a batch')
+  rejectConditions(exchange, 'a batch')
   const requestType = documentTypeOf(exchange.requestHeaders['content-type'])
-  const answerType = answerTypeOf(exchange.requestHeaders.accept, requestType)
+  const responseType = responseTypeOf(exchange.requestHeaders.accept, requestType)
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const batch = parseBatch(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
   if (batch.operations.length === 0) {
-    sendResults(exchange, answerType, [])
+    sendResults(exchange, responseType, [])
     return
   }
   if (exchange.grant !== undefined) authorizeOperations(exchange.grant, 'ops', batch.operations)
@@ -79,18 +79,18 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     const found = await read(exchange, batch)
     const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES
     const results = found.map((record) => {
-      const result = resultOf(foundResult(record), isLarge ? 'msgpack' : answerType, exchange.requestId)
+      const result = resultOf(foundResult(record), isLarge ? 'msgpack' : responseType, exchange.requestId)
       return batch.lifetimes ? extended(result, jsonTtl(record?.expiresInSeconds)) : result
     })
-    if (isLarge) await streamResults(exchange, answerType, {}, results)
-    else sendResults(exchange, answerType, results)
+    if (isLarge) await streamResults(exchange, responseType, {}, results)
+    else sendResults(exchange, responseType, results)
     return
   }
   const firstWrite = batch.operations.find(isWrite)
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined
   if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
-  const answers = await exchange.services.router.batch(batch.operations, {
+  const responses = await exchange.services.router.batch(batch.operations, {
     atomic: batch.atomic,
     idempotencyKey,
     timeoutMs: exchange.remainingMs,
@@ -99,25 +99,25 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     memory: exchange.memory,
     signal: exchange.signal,
   })
-  const isLarge = answers.reduce(addValueBytes, 0) > STREAMED_FROM_BYTES
-  if (answerType === 'json' && !isLarge) {
-    exchange.sendJsonText(200, `{"results":[${listJson(answers, answerJson, exchange.requestId)}]}`)
+  const isLarge = responses.reduce(addValueBytes, 0) > STREAMED_FROM_BYTES
+  if (responseType === 'json' && !isLarge) {
+    exchange.sendJsonText(200, `{"results":[${listJson(responses, respondJson, exchange.requestId)}]}`)
     return
   }
-  const results = answers.map((answer) => answerOf(answer, 'msgpack', exchange.requestId))
-  if (isLarge) await streamResults(exchange, answerType, {}, results)
-  else sendResults(exchange, answerType, results)
+  const results = responses.map((response) => responseOf(response, 'msgpack', exchange.requestId))
+  if (isLarge) await streamResults(exchange, responseType, {}, results)
+  else sendResults(exchange, responseType, results)
 }
 
-function addValueBytes(sum: number, answer: BatchItemAnswer): number {
-  return answer.ok ? sum + valueBytesOf(answer.result) : sum
+function addValueBytes(sum: number, response: BatchItemResponse): number {
+  return response.ok ? sum + valueBytesOf(response.result) : sum
 }
 
 /** Reads current values, or those of a snapshot. */
 async function read(
   { services: { router }, remainingMs: timeoutMs, signal, memory }: Exchange,
   { operations, snapshot, lifetimes }: Batch,
-): Promise<readonly GetAnswer['found'][]> {
+): Promise<readonly GetResponse['found'][]> {
   if (operations.some(({ kind }) => kind !== 'get'))
     throw invalidArgument(
       snapshot === undefined
@@ -130,7 +130,7 @@ async function read(
   return await router.getMany(keys, extended(options, { consistency: 'linearizable', withLifetimes: lifetimes }))
 }
 
-function foundResult(record: GetAnswer['found']): KvOperationResult {
+function foundResult(record: GetResponse['found']): KvOperationResult {
   if (record === undefined) return { kind: 'get', found: false }
   return { kind: 'get', found: true, value: record.value, revision: record.revision }
 }
@@ -151,12 +151,14 @@ export function parseBatch(document: unknown, valueBytesMax: number): Batch {
   return { operations, atomic, snapshot, lifetimes: fields.asBoolean('lifetimes', fields.all.lifetimes) }
 }
 
-function answerOf(answer: BatchItemAnswer, type: DocumentType, requestId: string): OperationResult {
-  return answer.ok ? resultOf(answer.result, type, requestId) : { ok: false, error: problemOf(answer.error, requestId) }
+function responseOf(response: BatchItemResponse, type: DocumentType, requestId: string): OperationResult {
+  return response.ok
+    ? resultOf(response.result, type, requestId)
+    : { ok: false, error: problemOf(response.error, requestId) }
 }
 
-function answerJson(answer: BatchItemAnswer, requestId: string): string {
-  return answer.ok ? resultJson(answer.result, requestId) : JSON.stringify(answerOf(answer, 'json', requestId))
+function respondJson(response: BatchItemResponse, requestId: string): string {
+  return response.ok ? resultJson(response.result, requestId) : JSON.stringify(responseOf(response, 'json', requestId))
 }
 
 function sendResults(exchange: Exchange, type: DocumentType, results: readonly OperationResult[]): void {

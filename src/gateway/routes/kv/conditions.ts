@@ -43,7 +43,7 @@ export function parseConditions(ifMatch: string | undefined, ifNoneMatch: string
  * Throws INVALID_ARGUMENT if a date is the only condition of a write. Keys have no modification time, and ignoring the
  * header, as HTTP prescribes, would make the write unconditional.
  */
-export function refuseDates(exchange: Exchange): void {
+export function rejectDates(exchange: Exchange): void {
   if (exchange.requestHeaders['if-unmodified-since'] === undefined) return
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined)
     return
@@ -54,8 +54,8 @@ export function refuseDates(exchange: Exchange): void {
 }
 
 /** Throws INVALID_ARGUMENT if the request has conditions, which `what` does not support. */
-export function refuseConditions(exchange: Exchange, what: string): void {
-  refuseDates(exchange)
+export function rejectConditions(exchange: Exchange, what: string): void {
+  rejectDates(exchange)
   if (exchange.requestHeaders['if-match'] !== undefined || exchange.requestHeaders['if-none-match'] !== undefined) {
     throw invalidArgument(`${what} does not support If-Match or If-None-Match`)
   }

@@ -6,20 +6,20 @@
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
 import { extended, LIMITS, unreachable } from '../../../base/index.ts'
-import type { GetAnswer, WriteAnswer } from '../../../router/index.ts'
+import type { GetResponse, WriteResponse } from '../../../router/index.ts'
 import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
 import { base64UrlDecode, percentDecode } from '../../encoding/percent.ts'
 import { byteChunks, inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { valueBytes, valueTooLarge } from '../../encoding/values.ts'
-import { conditionFailed, invalidArgument, keyNotFound, refusal } from '../../failures.ts'
+import { conditionFailed, invalidArgument, keyNotFound, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks } from '../../http/large-response.ts'
 import { preferredType } from '../../http/request-headers.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvCondition } from '../../ports/router-types.ts'
-import { entityTag, names, parseConditions, refuseDates } from './conditions.ts'
+import { entityTag, names, parseConditions, rejectDates } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
 import * as schemas from './schemas.ts'
@@ -186,8 +186,8 @@ export async function putKey(exchange: Exchange): Promise<void> {
     throw invalidArgument('partial writes are not supported', 'Send the whole value, without Content-Range.')
   const { valueBytesMax } = exchange.services.limits
   const value = exchange.takeBody(valueBytesMax) ?? (await exchange.readBody(valueBytesMax, 'VALUE_TOO_LARGE'))
-  const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
-  const revision = putRevision(exchange, answer)
+  const response = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
+  const revision = putRevision(exchange, response)
   if (revision === undefined) return
   exchange.revision(revision)
   ttlHeader(exchange, ttlSeconds)
@@ -204,8 +204,8 @@ export async function postKey(exchange: Exchange): Promise<void> {
   const type = documentTypeOf(exchange.requestHeaders['content-type'])
   const value = valueBytes(new Fields(decodeDocument(body, type), 'the body', ['value', 'encoding']))
   if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
-  const answer = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
-  const revision = putRevision(exchange, answer)
+  const response = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
+  const revision = putRevision(exchange, response)
   if (revision === undefined) return
   exchange.revision(revision)
   ttlHeader(exchange, ttlSeconds)
@@ -215,7 +215,7 @@ export async function postKey(exchange: Exchange): Promise<void> {
 export async function getKey(exchange: Exchange): Promise<void> {
   const key = keyOf(exchange)
   const consistency = exchange.query.consistency()
-  const answer = await exchange.services.router.get(key, {
+  const response = await exchange.services.router.get(key, {
     consistency,
     withLifetimes: true,
     memory: exchange.memory,
@@ -224,16 +224,16 @@ export async function getKey(exchange: Exchange): Promise<void> {
     witness: exchange,
     signal: exchange.interruption,
   })
-  exchange.servedHeaders(answer.served)
-  if (consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(answer.stalenessMs)))
-  const found = answer.found
+  exchange.servedHeaders(response.served)
+  if (consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(response.stalenessMs)))
+  const found = response.found
   if (found === undefined) {
-    exchange.sendError(keyNotFound(answer.served))
+    exchange.sendError(keyNotFound(response.served))
     return
   }
   exchange.revision(found.revision)
   ttlHeader(exchange, found.expiresInSeconds)
-  if (!answersCondition(exchange, answer, found.revision)) return
+  if (!answersCondition(exchange, response, found.revision)) return
   const accept = exchange.requestHeaders.accept
   const isLarge = found.value.length > STREAMED_FROM_BYTES
   if (preferredType(accept, [RAW_TYPE, JSON_TYPE]) === JSON_TYPE) {
@@ -252,7 +252,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
 }
 
 /** Returns true if the value should be sent. Otherwise it has responded with 304 or 412 (RFC 9110 section 13). */
-function answersCondition(exchange: Exchange, { served }: GetAnswer, revision: number): boolean {
+function answersCondition(exchange: Exchange, { served }: GetResponse, revision: number): boolean {
   const ifMatch = exchange.requestHeaders['if-match']
   if (ifMatch !== undefined && !names(ifMatch, revision, 'strong')) {
     exchange.sendError(conditionFailed(revision, served))
@@ -269,16 +269,16 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
   const condition = writeConditionOf(exchange)
   const idempotencyKey = idempotencyKeyOf(exchange)
   exchange.mayHaveWritten = true
-  const answer = await exchange.services.router.delete(key, condition, {
+  const response = await exchange.services.router.delete(key, condition, {
     idempotencyKey,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
     signal: exchange.interruption,
   })
-  exchange.servedHeaders(answer.served)
-  const { result } = answer
-  if (result.kind === 'condition-failed') sendConditionFailed(exchange, answer, result.revision)
+  exchange.servedHeaders(response.served)
+  const { result } = response
+  if (result.kind === 'condition-failed') sendConditionFailed(exchange, response, result.revision)
   else if (result.kind === 'delete') {
     exchange.header('Flotilla-Deleted', result.deleted ? '1' : '0')
     exchange.header('Flotilla-Revision', String(result.revision))
@@ -292,7 +292,7 @@ function keyOf(exchange: Exchange): Key {
   const key = decodeKey(target.encoding, target.encodedKey)
   if (key.length === 0) throw invalidArgument('the key is empty', 'A key must be 1 to 4096 bytes. GET /kv lists keys.')
   if (key.length > LIMITS.keyBytesMax) {
-    throw refusal('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
+    throw rejection('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
   }
   exchange.grant?.requireKey(key)
   return key
@@ -321,7 +321,7 @@ function decodeKey(encoding: 'percent' | 'base64url', encoded: string): Key {
 }
 
 function writeConditionOf(exchange: Exchange): KvCondition {
-  refuseDates(exchange)
+  rejectDates(exchange)
   return parseConditions(exchange.requestHeaders['if-match'], exchange.requestHeaders['if-none-match'])
 }
 
@@ -336,7 +336,7 @@ function write(
   condition: KvCondition,
   ttlSeconds: number | undefined,
   idempotencyKey: string | undefined,
-): Promise<WriteAnswer> {
+): Promise<WriteResponse> {
   const keepTtl = exchange.query.keepsTtl()
   exchange.mayHaveWritten = true
   // Avoids object spread, which is slow in V8 when fields are added.
@@ -352,16 +352,16 @@ function write(
 }
 
 /** Returns the new revision, or undefined after responding with a failed condition. */
-function putRevision(exchange: Exchange, answer: WriteAnswer): number | undefined {
-  exchange.servedHeaders(answer.served)
-  const { result } = answer
+function putRevision(exchange: Exchange, response: WriteResponse): number | undefined {
+  exchange.servedHeaders(response.served)
+  const { result } = response
   if (result.kind === 'put') return result.revision
   if (result.kind !== 'condition-failed') throw new Error(`unexpected result for a put: ${result.kind}`)
-  sendConditionFailed(exchange, answer, result.revision)
+  sendConditionFailed(exchange, response, result.revision)
   return undefined
 }
 
-function sendConditionFailed(exchange: Exchange, answer: WriteAnswer, revision: number | undefined): void {
+function sendConditionFailed(exchange: Exchange, response: WriteResponse, revision: number | undefined): void {
   if (revision !== undefined) exchange.tag(entityTag(revision))
-  exchange.sendError(conditionFailed(revision, answer.served))
+  exchange.sendError(conditionFailed(revision, response.served))
 }

@@ -2,10 +2,10 @@
 import { LIMITS, latin1ToBytes, utf8Decode } from '../../../base/index.ts'
 import { jsonErrorPosition } from '../../encoding/json-error.ts'
 import { percentDecode } from '../../encoding/percent.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
-import { refuseConditions } from './conditions.ts'
+import { rejectConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
 import * as schemas from './schemas.ts'
@@ -65,9 +65,9 @@ async function execute(exchange: Exchange): Promise<void> {
   const namespace = exchange.query.bytes('namespace') ?? ''
   const key = namespace + instanceKeyOf(encodedKey)
   if (key.length > LIMITS.keyBytesMax)
-    throw refusal('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes`)
+    throw rejection('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes`)
   exchange.grant?.requireKey(key)
-  refuseConditions(exchange, 'a command')
+  rejectConditions(exchange, 'a command')
   const once = idempotencyKeyOf(exchange)
   const { commandBytesMax } = LIMITS
   const command = commandOf(

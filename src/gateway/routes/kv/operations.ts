@@ -7,7 +7,7 @@ import { integerBytes, LIMITS, unreachable } from '../../../base/index.ts'
 import { type DocumentType, Fields } from '../../encoding/document.ts'
 import { jsonValue } from '../../encoding/json-bytes.ts'
 import { keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
-import { conditionFailed, invalidArgument, refusal } from '../../failures.ts'
+import { conditionFailed, invalidArgument, rejection } from '../../failures.ts'
 import { type Problem, problemOf } from '../../http/problem.ts'
 import { type Grant, outOfScope } from '../../middleware/access.ts'
 import type { KvCondition, KvOperation, KvOperationResult } from '../../ports/router-types.ts'
@@ -32,7 +32,7 @@ export function operationsField(
   if (!Array.isArray(ops)) throw fields.wrongType(name, 'a list of operations')
   const opsMax = isAtomic ? LIMITS.atomicBatchOpsMax : LIMITS.batchOpsMax
   if (ops.length > opsMax)
-    throw refusal('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${opsMax} are allowed`)
+    throw rejection('BATCH_TOO_LARGE', `${name} has ${ops.length} operations; at most ${opsMax} are allowed`)
   let bytes = 0
   let gets = 0
   const operations = ops.map((op: unknown, index): KvOperation => {
@@ -42,9 +42,9 @@ export function operationsField(
     return operation
   })
   if (gets > LIMITS.batchOpsMax)
-    throw refusal('BATCH_TOO_LARGE', `${name} has ${gets} gets; at most ${LIMITS.batchOpsMax} are allowed`)
+    throw rejection('BATCH_TOO_LARGE', `${name} has ${gets} gets; at most ${LIMITS.batchOpsMax} are allowed`)
   if (bytes <= LIMITS.batchBytesMax) return operations
-  throw refusal(
+  throw rejection(
     'BATCH_TOO_LARGE',
     `${name} has ${bytes} bytes of keys and values; at most ${LIMITS.batchBytesMax} are allowed`,
   )
@@ -58,7 +58,7 @@ export function isWrite({ kind }: KvOperation): boolean {
 export function authorizeOperations(grant: Grant, name: string, operations: readonly KvOperation[]): void {
   for (const [index, operation] of operations.entries()) {
     if (operation.kind !== 'get' && !grant.includes('write')) {
-      throw refusal('PERMISSION_DENIED', `${name}[${index}] is a write, but the token is read-only`)
+      throw rejection('PERMISSION_DENIED', `${name}[${index}] is a write, but the token is read-only`)
     }
     if (!grant.covers(operation.key)) throw outOfScope(`the token does not cover the key of ${name}[${index}]`)
   }

@@ -7,7 +7,7 @@ import type { Key } from '../../../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
 import type { Consistency } from '../../../protocol/index.ts'
 import { bytesOfItems, commonSpan, FlotillaError } from '../../../protocol/index.ts'
-import type { CallOptions, DeleteRangeAnswer, ScanAnswer, ScanRequest } from '../../../router/index.ts'
+import type { CallOptions, DeleteRangeResponse, ScanRequest, ScanResponse } from '../../../router/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
@@ -19,7 +19,7 @@ import { problemOf } from '../../http/problem.ts'
 import type { Query } from '../../http/query.ts'
 import { preferredType } from '../../http/request-headers.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
-import { refuseConditions } from './conditions.ts'
+import { rejectConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { bounds, consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
 import { rejectAmbiguousDelete, warnOfPlus } from './plus-sign.ts'
@@ -181,7 +181,7 @@ function pacingOf(exchange: Exchange): (() => boolean) | undefined {
 
 export async function deleteKeys(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
-  refuseConditions(exchange, 'a range delete')
+  rejectConditions(exchange, 'a range delete')
   const { query } = exchange
   if (!query.bound('prefix') && !query.bound('start') && !query.bound('end')) {
     throw invalidArgument('a range delete needs prefix, start or end', 'To delete everything, delete from start=%00.')
@@ -195,29 +195,32 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   const identity = JSON.stringify([start, end ?? null, 'delete'])
   const from = resume({ range: { start, end }, reverse: false, identity }, query).start
   const shouldContinue = pacingOf(exchange)
-  let answer: DeleteRangeAnswer = { deleted: 0 }
+  let response: DeleteRangeResponse = { deleted: 0 }
   if (!isEmptyRange({ start, end })) {
     exchange.grant?.requireRange(start, end)
     exchange.mayHaveWritten = true
     const { remainingMs: timeoutMs, signal } = exchange
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
-    answer = await audited(exchange, () =>
+    response = await audited(exchange, () =>
       exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue }),
     )
   }
-  const { deleted } = answer
-  const next = answer.next === undefined ? null : encodeCursor(identity, answer.next)
+  const { deleted } = response
+  const next = response.next === undefined ? null : encodeCursor(identity, response.next)
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
 }
 
 /** The event omits the bounds, because keys are never logged. */
-async function audited(exchange: Exchange, deleteRange: () => Promise<DeleteRangeAnswer>): Promise<DeleteRangeAnswer> {
+async function audited(
+  exchange: Exchange,
+  deleteRange: () => Promise<DeleteRangeResponse>,
+): Promise<DeleteRangeResponse> {
   const { clock, events } = exchange.services
   const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...callerOf(exchange) }
   try {
-    const answer = await deleteRange()
-    if (answer.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: answer.deleted, ...data } })
-    return answer
+    const response = await deleteRange()
+    if (response.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: response.deleted, ...data } })
+    return response
   } catch (error) {
     events.emit({ type: 'range_deleted', data })
     throw error
@@ -304,7 +307,7 @@ async function readPage(
   { snapshot }: Listing,
   request: ScanRequest,
   options: CallOptions,
-): Promise<ScanAnswer> {
+): Promise<ScanResponse> {
   if (snapshot === undefined) return await router.scan(request, options)
   return await (await router.findSnapshot(snapshot, options)).scan(request, options)
 }
@@ -369,6 +372,6 @@ function scanRequest(listing: Listing, range: KeyRange, itemsMax: number): ScanR
   return { start: range.start, end: range.end, reverse, keysOnly, itemsMax, consistency, withLifetimes: true }
 }
 
-function stalenessHeader(exchange: Exchange, listing: Listing, page: ScanAnswer): void {
+function stalenessHeader(exchange: Exchange, listing: Listing, page: ScanResponse): void {
   if (listing.consistency === 'stale') exchange.header('Flotilla-Staleness-Ms', String(Math.ceil(page.stalenessMs)))
 }

@@ -4,23 +4,23 @@ import { z } from 'zod'
 import { LIMITS } from '../../../base/index.ts'
 import type { TxnCondition, TxnRequest } from '../../../router/index.ts'
 import {
-  answerTypeOf,
   decodeDocument,
   documentTypeOf,
   encodeMsgpack,
   Fields,
   MSGPACK_TYPE,
+  responseTypeOf,
 } from '../../encoding/document.ts'
 import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { boundField, keyField, valueBytes } from '../../encoding/values.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { parseRevisions } from '../../http/request-headers.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import { type Grant, outOfScope } from '../../middleware/access.ts'
 import { countOperations } from '../../middleware/admission.ts'
 import type { ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
-import { refuseConditions } from './conditions.ts'
+import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
 import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
@@ -84,9 +84,9 @@ export function transactionRoutes(): RouteDefinition[] {
 export async function runTransaction(exchange: Exchange): Promise<void> {
   const idempotencyKey = idempotencyKeyOf(exchange)
   const revisions = parseRevisions(exchange.requestHeaders['flotilla-revisions'])
-  refuseConditions(exchange, 'a transaction')
+  rejectConditions(exchange, 'a transaction')
   const requestType = documentTypeOf(exchange.requestHeaders['content-type'])
-  const answerType = answerTypeOf(exchange.requestHeaders.accept, requestType)
+  const responseType = responseTypeOf(exchange.requestHeaders.accept, requestType)
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
@@ -96,7 +96,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const attempt = idempotencyKeyOf(exchange, 'flotilla-attempt-id')
   exchange.mayHaveWritten = firstWrite !== undefined
   if (attempt !== undefined && firstWrite !== undefined) await claimAttempt(exchange, attempt, firstWrite.key)
-  const answer = await exchange.services.router.txn(request, {
+  const response = await exchange.services.router.txn(request, {
     idempotencyKey,
     revisions,
     timeoutMs: exchange.remainingMs,
@@ -104,19 +104,19 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     signal: exchange.signal,
     memory: exchange.memory,
   })
-  const { succeeded } = answer
+  const { succeeded } = response
   let bytes = 0
-  for (const result of answer.results) bytes += valueBytesOf(result)
+  for (const result of response.results) bytes += valueBytesOf(result)
   const isLarge = bytes > STREAMED_FROM_BYTES
-  if (answerType === 'json' && !isLarge) {
+  if (responseType === 'json' && !isLarge) {
     exchange.sendJsonText(
       200,
-      `{"succeeded":${succeeded},"results":[${listJson(answer.results, resultJson, exchange.requestId)}]}`,
+      `{"succeeded":${succeeded},"results":[${listJson(response.results, resultJson, exchange.requestId)}]}`,
     )
     return
   }
-  const results = answer.results.map((result) => resultOf(result, 'msgpack', exchange.requestId))
-  if (isLarge) await streamResults(exchange, answerType, { succeeded }, results)
+  const results = response.results.map((result) => resultOf(result, 'msgpack', exchange.requestId))
+  if (isLarge) await streamResults(exchange, responseType, { succeeded }, results)
   else exchange.sendBytes(200, MSGPACK_TYPE, encodeMsgpack({ succeeded, results }))
 }
 
@@ -135,7 +135,7 @@ export function parseTransaction(document: unknown, valueBytesMax: number): TxnR
   const conditions = fields.all.if ?? []
   if (!Array.isArray(conditions)) throw fields.refuse('if', 'a list of conditions')
   if (conditions.length > CONDITIONS_MAX)
-    throw refusal('BATCH_TOO_LARGE', `if has ${conditions.length} conditions; at most ${CONDITIONS_MAX} are allowed`)
+    throw rejection('BATCH_TOO_LARGE', `if has ${conditions.length} conditions; at most ${CONDITIONS_MAX} are allowed`)
   return {
     conditions: conditions.map((condition: unknown, index) =>
       parseCondition(new Fields(condition, 'if', undefined, index)),
@@ -175,7 +175,7 @@ function parseRange(fields: Fields): TxnCondition {
   const holds = fields.all.holds
   if (!Array.isArray(holds)) throw fields.refuse('holds', 'a list of keys with their revisions')
   if (holds.length > LIMITS.transactionFoundMax)
-    throw refusal(
+    throw rejection(
       'BATCH_TOO_LARGE',
       `a range has ${holds.length} keys; at most ${LIMITS.transactionFoundMax} are allowed`,
     )

@@ -7,7 +7,7 @@ import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
 import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
 import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
-import { invalidArgument, refusal } from '../../failures.ts'
+import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problemOf } from '../../http/problem.ts'
 import { RETRY_MS } from '../../limits.ts'
@@ -70,7 +70,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const { router, drains, limits } = exchange.services
   const keysOnly = keysOnlyOf(exchange, request)
   if (drains.size >= limits.watchesMax)
-    throw refusal(
+    throw rejection(
       'OVERLOADED',
       `this gateway has reached its limit of ${limits.watchesMax} watches`,
       'Use another gateway.',
@@ -85,7 +85,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   try {
     // An error before the first event gets a normal error response. No variable here may retain those events.
     await watch.next().then((first) => {
-      if (first === undefined) throw refusal('DRAINING', 'the gateway is stopping')
+      if (first === undefined) throw rejection('DRAINING', 'the gateway is stopping')
       exchange.startStream(200, STREAM_TYPE)
       return exchange.isHead ? exchange.endStream() : stream(exchange, watch, first, keysOnly)
     })

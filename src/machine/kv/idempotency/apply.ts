@@ -29,7 +29,7 @@ export interface WriteExecutor {
   whole(command: KvIdempotentWrite, data: MachineData): KvResult
   single(operation: KvOperation, data: MachineData): KvOperationResult
   /** Returns the lock conflict that blocks these operations, if any, without changing state. */
-  refusal(operations: readonly KvOperation[]): KvResult | undefined
+  rejection(operations: readonly KvOperation[]): KvResult | undefined
 }
 
 const KEY_REUSED: KvResult = { kind: 'key-reused' }
@@ -78,8 +78,8 @@ export function applyIdempotent(
     if (row !== undefined) data.putMetadata(row, encodeDedupRecord(fingerprint, outcome, clockMs + RETENTION_MS))
   }
   if (command.kind === 'operations' && !command.atomic) {
-    const refusal = executor.refusal(command.operations.filter((_, i) => outcomes[i] === undefined))
-    if (refusal !== undefined) return refusal
+    const rejection = executor.rejection(command.operations.filter((_, i) => outcomes[i] === undefined))
+    if (rejection !== undefined) return rejection
     const results = command.operations.map((operation, i) => {
       const known = outcomes[i]
       if (known?.kind === 'operations' && known.results[0] !== undefined) return known.results[0]
@@ -111,8 +111,8 @@ function replayResult(
   const { operations } = command
   const isSame = known.results.every((result, i) => (result.kind === 'get') === (operations[i]?.kind === 'get'))
   if (!isSame || operations.length !== known.results.length) return known
-  const refusal = executor.refusal(operations.filter(({ kind }) => kind === 'get'))
-  if (refusal !== undefined) return refusal
+  const rejection = executor.rejection(operations.filter(({ kind }) => kind === 'get'))
+  if (rejection !== undefined) return rejection
   const results = known.results.map((result, i) => {
     const operation = operations[i]
     return operation?.kind === 'get' && result.kind === 'get' ? executor.single(operation, data) : result

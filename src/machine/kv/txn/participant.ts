@@ -65,11 +65,11 @@ export class Participant {
   prepare({ attempt, part, transaction, receipts }: Prepare, clockMs: number, data: MachineData): KvResult {
     const held = this.locks?.lockSetOf(attempt.id, part)
     if (held === undefined) {
-      const refusal =
+      const rejection =
         checkDeadline(attempt, clockMs) ??
-        (receipts && this.#refuseReceipts(receipts, attempt, clockMs, data)) ??
+        (receipts && this.#rejectReceipts(receipts, attempt, clockMs, data)) ??
         this.#busy(transaction, attempt)
-      if (refusal !== undefined) return refusal
+      if (rejection !== undefined) return rejection
     }
     if (this.#writer.isOversized) return OVERSIZED
     const broken = firstInvalidRead(transaction, data)
@@ -116,12 +116,12 @@ export class Participant {
       return { kind: 'decided', isCommitted: false, clockMs, results: [] }
     }
     const { transaction, parts, once, receipts } = commit
-    const refusal =
+    const rejection =
       checkDeadline(attempt, clockMs) ??
       previousResult(attempt, once, clockMs, data) ??
       (receipts && checkReceipts(attempt.home, receipts, clockMs, data)) ??
       this.#busy(transaction, attempt)
-    if (refusal !== undefined) return refusal
+    if (rejection !== undefined) return rejection
     if (this.#writer.isOversized) return OVERSIZED
     const broken = firstInvalidRead(transaction, data)
     if (broken !== undefined) return { kind: 'conflict', index: broken }
@@ -176,7 +176,7 @@ export class Participant {
   }
 
   /** Staged receipts need an exclusive lock on the instance key, even if the transaction only reads it. */
-  #refuseReceipts(
+  #rejectReceipts(
     { instance, items }: InstanceReceipts,
     { id }: KvAttempt,
     clockMs: number,

@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import type { Catches, Costs } from './hunt.ts'
+import type { Catches, Costs } from './kill.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
-import type { Workshop } from './workshop.ts'
+import type { WorkingCopy } from './working-copy.ts'
 
 export interface Verdict extends Catches {
   readonly id: string
@@ -23,7 +23,7 @@ interface FileCost {
 
 const SIMULATOR_SOURCES = ['src/testing', 'tools/dev/sim']
 
-export class KeptVerdicts implements Costs {
+export class VerdictCache implements Costs {
   readonly #file: string
   readonly #verdicts: Map<string, Verdict>
   readonly #costs: Map<string, number>
@@ -47,10 +47,10 @@ export class KeptVerdicts implements Costs {
   }
 
   /** Whether the verdict's inputs are unchanged. */
-  stands(mutant: Mutant, workshop: Workshop): boolean {
+  isCurrent(mutant: Mutant, copy: WorkingCopy): boolean {
     const verdict = this.#verdicts.get(mutant.id)
     if (verdict?.evidence === undefined || !countsFor(mutant, verdict)) return false
-    return verdict.evidence === evidenceOf(mutant, verdict, workshop)
+    return verdict.evidence === evidenceOf(mutant, verdict, copy)
   }
 
   get(file: string): number | undefined {
@@ -70,14 +70,14 @@ export function countsFor({ area }: Mutant, { tests }: Catches): boolean {
 }
 
 /** Hashes a verdict's inputs. The working copy must be unmutated. */
-export function evidenceOf(mutant: Mutant, { simulation, tests }: Catches, workshop: Workshop): string {
-  const files = tests === undefined ? new Set<string>() : importedByTest(workshop, tests)
+export function evidenceOf(mutant: Mutant, { simulation, tests }: Catches, copy: WorkingCopy): string {
+  const files = tests === undefined ? new Set<string>() : importedByTest(copy, tests)
   const folders = simulation === undefined ? [] : SIMULATOR_SOURCES
   const isOf = (file: string): boolean => files.has(file) || folders.some((folder) => file.startsWith(`${folder}/`))
   const hasSurvived = tests === undefined && simulation === undefined
-  const sources = hasSurvived ? workshop.fingerprint() : workshop.fingerprint(isOf)
+  const sources = hasSurvived ? copy.fingerprint() : copy.fingerprint(isOf)
   const { id, file, before, after } = mutant
-  const place = workshop.fingerprint((name) => name === file)
+  const place = copy.fingerprint((name) => name === file)
   return createHash('sha256')
     .update(JSON.stringify([id, file, before, after, place, sources]))
     .digest('hex')
@@ -85,7 +85,7 @@ export function evidenceOf(mutant: Mutant, { simulation, tests }: Catches, works
 }
 
 /** A test file with all that it uses under `test/`, and nothing of what it tests. */
-function importedByTest({ directory }: Workshop, test: string): Set<string> {
+function importedByTest({ directory }: WorkingCopy, test: string): Set<string> {
   const files = new Set([test])
   for (const file of files) {
     const full = path.join(directory, file)

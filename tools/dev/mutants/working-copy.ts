@@ -10,7 +10,7 @@ import type { Mutant } from './mutant.ts'
 
 const COPIED = ['src', 'shard-map', 'test', 'tools', 'bench', 'package.json', 'tsconfig.json', 'README.md', 'docs']
 
-export class Workshop {
+export class WorkingCopy {
   readonly directory: string
   readonly #close = (): void => rmSync(this.directory, { recursive: true, force: true })
 

@@ -2,26 +2,26 @@
  * A copy of the sources without any bug. A check that noticed a bug is asked here too: what fails without the bug has
  * noticed nothing. Each check is asked once, and only when it is accused.
  */
-import { fails, type HuntLimits, type SoundSources, simulate } from './hunt.ts'
-import type { Workshop } from './workshop.ts'
+import { type BaselineSources, fails, type SearchLimits, simulate } from './kill.ts'
+import type { WorkingCopy } from './working-copy.ts'
 
-export class SoundCopy implements SoundSources {
-  readonly #workshop: Workshop
-  readonly #limits: HuntLimits
+export class Baseline implements BaselineSources {
+  readonly #copy: WorkingCopy
+  readonly #limits: SearchLimits
   readonly #asked = new Map<string, Promise<boolean>>()
 
-  constructor(workshop: Workshop, limits: HuntLimits) {
-    this.#workshop = workshop
+  constructor(copy: WorkingCopy, limits: SearchLimits) {
+    this.#copy = copy
     this.#limits = limits
   }
 
   passesFile(file: string): Promise<boolean> {
-    return this.#once(file, async () => !(await fails(this.#workshop.directory, file)).isFailing)
+    return this.#once(file, async () => !(await fails(this.#copy.directory, file)).isFailing)
   }
 
   passesSeed(seed: number): Promise<boolean> {
     return this.#once(`seed ${seed}`, async () => {
-      const { kind } = await simulate(this.#workshop.directory, seed, 1, this.#limits)
+      const { kind } = await simulate(this.#copy.directory, seed, 1, this.#limits)
       return kind === 'passed'
     })
   }

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { type ChildResult, runChild } from './child.ts'
 
 /** Limits per working copy, in CPU time if available. */
-export interface HuntLimits {
+export interface SearchLimits {
   /** Seeds 1 to this are played. */
   readonly seeds: number
   /** How long faults go on in each, in the simulator's ticks. */
@@ -31,11 +31,11 @@ export interface Catches {
 export interface Scene {
   /** The copy with the bug. */
   readonly directory: string
-  readonly sound: SoundSources
+  readonly baseline: BaselineSources
   readonly costs: Costs
 }
 
-export interface SoundSources {
+export interface BaselineSources {
   passesFile(file: string): Promise<boolean>
   passesSeed(seed: number): Promise<boolean>
 }
@@ -57,9 +57,9 @@ const SIMULATOR = 'tools/dev/sim/main.ts'
 const TIME_IS_OVER = 'time is over'
 
 /** Runs both the simulator and the tests. */
-export async function huntWithBoth(scene: Scene, files: readonly string[], limits: HuntLimits): Promise<Catches> {
-  const simulation = await huntWithSimulation(scene, limits)
-  const tests = await huntWithTests(scene, byCost(files, scene.costs), limits)
+export async function killWithBoth(scene: Scene, files: readonly string[], limits: SearchLimits): Promise<Catches> {
+  const simulation = await killWithSimulation(scene, limits)
+  const tests = await killWithTests(scene, byCost(files, scene.costs), limits)
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
 
@@ -67,11 +67,11 @@ export async function huntWithBoth(scene: Scene, files: readonly string[], limit
  * Stops at the first kill. The order is: tests that name the mutated module, other fast tests, the simulator, slow
  * tests. Within each class, the cheapest runs first.
  */
-export async function huntLikeliestFirst(
+export async function killLikeliestFirst(
   scene: Scene,
   module: string,
   files: readonly string[],
-  limits: HuntLimits,
+  limits: SearchLimits,
 ): Promise<Catches> {
   const isNear = (file: string): boolean =>
     readFileSync(path.join(scene.directory, file), 'utf8').includes(path.posix.basename(module))
@@ -79,59 +79,59 @@ export async function huntLikeliestFirst(
   const near = ordered.filter(isNear)
   const quick = ordered.filter((file) => !near.includes(file) && costOf(file, scene.costs) <= QUICK_MS_MAX)
   const first = [...near, ...quick]
-  const early = await huntWithTests(scene, first, limits)
+  const early = await killWithTests(scene, first, limits)
   if (early !== undefined && early !== TIME_IS_OVER) return { simulation: undefined, tests: early }
-  const simulation = await huntWithSimulation(scene, limits)
+  const simulation = await killWithSimulation(scene, limits)
   if (simulation !== undefined) return { simulation, tests: undefined }
   const others = ordered.filter((file) => !first.includes(file))
-  const tests = await huntWithTests(scene, others, limits)
+  const tests = await killWithTests(scene, others, limits)
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
 
 /** Reruns only the checks that killed it before. Undefined if there were none or they no longer do. */
-export async function huntAgain(scene: Scene, known: Catches, limits: HuntLimits): Promise<Catches | undefined> {
+export async function repeatKill(scene: Scene, known: Catches, limits: SearchLimits): Promise<Catches | undefined> {
   const { directory } = scene
   if (known.tests !== undefined) {
     const files = testFiles(directory, known.tests)
-    const tests = await huntWithTests(scene, files, limits)
+    const tests = await killWithTests(scene, files, limits)
     return tests === undefined || tests === TIME_IS_OVER ? undefined : { simulation: undefined, tests }
   }
   const seed = /^seed (\d+)/.exec(known.simulation ?? '')?.[1]
   if (seed === undefined) return undefined
-  const simulation = await playSeeds(scene, Number(seed), 1, limits)
+  const simulation = await runSeeds(scene, Number(seed), 1, limits)
   return simulation === undefined ? undefined : { simulation, tests: undefined }
 }
 
 /** Plays seeds in one process, until one fails or the time is over. */
-export function huntWithSimulation(scene: Scene, limits: HuntLimits): Promise<Catch> {
-  return playSeeds(scene, 1, limits.seeds, limits)
+export function killWithSimulation(scene: Scene, limits: SearchLimits): Promise<Catch> {
+  return runSeeds(scene, 1, limits.seeds, limits)
 }
 
-async function playSeeds(scene: Scene, first: number, count: number, limits: HuntLimits): Promise<Catch> {
+async function runSeeds(scene: Scene, first: number, count: number, limits: SearchLimits): Promise<Catch> {
   const { kind, output } = await simulate(scene.directory, first, count, limits)
   // Exhausting the budget is inconclusive. A hung seed reports its own failure.
   if (kind !== 'failed') return undefined
   const seed = /FAILURE of seed (\d+)/.exec(output)?.[1]
-  if (!(await scene.sound.passesSeed(Number(seed ?? first)))) return undefined
+  if (!(await scene.baseline.passesSeed(Number(seed ?? first)))) return undefined
   return seed === undefined ? `before any seed: ${reasonOf(output)}` : `seed ${seed}: ${reasonOf(output)}`
 }
 
 /** A seed is deterministic, so one failure suffices. */
-export function simulate(directory: string, first: number, count: number, limits: HuntLimits): Promise<ChildResult> {
+export function simulate(directory: string, first: number, count: number, limits: SearchLimits): Promise<ChildResult> {
   const many = ['--from', `${first}`, '--count', `${count}`, '--ticks', `${limits.ticks}`, '--jobs', '1', '--first']
   const words = ['--import', 'tsx', SIMULATOR, ...many, '--seed-seconds', `${SEED_SECONDS_MAX}`]
   return runChild(words, directory, limits.simulationMs)
 }
 
 /** Returns the first file that kills the mutant, or `TIME_IS_OVER`. */
-export async function huntWithTests(scene: Scene, files: readonly string[], limits: HuntLimits): Promise<Catch> {
+export async function killWithTests(scene: Scene, files: readonly string[], limits: SearchLimits): Promise<Catch> {
   let leftMs = limits.testsMs
   for (const file of files) {
     if (leftMs <= 0) return TIME_IS_OVER
     const { isFailing, spentMs } = await fails(scene.directory, file)
     leftMs -= spentMs
     if (!isFailing) scene.costs.set(file, spentMs)
-    else if (await scene.sound.passesFile(file)) return file
+    else if (await scene.baseline.passesFile(file)) return file
   }
   return undefined
 }
