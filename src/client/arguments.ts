@@ -59,7 +59,12 @@ export function toWatchedRange(options: WatchOptions): KeyRange {
 }
 
 /** Prevents a range delete from removing everything because its bounds were forgotten. */
-export function requireBound<Range extends Pick<ScanOptions, 'prefix' | 'start' | 'end'>>(range: Range): Range {
+export function requireBound<Range extends Pick<ScanOptions, 'prefix' | 'start' | 'end'>>(
+  range: Range,
+  extra?: { readonly ifHolding?: unknown },
+): Range {
+  // Other writes take their fence in a further argument, where it must not be ignored.
+  if (extra?.ifHolding !== undefined) throw invalid('INVALID_ARGUMENT', 'deleteRange must not have ifHolding')
   if (range?.prefix !== undefined || range?.start !== undefined || range?.end !== undefined) return range
   throw invalid(
     'INVALID_ARGUMENT',

@@ -165,9 +165,9 @@ export class BaseClient implements Client {
     return await this.#backend.count(toRange(options), call)
   }
 
-  async deleteRange(options: DeleteRangeOptions): Promise<number> {
+  async deleteRange(options: DeleteRangeOptions, extra?: never): Promise<number> {
     const call = this.#begin('deleteRange', options, true)
-    const { start, end } = toRange(requireBound(options))
+    const { start, end } = toRange(requireBound(options, extra))
     // Gateways require a non-empty bound, and the zero byte is the lowest key.
     return await this.#backend.deleteRange({ start: start || '\0', end }, call)
   }

@@ -252,6 +252,13 @@ test('every argument of a recipe is honoured or rejected', async () => {
   assert.equal(await db.count({ prefix: 'bad/' }), 0)
   await queue.push('a')
   await assert.rejects((await take(queue)).giveBack(60_000 as never), INVALID)
+  await assert.rejects(queue.purge({}, { state: 'dead' } as never), INVALID)
+  await assert.rejects(
+    db.transact(async (tx) => queue.pushIn(tx, 'a', {}, { delay: 1 } as never)),
+    INVALID,
+  )
+  for (const view of [db, db.json(), db.namespace('b')])
+    await assert.rejects(Reflect.apply(view.deleteRange, view, [{ prefix: 'ad/' }, { ifHolding: {} }]), INVALID)
   await assert.rejects(queue.counts({ end: 'a' } as never), INVALID)
   assert.throws(() => new Counter(db, 'bad', { ttl: 1 } as never), INVALID)
   const semaphore = new Semaphore(db, 'pool', { permits: 1, ttl: 60 })

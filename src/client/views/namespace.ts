@@ -72,7 +72,8 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
         (key) => key.slice(prefix.bytes.length),
       ),
     count: async (options = {}) => await scope.parent.count(prefix.range(options)),
-    deleteRange: async (options) => await scope.parent.deleteRange(prefix.range(requireBound(options))),
+    deleteRange: async (options, extra?: never) =>
+      await scope.parent.deleteRange(prefix.range(requireBound(options, extra))),
     snapshot: async (options = {}) => prefixSnapshot(prefix, await scope.parent.snapshot(prefix.range(options))),
     lock: async (key, options) =>
       (await scope.track(options, async (linked) => ({ lock: await parent.lock(prefix.key(key), linked) }))).lock,

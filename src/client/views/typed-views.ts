@@ -31,7 +31,7 @@ export function clientView<Value, Input>(client: Client, codec: Codec<Value, Inp
     touch: (key, options) => client.touch(key, options),
     increment: (...call) => client.increment(...call),
     count: (options) => client.count(options),
-    deleteRange: (options) => client.deleteRange(options),
+    deleteRange: (...call) => client.deleteRange(...call),
     keys: (options) => mapIterator(() => client.keys(options), keyText),
     watch: (options) =>
       mapIterator(

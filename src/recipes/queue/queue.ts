@@ -65,7 +65,8 @@ export class Queue {
    * Like the method `pushIn`, for a machine, which has no client. The queue is in the namespace of `tx`, and `delay` is
    * measured on this process's clock.
    */
-  static pushIn(tx: AnyTx, prefix: string, value: Bytes, options: DelayOptions = {}): void {
+  static pushIn(tx: AnyTx, prefix: string, value: Bytes, options: DelayOptions = {}, ...extra: never[]): void {
+    rejectArguments('pushIn', extra)
     const delay = delayIn(options)
     const key = checkName(prefix) + Queue.#unnamed.newScheduledKey(world, delay && world.clock.wallMs() + delay)
     withoutCodec(tx).put(key, value)
@@ -91,7 +92,8 @@ export class Queue {
    * Appends a job if the transaction commits. It reads nothing, so concurrent producers do not conflict. The value is
    * stored as given, even through a JSON view. The queue must lie within the namespace of `tx`.
    */
-  pushIn(tx: AnyTx, value: Bytes, options: DelayOptions = {}): void {
+  pushIn(tx: AnyTx, value: Bytes, options: DelayOptions = {}, ...extra: never[]): void {
+    rejectArguments('pushIn', extra)
     const delay = delayIn(options)
     const bytes = new Uint8Array(toValue(value))
     const link = this.#link
@@ -138,7 +140,8 @@ export class Queue {
   }
 
   /** Deletes all jobs, or those in one state, and returns their number. It is not atomic; `timeout` applies to each step. */
-  async purge(options: PurgeOptions = {}): Promise<number> {
+  async purge(options: PurgeOptions = {}, ...extra: never[]): Promise<number> {
+    rejectArguments('purge', extra)
     rejectUnknownFields(options, 'purge', ['state', ...REQUEST_OPTIONS])
     const { state, ...request } = options
     // JSON would omit some other types, which would select all jobs.

@@ -31,7 +31,7 @@ export function addQueue(parent: Command, registry: Registry): void {
         if (name === '') throw new UsageError('the queue name must not be empty')
         return withSession(registry, command, (session) => run(session, name, command.optsWithGlobals() as Flags))
       })
-  add('show', 'count the jobs, and show the age of the oldest', show)
+  add('show', 'count the jobs, and show the age of the first in line', show)
   add('dead', 'list the oldest dead letters', listDead).option('--limit <n>', 'the most to list', '100')
   add('retry', 'queue the dead letters again', retry).option('--id <id>', 'only the dead letter with this id')
   add('purge', 'delete the dead letters, or other jobs', purge).addOption(
