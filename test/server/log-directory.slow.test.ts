@@ -37,6 +37,7 @@ test('the log moves between disks, and a missing, empty, copied or foreign one i
     assert.rejects(run(logDir, dir), { code: 'STORE_MISMATCH', message })
   for (const name of ['a', 'b', 'c', 'd']) mkdirSync(at(name))
   assert.equal(await run(), 1)
+  await rejects(/must be outside the log/, 'data/log')
   await rejects(/does not exist/, 'absent')
   assert.equal(await run('a'), 2)
   assert(readdirSync(at('a/log')).length > 1)

@@ -88,6 +88,9 @@ test('a rate counts each operation of a batch, spares renewals, and shows in the
   const metric = (name: string) =>
     Number(new RegExp(`^flotilla_token_${name}_total{token="slow"} (.*)`, 'm').exec(page)?.[1])
   assert.deepEqual([metric('operations'), metric('errors')], [1001, 1])
+  assert(Number((await send('/kv/k', token)).headers.get('retry-after')) > 400)
+  const tenantPage = await (await send('/metrics', await create('tenant', '--prefix', 't/'))).text()
+  assert.deepEqual([...new Set(tenantPage.match(/token="\w+"/g))], ['token="tenant"'])
   assert(metric('received_bytes') > 20_000 && metric('sent_bytes') > 20_000)
 })
 

@@ -72,6 +72,7 @@ export function unknownOutcome(path: string): string {
 
 /** Returns a command that shows whether such a request took effect. */
 export function outcomeCommand(path: string): string {
+  if (path.startsWith('/admin/tokens')) return 'flotilla token ls'
   if (path.startsWith('/admin/config')) return 'flotilla config history'
   return isAdminPath(path) ? 'flotilla operator ls' : 'flotilla get KEY -o json'
 }
@@ -134,8 +135,10 @@ function nextOf({ code, outcome }: Problem, path: string): string[] {
       return [path.startsWith('/admin/config') ? 'flotilla config history' : 'flotilla operator ls']
     case 'STORE_NOT_FOUND':
       return ['flotilla store ls']
+    case 'ROUTE_NOT_FOUND':
+      return ['flotilla store ls    check for stores that are too old for this command']
     case 'PRECONDITION_FAILED':
-      return ['flotilla get KEY -o json']
+      return [path.startsWith('/admin/tokens') ? 'flotilla token ls' : 'flotilla get KEY -o json']
     case 'UNAUTHENTICATED':
     case 'PERMISSION_DENIED':
       return ['FLOTILLA_TOKEN=... flotilla status']

@@ -28,7 +28,7 @@ export function openTokens(context: Context): Page {
     { name: 'Role', cell: ({ role }) => badge(role, 'plain') },
     { name: 'Keys', cell: scopeOf },
     { name: 'Rate', cell: (token) => (token.rate === null ? 'unlimited' : rate(token.rate)), isNumber: true },
-    { name: 'Expires', cell: ({ expiresAt }) => (expiresAt === null ? 'never' : new Date(expiresAt).toLocaleString()) },
+    { name: 'Expires', cell: ({ expiresAt }) => expiryText(expiresAt) },
     {
       name: '',
       cell: ({ name, source }) =>
@@ -120,4 +120,9 @@ function resultOf({ token, unreached }: Changed, context: Context): Child {
     unreached.length > 0 &&
       h('p.notice.bad', `These stores have not confirmed the change yet: ${unreached.join(', ')}`),
   ]
+}
+
+function expiryText(expiresAt: string | null): string {
+  if (expiresAt === null) return 'never'
+  return new Date(expiresAt).toLocaleString() + (Date.parse(expiresAt) <= Date.now() ? ' (expired)' : '')
 }

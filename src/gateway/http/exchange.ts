@@ -415,7 +415,8 @@ export class Exchange implements BodySink, CallWitness {
   sendError(error: ErrorValue, extensions?: Readonly<Record<string, unknown>>): void {
     if (this.phase === 'done') return
     const status = ERROR_TABLE[error.code].httpStatus
-    if (hasRetryAfter(status)) this.#headers.push('Retry-After', String(RETRY_AFTER_SECONDS))
+    const debtSeconds = error.reason === 'rate-limit' ? this.grant?.limit?.debtSeconds : undefined
+    if (hasRetryAfter(status)) this.#headers.push('Retry-After', String(debtSeconds ?? RETRY_AFTER_SECONDS))
     if (this.target.kind === 'key' && !this.#headers.includes('Flotilla-Shard')) {
       if (error.shard !== undefined) this.#headers.push('Flotilla-Shard', String(error.shard))
       if (error.leader !== undefined) this.#headers.push('Flotilla-Leader', printable(error.leader))

@@ -32,6 +32,11 @@ export class RateLimit {
     return true
   }
 
+  /** How long the bucket stays empty after the last `take`. */
+  get debtSeconds(): number {
+    return Math.max(1, Math.ceil(-this.#credit / this.perSecond))
+  }
+
   refund(): void {
     this.#credit++
   }

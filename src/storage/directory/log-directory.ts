@@ -38,6 +38,11 @@ export async function acquireLogDirectory(
     }
     if (!fs.existsSync(path.dirname(target)))
       throw mismatch(`${path.dirname(target)} does not exist: mount the log's disk, or correct storage.logDir`)
+    if (
+      fs.existsSync(local) &&
+      path.join(fs.realpathSync(path.dirname(target)), path.sep).startsWith(fs.realpathSync(local) + path.sep)
+    )
+      throw mismatch(`storage.logDir must be outside the log ${local}`)
     lock = await DirectoryLock.take(path.dirname(target))
     if (statOf(local)?.isDirectory() ?? !hasData) {
       if (isManaged || ownerOf(local) !== undefined) requireOwn(data, local)

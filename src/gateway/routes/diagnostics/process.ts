@@ -206,7 +206,11 @@ export function showMetrics(options: GatewayOptions): Handler {
   return async (exchange) => {
     const page = options.metricsPage
     if (page === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no metrics')
-    exchange.sendText(200, page.contentType, await page.metrics(await status.read(exchange.services)))
+    const text = await page.metrics(await status.read(exchange.services))
+    const { grant } = exchange
+    // A tenant sees only its own usage.
+    const ifOwn = (line: string): string => (line.includes(`token="${grant?.name}"`) ? line : '')
+    exchange.sendText(200, page.contentType, grant?.isScoped ? text.replace(/^flotilla_token_.*\n/gm, ifOwn) : text)
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { setMaxListeners } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -88,6 +89,7 @@ export class Soak {
         check: () => this.#checkBackup(db, backup),
       },
     ]
+    setMaxListeners(this.#workloads.length, this.#stop.signal)
     this.#running = this.#forEach((workload) =>
       repeat(workload, this.#stop.signal, (outcome) => recorder.count(`soak ${workload.name}`, outcome)),
     )
