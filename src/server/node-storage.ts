@@ -22,6 +22,7 @@ import {
   NodeFiles,
   openSegmentLog,
   type SmallRecord,
+  withLogGeneration,
 } from '../storage/index.ts'
 import { uniqueName } from './system.ts'
 
@@ -80,6 +81,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     await directory.release()
     throw error
   })
+  const generations = new FileRecord(dir, 'stamps')
   const probes = {
     log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
     engine: new DiskProbe(path.resolve(dir, ENGINE_DIRECTORIES[engine])),
@@ -89,7 +91,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     openLog: () => openSegmentLog({ files: new NodeFiles(dir), segmentBytes, random, logger }),
     engine: { kind: engine, directory: path.resolve(dir) },
     formatMark: directory,
-    generations: new FileRecord(dir, 'stamps'),
+    generations: logLock === undefined ? generations : withLogGeneration(generations, dir),
     reports: new FileRecord(dir, 'recovery'),
     space: () => (logLock === undefined ? diskSpaceOf(dir) : scarcerSpace(dir)),
     probe: (disk) => probes[disk].run(),

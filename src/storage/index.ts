@@ -35,6 +35,7 @@ export {
 } from './directory/disk-space.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'
+export { withLogGeneration } from './directory/log-generation.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
 export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'

@@ -23,6 +23,7 @@ test('each mode of a prefix restore changes only its keys, and other watches con
 
   assertExit(await attempt('restore', ['--prefix', 't/']), 4)
   assertExit(await attempt('restore', ['--prefix', 't/', '--into', 'x'.repeat(4_090)]), 2)
+  assertExit(await attempt('restore', ['--prefix', 'typo/', '--into', 't/', '--replace']), 4)
   const { created, overwritten, deleted } = await restore('--replace', '--dry-run')
   assert.deepEqual([created, overwritten, deleted, await store.contents()], [1, 1, 1, before])
   const declined = await attempt('restore', ['--overwrite'], { isTerminal: true, isInteractive: true, stdin: 'n\n' })
@@ -59,6 +60,21 @@ test('an interrupted drill resumes only on its own cluster, and missing keys wit
   const resumed = await run(advice.split(' '), { env: { FLOTILLA_ENDPOINT: production.url } })
   assert.deepEqual([resumed.exitCode, JSON.parse(resumed.stdout).different], [1, 1])
   assert.deepEqual(await production.contents(), { a: 'new' })
+})
+
+test('--if-absent resumes from the same backup on the same cluster, and permits no overwriting', async (t) => {
+  const [{ store, attempt, flotilla }, other] = [await startLog(t), await startTarget(t)]
+  for (const key of ['t/deleted', 't/changed']) await store.put(key, 'old')
+  await flotilla('backup')
+  await store.put('t/changed', 'new')
+  const flags = ['--prefix', 't/', '--if-absent']
+  assertExit(await attempt('restore', flags, INTERRUPTED), 130)
+  await store.delete('t/deleted')
+  await flotilla('backup')
+  assertExit(await attempt('restore', [...flags, '--resume', '-e', other.url]), 4)
+  assertExit(await attempt('restore', ['--prefix', 't/', '--resume']), 4)
+  await flotilla('restore', ...flags, '--resume')
+  assert.deepEqual([await store.contents(), await other.contents()], [{ 't/changed': 'new', 't/deleted': 'old' }, {}])
 })
 
 test('a backup from a clock that was ahead is not preferred, kept or used as a base', async (t) => {

@@ -84,4 +84,11 @@ test('the log moves between disks, and a missing, empty, copied or foreign one i
   renameSync(at('linked/log'), at('b/log'))
   symlinkSync(at('b/log'), at('linked/log'))
   assert.equal(await run('b', 'linked'), 2)
+
+  // The log disk alone is rolled back.
+  cpSync(at('b/log'), at('earlier'), { recursive: true })
+  assert.equal(await run('b', 'linked'), 3)
+  rmSync(at('b/log'), { recursive: true })
+  renameSync(at('earlier'), at('b/log'))
+  await rejects(/older than the data/, 'b', 'linked')
 })

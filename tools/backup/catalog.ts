@@ -33,6 +33,14 @@ export async function readCatalog(repository: Storage): Promise<Catalog> {
     return { repository, log, points, ...backups }
   const isUnfinished = backups.unfinished.length > 0 || names.includes(UNFINISHED) || names.includes(log.folder.name)
   const message = `${repository.location} contains ${isUnfinished ? 'only an unfinished' : 'no'} backup`
+  if (repository.name === log.folder.name && names.length > 0)
+    throw new CliError(
+      EXIT.notFound,
+      'INVALID_ARGUMENT',
+      message,
+      [],
+      'for a continuous backup, name the parent folder',
+    )
   throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', message, [`flotilla backup ${shellWord(repository.location)}`])
 }
 

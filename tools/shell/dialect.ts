@@ -87,8 +87,13 @@ export const CLUSTER_DIALECT: Dialect = {
       'forget',
     ]),
     alias('events list', '[N]', 'list events', ['events'], asOption('--limit')),
-    alias('events filter', 'TYPES', 'list events or Raft RPCs of these types', ['events'], (command, types, others) =>
-      asOption('--type')(RPC_TYPES.test(types) ? ['rpc-log', 'query'] : command, types, others),
+    alias(
+      'events filter',
+      'TYPES',
+      "list events, or the connected store's RPCs, by type",
+      ['events'],
+      (command, types, others) =>
+        asOption('--type')(RPC_TYPES.test(types) ? ['rpc-log', 'query'] : command, types, others),
     ),
     alias('events stats', '', 'count events by type, and show RPC latencies and errors', [
       'events',

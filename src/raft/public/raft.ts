@@ -64,7 +64,9 @@ const OPTIONS = {
 export class Raft {
   readonly #node: RaftNode
 
-  constructor({ id, log, membership, hardState, appliedIndex = 0, electionTicks = 10 }: RaftConfig) {
+  constructor({ id, log, membership, hardState, appliedIndex = 0, electionTicks = 10, ...unknown }: RaftConfig) {
+    assert(Object.keys(unknown).length === 0, `unknown options: ${Object.keys(unknown).join(', ')}`)
+    assert(electionTicks > OPTIONS.heartbeatTicks, `electionTicks must exceed ${OPTIONS.heartbeatTicks}`)
     const sorted = (ids: readonly number[] = []): number[] => [...ids].sort((one, other) => one - other)
     const [voters, learners] = [sorted(membership.voters), sorted(membership.learners)]
     const ids = new Set([...voters, ...learners].filter((each) => Number.isSafeInteger(each) && each > 0))

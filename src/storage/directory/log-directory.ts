@@ -11,6 +11,7 @@ import { LogStoreError } from '../log-store.ts'
 import { LOG_DIRECTORY } from '../segment-log/index.ts'
 import type { DataDirectory } from './data-directory.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
+import { logGenerationIn } from './log-generation.ts'
 
 const OWNER_FILE = 'owner.json'
 
@@ -88,7 +89,7 @@ function isSameFile(...files: [string, string]): boolean {
   return one !== undefined && one.dev === other?.dev && one.ino === other.ino
 }
 
-function requireOwn({ storeId, incarnation }: DataDirectory, log: string): void {
+function requireOwn({ storeId, incarnation, path: dataPath }: DataDirectory, log: string): void {
   const owner = ownerOf(log)
   if (owner === undefined)
     throw mismatch(
@@ -96,6 +97,8 @@ function requireOwn({ storeId, incarnation }: DataDirectory, log: string): void 
     )
   if (owner.incarnation !== incarnation)
     throw mismatch(`${log} is the log of another data directory: give each store its own storage.logDir`)
+  if (logGenerationIn(log) < logGenerationIn(dataPath))
+    throw mismatch(`${log} is older than the data of store ${storeId}: mount the current log, or replace the store`)
 }
 
 /** The copy appears under its name only when it is complete and durable. */

@@ -60,7 +60,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
   const { source, selection, mode } = options
   const cluster = await checkpointIds(session)
   const checkpoint = new RestoreCheckpoint(source.replay?.log.folder ?? source.backup, selection, session.context.env)
-  const resumed = mode === 'if-absent' ? undefined : await progressToResume(checkpoint, cluster, options)
+  const resumed = await progressToResume(checkpoint, cluster, options)
   const skipped = await feedKeys(session)
   if (mode === 'empty' && resumed === undefined) await requireEmptyTarget(session, options, skipped)
   const sorted = new SortedChanges()
@@ -75,6 +75,10 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       resumed,
     }
     const { keys, lost } = contents
+    if (keys === 0 && mode === 'replace' && selection.into !== selection.prefix) {
+      const message = `no key had the prefix ${displayKey(selection.prefix)}, so --replace would only empty ${displayKey(selection.into)}`
+      throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], 'check --prefix, or use delete-range')
+    }
     if (keys === 0 && !selection.isEverything)
       await write(
         session.context.stderr,
@@ -95,7 +99,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
 async function progressToResume(
   checkpoint: RestoreCheckpoint,
   cluster: readonly string[],
-  { source, command, isResumed, isDryRun }: RestoreOptions,
+  { source, command, mode, isResumed, isDryRun }: RestoreOptions,
 ): Promise<Progress | undefined> {
   const progress = await checkpoint.read()
   if (progress === undefined) return undefined
@@ -107,6 +111,7 @@ async function progressToResume(
     const hint = `check ${isSameCluster ? '--at' : 'the endpoint'}, or omit --resume to start over`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
   }
+  if (mode === 'if-absent' || progress.ifAbsent === true) return undefined
   if (isResumed || isDryRun) return progress
   const percent = Math.floor((100 * progress.done) / Math.max(1, progress.keys))
   throw new CliError(
@@ -193,7 +198,11 @@ async function execute(session: Session, plan: Plan): Promise<Partial<Restored>>
     await presplit(session, plan.splitKeys, interrupted)
   try {
     if (mode !== 'if-absent') return await writeAll(session, plan, interrupted)
+    const { checkpoint, cluster, keys } = plan
+    const startedMs = session.context.clock.wallMs()
+    await checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done: 0, ifAbsent: true })
     const created = await loadAbsent(session, { ...plan, interrupted })
+    await checkpoint.remove()
     return { created, kept: plan.keys - created }
   } catch (error) {
     if (!(error instanceof CliError)) throw error

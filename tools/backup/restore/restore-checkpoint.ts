@@ -4,6 +4,7 @@ import path from 'node:path'
 import { isCount } from '../../../src/base/index.ts'
 import type { Context } from '../../cli/index.ts'
 import { stateFolder } from '../../cli/state-folder.ts'
+import type { Catalog } from '../catalog.ts'
 import { MANIFEST } from '../manifest.ts'
 import { readJson, sha256 } from '../metadata-file.ts'
 import { FolderStorage } from '../storage/folder-storage.ts'
@@ -20,6 +21,8 @@ export interface Progress {
   readonly keys: number
   /** This many of the records, in key order, have been written. */
   readonly done: number
+  /** Set by `--if-absent`, which starts again at the first record, and gives no permission to overwrite. */
+  readonly ifAbsent?: true
 }
 
 export class RestoreCheckpoint {
@@ -68,6 +71,20 @@ export class RestoreCheckpoint {
   async remove(): Promise<void> {
     await this.#files[0]?.remove('.').catch(ignoreFailure)
   }
+}
+
+/** Finds the latest interrupted restore of these keys from any backup or point of the repository. */
+export async function latestProgress(
+  { log, finished }: Catalog,
+  selection: Selection,
+  env: Context['env'],
+): Promise<Progress | undefined> {
+  let latest: Progress | undefined
+  for (const source of [log.folder, ...finished.map(({ backup }) => backup)]) {
+    const progress = await new RestoreCheckpoint(source, selection, env).read()
+    if (progress !== undefined && progress.startedMs >= (latest?.startedMs ?? 0)) latest = progress
+  }
+  return latest
 }
 
 /** A restore must work without a checkpoint, for example on a read-only file system. */

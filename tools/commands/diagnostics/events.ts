@@ -11,7 +11,7 @@ import { STATISTICS_COLUMNS, type Stats } from './rpc-log.ts'
 /** Release 0.1.0 omits `data` if it is empty. */
 type Event = Older<EventDocument, 'data'>
 
-interface ClientResponse {
+interface EventsResponse {
   readonly events: readonly Event[]
   readonly missing?: readonly MissingStoreDocument[]
 }
@@ -81,7 +81,7 @@ export function addEvents(parent: Command, registry: Registry): void {
             await session.print({ document: null, items: [], columns: [], table: () => '', raw: body }, 'raw')
             return
           }
-          const { document, text } = await session.getJson<ClientResponse>(`/events${queryOf(filter)}`)
+          const { document, text } = await session.getJson<EventsResponse>(`/events${queryOf(filter)}`)
           const table = (): string =>
             document.events.length === 0 ? 'no events' : formatTable(document.events, COLUMNS)
           await session.print({ document, items: document.events, columns: COLUMNS, table, raw: text })
@@ -113,7 +113,7 @@ const COUNT_COLUMNS: readonly Column<TypeCount>[] = [
 async function printCounts(session: Session, flags: EventsFlags): Promise<void> {
   const { type, level, group, peer, store, since, limit = String(LIMITS.scanPageItemsMax) } = flags
   const query = queryOf({ type, level, group, peer, store, since, limit })
-  const { document, text } = await session.getJson<ClientResponse>(`/events${query}`)
+  const { document, text } = await session.getJson<EventsResponse>(`/events${query}`)
   const counts = new Map<string, TypeCount>()
   for (const event of document.events) {
     const { count = 0, last = event.ts } = counts.get(event.type) ?? {}
@@ -121,7 +121,9 @@ async function printCounts(session: Session, flags: EventsFlags): Promise<void> 
   }
   const items = [...counts.values()].sort((left, right) => right.count - left.count)
   const rpcs = flags.rpcs && (await rpcStatistics(session, flags))
-  const rpcTable = rpcs?.figures.length ? `\n\n${formatTable(rpcs.figures, STATISTICS_COLUMNS)}` : ''
+  const rpcTable = rpcs?.figures.length
+    ? `\n\nRPCs sent by the connected store:\n${formatTable(rpcs.figures, STATISTICS_COLUMNS)}`
+    : ''
   const table = (): string => (items.length === 0 ? 'no events' : formatTable(items, COUNT_COLUMNS)) + rpcTable
   await session.print({ document: { types: items, rpcs }, items, columns: COUNT_COLUMNS, table, raw: text })
   await warnAboutMissingStores(session, document.missing)

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander'
 import { type Catalog, chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
 import { type Effect, type Restored, type RestoreMode, restoreBackup } from '../../backup/restore/restore-backup.ts'
-import { RestoreCheckpoint } from '../../backup/restore/restore-checkpoint.ts'
+import { latestProgress } from '../../backup/restore/restore-checkpoint.ts'
 import { isAge, restoreTimeOf } from '../../backup/restore/restore-time.ts'
 import { Selection } from '../../backup/restore/selection.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
@@ -82,7 +82,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   const catalog = await readCatalog(await openStorage(location, context))
   // An age, and the newest point, have moved since the interrupted attempt.
   const isPinned = flags.resume === true && (flags.at === undefined || isAge(flags.at))
-  const begun = isPinned ? await new RestoreCheckpoint(catalog.log.folder, selection, context.env).read() : undefined
+  const begun = isPinned ? await latestProgress(catalog, selection, context.env) : undefined
   const source = await chooseSource(catalog, begun === undefined ? atMs : Date.parse(begun.takenAt))
   if (atMs !== undefined || source.replay !== undefined)
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)

@@ -123,10 +123,7 @@ interface MutationRun {
 }
 
 /** Processes the queue in its own working copy. */
-async function testQueue(
-  queue: Mutant[],
-  { cache, published, baseline, limits, isFast }: MutationRun,
-): Promise<void> {
+async function testQueue(queue: Mutant[], { cache, published, baseline, limits, isFast }: MutationRun): Promise<void> {
   const copy = new WorkingCopy(ROOT)
   try {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {

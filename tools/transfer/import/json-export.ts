@@ -34,6 +34,8 @@ export async function* entriesOf(
       ),
     )) {
       const entry: object = attempt(++number, 'is not valid JSON', () => JSON.parse(text))
+      if ('ModifyIndex' in entry && 'Key' in entry)
+        throw new InvalidLineError(number, "is from Consul's HTTP API; import the output of consul kv export instead")
       if (!['flags', 'mod_revision', 'encoding'].some((field) => field in entry))
         throw new InvalidLineError(number, AMBIGUOUS)
       hasValues ||= 'value' in entry
