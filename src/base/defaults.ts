@@ -37,3 +37,6 @@ export const DEFAULTS = {
   slow: { afterMs: 250 },
   tracing: { ratio: 1 },
 } as const
+
+/** A stored access token is a dynamic setting with this prefix. */
+export const TOKEN_SETTING_PREFIX = 'tokens.'

@@ -60,7 +60,6 @@ export type {
 export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, TransactionStep } from './machine.ts'
 export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
-export { TOKEN_SETTING_PREFIX } from './placement/config-state.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
 export { shardsOf, startedStepCount } from './placement/operator-table.ts'
 export type {

@@ -84,6 +84,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   src: { uses: ['bundling', 'server', 'client', 'protocol', 'observe'], types: ['base'] },
   tools: {
     uses: [
+      'recipes',
       'base',
       'chunks',
       'shard-map',

@@ -21,7 +21,7 @@ const FILTERS: readonly Filter[] = [
   { name: 'store', label: 'Received by store', hint: 's2' },
 ]
 
-interface ClientResponse {
+interface SlowResponse {
   readonly requests: readonly SlowRequest[]
   readonly missing: readonly MissingStore[]
 }
@@ -32,7 +32,7 @@ export function openSlow(context: Context, route: Route): Page {
   const slow = new Loaded(
     context,
     () => `slow ${link('', '', filters.query)}`,
-    () => context.client.json<ClientResponse>(`admin/slow?${new URLSearchParams({ ...filters.query, limit: ROWS })}`),
+    () => context.client.json<SlowResponse>(`admin/slow?${new URLSearchParams({ ...filters.query, limit: ROWS })}`),
   )
   const filters: Filters = new Filters(FILTERS, route.query, () => {
     context.rename(link('slow', '', filters.query))

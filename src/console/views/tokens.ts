@@ -28,7 +28,7 @@ export function openTokens(context: Context): Page {
     { name: 'Role', cell: ({ role }) => badge(role, 'plain') },
     { name: 'Keys', cell: scopeOf },
     { name: 'Rate', cell: (token) => (token.rate === null ? 'unlimited' : rate(token.rate)), isNumber: true },
-    { name: 'Expires', cell: ({ expiresAt }) => expiryText(expiresAt) },
+    { name: 'Expires', cell: ({ expiresAt }) => expiryText(expiresAt, context.world.nowMs()) },
     {
       name: '',
       cell: ({ name, source }) =>
@@ -122,7 +122,7 @@ function resultOf({ token, unreached }: Changed, context: Context): Child {
   ]
 }
 
-function expiryText(expiresAt: string | null): string {
+function expiryText(expiresAt: string | null, nowMs: number): string {
   if (expiresAt === null) return 'never'
-  return new Date(expiresAt).toLocaleString() + (Date.parse(expiresAt) <= Date.now() ? ' (expired)' : '')
+  return new Date(expiresAt).toLocaleString() + (Date.parse(expiresAt) <= nowMs ? ' (expired)' : '')
 }

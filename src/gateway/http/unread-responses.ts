@@ -13,7 +13,7 @@ const STREAM_GRACE_MS = 250
 const SMALL_BYTES = 16 * 1024
 
 /** The required part of a response. It emits `close` once flushed. */
-interface ClientResponse {
+interface UnreadResponse {
   readonly writableLength: number
   readonly destroyed: boolean
   once(event: 'close', run: () => void): unknown
@@ -32,10 +32,10 @@ interface Backlog {
 export class UnreadResponses {
   readonly #limits: UnreadLimits
   /** Oldest first, with their bytes. */
-  readonly #waiting = new Map<ClientResponse, Backlog & { readonly socket: Socket }>()
+  readonly #waiting = new Map<UnreadResponse, Backlog & { readonly socket: Socket }>()
   /** The streams that wait for their clients, oldest first. */
   readonly #streams = new Map<ResponseStream, Backlog>()
-  readonly #onSocket = new Map<Socket, Set<ClientResponse>>()
+  readonly #onSocket = new Map<Socket, Set<UnreadResponse>>()
   readonly #watched = new WeakSet<Socket>()
   readonly #clock: Clock
   readonly #memory: Reservation
@@ -53,7 +53,7 @@ export class UnreadResponses {
   }
 
   /** Tracks a completed response. Cheap if it is already flushed. */
-  note(response: ClientResponse, socket: Socket): void {
+  note(response: UnreadResponse, socket: Socket): void {
     const bytes = response.writableLength
     if (bytes < SMALL_BYTES || response.destroyed || socket.destroyed) return
     this.#waiting.set(response, { bytes, socket, sinceMs: this.#clock.nowMs() })
@@ -116,7 +116,7 @@ export class UnreadResponses {
     this.#memory.pool.shrinkTo(this.#memory, this.#memory.bytes - bytes)
   }
 
-  #forget(response: ClientResponse): void {
+  #forget(response: UnreadResponse): void {
     const unread = this.#waiting.get(response)
     if (unread === undefined) return
     const { bytes, socket } = unread

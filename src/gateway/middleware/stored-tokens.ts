@@ -4,8 +4,7 @@
  * `flotilla.<name>.<secret>`, so that a request needs only one comparison.
  */
 import { z } from 'zod'
-import { bytesToLatin1, utf8Encode } from '../../base/index.ts'
-import { TOKEN_SETTING_PREFIX } from '../../machine/index.ts'
+import { bytesToLatin1, TOKEN_SETTING_PREFIX, utf8Encode } from '../../base/index.ts'
 import type { ClusterSettings } from '../ports/settings-port.ts'
 import type { AccessToken } from './access.ts'
 

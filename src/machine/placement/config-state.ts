@@ -2,13 +2,14 @@
  * The dynamic cluster settings in the placement state machine, with their version and history. Values are opaque here;
  * the proposer validates them.
  */
+
+import { TOKEN_SETTING_PREFIX } from '../../base/index.ts'
 import { readSettings } from './command.ts'
 import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './types.ts'
 
 /** The history is short because it is part of every saved state. */
 const HISTORY_MAX = 100
 const BY_CHARS_MAX = 200
-export const TOKEN_SETTING_PREFIX = 'tokens.'
 
 export class ConfigState {
   #version = 0

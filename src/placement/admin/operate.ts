@@ -52,9 +52,9 @@ export interface OperateContext extends ConfigureContext {
   readonly paused: ReadonlySet<SchedulerName>
 }
 
-type ClientResponse = (response: OperateResponse) => void
+type Respond = (response: OperateResponse) => void
 
-export function operate(request: OperateRequest, context: OperateContext, respond: ClientResponse): void {
+export function operate(request: OperateRequest, context: OperateContext, respond: Respond): void {
   const operation = OPERATIONS[request.what] as Operation<OperateRequest['what']>
   operation(context, request, respond)
 }
@@ -62,7 +62,7 @@ export function operate(request: OperateRequest, context: OperateContext, respon
 type Operation<What extends OperateRequest['what']> = (
   context: OperateContext,
   request: Extract<OperateRequest, { readonly what: What }>,
-  respond: ClientResponse,
+  respond: Respond,
 ) => void
 
 const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> } = {
@@ -106,7 +106,7 @@ const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> }
 function startManual(
   context: OperateContext,
   { request, dryRun }: OperateRequest & { readonly what: 'start' },
-  respond: ClientResponse,
+  respond: Respond,
 ): void {
   const plan = planByHand(context.index, request)
   const { kind, shard } = request
@@ -118,7 +118,7 @@ function startManual(
   else start(context, plan.operator, respond)
 }
 
-function start(context: OperateContext, operator: PlannedOperator | StoreOperator, respond: ClientResponse): void {
+function start(context: OperateContext, operator: PlannedOperator | StoreOperator, respond: Respond): void {
   const command = { kind: 'start-operators', operators: [operator], atMs: context.wallMs } as const
   context.propose(command, (result) => {
     if (result?.kind !== 'operators-started') {
@@ -135,7 +135,7 @@ function start(context: OperateContext, operator: PlannedOperator | StoreOperato
   })
 }
 
-function cancel(context: OperateContext, operator: OperatorRecord, respond: ClientResponse): void {
+function cancel(context: OperateContext, operator: OperatorRecord, respond: Respond): void {
   const { id, plan, state, unwinding } = operator
   if (state !== 'running') {
     const how = state === 'cancelled' ? 'been cancelled' : state
@@ -174,7 +174,7 @@ function cancel(context: OperateContext, operator: OperatorRecord, respond: Clie
 function leave(
   context: OperateContext,
   { what: kind, store, dryRun }: OperateRequest & { readonly what: 'drain' | 'decommission' },
-  respond: ClientResponse,
+  respond: Respond,
 ): void {
   const running = storeOperator(context, store)
   // A repeated request attaches to the running operator.
@@ -205,7 +205,7 @@ function leave(
   else context.executor.unwind(running, 'cancelled', `superseded by the decommission of store ${store}`, begin)
 }
 
-function recommission(context: OperateContext, store: StoreId, dryRun: boolean, respond: ClientResponse): void {
+function recommission(context: OperateContext, store: StoreId, dryRun: boolean, respond: Respond): void {
   const plan = planRecommission(context.machine.map, store)
   if (!plan.ok) {
     respond(refused(planRejected(plan)))
@@ -224,7 +224,7 @@ function recommission(context: OperateContext, store: StoreId, dryRun: boolean, 
 function startMaintenance(
   context: OperateContext,
   { what: kind, shard, dryRun }: OperateRequest & { readonly what: 'snapshot' | 'compact' },
-  respond: ClientResponse,
+  respond: Respond,
 ): void {
   const { machine, isLive, wallMs } = context
   const plan = planUpkeep(machine.map, kind, shard, isLive)
@@ -233,7 +233,7 @@ function startMaintenance(
   else start(context, plan.operator, respond)
 }
 
-function rebalance(context: OperateContext, dryRun: boolean, respond: ClientResponse): void {
+function rebalance(context: OperateContext, dryRun: boolean, respond: Respond): void {
   const { scheduling, index, wallMs, paused } = context
   if (dryRun) {
     const operators = scheduling.preview(index, wallMs, paused)
@@ -256,12 +256,7 @@ function rebalance(context: OperateContext, dryRun: boolean, respond: ClientResp
   })
 }
 
-function pause(
-  context: OperateContext,
-  scheduler: SchedulerName,
-  seconds: number | undefined,
-  respond: ClientResponse,
-): void {
+function pause(context: OperateContext, scheduler: SchedulerName, seconds: number | undefined, respond: Respond): void {
   const untilMs = seconds === undefined ? undefined : context.wallMs + seconds * 1000
   context.propose({ kind: 'pause-scheduler', scheduler, untilMs }, (result) => {
     if (result?.kind === 'scheduler-paused') respond(success(schedulerDocument(context, scheduler)))
@@ -284,7 +279,7 @@ function schedulerDocument({ machine, scheduling, wallMs }: OperateContext, name
 function explain(
   context: OperateContext,
   subject: { readonly shard: number } | { readonly store: StoreId },
-  respond: ClientResponse,
+  respond: Respond,
 ): void {
   const { scheduling, index, wallMs, paused } = context
   if ('shard' in subject) {
@@ -301,11 +296,7 @@ function explain(
   else respond(success({ subject, decisions: decisions.map(decisionDocument) }))
 }
 
-function change(
-  context: OperateContext,
-  mapChange: MapChange & { readonly store: unknown },
-  respond: ClientResponse,
-): void {
+function change(context: OperateContext, mapChange: MapChange & { readonly store: unknown }, respond: Respond): void {
   const { store } = mapChange
   const id = typeof store === 'string' ? store : (store as { readonly id: StoreId }).id
   context.propose({ kind: 'change', change: mapChange }, (result) => {
@@ -327,7 +318,7 @@ function documentOf({ executor }: OperateContext, operator: OperatorRecord): obj
 function withOperator(
   { machine }: OperateContext,
   text: string,
-  respond: ClientResponse,
+  respond: Respond,
   use: (operator: OperatorRecord) => void,
 ): void {
   const id = /^[0-9]{1,15}$/.test(text) ? Number(text) : -1
@@ -342,7 +333,7 @@ function withOperator(
 function withStore(
   { machine }: OperateContext,
   id: StoreId,
-  respond: ClientResponse,
+  respond: Respond,
   use: (info: ShardMap['stores'][number]) => void,
 ): void {
   const info = storeById(machine.map, id)

@@ -98,9 +98,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     id: 'take silence for a refusal to commit',
     area: 'transactions',
     file: 'src/router/transactions/attempt.ts',
-    before: "if (error instanceof FlotillaError && error.outcome === 'unknown') return this.#tryAbort()",
-    after:
-      "if (error instanceof FlotillaError && error.outcome === 'unknown') throw new AttemptAborted(retryResult(TIMED_OUT))",
+    before: "if (error.outcome === 'unknown') return this.#tryAbort()",
+    after: "if (error.outcome === 'unknown') throw new AttemptAborted(retryResult(TIMED_OUT))",
     breaks: 'only the shard of the home key says what became of a transaction',
   },
   {

@@ -1,8 +1,7 @@
 /** Routes to create, list and revoke the access tokens that the cluster stores. No response contains a hash. */
 import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
-import { LIMITS, latin1ToBytes, utf8Decode, utf8Encode } from '../../../base/index.ts'
-import { TOKEN_SETTING_PREFIX } from '../../../machine/index.ts'
+import { LIMITS, latin1ToBytes, TOKEN_SETTING_PREFIX, utf8Decode, utf8Encode } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
 import type { TokenDocument } from '../../documents/index.ts'
 import { invalidArgument, rejection } from '../../failures.ts'

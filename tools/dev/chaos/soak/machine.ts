@@ -1,5 +1,5 @@
 /** The machine module of the soak test. */
-import { defineMachine } from '../../../../src/index.ts'
+import { defineMachine } from '../../../../src/client/index.ts'
 
 export const sequence = defineMachine({
   name: 'sequence',
