@@ -77,6 +77,17 @@ test('--if-absent resumes from the same backup on the same cluster, and permits 
   assert.deepEqual([await store.contents(), await other.contents()], [{ 't/changed': 'new', 't/deleted': 'old' }, {}])
 })
 
+test('a completed restore supersedes an abandoned one', async (t) => {
+  const { store, attempt, flotilla } = await startLog(t)
+  await store.put('a', 'old')
+  await flotilla('backup')
+  assertExit(await attempt('restore', ['--overwrite'], INTERRUPTED), 130)
+  await store.put('a', 'new')
+  const { backup } = await flotilla('backup')
+  await flotilla('restore', '--if-absent')
+  assert.equal((await flotilla('restore', '--overwrite', '--resume')).backup, backup)
+})
+
 test('a backup from a clock that was ahead is not preferred, kept or used as a base', async (t) => {
   const { store, attempt, flotilla } = await startLog(t)
   await store.put('a', 'earlier')

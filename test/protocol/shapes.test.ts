@@ -16,7 +16,9 @@ function isUnboxed(value: number): boolean {
   return (new Function('value', source) as (value: number) => boolean)(value)
 }
 
-test('small decoded numbers are Smis', () => {
+test('small decoded numbers are Smis', {
+  skip: Boolean(process.env.NODE_V8_COVERAGE) && 'coverage changes how V8 stores numbers',
+}, () => {
   const bytes = new ByteWriter(14).u48(7).u53(8).finish()
   const reader = new ByteReader(bytes)
   const runs = new RunIndex()

@@ -81,8 +81,11 @@ test('the log moves between disks, and a missing, empty, copied or foreign one i
 
   // A link that an operator made is adopted.
   assert.equal(await run(undefined, 'linked'), 1)
-  renameSync(at('linked/log'), at('b/log'))
+  renameSync(at('linked/log'), at('aside'))
+  mkdirSync(at('b/log'))
   symlinkSync(at('b/log'), at('linked/log'))
+  await rejects(/does not contain the log/, 'b', 'linked')
+  renameSync(at('aside'), at('b/log'))
   assert.equal(await run('b', 'linked'), 2)
 
   // The log disk alone is rolled back.

@@ -144,4 +144,8 @@ test('conditions count towards the rate, and a throttled worker can complete its
   assert.deepEqual(await (await send('/queues/done', token, { queue: 'q', receipt: jobs[0].receipt })).json(), {
     ok: true,
   })
+  const stale = { queue: 'q', receipt: jobs[0].receipt }
+  const flood = await Promise.all(Array.from({ length: 50 }, () => send('/queues/done', token, stale)))
+  assert.equal(flood.find(({ status }) => status === 429)?.headers.get('retry-after'), '1')
+  assert.equal((await send('/queues/renew', token, stale)).status, 200)
 })

@@ -18,6 +18,7 @@ import { jsonText } from '../encoding/json-text.ts'
 import { rejection } from '../failures.ts'
 import type { Grant } from '../middleware/access.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
+import { LEASE_ROUTE } from '../middleware/token-usage.ts'
 import type { Services } from '../services.ts'
 import { type BodySink, type BodyTooLargeCode, bodyCost, bodyTooLarge, NO_BODY, type WantedBody } from './body.ts'
 import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
@@ -415,7 +416,8 @@ export class Exchange implements BodySink, CallWitness {
   sendError(error: ErrorValue, extensions?: Readonly<Record<string, unknown>>): void {
     if (this.phase === 'done') return
     const status = ERROR_TABLE[error.code].httpStatus
-    const debtSeconds = error.reason === 'rate-limit' ? this.grant?.limit?.debtSeconds : undefined
+    const debtSeconds =
+      error.reason === 'rate-limit' && !LEASE_ROUTE.test(this.route) ? this.grant?.limit?.debtSeconds : undefined
     if (hasRetryAfter(status)) this.#headers.push('Retry-After', String(debtSeconds ?? RETRY_AFTER_SECONDS))
     if (this.target.kind === 'key' && !this.#headers.includes('Flotilla-Shard')) {
       if (error.shard !== undefined) this.#headers.push('Flotilla-Shard', String(error.shard))

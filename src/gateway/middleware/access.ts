@@ -37,6 +37,7 @@ export class Grant {
   readonly limit: RateLimit | undefined
   /** Renewals have a bucket of their own, so that a throttled tenant keeps its leases. */
   readonly renewalLimit: RateLimit | undefined
+  readonly completionLimit: RateLimit | undefined
   #isRevoked = false
   readonly #rank: number
   /** Sorted and disjoint. Undefined if all keys are allowed. */
@@ -47,6 +48,7 @@ export class Grant {
     this.usage = usage
     this.limit = token.rate === undefined ? undefined : new RateLimit(token.rate)
     this.renewalLimit = token.rate === undefined ? undefined : new RateLimit(token.rate)
+    this.completionLimit = token.rate === undefined ? undefined : new RateLimit(token.rate)
     this.name = token.name
     this.prefixes = token.prefixes
     this.#rank = RANK[token.role]

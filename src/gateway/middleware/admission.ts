@@ -7,6 +7,7 @@ import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import { DelayedRejections } from './delayed-rejections.ts'
 import type { LoadLimiter } from './load-limiter.ts'
+import { LEASE_ROUTE } from './token-usage.ts'
 
 export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchange, route: RouteDefinition) => boolean {
   const held = new DelayedRejections(clock)
@@ -21,9 +22,9 @@ export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchan
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
     const { grant } = exchange
     const isRenewal = exchange.carrier.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
-    const concernsLease = isRenewal || /\/(done|give-back|abandon)$/.test(route.path)
-    const isWithinRate =
-      (concernsLease && grant?.renewalLimit?.take(1, clock.nowMs())) || grant?.limit?.take(1, clock.nowMs()) !== false
+    const completionLimit = grant?.limit && LEASE_ROUTE.test(route.path) ? grant.completionLimit : undefined
+    const leaseLimit = isRenewal ? grant?.renewalLimit : completionLimit
+    const isWithinRate = leaseLimit?.take(1, clock.nowMs()) || grant?.limit?.take(1, clock.nowMs()) !== false
     if (isWithinRate && limiter.enter(isRenewal, grant?.usage)) {
       exchange.limiter = limiter
       if (grant !== undefined) grant.usage.operations++

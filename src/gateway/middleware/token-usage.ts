@@ -12,6 +12,9 @@ export class TokenUsage {
   waits = 0
 }
 
+/** Routes that renew or end a lease. They have their own buckets, so that a throttled tenant keeps its work. */
+export const LEASE_ROUTE = /\/(renew|release|done|give-back|abandon)$/
+
 /** A token bucket that holds one second of operations. A batch may overdraw it, which delays later requests. */
 export class RateLimit {
   readonly perSecond: number

@@ -48,7 +48,9 @@ export async function acquireLogDirectory(
     if (statOf(local)?.isDirectory() ?? !hasData) {
       if (isManaged || ownerOf(local) !== undefined) requireOwn(data, local)
       copyLog(data, local, target)
-    } else if (!isManaged && isSameFile(local, target) && ownerOf(target) === undefined) writeOwner(data, target)
+    } else if (!isManaged && isSameFile(local, target) && ownerOf(target) === undefined) {
+      if (!hasData || fs.readdirSync(target).some((name) => name.endsWith('.segment'))) writeOwner(data, target)
+    }
     requireOwn(data, target)
     requireUnshared(data, target)
     if (

@@ -15,7 +15,9 @@ export function logGenerationIn(directory: string): number {
 /** Returns a record that also advances both counters with each write. */
 export function withLogGeneration(record: SmallRecord, dataPath: string): SmallRecord {
   const log = path.join(dataPath, LOG_DIRECTORY)
-  const counters = [log, dataPath].map((directory) => new FileRecord(directory, NAME))
+  const inLog = new FileRecord(log, NAME)
+  // Both of the log's files are written, so that corruption of one does not look like a rollback.
+  const counters = [inLog, inLog, new FileRecord(dataPath, NAME)]
   let generation = logGenerationIn(log)
   return {
     read: () => record.read(),

@@ -15,7 +15,7 @@ import { onInterruption } from '../interruption.ts'
 import { type ContentOptions, type Contents, readContents } from './contents.ts'
 import { existingKeys, feedKeys } from './existing-keys.ts'
 import { loadAbsent, loadPartitions } from './load-partitions.ts'
-import { type Progress, RestoreCheckpoint } from './restore-checkpoint.ts'
+import { type Progress, RestoreCheckpoint, removeCheckpoints } from './restore-checkpoint.ts'
 import { SortedChanges } from './sorted-changes.ts'
 import { verifyRestore } from './verify-restore.ts'
 
@@ -27,6 +27,8 @@ export interface RestoreOptions extends ContentOptions {
   readonly concurrency: number
   readonly isResumed: boolean
   readonly isDryRun: boolean
+  /** Removed on success, so that a later `--resume` cannot return to an abandoned restore. */
+  readonly superseded: readonly RestoreCheckpoint[]
   /** Called before existing keys may be changed. Rejects to cancel. Computing the effect scans the target. */
   readonly confirm: (effect: () => Promise<Effect>) => Promise<void>
 }
@@ -59,7 +61,12 @@ interface Plan extends RestoreOptions, Contents {
 export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
   const { source, selection, mode } = options
   const cluster = await checkpointIds(session)
-  const checkpoint = new RestoreCheckpoint(source.replay?.log.folder ?? source.backup, selection, session.context.env)
+  const checkpoint = new RestoreCheckpoint(
+    source.replay?.log.folder ?? source.backup,
+    selection,
+    mode === 'if-absent',
+    session.context.env,
+  )
   const resumed = await progressToResume(checkpoint, cluster, options)
   const skipped = await feedKeys(session)
   if (mode === 'empty' && resumed === undefined) await requireEmptyTarget(session, options, skipped)
@@ -88,6 +95,7 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
     if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => effectOf(session, plan))
     await audit(session, plan, { phase: 'started', keys })
     const result = await execute(session, plan)
+    await removeCheckpoints(options.superseded, cluster)
     await audit(session, plan, { phase: 'finished', keys: result.created ?? keys, deleted: result.deleted ?? 0 })
     return { keys, lost, different: 0, ...result }
   } finally {
@@ -111,7 +119,7 @@ async function progressToResume(
     const hint = `check ${isSameCluster ? '--at' : 'the endpoint'}, or omit --resume to start over`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
   }
-  if (mode === 'if-absent' || progress.ifAbsent === true) return undefined
+  if (mode === 'if-absent') return undefined
   if (isResumed || isDryRun) return progress
   const percent = Math.floor((100 * progress.done) / Math.max(1, progress.keys))
   throw new CliError(
@@ -200,9 +208,8 @@ async function execute(session: Session, plan: Plan): Promise<Partial<Restored>>
     if (mode !== 'if-absent') return await writeAll(session, plan, interrupted)
     const { checkpoint, cluster, keys } = plan
     const startedMs = session.context.clock.wallMs()
-    await checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done: 0, ifAbsent: true })
+    await checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done: 0 })
     const created = await loadAbsent(session, { ...plan, interrupted })
-    await checkpoint.remove()
     return { created, kept: plan.keys - created }
   } catch (error) {
     if (!(error instanceof CliError)) throw error

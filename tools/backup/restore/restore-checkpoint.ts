@@ -4,6 +4,7 @@ import path from 'node:path'
 import { isCount } from '../../../src/base/index.ts'
 import type { Context } from '../../cli/index.ts'
 import { stateFolder } from '../../cli/state-folder.ts'
+import { sharesId } from '../../transfer/identity.ts'
 import type { Catalog } from '../catalog.ts'
 import { MANIFEST } from '../manifest.ts'
 import { readJson, sha256 } from '../metadata-file.ts'
@@ -21,21 +22,22 @@ export interface Progress {
   readonly keys: number
   /** This many of the records, in key order, have been written. */
   readonly done: number
-  /** Set by `--if-absent`, which starts again at the first record, and gives no permission to overwrite. */
-  readonly ifAbsent?: true
 }
 
 export class RestoreCheckpoint {
   /** The candidate files in order of preference: next to a local backup, and in the user's state folder. */
   #files: Storage[]
 
-  /** `source` is a backup, or the folder of a log. Restores of different keys have separate checkpoints. */
-  constructor(source: Storage, { prefix, into, isEverything }: Selection, env: Context['env']) {
+  /**
+   * `source` is a backup, or the folder of a log. Restores of different keys have separate checkpoints. So does
+   * `--if-absent`, because its checkpoint must not permit overwriting.
+   */
+  constructor(source: Storage, { prefix, into, isEverything }: Selection, ifAbsent: boolean, env: Context['env']) {
     const location = source.isLocal ? path.resolve(source.location) : source.location
-    const name = `restore-${sha256(Buffer.from(JSON.stringify([location, prefix, into]))).slice(0, 16)}.progress`
+    const name = `restore-${sha256(Buffer.from(JSON.stringify([location, prefix, into, ifAbsent]))).slice(0, 16)}.progress`
     const state = stateFolder(env)
     this.#files = [
-      ...(source.isLocal ? [source.at(isEverything ? `${MANIFEST}.progress` : name)] : []),
+      ...(source.isLocal ? [source.at(isEverything && !ifAbsent ? `${MANIFEST}.progress` : name)] : []),
       ...(state === undefined ? [] : [new FolderStorage(state).at(name)]),
     ]
   }
@@ -73,18 +75,32 @@ export class RestoreCheckpoint {
   }
 }
 
-/** Finds the latest interrupted restore of these keys from any backup or point of the repository. */
-export async function latestProgress(
+/** The checkpoints that restores of these keys have for each backup of the repository, and for its log. */
+export function checkpointsOf(
   { log, finished }: Catalog,
   selection: Selection,
+  ifAbsent: boolean,
   env: Context['env'],
-): Promise<Progress | undefined> {
+): RestoreCheckpoint[] {
+  const sources = [log.folder, ...finished.map(({ backup }) => backup)]
+  return sources.map((source) => new RestoreCheckpoint(source, selection, ifAbsent, env))
+}
+
+export async function latestProgress(checkpoints: readonly RestoreCheckpoint[]): Promise<Progress | undefined> {
   let latest: Progress | undefined
-  for (const source of [log.folder, ...finished.map(({ backup }) => backup)]) {
-    const progress = await new RestoreCheckpoint(source, selection, env).read()
+  for (const checkpoint of checkpoints) {
+    const progress = await checkpoint.read()
     if (progress !== undefined && progress.startedMs >= (latest?.startedMs ?? 0)) latest = progress
   }
   return latest
+}
+
+export async function removeCheckpoints(
+  checkpoints: readonly RestoreCheckpoint[],
+  cluster: readonly string[],
+): Promise<void> {
+  for (const checkpoint of checkpoints)
+    if (sharesId((await checkpoint.read())?.cluster ?? [], cluster)) await checkpoint.remove()
 }
 
 /** A restore must work without a checkpoint, for example on a read-only file system. */

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander'
 import { type Catalog, chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
 import { type Effect, type Restored, type RestoreMode, restoreBackup } from '../../backup/restore/restore-backup.ts'
-import { latestProgress } from '../../backup/restore/restore-checkpoint.ts'
+import { checkpointsOf, latestProgress } from '../../backup/restore/restore-checkpoint.ts'
 import { isAge, restoreTimeOf } from '../../backup/restore/restore-time.ts'
 import { Selection } from '../../backup/restore/selection.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
@@ -82,9 +82,10 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
   const catalog = await readCatalog(await openStorage(location, context))
   // An age, and the newest point, have moved since the interrupted attempt.
   const isPinned = flags.resume === true && (flags.at === undefined || isAge(flags.at))
-  const begun = isPinned ? await latestProgress(catalog, selection, context.env) : undefined
+  const checkpoints = (ifAbsent: boolean) => checkpointsOf(catalog, selection, ifAbsent, context.env)
+  const begun = isPinned ? await latestProgress(checkpoints(flags.ifAbsent === true)) : undefined
   const source = await chooseSource(catalog, begun === undefined ? atMs : Date.parse(begun.takenAt))
-  if (atMs !== undefined || source.replay !== undefined)
+  if (atMs !== undefined || source.replay !== undefined || source.backup !== catalog.finished.at(-1)?.backup)
     await write(context.stderr, `using the restore point ${source.takenAt}\n`)
   await warnAboutChoice(context, catalog, source)
   const restored = await restoreBackup(session, {
@@ -93,6 +94,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
     concurrency,
     mode: modeOf(flags),
     command: commandOf(source, flags),
+    superseded: [true, false].flatMap(checkpoints),
     isResumed: flags.resume === true,
     isSalvage: flags.salvage === true,
     isDryRun: flags.dryRun === true,
