@@ -463,3 +463,19 @@ test('a txn keeps its single-use key while it retries lock conflicts', async () 
     assert.deepEqual([succeeded, rejections, await values(cluster, ['a', 'x'])], [true, 0, ['2', '2']])
   })
 })
+
+test('a failed condition has an unknown outcome if its single-use key cannot be retired', async () => {
+  await TestCluster.with(OPTIONS, async (cluster) => {
+    await cluster.router.commit(writing(put('a', '1'), put('x', '1')), {})
+    for (const store of cluster.runningStores()) {
+      const submit = store.submit.bind(store)
+      store.submit = (call) => {
+        const { request } = call
+        if (request.kind !== 'write' || decodeKvCommand(request.command)?.kind !== 'decide') return submit(call)
+        call.respond({ kind: 'error', error: errorValue('DISK_FULL', 'the disk is full', { outcome: 'none' }) })
+      }
+    }
+    const write = cluster.router.put('a', Buffer.from('2'), { kind: 'absent' }, { idempotencyKey: '!once/a' })
+    await assert.rejects(write, { code: 'DISK_FULL', outcome: 'unknown', retryable: false })
+  })
+})
