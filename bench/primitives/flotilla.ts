@@ -1,6 +1,6 @@
 /** Flotilla's primitives, through one HTTP client. */
 import { join } from 'node:path'
-import { connect } from '../../src/index.ts'
+import { connect, FlotillaError } from '../../src/index.ts'
 import { Counter, Queue } from '../../src/recipes/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { type ChildProcesses, FlotillaSystem, packageRoot } from '../systems/index.ts'
@@ -62,8 +62,13 @@ async function complete(queue: Queue): Promise<string | undefined> {
 
 async function repeat(run: (index: number) => Promise<unknown>): Promise<void> {
   let started = 0
+  // This many callers overload a small machine.
+  const untilAdmitted = (index: number): Promise<unknown> =>
+    run(index).catch((error: unknown) =>
+      error instanceof FlotillaError && error.code === 'OVERLOADED' ? untilAdmitted(index) : Promise.reject(error),
+    )
   const call = async (): Promise<void> => {
-    while (started < BACKLOG_JOBS) await run(started++)
+    while (started < BACKLOG_JOBS) await untilAdmitted(started++)
   }
   await Promise.all(Array.from({ length: BACKLOG_CALLERS }, call))
 }

@@ -45,6 +45,15 @@ test('1,200 jobs are each delivered once, can all be in progress, and leave one 
   assert.equal(await db.count({ prefix: 'wide/' }), 1)
 })
 
+test('a job whose lock this leader did not grant is delivered only after that lock has ended', async () => {
+  const queue = new Queue(db, 'inherited')
+  for (const value of ['taken', 'free']) await queue.push(value)
+  const lock = await db.lock(`inherited/taken/${padded(1)}`, TAKE)
+  assert.deepEqual(await drain(queue), ['free'])
+  await lock.release()
+  assert.deepEqual(await drain(queue), ['taken'])
+})
+
 test('a returned job goes to the end, unchanged and only once, across shards', async () => {
   const shard = (await db.admin.shards()).find(({ kind }) => kind === 'data')
   await db.admin.split(shard?.id ?? assert.fail(), { key: `back/items/${padded(2)}` })
