@@ -150,15 +150,18 @@ test('each queue item goes to one worker, and is redelivered if that worker dies
   assert.equal(text((await queue.take({ ttl: 10 }))?.value), 'again')
 })
 
-test('an item is released immediately if reading or deleting it fails', async () => {
+test('an item is released immediately if reading, counting or deleting it fails', async () => {
   const silent = async (): Promise<never> => {
     throw new FlotillaError({ code: 'TIMEOUT', message: 'nobody answers', outcome: 'unknown', retryable: true })
   }
   const without = (name: 'batch' | 'txn'): Client => ({ ...countRequests(db).client, [name]: silent })
   const queue = new Queue(db, 'letters')
   await queue.push('letter')
-  await assert.rejects(new Queue(without('batch'), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
-  const item = (await new Queue(without('txn'), 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
+  for (const name of ['batch', 'txn'] as const)
+    await assert.rejects(new Queue(without(name), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
+  const client = { ...countRequests(db).client }
+  const item = (await new Queue(client, 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
+  client.txn = silent
   await assert.rejects(item.done(), { code: 'TIMEOUT' })
   assert.equal(text((await queue.take({ ttl: 600 }))?.value), 'letter')
 })
