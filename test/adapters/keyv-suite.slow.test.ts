@@ -1,4 +1,5 @@
 /** Runs keyv's own adapter suite. It takes the test framework as an argument, and is given `node:test`. */
+// Runs in a process of its own: `temporaryStore` registers a top-level hook.
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { KeyvFlotilla } from '../../src/keyv/index.ts'

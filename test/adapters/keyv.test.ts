@@ -1,4 +1,5 @@
 /** Namespace isolation, stored keys and TTLs of the keyv adapter, with both major versions of keyv. */
+// Runs in a process of its own: `temporaryStore` registers a top-level hook.
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { Keyv as Keyv5 } from 'keyv'

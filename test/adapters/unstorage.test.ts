@@ -1,4 +1,5 @@
 /** The unstorage driver, used through unstorage. */
+// Runs in a process of its own: `temporaryStore` registers a top-level hook.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createStorage, snapshot } from 'unstorage'
