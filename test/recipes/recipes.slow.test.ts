@@ -8,6 +8,8 @@ import { startStore } from '../server/running-store.ts'
 import { countRequests } from './count-requests.ts'
 
 const WAIT_MS = 20_000
+/** A holder rightly gives up its lock if it stalls for two thirds of the TTL, which a busy machine must not cause. */
+const TTL = 12
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString()
 
@@ -19,28 +21,25 @@ before(async () => {
 
 after(() => db.close())
 
-test('a lock excludes others until it is released, and lives longer than its ttl', async () => {
-  const lock = await db.lock('report', { ttl: 2, holder: 'worker 1' })
-  await assert.rejects(db.lock('report', { ttl: 2, wait: 0 }), {
-    code: 'PRECONDITION_FAILED',
-    message: 'the lock "report" is held by worker 1',
-  })
-  await sleep(5_000)
-  assert.equal(lock.isHeld, true)
-  const next = db.lock('report', { ttl: 2 })
-  await lock.release()
-  assert((await next).token > lock.token)
-  await using last = await next
-  assert.equal(last.isHeld, true)
-})
-
-test('a lock is renewed over HTTP', async (t) => {
+test('a lock excludes others until it is released, and is renewed natively and over HTTP', async (t) => {
   const { base } = await startStore(t)
   await using http = await connect(base)
-  await using lock = await http.lock('over HTTP', { ttl: 1 })
-  const { revision } = (await http.getEntry('over HTTP')) ?? assert.fail()
-  await sleep(4_000)
-  assert.deepEqual([lock.isHeld, (await http.getEntry('over HTTP'))?.revision], [true, revision])
+  const hold = async (client: Client): Promise<void> => {
+    const lock = await client.lock('report', { ttl: TTL, holder: 'worker 1' })
+    await assert.rejects(client.lock('report', { ttl: TTL, wait: 0 }), {
+      code: 'PRECONDITION_FAILED',
+      message: 'the lock "report" is held by worker 1',
+    })
+    await sleep(1000 * (TTL + 3))
+    assert.ifError(lock.signal.reason)
+    assert.deepEqual([lock.isHeld, (await client.getEntry('report'))?.revision], [true, lock.token])
+    const next = client.lock('report', { ttl: TTL })
+    await lock.release()
+    await using last = await next
+    assert(last.token > lock.token)
+    assert.equal(last.isHeld, true)
+  }
+  await Promise.all([db, http].map(hold))
 })
 
 test('invalid options are rejected before anything is sent', async () => {
@@ -62,7 +61,7 @@ test('an election has one leader, and a new one after it loses its lock', async 
   const terms: { readonly who: string; readonly term: Lock }[] = []
   const stop = new AbortController()
   const run = (who: string): Promise<string> =>
-    campaign(db, 'leader', { ttl: 2, holder: who, signal: stop.signal }, async (term) => {
+    campaign(db, 'leader', { ttl: TTL, holder: who, signal: stop.signal }, async (term) => {
       assert(terms.every((earlier) => earlier.term.token < term.token))
       terms.push({ who, term })
       await new Promise((resolve) => term.signal.addEventListener('abort', resolve))
@@ -81,9 +80,9 @@ test('an election has one leader, and a new one after it loses its lock', async 
   assert.equal(terms[2]?.term.isHeld, false)
   const results = (await ended).map((end) => (end.status === 'rejected' ? end.reason.code : end.value))
   assert.deepEqual(results.sort(), ['ABORTED', terms[2]?.who])
-  assert.equal(await campaign(db, 'leader', { ttl: 2 }, async () => 'done'), 'done')
+  assert.equal(await campaign(db, 'leader', { ttl: TTL }, async () => 'done'), 'done')
   await assert.rejects(
-    campaign(db, 'leader', { ttl: 2 }, async () => {
+    campaign(db, 'leader', { ttl: TTL }, async () => {
       throw new Error('broken')
     }),
     /broken/,

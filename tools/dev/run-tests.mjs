@@ -21,6 +21,7 @@ const CLUSTER_FOLDERS = ['process', 'chaos', 'smoke']
 const SLOW_FOLDERS = ['process', 'chaos', 'docs']
 /** Exceeds the core count of a small machine, because many tests wait for timers or I/O. */
 const UNIT_CONCURRENCY = 5
+/** Also applies to the rest of the slow tier, whose stores would otherwise miss real deadlines. */
 const CLUSTER_CONCURRENCY = 3
 /** A test process that runs longer is considered hung, usually on a handle that a failed test left open. */
 const PROCESS_MS_MAX = 600_000
@@ -68,7 +69,10 @@ const failures = []
 let isClean = files.length > 0
 if (!isClean)
   console.error(`no test file of the ${values.tier ?? 'fast or slow'} tier has ${filters.join(' or ')} in its path`)
-await runAll(groupFiles(files.filter((file) => !startsClusters(file))), UNIT_CONCURRENCY)
+await runAll(
+  groupFiles(files.filter((file) => !startsClusters(file))),
+  values.tier === 'slow' ? CLUSTER_CONCURRENCY : UNIT_CONCURRENCY,
+)
 await runAll(files.filter(startsClusters).map(compiled), CLUSTER_CONCURRENCY)
 // The output of the cluster tests would otherwise push earlier failures out of a truncated log.
 for (const failure of failures) console.log(`failed: ${failure.slice(0, FAILURE_CHARS_SHOWN)}\n`)
