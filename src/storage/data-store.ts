@@ -210,6 +210,8 @@ export interface DataStore {
   flush(): Promise<void>
   /** An estimate of the bytes and keys in a range, from the engine's own statistics plus the overlay. */
   approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }>
+  /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */
+  diskBytes(range: KeyRange): Promise<number>
   /**
    * A more accurate estimate for repeated use. Small ranges are counted incrementally, up to `itemsMax` records per
    * call. The caller changes `version` with every write; `isSettled` means that the result is final for that version.

@@ -33,9 +33,9 @@ test('du sums child prefixes across pages and shards, and labels estimates', asy
       omitted: 1200,
       total: { keys: 1206, bytes: 321 + 206 + 54 + 1200 * 8, estimated: false },
     })
-    for (let number = 0; number < 10; number++) await db.put(`t/big/2${number}`, new Uint8Array(2 ** 20))
+    for (let number = 0; number < 20; number++) await db.put(`t/big/2${number}`, new Uint8Array(2 ** 20))
     await poll('an estimate', 180_000, async () =>
-      /about +10(\.0)? ?MiB +about 13 +t\/big\//.test(await cli('t/', '-o', 'table')),
+      /about +20(\.0)? ?MiB +about 2\d +t\/big\//.test(await cli('t/', '-o', 'table')),
     )
   } finally {
     await db.close()

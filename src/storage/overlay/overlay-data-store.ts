@@ -379,6 +379,10 @@ export class OverlayDataStore implements DataStore {
     return estimateSize(this.#kv, this.#overlay, range)
   }
 
+  diskBytes(range: KeyRange): Promise<number> {
+    return this.#kv.approximateBytes(engineRange(range))
+  }
+
   async scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(this.#overlay, range)
