@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { openHttpClient } from '../../src/client/index.ts'
 import { connect } from '../../src/index.ts'
+import { encodeLock } from '../../src/protocol/coordination/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startStore } from '../server/running-store.ts'
@@ -54,6 +55,22 @@ test('plain HTTP callers acquire, renew and release, and one that has gone keeps
   )
   for (const body of [{}, { ttl: 1.5 }, { ttl: 5, wait: '1' }, { ttl: 5, grant: 'x' }, { ttl: 5, request: 'a/b' }])
     assert.equal((await call('acquire', body)).code, 'INVALID_ARGUMENT')
+})
+
+test('a delayed poll neither displaces its successor nor takes over the grant of another copy', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const acquire = (key: string, sequence: number, wait: number) =>
+    post(`${base}/locks/acquire`, { key, ttl: 3600, request: key, sequence, wait })
+  // The grant of a previous leader, which this one has no record of.
+  const { revision } = await db.put('granted', encodeLock({ holder: undefined, id: 'granted/1', ttl: 3600 }))
+  assert.deepEqual(await acquire('granted', 1, 0), { retry: true })
+  assert.equal((await db.getEntry('granted'))?.revision, revision)
+  // The next poll renounces that grant.
+  const { token } = await acquire('granted', 2, 0)
+  assert(Number(token) > revision)
+  assert.deepEqual(await acquire('granted', 1, 0), { retry: true })
+  assert.equal((await db.getEntry('granted'))?.revision, token)
 })
 
 test('lost and repeated requests leave no lock behind, and repeat no job', async (t) => {

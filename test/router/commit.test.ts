@@ -55,3 +55,46 @@ test('without an answer its outcome is unknown, and it is not sent again', async
   const { error } = await failure(clock, router.commit(TRANSACTION, {}))
   assert.deepEqual([error.code, error.outcome, sent], ['TIMEOUT', 'unknown', ['transaction']])
 })
+
+test('a participant that has split is prepared again in pieces, and results keep their positions', async () => {
+  const quarters = mapOf(4)
+  const shards = quarters.shards.map((shard) => ({ ...shard, epoch: { ...shard.epoch, range: shard.epoch.range + 1 } }))
+  const keys = ['\xff', '\x01', shards[2]?.start ?? assert.fail()]
+  const revisionOf = (key: string): number => 10 + keys.indexOf(key)
+  const prepared = new Map<number, readonly string[]>()
+  let isSplit = false
+  const { router, clock } = makeRouter(
+    (request) => {
+      assert(request.kind === 'write')
+      const command = decodeKvCommand(request.command)
+      if (command.kind === 'finish') {
+        const own = prepared.get(request.shard) ?? []
+        return written({
+          kind: 'finished',
+          isHeld: true,
+          written: own.map((key) => ({ key, revision: revisionOf(key) })),
+        })
+      }
+      assert(command.kind === 'prepare' || command.kind === 'decide')
+      if (!isSplit) {
+        isSplit = true
+        return written({ kind: 'stale-epoch' })
+      }
+      const own =
+        (command.kind === 'decide' ? command.commit : command)?.transaction.operations.map(({ key }) => key) ?? []
+      if (command.kind === 'decide') {
+        const results = own.map((key) => ({ kind: 'put', revision: revisionOf(key) }) as const)
+        return written({ kind: 'decided', isCommitted: true, clockMs: 1, results })
+      }
+      prepared.set(request.shard, own)
+      return written({ kind: 'prepared', number: 1, results: own.map(() => ({ kind: 'put', revision: 0 })) })
+    },
+    () => (isSplit ? { ...quarters, shards, version: 2 } : mapOf(2)),
+  )
+  const { results } = await answer(clock, router.commit({ ...TRANSACTION, operations: keys.map(put) }, {}))
+  assert.deepEqual(
+    results,
+    [10, 11, 12].map((revision) => ({ kind: 'put', revision })),
+  )
+  assert(prepared.size >= 2 && [...prepared.values()].every(({ length }) => length === 1))
+})
