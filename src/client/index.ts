@@ -10,10 +10,11 @@ export type {
   StoreStatus,
 } from './admin/index.ts'
 export { invalid, toKey, toRange, toValue } from './arguments.ts'
+export type { Backend, CallContext, Operation } from './backend.ts'
 export { checkOptions, invalidOption } from './check-options.ts'
 export { openHttpClient, toGatewayUrls } from './http/connect.ts'
 export { base64, bytesOf } from './http/documents.ts'
-export { HttpClient } from './http/http-client.ts'
+export { HttpBackend, HttpClient } from './http/http-client.ts'
 export { problemError, responseError } from './http/requests.ts'
 export { leaseOf, TX_SCOPE, txScopeOf } from './internals.ts'
 export { type ClientScope, clientScopeOf } from './locking/client-scope.ts'

@@ -4,13 +4,14 @@ import { CallSender } from '../../src/client/http/calls/index.ts'
 import { type ClientTls, NodeWire } from '../../src/client/http/node/index.ts'
 import {
   type FailedAttempt,
+  type HttpRequest,
   type HttpResponse,
   HttpTransport,
   NoResponseError,
   type ServerEvent,
   StreamRejectedError,
 } from '../../src/client/http/transport/index.ts'
-import { responseError as sdkError } from '../../src/client/index.ts'
+import { type Backend, HttpBackend, responseError as sdkError } from '../../src/client/index.ts'
 import { CliError, EXIT, errorOfProblem, outcomeCommand, type Problem, unknownOutcome } from './cli-error.ts'
 
 export interface ClientRequest {
@@ -56,6 +57,21 @@ export class HttpClient {
 
   /** Resolves with a 2xx response, and rejects with `CliError` otherwise. */
   async send(request: ClientRequest): Promise<ClientResponse> {
+    return responseOf(await this.#send(request))
+  }
+
+  /** Returns the SDK's data operations, with this client's timeout and errors. `observe` sees each 2xx response. */
+  backend(observe: (response: HttpResponse) => unknown): Backend {
+    const send = async ({ signal: _, ...request }: HttpRequest): Promise<HttpResponse> => {
+      const response = await this.#send({ ...(request as ClientRequest), isHarmless: !request.isWrite })
+      await observe(response)
+      return response
+    }
+    const channel = { transport: this.#transport, send }
+    return new HttpBackend(channel, channel)
+  }
+
+  async #send(request: ClientRequest): Promise<HttpResponse> {
     const { path, untilMs = Number.POSITIVE_INFINITY, extraMs = 0 } = request
     const timeoutMs = Math.min(this.#options.timeoutMs + extraMs, untilMs - this.#options.clock.nowMs())
     const isWrite = request.method !== 'GET' && request.isHarmless !== true && !path.endsWith('?dry_run=true')
@@ -72,7 +88,7 @@ export class HttpClient {
         throw error instanceof NoResponseError ? transportError(error, path) : error
       })
     if (!response.ok || !response.isVerified) throw responseError(response, path, isWrite)
-    return responseOf(response)
+    return response
   }
 
   /** Yields server-sent events until the connection ends. Rejects with `CliError` if it cannot be opened. */

@@ -65,25 +65,33 @@ type Success = Extract<BatchResult, { readonly ok: true }>
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
   constructor(urls: string | readonly string[], options: HttpClientOptions = {}) {
-    super(new HttpBackend(typeof urls === 'string' ? [urls] : urls, options), options)
+    super(openBackend(typeof urls === 'string' ? [urls] : urls, options), options)
   }
 }
 
-class HttpBackend implements Backend {
+function openBackend(endpoints: readonly string[], options: HttpClientOptions): Backend {
+  const { token, headers, wire = fetchWire(), maxConnections } = options
+  const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, timers: webTimers })
+  const sender = new CallSender(transport, webTimers)
+  return new HttpBackend(
+    { transport, send: (request) => sender.send(request) },
+    { transport, send: (request) => transport.send({ ...request, abandonIf: ['not-ready'] }) },
+    options.identifiesAttempts,
+  )
+}
+
+export class HttpBackend implements Backend {
   readonly #transport: HttpTransport
   readonly #batched: Channel
   /** For the routes that `POST /calls` does not serve. */
   readonly #direct: Channel
   readonly #identifiesAttempts: boolean
 
-  constructor(endpoints: readonly string[], options: HttpClientOptions) {
-    const { token, headers, wire = fetchWire(), maxConnections } = options
-    const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, timers: webTimers })
-    const sender = new CallSender(transport, webTimers)
-    this.#transport = transport
-    this.#batched = { transport, send: (request) => sender.send(request) }
-    this.#direct = { transport, send: (request) => transport.send({ ...request, abandonIf: ['not-ready'] }) }
-    this.#identifiesAttempts = options.identifiesAttempts === true
+  constructor(batched: Channel, direct: Channel, identifiesAttempts = false) {
+    this.#transport = direct.transport
+    this.#batched = batched
+    this.#direct = direct
+    this.#identifiesAttempts = identifiesAttempts
   }
 
   async get(key: Key, call: CallContext): Promise<OwnedBytes | undefined> {

@@ -1,8 +1,9 @@
 /** `flotilla del KEY`: deletes a key if it exists. */
 import type { Command } from 'commander'
-import { type Column, type JsonKey, jsonKey, keyArgument, keyPath } from '../../cli/index.ts'
+import { bytesToLatin1 } from '../../../src/base/index.ts'
+import { type Column, callData, type JsonKey, jsonKey, keyArgument } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { ifRevisionHeader } from './put.ts'
+import { conditionOf } from './touch.ts'
 
 interface Deleted extends JsonKey {
   /** 1 if the key existed, otherwise 0. */
@@ -32,16 +33,16 @@ export function addDel(parent: Command, registry: Registry): void {
     )
     .action((text: string, flags: { keyBase64?: true; ifRevision?: string }, command: Command) => {
       const key = keyArgument(text, flags.keyBase64 === true)
-      const headers = flags.ifRevision === undefined ? {} : ifRevisionHeader(flags.ifRevision)
+      const operation = { kind: 'delete', key: bytesToLatin1(key), condition: conditionOf(flags.ifRevision) } as const
       return withSession(registry, command, async (session) => {
-        const response = await session.client.send({ method: 'DELETE', path: keyPath(key), headers })
-        const deleted = { ...jsonKey(key), deleted: Number(response.headers['flotilla-deleted'] ?? 0) }
+        const { result, raw } = await callData(session.client, (data, call) => data.delete(operation, call))
+        const deleted = { ...jsonKey(key), deleted: Number(result) }
         await session.print({
           document: deleted,
           items: [deleted],
           columns: COLUMNS,
           table: () => (deleted.deleted > 0 ? 'deleted' : 'nothing to delete: the key did not exist'),
-          raw: response.body,
+          raw,
         })
       })
     })

@@ -1,11 +1,8 @@
 /** Reports the progress of `flotilla delete-range` on standard error, one line per request. */
-import { bytesToLatin1 } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { argumentBytes, CliError, type Session, write } from '../../cli/index.ts'
+import { CliError, type Session, write } from '../../cli/index.ts'
 import { RemainingTime } from '../../cli/remaining-time.ts'
 import { estimateKeys } from '../../cli/shard-ranges.ts'
-import { spanOf } from '../../transfer/keys.ts'
-import type { ScanFlags } from './scan.ts'
 
 export class DeleteProgress {
   readonly #session: Session
@@ -14,9 +11,9 @@ export class DeleteProgress {
   readonly #remaining = new RemainingTime()
   #expected: Promise<number | undefined> | undefined
 
-  constructor(session: Session, prefix: string | undefined, flags: ScanFlags) {
+  constructor(session: Session, span: KeySpan) {
     this.#session = session
-    this.#span = selectedSpan(prefix, flags)
+    this.#span = span
     this.#startedMs = session.context.clock.nowMs()
   }
 
@@ -34,12 +31,4 @@ export class DeleteProgress {
     const left = expected === undefined ? '' : this.#remaining.describe(expected - deleted, nowMs)
     await write(context.stderr, `deleted ${deleted} keys so far (${rate} keys/s${left})\n`)
   }
-}
-
-function selectedSpan(prefix: string | undefined, flags: ScanFlags): KeySpan {
-  const bytesOf = (name: string, text = ''): Uint8Array => argumentBytes(name, text, flags.keyBase64 === true)
-  const { start, end } = spanOf(bytesOf('prefix', prefix))
-  const from = bytesToLatin1(bytesOf('start', flags.start))
-  const to = bytesToLatin1(bytesOf('end', flags.end))
-  return { start: from > start ? from : start, end: to !== '' && (end === undefined || to < end) ? to : end }
 }

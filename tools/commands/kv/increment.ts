@@ -1,6 +1,7 @@
 /** `flotilla increment KEY [DELTA]`: atomically adds to an integer and prints the result. */
 import type { Command } from 'commander'
-import { type Column, type JsonKey, jsonKey, keyArgument, parseResponse, UsageError } from '../../cli/index.ts'
+import { assert, bytesToLatin1 } from '../../../src/base/index.ts'
+import { type Column, callData, type JsonKey, jsonKey, keyArgument, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { ttlOf } from './touch.ts'
 
@@ -44,27 +45,28 @@ export function addIncrement(parent: Command, registry: Registry): void {
     .action((text: string, delta: string | undefined, flags: IncrementFlags, command: Command) => {
       const key = keyArgument(text, flags.keyBase64 === true)
       const op = {
-        op: 'increment',
-        key: Buffer.from(key).toString('base64'),
-        keyEncoding: 'base64',
-        delta: integerOf('delta', delta),
+        kind: 'increment',
+        key: bytesToLatin1(key),
+        condition: { kind: 'none' },
+        delta: integerOf('delta', delta) ?? 1,
         min: integerOf('--min', flags.min),
         max: integerOf('--max', flags.max),
-        ttl: flags.ttl === undefined ? undefined : ttlOf(flags.ttl),
-      }
+        ttlSeconds: flags.ttl === undefined ? undefined : ttlOf(flags.ttl),
+      } as const
       if (op.min !== undefined && op.max !== undefined && op.min > op.max)
         throw new UsageError('--min must not exceed --max')
       return withSession(registry, command, async (session) => {
-        const { body } = await session.client.send({
-          method: 'POST',
-          path: '/batch',
-          headers: { 'Content-Type': 'application/json' },
-          // A failed increment fails the whole of an atomic batch, which produces the right exit code.
-          body: Buffer.from(JSON.stringify({ ops: [op], atomic: true })),
-        })
-        const [result] = parseResponse<{ results: [{ number: number; revision: number }] }>(body.toString()).results
+        // Unlike `increment`, a batch also returns the revision.
+        const {
+          result: [result],
+          raw,
+        } = await callData(session.client, (data, call) => data.batch([op], true, call))
+        assert(
+          result?.ok === true && result.number !== undefined && result.revision !== undefined,
+          'an atomic batch returns its results',
+        )
         const row = { ...jsonKey(key), value: result.number, revision: result.revision }
-        await session.print({ document: row, items: [row], columns: COLUMNS, table: () => `${row.value}`, raw: body })
+        await session.print({ document: row, items: [row], columns: COLUMNS, table: () => `${row.value}`, raw })
       })
     })
 }

@@ -1,19 +1,11 @@
 /** `flotilla put KEY VALUE|-`: writes a value, with an optional condition and TTL. */
 import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
-import { LIMITS } from '../../../src/base/index.ts'
-import {
-  type Column,
-  type JsonKey,
-  jsonKey,
-  keyArgument,
-  keyPath,
-  parseWhole,
-  type Session,
-  UsageError,
-} from '../../cli/index.ts'
+import { bytesToLatin1, LIMITS } from '../../../src/base/index.ts'
+import type { Operation } from '../../../src/client/index.ts'
+import { type Column, callData, type JsonKey, jsonKey, keyArgument, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { ttlOf } from './touch.ts'
+import { conditionOf, ttlOf } from './touch.ts'
 
 interface PutFlags {
   readonly keyBase64?: true
@@ -52,30 +44,17 @@ export function addPut(parent: Command, registry: Registry): void {
     )
     .action((key: string, value: string, flags: PutFlags, command: Command) => {
       const keyBytes = keyArgument(key, flags.keyBase64 === true)
-      const condition = conditionHeader(flags)
+      if (flags.ifRevision !== undefined && flags.ifAbsent === true)
+        throw new UsageError('--if-revision and --if-absent cannot be used together')
+      const condition = conditionOf(flags.ifAbsent === true ? '0' : flags.ifRevision)
       const ttl = flags.ttl === undefined ? undefined : ttlOf(flags.ttl)
       const keepTtl = flags.keepTtl === true
       if (keepTtl && ttl !== undefined) throw new UsageError('--ttl and --keep-ttl cannot be used together')
       return withSession(registry, command, async (session) => {
         const body = value === '-' ? await readValue(registry.context.stdin) : Buffer.from(value, 'utf8')
-        await put(session, keyBytes, body, condition, ttl, keepTtl)
+        await put(session, keyBytes, { value: body, condition, ttlSeconds: ttl, keepTtl })
       })
     })
-}
-
-function conditionHeader({ ifRevision, ifAbsent }: PutFlags): Record<string, string> {
-  if (ifRevision !== undefined && ifAbsent === true) {
-    throw new UsageError('--if-revision and --if-absent cannot be used together')
-  }
-  if (ifAbsent === true) return { 'If-None-Match': '*' }
-  if (ifRevision === undefined) return {}
-  return ifRevisionHeader(ifRevision)
-}
-
-/** Converts `--if-revision` to a conditional header; 0 requires an absent key. Throws UsageError if it is invalid. */
-export function ifRevisionHeader(text: string): Record<string, string> {
-  const revision = parseWhole('--if-revision', text, 0, Number.MAX_SAFE_INTEGER)
-  return revision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${revision}"` }
 }
 
 /** Reads at most one byte more than the value limit, so that the gateway rejects an oversized value. */
@@ -96,30 +75,18 @@ const COLUMNS: readonly Column<Written>[] = [
   { name: 'revision', value: (written) => written.revision },
 ]
 
-async function put(
-  session: Session,
-  key: Uint8Array,
-  body: Uint8Array,
-  condition: Record<string, string>,
-  ttl: number | undefined,
-  keepTtl: boolean,
-): Promise<void> {
-  const query = ttl === undefined ? '' : `?ttl=${ttl}`
-  const response = await session.client.send({
-    method: 'PUT',
-    path: keyPath(key) + (keepTtl ? '?keep_ttl=true' : query),
-    headers: { 'Content-Type': 'application/octet-stream', ...condition },
-    body,
-  })
-  // Prefer the revision header, because compressing proxies modify the ETag.
-  const revision = response.headers['flotilla-revision'] ?? (response.headers.etag ?? '').replaceAll('"', '')
+async function put(session: Session, key: Uint8Array, write: Omit<Operation<'put'>, 'kind' | 'key'>): Promise<void> {
+  const { result } = await callData(session.client, (data, call) =>
+    data.put({ kind: 'put', key: bytesToLatin1(key), ...write }, call),
+  )
+  const ttl = write.ttlSeconds
   const expiry = ttl === undefined ? {} : { expiresIn: ttl }
-  const written = { ...jsonKey(key), revision: Number(revision), ...expiry }
+  const written = { ...jsonKey(key), revision: result.revision, ...expiry }
   await session.print({
     document: written,
     items: [written],
     columns: COLUMNS,
     table: () => `stored, revision ${written.revision}${ttl === undefined ? '' : `, expires in ${ttl} s`}`,
-    raw: response.body,
+    raw: '',
   })
 }

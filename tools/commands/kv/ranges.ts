@@ -1,19 +1,20 @@
 /** `flotilla count` and `flotilla delete-range`. Both send a series of short requests, so a range can have any size. */
 import type { Command } from 'commander'
-import { confirmOnTerminal, parseResponse, type Session, UsageError } from '../../cli/index.ts'
+import { bytesToLatin1 } from '../../../src/base/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { argumentBytes, callData, confirmOnTerminal, type Session, UsageError } from '../../cli/index.ts'
+import { spanOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DeleteProgress } from './delete-progress.ts'
-import { type ScanFlags, scanParameters, withRange } from './scan.ts'
+import { type ScanFlags, withRange } from './scan.ts'
 
 export function addCount(parent: Command, registry: Registry): void {
   withRange(parent.command('count'), 'count')
     .description('count the keys in a range')
     .addHelpText('after', examples('flotilla count user:', 'flotilla count --start a --end b -o json'))
     .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
-      const parameters = scanParameters(prefix, flags)
-      return withSession(registry, command, async (session) =>
-        print(session, 'count', await run(session, 'count', parameters)),
-      )
+      const span = selectedSpan(prefix, flags)
+      return withSession(registry, command, async (session) => print(session, 'count', await count(session, span)))
     })
 }
 
@@ -29,36 +30,42 @@ export function addDeleteRange(parent: Command, registry: Registry): void {
       // An empty bound is usually an unset shell variable, and would widen the range.
       if (bounds.length === 0 || bounds.includes(''))
         throw new UsageError('delete-range must have a prefix, --start or --end, and none of them may be empty')
-      const parameters = scanParameters(prefix, flags)
+      const span = selectedSpan(prefix, flags)
       return withSession(registry, command, async (session) => {
         await confirmOnTerminal(
           session.context,
           command.optsWithGlobals<{ yes?: true }>().yes === true,
-          async () => `delete ${keysText(await run(session, 'count', parameters))} from ${session.endpoints[0]}`,
+          async () => `delete ${keysText(await count(session, span))} from ${session.endpoints[0]}`,
         )
-        const deleted = await run(session, 'deleted', parameters, new DeleteProgress(session, prefix, flags))
-        await print(session, 'deleted', deleted)
+        await print(session, 'deleted', await deleteRange(session, span))
       })
     })
 }
 
-async function run(
-  session: Session,
-  field: 'count' | 'deleted',
-  parameters: readonly string[],
-  progress?: DeleteProgress,
-): Promise<number> {
-  const isDelete = field === 'deleted'
+function selectedSpan(prefix: string | undefined, flags: ScanFlags): KeySpan {
+  const bytesOf = (name: string, text = ''): Uint8Array => argumentBytes(name, text, flags.keyBase64 === true)
+  const { start, end } = spanOf(bytesOf('prefix', prefix))
+  const from = bytesToLatin1(bytesOf('start', flags.start))
+  const to = bytesToLatin1(bytesOf('end', flags.end))
+  return { start: from > start ? from : start, end: to !== '' && (end === undefined || to < end) ? to : end }
+}
+
+async function count(session: Session, span: KeySpan): Promise<number> {
+  return (await callData(session.client, (data, call) => data.count(span, call))).result
+}
+
+async function deleteRange(session: Session, span: KeySpan): Promise<number> {
+  const progress = new DeleteProgress(session, span)
   let total = 0
-  for (let cursor = ''; ; ) {
-    const path = `/kv?${parameters.join('&')}${isDelete ? '' : '&count=true'}&partial=true${cursor}`
-    const { body } = await session.client.send({ method: isDelete ? 'DELETE' : 'GET', path })
-    const page = parseResponse<Record<typeof field, number> & { next: string | null }>(body.toString())
-    total += page[field]
-    if (page.next === null) return total
-    cursor = `&cursor=${encodeURIComponent(page.next)}`
-    await progress?.show(total)
-  }
+  const { result } = await callData(
+    session.client,
+    (data, call) => data.deleteRange(span, call),
+    async ({ deleted, next }) => {
+      total += Number(deleted)
+      if (typeof next === 'string') await progress.show(total)
+    },
+  )
+  return result
 }
 
 function keysText(count: number): string {

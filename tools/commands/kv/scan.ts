@@ -75,7 +75,7 @@ function list(registry: Registry, command: Command, prefix: string | undefined, 
   return withSession(registry, command, (session) => scan(session, parameters, limit, flags.keysOnly === true))
 }
 
-export function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
+function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
   const bounds = [
     ['prefix', prefix],
     ['start', flags.start],

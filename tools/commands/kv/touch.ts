@@ -1,18 +1,21 @@
 /** `flotilla touch KEY --ttl S`: sets a key's TTL without changing its value or revision. */
 import type { Command } from 'commander'
-import { LIMITS } from '../../../src/base/index.ts'
+import { bytesToLatin1, LIMITS } from '../../../src/base/index.ts'
+import type { Operation } from '../../../src/client/index.ts'
 import {
   CliError,
   type Column,
+  callData,
   EXIT,
   type JsonKey,
   jsonKey,
   keyArgument,
-  parseResponse,
   parseWhole,
   type Session,
 } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+
+type Condition = Operation<'touch'>['condition']
 
 interface TouchFlags {
   readonly ttl: string
@@ -48,11 +51,8 @@ export function addTouch(parent: Command, registry: Registry): void {
     .action((text: string, flags: TouchFlags, command: Command) => {
       const key = keyArgument(text, flags.keyBase64 === true)
       const ttl = ttlOf(flags.ttl)
-      const ifRevision =
-        flags.ifRevision === undefined
-          ? undefined
-          : parseWhole('--if-revision', flags.ifRevision, 0, Number.MAX_SAFE_INTEGER)
-      return withSession(registry, command, (session) => touch(session, key, ttl, ifRevision))
+      const condition = conditionOf(flags.ifRevision, { kind: 'revision', revision: 0 })
+      return withSession(registry, command, (session) => touch(session, key, ttl, condition))
     })
 }
 
@@ -61,25 +61,27 @@ export function ttlOf(text: string): number {
   return parseWhole('--ttl', text, 1, LIMITS.ttlSecondsMax)
 }
 
-async function touch(session: Session, key: Uint8Array, ttl: number, ifRevision: number | undefined): Promise<void> {
-  const op = { op: 'touch', key: Buffer.from(key).toString('base64'), keyEncoding: 'base64', ttl, ifRevision }
-  const { body } = await session.client.send({
-    method: 'POST',
-    path: '/batch',
-    headers: { 'Content-Type': 'application/json' },
-    // In an atomic batch, a failed condition fails the whole request, which produces the right exit code.
-    body: Buffer.from(JSON.stringify({ ops: [op], atomic: true }), 'utf8'),
-  })
-  const { results } = parseResponse<{ readonly results: readonly { readonly found?: boolean }[] }>(
-    body.toString('utf8'),
-  )
-  if (results[0]?.found !== true) throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', 'the key does not exist')
+/** Parses `--if-revision`, where 0 stands for `absent`. Throws UsageError if it is invalid. */
+export function conditionOf(text: string | undefined, absent: Condition = { kind: 'absent' }): Condition {
+  if (text === undefined) return { kind: 'none' }
+  const revision = parseWhole('--if-revision', text, 0, Number.MAX_SAFE_INTEGER)
+  return revision === 0 ? absent : { kind: 'revision', revision }
+}
+
+async function touch(session: Session, key: Uint8Array, ttl: number, condition: Condition): Promise<void> {
+  const operation = { kind: 'touch', key: bytesToLatin1(key), ttlSeconds: ttl, condition } as const
+  const {
+    result: [result],
+    raw,
+  } = await callData(session.client, (data, call) => data.batch([operation], true, call))
+  if (result?.ok !== true || result.found !== true)
+    throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', 'the key does not exist')
   const touched = { ...jsonKey(key), expiresIn: ttl }
   await session.print({
     document: touched,
     items: [touched],
     columns: COLUMNS,
     table: () => `expires in ${ttl} s`,
-    raw: body,
+    raw,
   })
 }
