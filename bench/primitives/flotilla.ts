@@ -8,7 +8,7 @@ import { tally } from './tally-machine.ts'
 import { lockWorkload, queueWorkload, type Subject, type Workload } from './workload.ts'
 
 const BACKLOG_JOBS = 1_000_000
-const BACKLOG_CALLERS = 500
+const BACKLOG_CALLERS = 250
 
 export async function startFlotilla(children: ChildProcesses, directory: string): Promise<Subject> {
   const system = new FlotillaSystem(children, {
@@ -20,8 +20,7 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
   const db = await connect(running.metricsUrls.map((url) => new URL(url).origin).join(','))
   const counter = new Counter(db, 'counter')
   const large = new Queue(db, 'large')
-  let filled: Promise<void> | undefined
-  const fill = (): Promise<void> => (filled ??= repeat((i) => large.push(`backlog ${i}`)))
+  const used = new Queue(db, 'used')
   const stored = (key: string) => () => new Counter(db, key).value()
   return {
     label: 'Flotilla (HTTP)',
@@ -33,8 +32,15 @@ export async function startFlotilla(children: ChildProcesses, directory: string)
         return () => lock.release()
       }),
       queue: jobsOf(new Queue(db, 'queue')),
-      'queue-backlog': { ...jobsOf(large), prepare: fill },
-      'queue-drained': { ...jobsOf(large), prepare: () => fill().then(() => repeat(() => complete(large))) },
+      'queue-backlog': { ...jobsOf(large), prepare: () => repeat((i) => large.push(`backlog ${i}`)) },
+      'queue-drained': {
+        ...jobsOf(used),
+        prepare: () =>
+          repeat(
+            (i) => used.push(`earlier ${i}`),
+            () => complete(used),
+          ),
+      },
       transact: {
         run: () => db.transact(async (tx) => await tally.apply(tx, 'tally/a', 1)),
         applied: stored('tally/a'),
@@ -60,15 +66,20 @@ async function complete(queue: Queue): Promise<string | undefined> {
   return (await item?.done()) ? new TextDecoder().decode(item?.value) : undefined
 }
 
-async function repeat(run: (index: number) => Promise<unknown>): Promise<void> {
+type Step = (index: number) => Promise<unknown>
+
+async function repeat(...steps: readonly Step[]): Promise<void> {
   let started = 0
-  // This many callers overload a small machine.
-  const untilAdmitted = (index: number): Promise<unknown> =>
+  // This many callers can overload a small machine.
+  const untilAdmitted = (run: Step, index: number): Promise<unknown> =>
     run(index).catch((error: unknown) =>
-      error instanceof FlotillaError && error.code === 'OVERLOADED' ? untilAdmitted(index) : Promise.reject(error),
+      error instanceof FlotillaError && error.code === 'OVERLOADED' ? untilAdmitted(run, index) : Promise.reject(error),
     )
   const call = async (): Promise<void> => {
-    while (started < BACKLOG_JOBS) await untilAdmitted(started++)
+    while (started < BACKLOG_JOBS) {
+      const index = started++
+      for (const step of steps) await untilAdmitted(step, index)
+    }
   }
   await Promise.all(Array.from({ length: BACKLOG_CALLERS }, call))
 }
