@@ -28,6 +28,8 @@ export interface BulkCluster {
   putAll(port: number, entries: readonly Entry[]): Promise<unknown>
   put(port: number, entry: Entry): Promise<unknown>
   get(port: number, key: string): Promise<string | undefined>
+  /** Returns the number of keys that the system's size report shows, if it has one. */
+  du?(): Promise<number>
   isEmpty(prefix: string): Promise<boolean>
   deletePrefix(prefix: string): Promise<unknown>
   /** Waits until the cluster has stopped reorganising its data. */

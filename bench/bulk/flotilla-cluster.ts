@@ -52,6 +52,10 @@ export class FlotillaCluster implements BulkCluster {
     return this.#http.send(port, 'GET', `/kv/${key}`)
   }
 
+  async du(): Promise<number> {
+    return JSON.parse(await this.#cli(['du'])).total.keys
+  }
+
   async isEmpty(prefix: string): Promise<boolean> {
     return (await this.#call<{ items: unknown[] }>('GET', `/kv?prefix=${prefix}&limit=1`)).items.length === 0
   }

@@ -60,6 +60,8 @@ export class SystemRun {
         return
       case 'gets':
         return this.#timed(`${gets} random gets`, () => this.#workload.gets(gets))
+      case 'du':
+        return this.#du()
       case 'restart':
         await this.#timed('restart after kill -9', () => cluster.restart())
         return cluster.settle()
@@ -89,6 +91,14 @@ export class SystemRun {
           await this.#workload.gets(VERIFIED_KEYS)
         }
     }
+  }
+
+  async #du(): Promise<void> {
+    const startedMs = performance.now()
+    const keys = await this.#cluster.du?.()
+    if (keys === undefined) return
+    const value = (performance.now() - startedMs) / 1000
+    this.#report({ name: 'flotilla du', value, unit: 's', details: `reports ${keys} of ${this.#options.keys} keys` })
   }
 
   async #backups(): Promise<void> {
