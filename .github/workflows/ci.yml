@@ -14,16 +14,17 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
+    # .ci/run installs Debian packages, and the disk and network faults require privileges.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
         with:
           # The compatibility tests build earlier releases.
           fetch-depth: 0
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
+      - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2
-      # The disk and network faults require root.
-      - run: sudo -E env "PATH=$PATH" .ci/run
+      - run: .ci/run
         env:
           TEST_SEED: ${{ inputs.seed }}
