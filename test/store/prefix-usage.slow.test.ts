@@ -48,6 +48,10 @@ for (const engine of engines.filter(({ missing }) => missing === undefined)) {
     fill(first, 'c/', 0, 30_000, 0.1)
     fill(first, 'd-', 0, 15_000, 1)
     fill(first, 'd-110000/', 0, 1, 1)
+    // The ends of this child say nothing about its middle.
+    for (let i = 0; i < 5_200; i++)
+      first.put(1, `e/${100_000 + i}`, encodeRecord(1, randomBytes(i >= 2_500 && i < 2_700 ? 100_000 : 1)))
+    first.setState(1, bytes('state'))
     await first.flush()
     // Reopening writes the engine's memtable to disk.
     await first.close()
@@ -60,6 +64,8 @@ for (const engine of engines.filter(({ missing }) => missing === undefined)) {
       assert.deepEqual(sums.get('b/'), { keys: 3, bytes: 3 * RECORD_BYTES, isEstimate: false })
       assert.deepEqual(sums.get(''), { keys: 15_000, bytes: 15_000 * RECORD_BYTES, isEstimate: false })
       assert.equal(sums.get('d-110000/')?.keys, 1)
+      const mixed = sums.get('e/') ?? assert.fail()
+      assert(Math.abs(mixed.keys - 5_200) < 200 && Math.abs(mixed.bytes - 20e6) < 2e6, JSON.stringify(mixed))
       for (const [prefix, keys] of Object.entries({ 'a/': 39_000, 'c/': 30_000 })) {
         const sum = sums.get(prefix) ?? assert.fail(prefix)
         const errors = [sum.keys / keys - 1, sum.bytes / (keys * RECORD_BYTES) - 1]

@@ -42,6 +42,21 @@ export async function findMiddleKey(data: DataStore, range: KeyRange): Promise<D
   return await walk(data, { start: low, end: high }, first, part)
 }
 
+/** Returns a bound such that the part of `range` below it takes at most `bytes` on disk, and not much less. */
+export async function boundAfter(data: DataStore, range: KeyRange, bytes: number): Promise<DataKey> {
+  let low = range.start
+  let high = (await endKey(data, range, true)) ?? low
+  for (let i = 0; i < NARROWINGS_MAX; i++) {
+    const middle = keyBetween(low, high)
+    if (middle === undefined) break
+    const below = await data.diskBytes({ start: range.start, end: middle })
+    if (below > bytes) high = middle
+    else if (below < 0.75 * bytes) low = middle
+    else return middle
+  }
+  return low
+}
+
 /** Returns the first key preceded by the fraction `part` of the range's bytes, or the last key; never `first`. */
 async function walk(data: DataStore, range: KeyRange, first: DataKey, part: number): Promise<DataKey> {
   let sizes: { readonly key: DataKey; readonly before: number }[] = []

@@ -9,14 +9,19 @@ import type { Replica } from '../replica/replica.ts'
 import { readRecord } from '../replica/stored-record.ts'
 import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import { boundAfter } from '../lifecycle/middle-key.ts'
 
 const PAGE = { reverse: false, keysOnly: false, itemsMax: 2_000, bytesMax: LIMITS.scanPageBytesMax }
 const PREFIXES_MAX = 500
-/** A smaller remainder of a child is read. */
-const ESTIMATED_BYTES_MIN = 4 * 1024 * 1024
+const SAMPLE = { ...PAGE, bytesMax: 256 * 1024 }
+/** Bounds on the keys and values between two samples. */
+const STRIDE_BYTES_MIN = 1024 * 1024
+const STRIDE_BYTES_MAX = 8 * 1024 * 1024
+const STRIDES_MAX = 16
+/** Two samples agree if their densities and record sizes are within this factor. */
+const DEVIATION_MAX = 1.5
 /** A sample that seems to compress better than this is mostly not on disk yet. */
 const COMPRESSION_MAX = 32
-const TAIL_PAGES_MAX = 64
 
 type Sum = { -readonly [Field in keyof PrefixUsage]: PrefixUsage[Field] }
 type Items = Awaited<ReturnType<DataStore['scan']>>['items']
@@ -77,36 +82,39 @@ export async function measureUsage(
   // Keys directly under the prefix are always read, because children may lie between them.
   if (more && next !== undefined && first?.keys === items.length && first.prefix !== prefix) {
     const rest = { start: next, end: lowerEnd(keyPrefixEnd(first.prefix), limit) }
-    if (await addEstimate(data, first, await sampleOf(data, items), rest)) next = rest.end
+    next = await skipAhead(data, first, await sampleOf(data, items), rest)
   }
   return { kind: 'usage', prefixes: [...sums.values()], next: next === end ? undefined : next }
 }
 
 /**
- * Adds the rest of a child to `sum`, by scaling its size on disk with samples from both ends. Appended keys may not be
- * on disk yet, so the end is counted until it is. Returns false, and adds nothing, if the rest should be read.
+ * Advances through `range` in strides, for as long as the samples on both sides of a stride agree. Scales each stride's
+ * size on disk by those samples, and adds it to `sum`. Returns the key from which the range must be read again.
  */
-async function addEstimate(data: DataStore, sum: Sum, head: Sample, rest: KeyRange): Promise<boolean> {
-  if (head.density < 1 / COMPRESSION_MAX) return false
-  if ((await data.diskBytes(rest)) / head.density < ESTIMATED_BYTES_MIN) return false
-  let unread = rest
-  let tail = head
-  for (let page = 0; page < TAIL_PAGES_MAX; page++) {
-    const { items, more } = await data.scan({ ...unread, ...PAGE, reverse: true })
-    if (items.length === 0) return true
-    tail = await sampleOf(data, items.toReversed())
-    sum.keys += tail.keys
-    sum.bytes += tail.bytes
-    if (!more) return true
-    unread = { start: rest.start, end: items.at(-1)?.key }
-    if (tail.density >= 1 / COMPRESSION_MAX) break
+async function skipAhead(data: DataStore, sum: Sum, head: Sample, range: KeyRange): Promise<Key> {
+  let rest = range
+  let before = head
+  for (let stride = 0; stride < STRIDES_MAX && before.density >= 1 / COMPRESSION_MAX; stride++) {
+    // The end is always read, because appended keys may not be on disk yet.
+    const strideBytes = Math.min(STRIDE_BYTES_MAX, (await data.diskBytes(rest)) / before.density - 2 * SAMPLE.bytesMax)
+    if (strideBytes < STRIDE_BYTES_MIN) break
+    const bound = await boundAfter(data, rest, strideBytes * before.density)
+    const { items, more } = await data.scan({ ...rest, start: bound, ...SAMPLE })
+    if (!more) break
+    const after = await sampleOf(data, items)
+    if (!agree(before.density, after.density) || !agree(before.bytes / before.keys, after.bytes / after.keys)) break
+    const skipped = (2 * (await data.diskBytes({ ...rest, end: bound }))) / (before.density + after.density)
+    sum.bytes += Math.round(skipped) + after.bytes
+    sum.keys += Math.round((skipped * (before.keys + after.keys)) / (before.bytes + after.bytes)) + after.keys
+    sum.isEstimate = true
+    rest = { ...rest, start: `${items.at(-1)?.key}\0` }
+    before = after
   }
-  // The last page may be only partly on disk.
-  const bytes = (await data.diskBytes(unread)) / Math.max(head.density, tail.density)
-  sum.bytes += Math.round(bytes)
-  sum.keys += Math.round((bytes * (head.keys + tail.keys)) / (head.bytes + tail.bytes))
-  sum.isEstimate = true
-  return true
+  return rest.start
+}
+
+function agree(one: number, other: number): boolean {
+  return Math.max(one, other) <= DEVIATION_MAX * Math.min(one, other)
 }
 
 /** `items` are consecutive records in ascending order. */
