@@ -52,7 +52,8 @@ async function upgradeFrom(commit: string): Promise<void> {
         const own = keys.find((key) => (first.start ?? '') < key && (first.end == null || key < first.end))
         // Each split shortens the first shard, so split keys must descend.
         const cut = `${own}.${9 - upgraded.size}`
-        if (own !== undefined) await operate(cluster, id, `/admin/shards/${first.id}/split`, { key: cut })
+        assert(own !== undefined, 'the first shard has no key to split at')
+        await operate(cluster, id, `/admin/shards/${first.id}/split`, { key: cut })
         await load.succeed(100)
       }
       assert.equal(upgraded.size, cluster.ids.length)
