@@ -13,7 +13,7 @@ export interface HttpEndpoint {
 const REQUEST_BYTES_FIRST = 1024
 
 /** Exactly one call for each request that was sent, never from within `send`. */
-export interface AnswerHandler {
+export interface CompletionHandler {
   /** `body` is only valid during the call. */
   answered(status: number, body: Buffer): void
   /** The request failed without a response. If `sent`, the server may have received it. */
@@ -25,7 +25,7 @@ export class HttpConnection implements ResponseHandler {
   readonly host: string
   readonly #index: number
   readonly #endpoint: HttpEndpoint
-  readonly #handler: AnswerHandler
+  readonly #handler: CompletionHandler
   readonly #request = new RequestBuffer(REQUEST_BYTES_FIRST)
   readonly #readBuffer: Buffer
   #socket: Socket | undefined
@@ -37,7 +37,7 @@ export class HttpConnection implements ResponseHandler {
   #onFirstConnect: ((error: Error | undefined) => void) | undefined
 
   /** `index` is the lane number. Lanes can share `readBuffer`, because each read is consumed synchronously. */
-  constructor(index: number, endpoint: HttpEndpoint, handler: AnswerHandler, readBuffer: Buffer) {
+  constructor(index: number, endpoint: HttpEndpoint, handler: CompletionHandler, readBuffer: Buffer) {
     this.#index = index
     this.#endpoint = endpoint
     this.host = endpoint.host.includes(':')

@@ -1,9 +1,9 @@
 /** Puts, gets and scans over one HTTP connection. */
 import type { Entry, Lane, LaneObserver } from '../load/index.ts'
 import type { HttpDialect } from './dialect.ts'
-import { type AnswerHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
+import { type CompletionHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
 
-export class HttpLane implements Lane, AnswerHandler {
+export class HttpLane implements Lane, CompletionHandler {
   readonly #index: number
   readonly #connection: HttpConnection
   readonly #dialect: HttpDialect

@@ -1,9 +1,9 @@
 /** Transactions over one HTTP connection. */
 import type { FoundKey, TransactionLane, TransactionObserver } from '../load/index.ts'
-import { type AnswerHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
+import { type CompletionHandler, HttpConnection, type HttpEndpoint } from './http-connection.ts'
 import type { Failure, TransactionDialect } from './transaction-dialect.ts'
 
-export class HttpTransactionLane implements TransactionLane, AnswerHandler {
+export class HttpTransactionLane implements TransactionLane, CompletionHandler {
   readonly #index: number
   readonly #connection: HttpConnection
   readonly #dialect: TransactionDialect

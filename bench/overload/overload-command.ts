@@ -95,13 +95,13 @@ async function overload(
     const mebibytes = memory.samples.map((bytes) => Math.round(bytes / 1024 / 1024))
     print(`memory       ${mebibytes.join(' ')} MiB, all servers, each second`)
   }
-  const judged = verdicts(figures)
-  for (const { what, passed } of judged) print(`${(passed ? 'ok' : 'MISSED').padEnd(6)}  ${what}`)
+  const results = verdicts(figures)
+  for (const { what, passed } of results) print(`${(passed ? 'ok' : 'MISSED').padEnd(6)}  ${what}`)
   if (options.jsonFile !== undefined) {
-    writeFileSync(options.jsonFile, `${JSON.stringify({ options, ...figures, verdicts: judged }, undefined, 2)}\n`)
+    writeFileSync(options.jsonFile, `${JSON.stringify({ options, ...figures, verdicts: results }, undefined, 2)}\n`)
   }
   const isWrong = [peak, over, after].some(({ load }) => load.violationCount > 0)
-  return isWrong || (options.enforce && judged.some(({ passed }) => !passed)) ? 1 : 0
+  return isWrong || (options.enforce && results.some(({ passed }) => !passed)) ? 1 : 0
 }
 
 type PhaseShape = Pick<LoadShape, 'lanes' | 'warmUpMs' | 'durationMs' | 'ratePerSecond' | 'seed'>
@@ -119,9 +119,9 @@ async function loadPhase(
   const full = { ...shape, distribution: 'uniform' as const, timeoutMs: TIMEOUT_MS }
   const measurement = await measure(target, data, full, running, clock)
   const { load } = measurement
-  const asked = (load.operations + load.errorCount) / load.seconds
+  const requested = (load.operations + load.errorCount) / load.seconds
   print(
-    `${name.padEnd(12)} ${Math.round(load.operationsPerSecond)} operations/s of ${Math.round(asked)} asked, ` +
+    `${name.padEnd(12)} ${Math.round(load.operationsPerSecond)} operations/s of ${Math.round(requested)} asked, ` +
       `p50 ${load.serviceLatency.p50Ms.toFixed(1)} p99 ${load.serviceLatency.p99Ms.toFixed(1)} ms`,
   )
   if (shape.ratePerSecond !== undefined && load.unstarted > 0)

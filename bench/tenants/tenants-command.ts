@@ -51,8 +51,8 @@ async function run(flags: Flags, print: (line: string) => void): Promise<void> {
       const worker = new Worker(join(packageRoot(), 'dist/bench/tenants/flood.js'), { workerData })
       await sleep(SETTLE_MS)
       Atomics.store(completed, 0, 0)
-      const figures = await measure(light, durationMs)
-      rows.push([flood, ((1000 * Atomics.load(completed, 0)) / durationMs).toFixed(0), ...figures])
+      const statistics = await measure(light, durationMs)
+      rows.push([flood, ((1000 * Atomics.load(completed, 0)) / durationMs).toFixed(0), ...statistics])
       await worker.terminate()
     }
     await running.stop()

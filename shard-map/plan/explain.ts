@@ -102,10 +102,10 @@ function unlessPaused(decision: Decision, { paused }: PlanOptions): Decision {
 }
 
 function unavailabilityText({ statistics: { state, liveness } }: IndexedStore): string {
-  const silence =
+  const livenessText =
     liveness === 'suspect' ? 'is unreachable (its replicas are replaced once it is marked down)' : 'is down'
-  if (state === 'up') return silence
-  return liveness === 'up' ? `is ${state}` : `is ${state} and ${silence}`
+  if (state === 'up') return livenessText
+  return liveness === 'up' ? `is ${state}` : `is ${state} and ${livenessText}`
 }
 
 /** Explains replica balancing for a store. Stores low on disk space are excluded from it. */

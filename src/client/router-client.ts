@@ -170,7 +170,7 @@ class RouterBackend implements Backend {
     const { limits, consistency } = call
     return pages(range, consistency === 'stale', (page) =>
       this.#traced('scan', call, (trace) =>
-        this.#router.scan({ ...page, consistency, withLifetimes: true }, { ...limits, ...trace }),
+        this.#router.scan({ ...page, consistency, withTtls: true }, { ...limits, ...trace }),
       ),
     )
   }
@@ -192,11 +192,9 @@ class RouterBackend implements Backend {
     })
   }
 
-  #read(key: Key, call: CallContext, withLifetimes: boolean): Promise<GetResponse> {
+  #read(key: Key, call: CallContext, withTtls: boolean): Promise<GetResponse> {
     const { limits, consistency } = call
-    return this.#traced('get', call, (trace) =>
-      this.#router.get(key, { ...limits, ...trace, consistency, withLifetimes }),
-    )
+    return this.#traced('get', call, (trace) => this.#router.get(key, { ...limits, ...trace, consistency, withTtls }))
   }
 
   #traced<T>(

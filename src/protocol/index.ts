@@ -81,8 +81,8 @@ export {
   encodeVouched,
   isLinearizableRead,
   requestsTtls,
-  withLifetimes,
   withTrace,
+  withTtls,
 } from './request-codec.ts'
 export type {
   ChangesReply,

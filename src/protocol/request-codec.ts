@@ -115,7 +115,7 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
   const extensions = {
     trace: request.trace,
     voucher,
-    withLifetimes: request.kind === 'write' ? undefined : request.withLifetimes,
+    withTtls: request.kind === 'write' ? undefined : request.withTtls,
     precedence: request.kind === 'get' ? request.precedence : undefined,
     withPlace: request.kind === 'write' ? request.withPlace : undefined,
     isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
@@ -134,13 +134,13 @@ export function isLinearizableRead(request: Request): request is Request & { rea
 }
 
 /** Sets whether a read requests remaining TTLs. Other requests are returned unchanged. */
-export function withLifetimes(request: Request, wanted: boolean): Request {
+export function withTtls(request: Request, wanted: boolean): Request {
   const isRead = request.kind === 'get' || request.kind === 'scan'
-  return !isRead || requestsTtls(request) === wanted ? request : extended(request, { withLifetimes: wanted })
+  return !isRead || requestsTtls(request) === wanted ? request : extended(request, { withTtls: wanted })
 }
 
 export function requestsTtls(request: Request): boolean {
-  return (request.kind === 'get' || request.kind === 'scan') && request.withLifetimes === true
+  return (request.kind === 'get' || request.kind === 'scan') && request.withTtls === true
 }
 
 /** Only data requests are traced. */
@@ -154,12 +154,12 @@ type Extensible = Request & { readonly kind: 'write' | 'get' | 'scan' }
 
 /** Adds the extensions in place. The request must not be shared yet. */
 function extend(request: Extensible, extensions: Extensions): Request {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
+  const { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly } = extensions
   const open: { -readonly [name in keyof Extensions]: Extensions[name] } = request
   if (trace !== undefined) open.trace = trace
   if (countOnly !== undefined) open.countOnly = countOnly
   if (voucher !== undefined) open.voucher = voucher
-  if (withLifetimes !== undefined) open.withLifetimes = withLifetimes
+  if (withTtls !== undefined) open.withTtls = withTtls
   if (precedence !== undefined) open.precedence = precedence
   if (withPlace !== undefined) open.withPlace = withPlace
   if (isDeferrable !== undefined) open.isDeferrable = isDeferrable
@@ -294,12 +294,12 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const request = decodeFields(reader, first - EXTENDED)
   if (!request.ok) return request
   const { value } = request
-  const { trace, withLifetimes, withPlace, isDeferrable, countOnly } = extensions
+  const { trace, withTtls, withPlace, isDeferrable, countOnly } = extensions
   const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
   if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable, usesReserve: extensions.usesReserve })
   else if (value.kind === 'get')
-    extend(value, { trace, voucher, withLifetimes, precedence: ofOneKey(value) ? extensions.precedence : undefined })
-  else if (value.kind === 'scan') extend(value, { trace, voucher, withLifetimes, countOnly })
+    extend(value, { trace, voucher, withTtls, precedence: ofOneKey(value) ? extensions.precedence : undefined })
+  else if (value.kind === 'scan') extend(value, { trace, voucher, withTtls, countOnly })
   return request
 }
 

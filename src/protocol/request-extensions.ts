@@ -40,7 +40,7 @@ const TAG_ESSENTIAL = 0x80
 export interface Extensions {
   readonly trace?: TraceContext | undefined
   readonly voucher?: Voucher | undefined
-  readonly withLifetimes?: WithTtls
+  readonly withTtls?: WithTtls
   readonly precedence?: QueueTicket | undefined
   readonly withPlace?: true | undefined
   readonly isDeferrable?: true | undefined
@@ -50,12 +50,12 @@ export interface Extensions {
 
 /** The encoded size, or 0 without extensions. */
 export function extensionBytes(extensions: Extensions): number {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
+  const { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly } = extensions
   const bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
-    (withLifetimes === true ? ITEM_HEADER_BYTES : 0) +
+    (withTtls === true ? ITEM_HEADER_BYTES : 0) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
     (extensions.usesReserve === true ? ITEM_HEADER_BYTES : 0) +
@@ -65,12 +65,12 @@ export function extensionBytes(extensions: Extensions): number {
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions): ByteWriter {
-  const { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly } = extensions
+  const { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly } = extensions
   writer.u16(extensionBytes(extensions) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
   if (voucher?.unseen !== undefined) writer.u8(TAG_UNSEEN).u8(UNSEEN_BYTES).u32(voucher.unseen)
-  if (withLifetimes === true) writer.u8(TAG_TTLS).u8(0)
+  if (withTtls === true) writer.u8(TAG_TTLS).u8(0)
   if (precedence !== undefined)
     writer.u8(TAG_QUEUE_TICKET).u8(QUEUE_TICKET_BYTES).u48(precedence.name).u53(precedence.revision)
   if (withPlace === true) writer.u8(TAG_RESUME_KEY).u8(0)
@@ -86,7 +86,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let trace: TraceContext | undefined
   let voucher: Voucher | undefined
   let unseen: number | undefined
-  let withLifetimes: WithTtls
+  let withTtls: WithTtls
   let precedence: QueueTicket | undefined
   let withPlace: true | undefined
   let isDeferrable: true | undefined
@@ -100,7 +100,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_TRACE && bytes.length === TRACE_CONTEXT_BYTES) trace = readTraceContext(new ByteReader(bytes))
     if (tag === TAG_VOUCHER && bytes.length === VOUCHER_BYTES) voucher = readVoucher(new ByteReader(bytes))
     if (tag === TAG_UNSEEN && bytes.length === UNSEEN_BYTES) unseen = new ByteReader(bytes).u32()
-    if (tag === TAG_TTLS && bytes.length === 0) withLifetimes = true
+    if (tag === TAG_TTLS && bytes.length === 0) withTtls = true
     if (tag === TAG_QUEUE_TICKET && bytes.length === QUEUE_TICKET_BYTES)
       precedence = readQueueTicket(new ByteReader(bytes))
     if (tag === TAG_RESUME_KEY && bytes.length === 0) withPlace = true
@@ -110,7 +110,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   }
   if (reader.failed || items.failed) return 'malformed extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
-  return { trace, voucher, withLifetimes, precedence, withPlace, isDeferrable, countOnly, usesReserve }
+  return { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly, usesReserve }
 }
 
 function readVoucher(reader: ByteReader): Voucher | undefined {

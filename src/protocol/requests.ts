@@ -188,7 +188,7 @@ export type Request =
       readonly keys: readonly Key[]
       readonly trace?: TraceContext
       readonly voucher?: Voucher
-      readonly withLifetimes?: WithTtls
+      readonly withTtls?: WithTtls
       readonly precedence?: QueueTicket
     }
   | {
@@ -206,7 +206,7 @@ export type Request =
       readonly bytesMax: number
       readonly trace?: TraceContext
       readonly voucher?: Voucher
-      readonly withLifetimes?: WithTtls
+      readonly withTtls?: WithTtls
     }
   /**
    * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, the

@@ -220,8 +220,8 @@ export class RaftLog {
     if (low >= high) return EMPTY_SLICE
     if (low < this.firstIndex) return 'compacted'
     if (low === this.#cachedLow && high === this.#cachedHigh) {
-      const isWhole = this.#cached.entries.length === high - low && this.#cached.bytes <= bytesMax
-      if (isWhole || bytesMax === this.#cachedBytesMax) return this.#cached
+      const isComplete = this.#cached.entries.length === high - low && this.#cached.bytes <= bytesMax
+      if (isComplete || bytesMax === this.#cachedBytesMax) return this.#cached
     }
     const slice = this.#readSlice(low, high, bytesMax)
     if (slice === 'compacted') return slice

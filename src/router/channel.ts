@@ -7,7 +7,7 @@ import {
   type Request,
   requestsTtls,
   type Voucher,
-  withLifetimes,
+  withTtls,
 } from '../protocol/index.ts'
 import type { RequestFailure, Transport } from '../transport/index.ts'
 
@@ -83,7 +83,7 @@ export class Channel {
   }
 
   /** Rotates through `stores` by `turn`, preferring reachable ones. Undefined if the list is empty. */
-  oneOf(stores: readonly StoreId[], turn: number): StoreId | undefined {
+  pickStore(stores: readonly StoreId[], turn: number): StoreId | undefined {
     const present = stores.filter((store) => !this.isAbsent(store))
     const choice = present.length > 0 ? present : stores
     return choice[turn % choice.length]
@@ -97,7 +97,7 @@ export class Channel {
     const isPlain = (request.kind === 'get' || request.kind === 'scan') && this.#isPlain(store)
     const voucher = isPlain || !isLinearizableRead(request) ? undefined : this.#local?.vouch(request.shard)
     if (isPlain || (voucher === undefined && !requestsTtls(request))) {
-      this.#send(store, withLifetimes(request, false), undefined, timeoutMs, done)
+      this.#send(store, withTtls(request, false), undefined, timeoutMs, done)
       return
     }
     this.#send(store, request, voucher, timeoutMs, (reply) => {
@@ -106,7 +106,7 @@ export class Channel {
         return
       }
       this.#plainReads.set(store, PLAIN_READS)
-      this.#send(store, withLifetimes(request, false), undefined, timeoutMs, done)
+      this.#send(store, withTtls(request, false), undefined, timeoutMs, done)
     })
   }
 

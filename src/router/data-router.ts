@@ -100,7 +100,7 @@ export class DataRouter implements StoreRouter {
 
   get(
     key: Key,
-    options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
+    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
   ): Promise<GetResponse> {
     return new Promise((resolve, reject) => {
       const isStale = options.consistency === 'stale'
@@ -112,7 +112,7 @@ export class DataRouter implements StoreRouter {
           rangeEpoch: shard.epoch.range,
           consistency: options.consistency,
           keys: [key],
-          withLifetimes: options.withLifetimes,
+          withTtls: options.withTtls,
         }),
         isRead: true,
         anyReplica: isStale,
@@ -157,10 +157,10 @@ export class DataRouter implements StoreRouter {
 
   getMany(
     keys: readonly Key[],
-    options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
+    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
   ): Promise<GetResponse['found'][]> {
     return withReservation(this.#context, options, (reserved) =>
-      this.#getMany(keys, reserved, options.consistency, options.withLifetimes),
+      this.#getMany(keys, reserved, options.consistency, options.withTtls),
     )
   }
 
@@ -168,7 +168,7 @@ export class DataRouter implements StoreRouter {
     keys: readonly Key[],
     options: CallOptions,
     consistency: Consistency,
-    withLifetimes?: boolean,
+    withTtls?: boolean,
   ): Promise<GetResponse['found'][]> {
     let bytes = 0
     return scatter<Key, GetResponse['found']>(this.#context, {
@@ -183,7 +183,7 @@ export class DataRouter implements StoreRouter {
         rangeEpoch: shard.epoch.range,
         consistency,
         keys: part,
-        withLifetimes,
+        withTtls,
       }),
       results: (reply) => {
         if (reply.kind !== 'get') assert(false, `unexpected reply ${reply.kind} to get`)
@@ -448,7 +448,7 @@ export class DataRouter implements StoreRouter {
           keysOnly: request.keysOnly,
           itemsMax,
           bytesMax: LIMITS.scanPageBytesMax,
-          withLifetimes: request.withLifetimes,
+          withTtls: request.withTtls,
         }),
         isRead: true,
         anyReplica: request.consistency === 'stale',

@@ -91,7 +91,7 @@ export class MapRefresher {
   }
 
   #target(): StoreId {
-    return this.#channel.oneOf(this.#view.allStores, this.#next++) ?? this.#channel.anyStore
+    return this.#channel.pickStore(this.#view.allStores, this.#next++) ?? this.#channel.anyStore
   }
 }
 

@@ -169,7 +169,7 @@ export class RoutedCall implements CallAccount {
       const stores = view.storesOf(shard)
       if (this.#attempts === 0 && channel.localId !== undefined && stores.includes(channel.localId))
         return channel.localId
-      return this.#oneOf(stores, this.#turn + this.#attempts)
+      return this.#pickStore(stores, this.#turn + this.#attempts)
     }
     const hint = this.#leaderHint
     this.#leaderHint = undefined
@@ -180,12 +180,12 @@ export class RoutedCall implements CallAccount {
     const local = isFirstRead ? channel.readTarget(shard.id) : channel.leaderTarget(shard.id)
     if (local !== undefined) return local
     const known = view.leaderOf(shard.id)
-    return known !== undefined && !channel.isAbsent(known) ? known : this.#oneOf(view.storesOf(shard))
+    return known !== undefined && !channel.isAbsent(known) ? known : this.#pickStore(view.storesOf(shard))
   }
 
-  #oneOf(stores: readonly StoreId[], turn = this.#attempts): StoreId {
+  #pickStore(stores: readonly StoreId[], turn = this.#attempts): StoreId {
     const { channel } = this.#context
-    return channel.oneOf(stores, turn) ?? channel.anyStore
+    return channel.pickStore(stores, turn) ?? channel.anyStore
   }
 
   /** Handles the reply if there is memory for the request, and otherwise retries once there is. */

@@ -157,7 +157,7 @@ export interface ScanRequest {
   readonly keysOnly: boolean
   readonly itemsMax: number
   readonly consistency: Consistency
-  readonly withLifetimes?: boolean
+  readonly withTtls?: boolean
 }
 
 export interface ScanResponse {
@@ -261,7 +261,7 @@ export interface Watch {
   close(): void
 }
 
-export type SnapshotScan = Omit<ScanRequest, 'consistency' | 'withLifetimes'>
+export type SnapshotScan = Omit<ScanRequest, 'consistency' | 'withTtls'>
 
 export type ChunkRequest = Omit<ViewRequest & { readonly kind: 'export-view' }, 'kind' | 'view'>
 
@@ -288,15 +288,15 @@ export interface Snapshot {
 
 export interface Router {
   readonly stats: Readonly<RouterStats>
-  /** With `withLifetimes`, the result includes the remaining TTL. */
+  /** With `withTtls`, the result includes the remaining TTL. */
   get(
     key: Key,
-    options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
+    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
   ): Promise<GetResponse>
   /** Values in the order of the keys; one request per shard. */
   getMany(
     keys: readonly Key[],
-    options: CallOptions & { readonly consistency: Consistency; readonly withLifetimes?: boolean },
+    options: CallOptions & { readonly consistency: Consistency; readonly withTtls?: boolean },
   ): Promise<GetResponse['found'][]>
   /** With `ttlSeconds`, the key expires after that time. */
   put(

@@ -17,7 +17,7 @@ import {
   type StoreInstance,
   type SupportItem,
   UNREAD,
-  withLifetimes,
+  withTtls,
 } from '../../src/protocol/index.ts'
 import type { Entry, MembershipState, Message } from '../../src/raft/index.ts'
 import { attempt, preparedPart } from '../machine/arbitraries.ts'
@@ -206,7 +206,7 @@ export const hotRequest: fc.Arbitrary<Request> = fc
       const write = isAsked ? ({ ...bare, withPlace: true } as const) : bare
       return isDeferrable ? { ...write, isDeferrable } : write
     }
-    const request = isAsked ? withLifetimes(bare, true) : bare
+    const request = isAsked ? withTtls(bare, true) : bare
     if (!isLinearizableRead(request)) return request
     const vouched = word === undefined ? request : { ...request, voucher: word }
     const isOfOne = vouched.kind === 'get' && vouched.keys.length === 1

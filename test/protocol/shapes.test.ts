@@ -56,7 +56,7 @@ test('forwarded reads share a hidden class', () => {
       rangeEpoch: 1,
       consistency: 'linearizable',
       keys: ['key'],
-      withLifetimes: true,
+      withTtls: true,
     }
     const decoded = decodeRequest(encodeVouched(request, { replica: 4, term: 5, unseen }))
     assert.ok(decoded.ok)
@@ -69,7 +69,7 @@ test('forwarded reads share a hidden class', () => {
     consistency: 'linearizable',
     keys: ['key'],
     voucher: { replica: 4, term: 5, unseen: 6 },
-    withLifetimes: true,
+    withTtls: true,
   })
   read(1, 1)
   assert.ok(haveSameShape(read(2, 2), read(3, 3)))

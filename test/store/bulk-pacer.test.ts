@@ -17,7 +17,7 @@ function model() {
       for (; hasBulk && rate < 500 && pacer.backlogMs < STEP_MS; rate++) pacer.reserveIngest((MIB * STEP_MS) / 1000)
       clock.advance(STEP_MS)
       const request = { kind: 'write', shard: 2, rangeEpoch: 1, command: new Uint8Array(commandBytes) } as const
-      pacer.answered({ request, arrivedMs: clock.nowMs() - latencyMs(rate) })
+      pacer.onResponse({ request, arrivedMs: clock.nowMs() - latencyMs(rate) })
       return rate
     })
   return { clock, pacer, run }

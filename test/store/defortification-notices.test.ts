@@ -9,13 +9,13 @@ test('only a response to a request that carried all notices stops the resending'
   const endings = new DefortificationNotices()
   endings.add('s2', ENDED, 0)
   assert.deepEqual(endings.noticesFor('s2', 7), [ENDED])
-  endings.answered('s2', 6)
+  endings.onResponse('s2', 6)
   const other = { ...ENDED, group: 3 }
   endings.add('s2', other, 100)
   assert.deepEqual(endings.noticesFor('s2', 8), [ENDED, other])
-  endings.answered('s2', 7)
+  endings.onResponse('s2', 7)
   assert.deepEqual(endings.due(200), ['s2'])
-  endings.answered('s2', 8)
+  endings.onResponse('s2', 8)
   assert.deepEqual(endings.due(200), [])
 })
 
@@ -25,7 +25,7 @@ test('a store that returns after a long silence receives the latest notice per r
   endings.noticesFor('s2', 7)
   assert.deepEqual(endings.due(60_000), [])
   // That request carried no notices.
-  endings.answered('s2', 300)
+  endings.onResponse('s2', 300)
   endings.renewing('s2', 60_000)
   assert.deepEqual(endings.due(60_000), ['s2'])
   assert.deepEqual(endings.noticesFor('s2', 301), [{ ...ENDED, term: 5 }])

@@ -37,7 +37,7 @@ function believing(dead?: string): {
     snapshots: { sending: 0, receiving: 0 },
     settings: { config: { version: 0, settings: {} } },
     fence: { requestIfNeeded: () => {} },
-    formats: { report: undefined, answered: () => {} },
+    formats: { report: undefined, onResponse: () => {} },
     time: new ClusterClock(clock),
     readiness: { recordResponse: () => {} },
     disk: { figures: undefined },

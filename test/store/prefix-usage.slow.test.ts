@@ -40,7 +40,7 @@ async function usageOf(store: DataStore, shardEnds: readonly string[]) {
 }
 
 for (const engine of engines.filter(({ missing }) => missing === undefined)) {
-  test(`usage estimates allow for compression and unflushed keys, and hide no child (${engine.name})`, async (t) => {
+  test(`usage estimates allow for mixed values and unflushed keys, and hide no child (${engine.name})`, async (t) => {
     const place = engine.place()
     const first = await openStore(place, 128 << 20)
     fill(first, 'a/', 0, 30_000, 1)

@@ -24,7 +24,7 @@ interface World {
   readonly record: Uint8Array
   /** The upper bound of cluster time. */
   readonly highMs: number | undefined
-  readonly withLifetimes: boolean
+  readonly withTtls: boolean
   readonly isLeader: boolean
   readonly consistency: 'linearizable' | 'stale'
   /** The mode in which a transaction has locked the key. */
@@ -41,7 +41,7 @@ const SUCCESSOR = { id: 9, start: 'u', end: undefined, epoch: { membership: 1, r
 
 /** Returns the response of a replica at range epoch 3 to a read routed with `rangeEpoch`. */
 async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about: Partial<World> = {}): Promise<Reply> {
-  const { record = encodeRecord(4, VALUE), highMs, withLifetimes, consistency = 'linearizable', held } = about
+  const { record = encodeRecord(4, VALUE), highMs, withTtls, consistency = 'linearizable', held } = about
   const locks = held && new LockTable([newLockSet(HOLDER, new KeyMap([['t', held]]), [])])
   const replica = {
     group: 2,
@@ -82,7 +82,7 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     } as unknown as ContentionManager,
     scheduler,
   )
-  const shared = { shard: 2, rangeEpoch, consistency, withLifetimes } as const
+  const shared = { shard: 2, rangeEpoch, consistency, withTtls } as const
   const request: Request =
     kind === 'get'
       ? { kind, keys: ['t'], ...shared }
@@ -129,13 +129,13 @@ for (const kind of ['get', 'scan'] as const) {
       assert.deepEqual([...(found?.value ?? [])], [...VALUE])
       return found?.expiresInSeconds
     }
-    assert.equal(await left({ withLifetimes: true, highMs: 30_000 }), 30)
-    assert.equal(await left({ withLifetimes: true, highMs: 30_001 }), 30)
-    assert.equal(await left({ withLifetimes: true, highMs: 59_400 }), 1)
-    assert.equal(await left({ withLifetimes: true, highMs: 70_000 }), 0)
-    assert.equal(await left({ withLifetimes: true, highMs: undefined }), 5, 'falls back to the time in the log')
-    assert.equal(await left({ withLifetimes: false, highMs: 30_000 }), undefined)
-    assert.equal(await left({ withLifetimes: true, highMs: 1, record: encodeRecord(4, VALUE) }), undefined)
+    assert.equal(await left({ withTtls: true, highMs: 30_000 }), 30)
+    assert.equal(await left({ withTtls: true, highMs: 30_001 }), 30)
+    assert.equal(await left({ withTtls: true, highMs: 59_400 }), 1)
+    assert.equal(await left({ withTtls: true, highMs: 70_000 }), 0)
+    assert.equal(await left({ withTtls: true, highMs: undefined }), 5, 'falls back to the time in the log')
+    assert.equal(await left({ withTtls: false, highMs: 30_000 }), undefined)
+    assert.equal(await left({ withTtls: true, highMs: 1, record: encodeRecord(4, VALUE) }), undefined)
   })
 }
 

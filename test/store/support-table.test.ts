@@ -30,7 +30,7 @@ function renew(one: Hands, other: Hands, delayMs = 0): number | undefined {
   const answer = other.table.grant('one', ask)
   one.pass(delayMs)
   other.pass(delayMs)
-  if (answer !== undefined) one.table.answered('other', answer)
+  if (answer !== undefined) one.table.onResponse('other', answer)
   return answer?.series
 }
 
@@ -123,9 +123,9 @@ test('responses to another instance or to an evicted request are ignored', () =>
   const [one, other] = [new Hands(1), new Hands(2)]
   const answer = other.table.grant('one', one.table.createRequest())
   assert(answer !== undefined)
-  assert.equal(one.table.answered('other', { ...answer, instanceId: answer.instanceId + 1 }), false)
+  assert.equal(one.table.onResponse('other', { ...answer, instanceId: answer.instanceId + 1 }), false)
   for (let i = 0; i < 20; i++) one.table.createRequest()
-  assert.equal(one.table.answered('other', answer), false)
+  assert.equal(one.table.onResponse('other', answer), false)
   assert.equal(one.table.epochOf('other'), undefined)
 })
 

@@ -18,7 +18,7 @@ test('the window reopens when a write is answered, and when the others have stal
     )
   clock.advance(500)
   assert.equal(admitted.length, 8)
-  admitted[0]?.observer?.answered(admitted[0])
+  admitted[0]?.observer?.onResponse(admitted[0])
   clock.advance(500)
   assert.equal(admitted.length, 9)
   clock.advance(3_500)

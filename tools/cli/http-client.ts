@@ -21,7 +21,7 @@ export interface ClientRequest {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Uint8Array
   /** Marks a request that is safe to repeat, whatever its method. */
-  readonly isHarmless?: boolean
+  readonly isIdempotent?: boolean
   /** Added to the timeout, for requests that ask the gateway to wait. */
   readonly extraMs?: number
   /** An absolute deadline on the client's clock, which caps the timeout. */
@@ -63,7 +63,7 @@ export class HttpClient {
   /** Returns the SDK's data operations, with this client's timeout and errors. `observe` sees each 2xx response. */
   backend(observe: (response: HttpResponse) => unknown): Backend {
     const send = async ({ signal: _, ...request }: HttpRequest): Promise<HttpResponse> => {
-      const response = await this.#send({ ...(request as ClientRequest), isHarmless: !request.isWrite })
+      const response = await this.#send({ ...(request as ClientRequest), isIdempotent: !request.isWrite })
       await observe(response)
       return response
     }
@@ -74,7 +74,7 @@ export class HttpClient {
   async #send(request: ClientRequest): Promise<HttpResponse> {
     const { path, untilMs = Number.POSITIVE_INFINITY, extraMs = 0 } = request
     const timeoutMs = Math.min(this.#options.timeoutMs + extraMs, untilMs - this.#options.clock.nowMs())
-    const isWrite = request.method !== 'GET' && request.isHarmless !== true && !path.endsWith('?dry_run=true')
+    const isWrite = request.method !== 'GET' && request.isIdempotent !== true && !path.endsWith('?dry_run=true')
     // Administrative requests, such as a recovery, may run for long on a gateway that is not ready.
     const abandonIf = path.startsWith('/admin/') ? [] : (['not-ready'] as const)
     const headers = Object.fromEntries(

@@ -53,7 +53,7 @@ export class ChangeStream {
       path,
       headers: { 'Content-Type': 'application/json' },
       body: Buffer.from(JSON.stringify({ ...range, ...fields })),
-      isHarmless: true,
+      isIdempotent: true,
       ...(this.#signal && { signal: this.#signal }),
     })
     return body

@@ -10,7 +10,7 @@ export async function raiseRevisions(session: Session, highestKnown: number, unt
   await session.client.send({
     method: 'POST',
     path: '/admin/revisions',
-    isHarmless: true,
+    isIdempotent: true,
     untilMs,
     headers: { 'Content-Type': 'application/json' },
     body: Buffer.from(JSON.stringify({ above })),

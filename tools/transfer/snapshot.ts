@@ -40,7 +40,7 @@ async function request({ client }: Session, fields: object, untilMs: number | un
     method: 'POST',
     path: '/snapshots',
     // An unused snapshot expires.
-    isHarmless: true,
+    isIdempotent: true,
     untilMs,
     headers: { 'Content-Type': 'application/json' },
     body: Buffer.from(JSON.stringify(fields), 'utf8'),
@@ -57,7 +57,7 @@ function isOlder({ code, reason, message }: CliError): boolean {
 export async function closeSnapshot(session: Session, snapshot: SnapshotDocument | undefined): Promise<void> {
   if (snapshot === undefined) return
   try {
-    await session.client.send({ method: 'DELETE', path: `/snapshots/${snapshot.id}`, isHarmless: true })
+    await session.client.send({ method: 'DELETE', path: `/snapshots/${snapshot.id}`, isIdempotent: true })
   } catch (error) {
     if (!(error instanceof CliError)) throw error
   }

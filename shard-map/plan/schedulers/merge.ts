@@ -16,7 +16,7 @@ import { opsPerSecond, type PlanSettings } from '../statistics.ts'
 
 const SCHEDULER = 'merge'
 /** A merged shard may reach at most this fraction of the split thresholds. */
-const OF_SPLIT_MAX = 0.5
+const SPLIT_FRACTION_MAX = 0.5
 
 export function planMerges(planning: Planning): void {
   const { index, settings } = planning
@@ -80,8 +80,8 @@ export function mergeInto(left: IndexedShard, right: IndexedShard, settings: Pla
   if (left.shard.end === undefined || left.shard.end !== right.shard.start) {
     return refusePlan('no-neighbour', `shards ${left.shard.id} and ${right.shard.id} are not neighbours in this order`)
   }
-  const silent = unreachableProblem(left) ?? unreachableProblem(right)
-  if (silent !== undefined) return silent
+  const unreachable = unreachableProblem(left) ?? unreachableProblem(right)
+  if (unreachable !== undefined) return unreachable
   const movesLeft = left.statistics.bytes < right.statistics.bytes
   const moved = movesLeft ? left : right
   const anchor = movesLeft ? right : left
@@ -148,12 +148,12 @@ export function rightNeighbour(index: PlacementIndex, left: IndexedShard): Index
   return end === undefined || !isDataShard(id) ? undefined : index.shardFrom(end)
 }
 
-/** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `OF_SPLIT_MAX`. */
+/** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `SPLIT_FRACTION_MAX`. */
 function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
   const { shard, statistics } = entry
   const { merge, split } = settings
   if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or is in cooldown`)
-  const bytesMax = Math.min(merge.bytes, (split.bytes * OF_SPLIT_MAX) / 2)
+  const bytesMax = Math.min(merge.bytes, (split.bytes * SPLIT_FRACTION_MAX) / 2)
   if (merge.bytes === 0 || statistics.bytes > bytesMax) {
     return refusePlan('too-big', `shard ${shard.id} has ${statistics.bytes} bytes; the merge limit is ${bytesMax}`, {
       bytes: statistics.bytes,
@@ -161,7 +161,7 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
     })
   }
   const ops = opsPerSecond(statistics)
-  const opsMax = Math.min(merge.opsPerSecond, (split.opsPerSecond * OF_SPLIT_MAX) / 2)
+  const opsMax = Math.min(merge.opsPerSecond, (split.opsPerSecond * SPLIT_FRACTION_MAX) / 2)
   if (ops > opsMax) {
     return refusePlan('too-busy', `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`, {
       opsPerSecond: ops,
@@ -187,9 +187,9 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
  * Freezing a shard requires the progress of every replica, so a merge would keep failing while a store is unreachable.
  */
 function unreachableProblem(entry: IndexedShard): PlanRefusal | undefined {
-  const silent = entry.stores.find((store) => store.statistics.liveness !== 'up')
-  if (silent === undefined) return undefined
-  const { id, statistics: of } = silent
+  const unreachable = entry.stores.find((store) => store.statistics.liveness !== 'up')
+  if (unreachable === undefined) return undefined
+  const { id, statistics: of } = unreachable
   const { id: shard } = entry.shard
   return refusePlan('store-not-up', `store ${id}, which has a replica of shard ${shard}, is ${of.liveness}`, {}, shard)
 }

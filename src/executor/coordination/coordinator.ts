@@ -32,10 +32,11 @@ export class Coordinator {
     const { formats, clock, onFatal } = this.#context
     const { request } = command
     const operation = toOperation(name, request)
-    const obstacle = request.once && formats.unavailableReason(FORMAT_EXTENDED)
+    const unavailableReason = request.once && formats.unavailableReason(FORMAT_EXTENDED)
     const respond = (result: object): void => command.complete({ kind: 'result', json: JSON.stringify(result) })
     if (typeof operation === 'string') command.fail(errorValue('INVALID_ARGUMENT', operation))
-    else if (obstacle !== undefined) command.fail(errorValue('NOT_READY', obstacle, { reason: 'format-pending' }))
+    else if (unavailableReason !== undefined)
+      command.fail(errorValue('NOT_READY', unavailableReason, { reason: 'format-pending' }))
     else if (name === 'queues/time') respond({ time: Math.floor(clock.wallMs()) })
     else if (name === 'queues/counts')
       countJobs(this.#context, layoutOf(request), command.deadlineMs)

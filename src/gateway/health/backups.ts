@@ -23,7 +23,7 @@ export async function fetchBackups(
   options: CallOptions,
 ): Promise<BackupDocument[]> {
   const range = { start: BACKUP_STATUS_PREFIX, end: `${BACKUP_STATUS_PREFIX}g` }
-  const query = { ...range, reverse: false, keysOnly: false, itemsMax: BACKUPS_MAX, withLifetimes: true }
+  const query = { ...range, reverse: false, keysOnly: false, itemsMax: BACKUPS_MAX, withTtls: true }
   const { items } = await router.scan({ ...query, consistency: 'stale' }, options)
   const backups = new Map<string, BackupDocument>()
   for (const { key, value, expiresInSeconds = 0 } of items) {

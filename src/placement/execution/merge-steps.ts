@@ -80,7 +80,7 @@ export class MergeAttempt {
   /** Processes a reply. If it returns undefined, the caller continues with `next`. */
   onReply(request: Request, reply: Reply | undefined): MergeOutcome | undefined {
     if (reply === undefined) return retry('a shard leader did not respond')
-    if (reply.kind === 'error') return this.#refused(request, reply)
+    if (reply.kind === 'error') return this.#rejected(request, reply)
     if (request.kind === 'describe') {
       const [id] = request.shards
       const description = reply.kind === 'describe' ? reply.shards.find(({ shard }) => shard.id === id) : undefined
@@ -105,7 +105,7 @@ export class MergeAttempt {
     return { kind: 'done', shards: this.#fenced === undefined ? shards : [...shards, this.#fenced], reached }
   }
 
-  #refused(request: Request, { error }: Reply & { kind: 'error' }): MergeOutcome {
+  #rejected(request: Request, { error }: Reply & { kind: 'error' }): MergeOutcome {
     const isFinal = error.code === 'INVALID_ARGUMENT' && this.#step.what !== 'rollback-merge'
     return isFinal && request.kind !== 'describe' ? fail(error.message) : retry(error.message)
   }

@@ -189,7 +189,7 @@ function byLeader({ view, channel }: RoutingContext, range: KeySpan, round: numb
   for (const shard of view.covering(range.start, range.end)) {
     const known = channel.leaderTarget(shard.id) ?? view.leaderOf(shard.id)
     const isUseful = known !== undefined && !channel.isAbsent(known)
-    const store = isUseful ? known : (channel.oneOf(view.storesOf(shard), round) ?? channel.anyStore)
+    const store = isUseful ? known : (channel.pickStore(view.storesOf(shard), round) ?? channel.anyStore)
     const part = parts.get(store)
     if (part === undefined) parts.set(store, [shard])
     else part.push(shard)

@@ -99,7 +99,7 @@ class LongPoll {
     this.#leaderHint = undefined
     const leader = hint ?? channel.leaderTarget(this.#shard.id) ?? view.leaderOf(this.#shard.id)
     if (leader !== undefined && !this.#withoutHistory.has(leader) && !channel.isAbsent(leader)) return leader
-    return channel.oneOf(stores, this.#attempts) ?? channel.anyStore
+    return channel.pickStore(stores, this.#attempts) ?? channel.anyStore
   }
 
   /** The shard that currently owns this range's start key in the router's view. */

@@ -34,14 +34,14 @@ export class OverlayKeys {
   /** Adds a key that is new to the generation. */
   add(key: DataKey): void {
     this.#fresh.push(key)
-    if (this.#eager && this.#fresh.length >= EAGER_RUN_KEYS) this.#settle()
+    if (this.#eager && this.#fresh.length >= EAGER_RUN_KEYS) this.#sortPending()
   }
 
   /** A key that was removed and added again may be in two runs. Valid until the next `add`. */
   runs(): readonly (readonly DataKey[])[] {
     this.#wasScanned = true
     this.#eager = true
-    this.#settle()
+    this.#sortPending()
     return this.#runs
   }
 
@@ -58,7 +58,7 @@ export class OverlayKeys {
     return count
   }
 
-  #settle(): void {
+  #sortPending(): void {
     if (this.#fresh.length === 0) return
     // The default order of strings compares code units, which are the bytes of the key.
     let run = this.#fresh.sort()

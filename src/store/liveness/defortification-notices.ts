@@ -52,7 +52,7 @@ export class DefortificationNotices {
     return [...pending.notices.values()]
   }
 
-  answered(store: StoreId, id: number): void {
+  onResponse(store: StoreId, id: number): void {
     const firstId = this.#pending.get(store)?.firstId
     if (firstId !== undefined && id >= firstId) this.#pending.delete(store)
   }

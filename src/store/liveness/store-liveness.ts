@@ -296,7 +296,7 @@ export class StoreLiveness {
     } else if (item?.kind === 'exchange') {
       // Apply notices before renewing support.
       for (const notice of item.notices) this.#onNotice(from, notice)
-      if (item.response !== undefined) this.#answered(from, item.response)
+      if (item.response !== undefined) this.#onResponse(from, item.response)
       if (item.request === undefined) return
       const nowMs = this.#options.clock.nowMs()
       const response = this.#table.grant(from, item.request)
@@ -309,13 +309,13 @@ export class StoreLiveness {
     }
   }
 
-  #answered(from: StoreId, response: SupportResponse): void {
+  #onResponse(from: StoreId, response: SupportResponse): void {
     const series = this.#table.epochOf(from)
-    if (!this.#table.answered(from, response)) return
+    if (!this.#table.onResponse(from, response)) return
     this.#answeredMs = this.#options.clock.nowMs()
     if (series === undefined) this.#returned(from)
     else if (series !== response.series) this.#dropSupportersOn(from)
-    this.#notices.answered(from, response.id)
+    this.#notices.onResponse(from, response.id)
   }
 
   #onNotice(from: StoreId, { group, replica: other, term }: DefortificationNotice): void {

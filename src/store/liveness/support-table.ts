@@ -111,7 +111,7 @@ export class SupportTable {
   }
 
   /** Records a response. Returns false if it is stale or a duplicate. */
-  answered(store: StoreId, { instanceId, id, series }: SupportResponse): boolean {
+  onResponse(store: StoreId, { instanceId, id, series }: SupportResponse): boolean {
     const request = this.#requests.find((each) => each.id === id)
     const known = this.#received.get(store)
     if (instanceId !== this.#instanceId || request === undefined || (known !== undefined && known.id >= id))

@@ -41,7 +41,7 @@ export interface Call {
 
 /** Measures the latency of calls. */
 export interface CallObserver {
-  answered(call: Call): void
+  onResponse(call: Call): void
 }
 
 /** Timing of one write to the shared log, which contains all entries proposed since the previous write. */
@@ -69,7 +69,7 @@ export class LocalCall implements Call {
   }
 
   respond(reply: Reply): void {
-    this.observer?.answered(this)
+    this.observer?.onResponse(this)
     this.#done(withinLimits(reply))
   }
 }
@@ -106,7 +106,7 @@ export class RemoteCall implements Call {
   }
 
   respond(reply: Reply): void {
-    this.observer?.answered(this)
+    this.observer?.onResponse(this)
     this.#incoming.reply(encodeReply(withinBacklog(withinLimits(reply), this.#incoming, this.#memory)))
   }
 }

@@ -36,10 +36,10 @@ export class CallAdmission implements CallObserver {
     return true
   }
 
-  answered(call: Call): void {
+  onResponse(call: Call): void {
     call.observer = undefined
     this.#memory.calls.usedBytes -= sizeOf(call)
-    this.#observer.answered(call)
+    this.#observer.onResponse(call)
   }
 }
 

@@ -61,7 +61,7 @@ export class BulkPacer implements CallObserver {
     return this.bytesPerSecond === Number.POSITIVE_INFINITY
   }
 
-  answered({ request, arrivedMs }: Pick<Call, 'request' | 'arrivedMs'>): void {
+  onResponse({ request, arrivedMs }: Pick<Call, 'request' | 'arrivedMs'>): void {
     if (request.kind !== 'get' && request.kind !== 'write' && request.kind !== 'scan') return
     if (request.shard === PLACEMENT_SHARD) return
     if (request.kind === 'write' && arrivedMs < this.#ingestUntilMs && request.command.length >= INGEST_COMMAND_BYTES)

@@ -208,7 +208,7 @@ export class ReadServer {
   ): void {
     const { request } = call
     if (request.kind === 'get' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
-    const wantsTtls = request.kind === 'get' && request.withLifetimes === true
+    const wantsTtls = request.kind === 'get' && request.withTtls === true
     const values = wantsTtls ? this.#withTtls(replica, records) : records
     call.respond({
       kind: 'get',
@@ -255,7 +255,7 @@ export class ReadServer {
       const items: Item[] = returned.map(({ key, value }) => {
         const record = readRecord(value)
         const item = { key, value: request.keysOnly ? EMPTY_BYTES : record.value, revision: record.revision }
-        const isLimited = record.dueMs !== undefined && request.withLifetimes === true
+        const isLimited = record.dueMs !== undefined && request.withTtls === true
         return isLimited ? extended(item, this.#remainingTtl(replica, record)) : item
       })
       if (request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)

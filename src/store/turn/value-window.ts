@@ -45,10 +45,10 @@ class Charge implements CallObserver {
     this.#next = next
   }
 
-  answered(call: Call): void {
+  onResponse(call: Call): void {
     this.#usage.amount -= this.#amount
     call.observer = this.#next
-    this.#next?.answered(call)
+    this.#next?.onResponse(call)
   }
 }
 

@@ -80,7 +80,7 @@ export class Formats implements FormatsInUse {
   }
 
   /** Handles the driver's response to the last report. `response` is undefined if the driver runs an older release. */
-  answered(response: FormatsResponse | undefined, driver: StoreId): void {
+  onResponse(response: FormatsResponse | undefined, driver: StoreId): void {
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
     this.#blockedReason = response === undefined ? isOld : response.obstacle
     if (response !== undefined && response.mark > this.#host.options.formatMark.format) this.#mark(response.mark)

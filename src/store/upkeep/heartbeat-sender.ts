@@ -130,7 +130,7 @@ export class HeartbeatSender {
         const { map, leaders, config, snapshotBytesPerSecond, formats, timeMs } = reply.answer
         if (config !== undefined) this.#store.settings.learn(config)
         if (snapshotBytesPerSecond !== undefined) this.#store.budgets.limit(snapshotBytesPerSecond)
-        this.#store.formats.answered(formats, target ?? this.#store.id)
+        this.#store.formats.onResponse(formats, target ?? this.#store.id)
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)

@@ -353,9 +353,9 @@ export class PinnedViews {
   #confirm({ replica, term }: Mark, deadlineMs: number, done: (isConfirmed: boolean) => void): void {
     const { clock, store } = this.#options
     const nowMs = clock.nowMs()
-    const answered = (reply: Reply): void => done(reply.kind === 'shards' && replica.raft.term === term)
+    const onReply = (reply: Reply): void => done(reply.kind === 'shards' && replica.raft.term === term)
     const read = { kind: 'read-shard', shard: replica.group } as const
-    store.loop.submitRead(replica, new LocalCall(read, nowMs, Math.max(1, deadlineMs - nowMs), answered))
+    store.loop.submitRead(replica, new LocalCall(read, nowMs, Math.max(1, deadlineMs - nowMs), onReply))
   }
 
   #respond(call: Call, view: View, reading: Promise<Reply>): void {

@@ -72,7 +72,7 @@ function get(): Planned {
   return {
     text: 'get',
     run: async (router, key, timeoutMs) => {
-      const { found } = await router.get(key, { timeoutMs, consistency: 'linearizable', withLifetimes: true })
+      const { found } = await router.get(key, { timeoutMs, consistency: 'linearizable', withTtls: true })
       return { kind: 'get', value: found && Buffer.from(found.value).toString('latin1') }
     },
   }

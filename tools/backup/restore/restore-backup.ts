@@ -181,7 +181,7 @@ async function audit(
     await session.client.send({
       method: 'POST',
       path: '/admin/restores',
-      isHarmless: true,
+      isIdempotent: true,
       headers: { 'Content-Type': 'application/json' },
       body: Buffer.from(JSON.stringify({ ...report, takenAt: source.takenAt, mode })),
     })

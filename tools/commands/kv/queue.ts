@@ -130,7 +130,7 @@ async function send<Name extends OperationName>(
     path: `/${name}`,
     headers: { 'Content-Type': 'application/json' },
     body: Buffer.from(JSON.stringify({ queue, ...fields })),
-    isHarmless: isQuery(name),
+    isIdempotent: isQuery(name),
   })
   return parseResponse(body.toString())
 }

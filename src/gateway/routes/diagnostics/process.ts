@@ -140,7 +140,7 @@ export function showHealth(options: GatewayOptions): Handler {
       return
     }
     const status = cluster.ok === false ? 'degraded' : 'healthy'
-    exchange.sendJson(200, { status, ready, reasons, ...whoAnswers(options), version: options.version, ...cluster })
+    exchange.sendJson(200, { status, ready, reasons, ...responderInfo(options), version: options.version, ...cluster })
   }
 }
 
@@ -165,7 +165,7 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
 }
 
 /** A standalone gateway is never reported as a store. */
-function whoAnswers({ storeId, hasStore }: GatewayOptions): object {
+function responderInfo({ storeId, hasStore }: GatewayOptions): object {
   return hasStore === false ? { store: null, gateway: storeId } : { store: storeId }
 }
 
@@ -185,7 +185,7 @@ export function showVersion(options: GatewayOptions): Handler {
     exchange.sendJson(200, {
       name: 'flotilla',
       version: options.version,
-      ...whoAnswers(options),
+      ...responderInfo(options),
       commit: options.commit,
       node: process.version,
     })
@@ -218,7 +218,7 @@ export function showStats(options: GatewayOptions, set: ExchangeSet, limiter: Lo
   const startedMs = options.clock.nowMs()
   return (exchange) =>
     exchange.sendJson(200, {
-      ...whoAnswers(options),
+      ...responderInfo(options),
       version: options.version,
       uptimeSeconds: Math.floor((options.clock.nowMs() - startedMs) / 1000),
       gateway: {

@@ -127,7 +127,7 @@ async function read(
   const keys = operations.map(({ key }) => key)
   const options = { timeoutMs, signal, memory }
   if (snapshot !== undefined) return await (await router.findSnapshot(snapshot, options)).getMany(keys, options)
-  return await router.getMany(keys, extended(options, { consistency: 'linearizable', withLifetimes: lifetimes }))
+  return await router.getMany(keys, extended(options, { consistency: 'linearizable', withTtls: lifetimes }))
 }
 
 function foundResult(record: GetResponse['found']): KvOperationResult {

@@ -217,7 +217,7 @@ export async function getKey(exchange: Exchange): Promise<void> {
   const consistency = exchange.query.consistency()
   const response = await exchange.services.router.get(key, {
     consistency,
-    withLifetimes: true,
+    withTtls: true,
     memory: exchange.memory,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,

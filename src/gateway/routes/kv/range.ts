@@ -369,7 +369,7 @@ async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
 
 function scanRequest(listing: Listing, range: KeyRange, itemsMax: number): ScanRequest {
   const { reverse, keysOnly, consistency } = listing
-  return { start: range.start, end: range.end, reverse, keysOnly, itemsMax, consistency, withLifetimes: true }
+  return { start: range.start, end: range.end, reverse, keysOnly, itemsMax, consistency, withTtls: true }
 }
 
 function stalenessHeader(exchange: Exchange, listing: Listing, page: ScanResponse): void {
