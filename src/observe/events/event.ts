@@ -19,7 +19,7 @@ export interface Event {
 }
 
 /** Method syntax makes the parameter bivariant, so an output may declare a mutable `Event[]`. */
-type Writer<ClientResponse> = { write(events: readonly Event[]): ClientResponse }['write']
+type Writer<Result> = { write(events: readonly Event[]): Result }['write']
 
 /**
  * A destination for events. `write` receives batches in order. If it returns a promise, the next call waits for it.

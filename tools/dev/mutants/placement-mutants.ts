@@ -135,8 +135,8 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     id: 'merge beside a silent store',
     area: 'placement',
     file: 'shard-map/plan/schedulers/merge.ts',
-    before: "const silent = entry.stores.find((store) => store.statistics.liveness !== 'up')",
-    after: "const silent = entry.stores.find((store) => store.statistics.liveness === 'unheard')",
+    before: "const unreachable = entry.stores.find((store) => store.statistics.liveness !== 'up')",
+    after: "const unreachable = entry.stores.find((store) => store.statistics.liveness === 'unheard')",
     breaks: 'a shard is not frozen for a merge that cannot complete',
   },
   {
