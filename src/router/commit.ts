@@ -115,9 +115,7 @@ function transactionRequest(
 }
 
 /** Resolves to undefined if the request had no effect because its keys span shards. */
-export async function unlessCrossShard<ClientResponse>(
-  response: Promise<ClientResponse>,
-): Promise<ClientResponse | undefined> {
+export async function unlessCrossShard<Result>(response: Promise<Result>): Promise<Result | undefined> {
   try {
     return await response
   } catch (error) {

@@ -72,6 +72,7 @@ export function unknownOutcome(path: string): string {
 
 /** Returns a command that shows whether such a request took effect. */
 export function outcomeCommand(path: string): string {
+  if (path.startsWith('/kv?')) return 'flotilla count PREFIX'
   if (path.startsWith('/admin/tokens')) return 'flotilla token ls'
   if (path.startsWith('/admin/config')) return 'flotilla config history'
   return isAdminPath(path) ? 'flotilla operator ls' : 'flotilla get KEY -o json'

@@ -15,11 +15,11 @@ export interface RetryOptions {
  * Retries idempotent work, and rejects with the last error. An explicit `--timeout` limits all attempts together;
  * `work` receives that deadline for its requests.
  */
-export async function withRetries<ClientResponse>(
+export async function withRetries<Result>(
   { context, chosenTimeoutMs }: Pick<Session, 'chosenTimeoutMs'> & { readonly context: Pick<Context, 'clock'> },
-  work: (untilMs: number | undefined) => Promise<ClientResponse>,
+  work: (untilMs: number | undefined) => Promise<Result>,
   { attemptsMax = ATTEMPTS_MAX, failed = () => {} }: RetryOptions = {},
-): Promise<ClientResponse> {
+): Promise<Result> {
   const untilMs = chosenTimeoutMs === undefined ? undefined : context.clock.nowMs() + chosenTimeoutMs
   for (let attempt = 1; ; attempt++) {
     try {

@@ -42,7 +42,7 @@ spec:
                 # The host name must be in the certificate that kubernetes.yaml prescribes.
                 - { name: FLOTILLA_ENDPOINT, value: "https://flotilla-gateway.$(NAMESPACE).svc:443" }
                 - { name: FLOTILLA_CA, value: /etc/flotilla-tls/ca.crt }
-                # A token with the read role, from `flotilla token new`.
+                # From `flotilla token create backup --role read`.
                 - name: FLOTILLA_TOKEN
                   valueFrom: { secretKeyRef: { name: flotilla-backup, key: token } }
               securityContext:

@@ -11,7 +11,7 @@
 # on SIGHUP or restart.
 #
 # A rolling update replaces one pod at a time and waits for readiness. After scaling up, new stores join automatically.
-# Before scaling down, run `flotilla store decommission flotilla-3` and wait for it to finish.
+# Before scaling down, read docs/operations/kubernetes.md.
 #
 # A store that has lost its volume refuses to start under its old id. See docs/operations/failures.md.
 apiVersion: v1

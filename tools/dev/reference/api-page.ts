@@ -5,7 +5,18 @@ import path from 'node:path'
 import ts from '@tsd/typescript'
 
 const MANIFEST = createRequire(import.meta.url).resolve('flotilla/package.json')
-const MAIN_NAMES = ['connect', 'openStore', 'startStore', 'createCluster', 'Client', 'Queue']
+const MAIN_NAMES = [
+  'connect',
+  'openStore',
+  'startStore',
+  'createCluster',
+  'Client',
+  'Queue',
+  'planRound',
+  'planBootstrap',
+  'simulate',
+]
+const REJECTED_ARGUMENTS = /(,\s*)?\.\.\.extra: never\[\]/
 
 /** Returns the pages with their repository paths. */
 export function apiPages(): [string, string][] {
@@ -24,6 +35,8 @@ export function apiPages(): [string, string][] {
   const introduction = [
     'Generated from the public types by `npm run reference`. See also the [guide](../guides/javascript.md).',
     `Entry points: ${entries.map(({ title, page }) => `[${title}](${page})`).join(', ')}.`,
+    'A type appears on the page of the entry point that exports it, such as `Key` and `Shard` in `flotilla/shard-map`.',
+    'The values of `reason` are listed under [errors](errors.md), and the event catalogue under [events](events.md).',
   ]
   const sources = new Map<string, ts.SourceFile>()
   /** The page on which each description first appears. */
@@ -168,11 +181,20 @@ function signatureOf(node: ts.Node): string {
   const upTo = (position: number): string => node.getSourceFile().text.slice(node.getStart(), position).trim()
   if (ts.isClassDeclaration(node)) {
     const members = node.members.filter(
-      (member) => !/^[#_]/.test(member.name?.getText() ?? '') && !docComment(member).includes('@internal'),
+      (member) =>
+        !implementsOverloads(member, node) &&
+        !/^[#_]/.test(member.name?.getText() ?? '') &&
+        !docComment(member).includes('@internal'),
     )
     const lines = members.flatMap((member) => [docComment(member), signatureOf(member)]).filter((line) => line !== '')
     return `${[upTo(node.members.pos), ...lines].join('\n  ')}\n}`
   }
   const { body } = node as Partial<ts.FunctionLikeDeclaration>
-  return body === undefined ? node.getText() : upTo(body.getStart())
+  return body === undefined ? node.getText() : upTo(body.getStart()).replace(REJECTED_ARGUMENTS, '')
+}
+
+function implementsOverloads(member: ts.ClassElement, { members }: ts.ClassDeclaration): boolean {
+  const isNamesake = (other: ts.ClassElement): boolean =>
+    other !== member && other.name?.getText() === member.name?.getText()
+  return ts.isMethodDeclaration(member) && member.body !== undefined && members.some(isNamesake)
 }
