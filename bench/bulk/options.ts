@@ -5,7 +5,18 @@ import { type Command, Option } from 'commander'
 import { UsageError, whole } from '../run/index.ts'
 
 /** In the order in which they run. The data is always loaded. */
-const PARTS = ['load', 'gets', 'du', 'restart', 'backup', 'backup-p99', 'fill', 'fill-p99', 'delete', 'restore'] as const
+const PARTS = [
+  'load',
+  'gets',
+  'du',
+  'restart',
+  'backup',
+  'backup-p99',
+  'fill',
+  'fill-p99',
+  'delete',
+  'restore',
+] as const
 const SYSTEMS = ['flotilla', 'etcd'] as const
 const FORMATS = ['ndjson', 'binary'] as const
 

@@ -3,13 +3,13 @@ import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import type { PrefixUsage, UsageReply, UsageRequest } from '../../protocol/index.ts'
 import type { DataStore, KeyRange } from '../../storage/index.ts'
+import { boundAfter } from '../lifecycle/middle-key.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { notReady } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { readRecord } from '../replica/stored-record.ts'
 import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
-import { boundAfter } from '../lifecycle/middle-key.ts'
 
 const PAGE = { reverse: false, keysOnly: false, itemsMax: 2_000, bytesMax: LIMITS.scanPageBytesMax }
 const PREFIXES_MAX = 500
