@@ -118,14 +118,10 @@ async function firstWrite(url: URL, clock: Clock): Promise<number> {
 }
 
 /** A GET, or a POST of `body`. */
-async function ask<ClientResponse>(
-  { metricsUrls }: RunningFlotilla,
-  path: string,
-  body?: object,
-): Promise<ClientResponse> {
+async function ask<Document>({ metricsUrls }: RunningFlotilla, path: string, body?: object): Promise<Document> {
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
   const signal = AbortSignal.timeout(ASK_MS)
   const response = await fetch(new URL(path, metricsUrls[0]), body === undefined ? { signal } : { ...post, signal })
   if (!response.ok) throw new OperatingError(`${path} answered ${response.status}: ${await response.text()}`)
-  return (await response.json()) as ClientResponse
+  return (await response.json()) as Document
 }
