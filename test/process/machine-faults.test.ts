@@ -46,7 +46,6 @@ test('a faulty command affects neither its store nor other commands', async (t) 
       assert.deepEqual(new Set(heavy), new Set([200]))
       await assert.rejects(run('soldOut'), { reason: undefined, applicationCode: 'SOLD_OUT', details: { left: 0 } })
       assert.equal(await run('stray'), null)
-      assert.match(cluster.logs(), /faulty-machine\.mjs:\d+/)
       await cluster.untilReported('machine-failing')
       await poll('all faults are counted', WAIT_MS, async () => {
         const pages = await Promise.all(
@@ -54,6 +53,11 @@ test('a faulty command affects neither its store nor other commands', async (t) 
         )
         const counts = [...pages.join().matchAll(/^flotilla_machine_faults_total\{machine="faulty"\} (\d+)/gm)]
         return counts.reduce((total, [, count]) => total + Number(count), 0) >= sum + 2
+      })
+      // A store logs one fault per machine and second, so any particular one may be omitted.
+      await poll('a logged stack names the module', WAIT_MS, async () => {
+        await assert.rejects(run('typeError'), FAULT)
+        return /faulty-machine\.mjs:\d+/.test(cluster.logs())
       })
 
       await client.put('large', new Uint8Array(1e6))
