@@ -2,7 +2,7 @@
 export { type CompareOptions, compareCommand, type Judged } from './compare-command.ts'
 export { type ComparisonOptions, rotated, runComparison } from './comparison.ts'
 export { median, medianRows, ratios, type Sample } from './ratios.ts'
-export { ratioTable } from './table.ts'
+export { medianWithRange, ratioTable } from './table.ts'
 export {
   type Bound,
   isWanted,

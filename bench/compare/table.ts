@@ -2,7 +2,7 @@
 
 import { markdownTable } from '../markdown-table.ts'
 import type { MachineFacts } from './machine.ts'
-import type { MedianRow, Ratio } from './ratios.ts'
+import { type MedianRow, median, type Ratio } from './ratios.ts'
 import type { Bound, Metric, Workload } from './workloads.ts'
 
 export function describeMachine(machine: MachineFacts, versions: readonly string[], command: string): string[] {
@@ -69,4 +69,12 @@ function boundText(bound: Bound | undefined): string {
 
 function fixed(value: number | undefined): string {
   return value === undefined ? '-' : value.toFixed(1)
+}
+
+/** Formats the median of several rounds, followed by their range. */
+export function medianWithRange(values: readonly number[], digits = 0): string {
+  const text = (value = 0): string =>
+    value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits })
+  const range = values.length > 1 ? ` (${text(Math.min(...values))} to ${text(Math.max(...values))})` : ''
+  return text(median(values)) + range
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { subset } from '../bulk/index.ts'
+import { medianWithRange } from '../compare/index.ts'
 import { markdownTable } from '../markdown-table.ts'
 import { whole } from '../run/index.ts'
 import { withServersAndData } from '../systems/index.ts'
@@ -14,7 +15,7 @@ import { LARGE_WORKLOADS, type Measurement, measure, WORKLOADS } from './workloa
 const STARTERS = { flotilla: startFlotilla, etcd: startEtcd, redis: startRedis }
 const SYSTEMS = ['flotilla', 'etcd', 'redis'] as const
 
-type Flags = Record<'systems' | 'workloads' | 'callers' | 'seconds' | 'dir', string> & { warmUp?: string }
+type Flags = Record<'systems' | 'workloads' | 'callers' | 'seconds' | 'rounds' | 'dir', string> & { warmUp?: string }
 
 export function addPrimitives(program: Command, print: (line: string) => void): void {
   program
@@ -23,8 +24,9 @@ export function addPrimitives(program: Command, print: (line: string) => void): 
     .option('--systems <list>', 'systems to measure', SYSTEMS.join(','))
     .option('--workloads <list>', `workloads to run; also ${LARGE_WORKLOADS.join(',')}`, WORKLOADS.join(','))
     .option('--callers <n>', 'concurrent callers', '50')
+    .option('--rounds <n>', 'number of measurements, whose median and range are printed', '1')
     .option('--seconds <n>', 'duration of each measurement', '5')
-    .option('--warm-up <n>', 'seconds before each measurement; as many as --seconds by default')
+    .option('--warm-up <n>', 'seconds of load before the first round; as many as --seconds by default')
     .option('--dir <path>', 'directory for temporary data', tmpdir())
     .action((flags: Flags) => run(flags, print))
 }
@@ -36,6 +38,7 @@ async function run(flags: Flags, print: (line: string) => void): Promise<void> {
     cells: [] as string[],
   }))
   const callers = whole('--callers', flags.callers, 1, 1_000)
+  const rounds = whole('--rounds', flags.rounds, 1, 100)
   const durationMs = 1000 * whole('--seconds', flags.seconds, 1, 3_600)
   const warmUpMs = 1000 * whole('--warm-up', flags.warmUp ?? flags.seconds, 1, 3_600)
   const header = [`Operations/s, ${callers} callers`]
@@ -46,7 +49,9 @@ async function run(flags: Flags, print: (line: string) => void): Promise<void> {
       try {
         for (const { name, cells } of rows) {
           const workload = workloads[name]
-          cells.push(workload === undefined ? '' : format(await measure(workload, callers, durationMs, warmUpMs)))
+          cells.push(
+            workload === undefined ? '' : format(await measure(workload, callers, durationMs, warmUpMs, rounds)),
+          )
           if (workload !== undefined) print(`${system} ${name}: ${cells.at(-1)}`)
         }
       } finally {
@@ -57,7 +62,7 @@ async function run(flags: Flags, print: (line: string) => void): Promise<void> {
   print(['', ...markdownTable([header, ...rows.map(({ name, cells }) => [name, ...cells])])].join('\n'))
 }
 
-function format({ perSecond, succeeded, failed }: Measurement): string {
-  const rate = Math.round(perSecond).toLocaleString('en-US')
+function format({ rates, succeeded, failed }: Measurement): string {
+  const rate = medianWithRange(rates)
   return failed === 0 ? rate : `${rate} (${failed} of ${succeeded + failed} calls failed)`
 }

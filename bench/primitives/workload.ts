@@ -20,7 +20,8 @@ export interface Subject {
 }
 
 export interface Measurement {
-  readonly perSecond: number
+  /** Operations per second in each round. */
+  readonly rates: readonly number[]
   readonly succeeded: number
   readonly failed: number
 }
@@ -31,10 +32,17 @@ export async function measure(
   callers: number,
   durationMs: number,
   warmUpMs = durationMs,
+  rounds = 1,
 ): Promise<Measurement> {
   await workload.prepare?.()
   const warmUp = await loop(workload, callers, warmUpMs)
-  const result = await loop(workload, callers, durationMs)
+  const result = { rates: [] as number[], succeeded: 0, failed: 0 }
+  while (result.rates.length < rounds) {
+    const round = await loop(workload, callers, durationMs)
+    result.rates.push(...round.rates)
+    result.succeeded += round.succeeded
+    result.failed += round.failed
+  }
   const succeeded = warmUp.succeeded + result.succeeded
   const applied = (await workload.applied?.()) ?? succeeded
   if (!(applied >= succeeded && applied <= succeeded + warmUp.failed + result.failed))
@@ -60,7 +68,7 @@ async function loop(workload: Workload, callers: number, durationMs: number): Pr
   }
   await Promise.all(Array.from({ length: callers }, call))
   if (succeeded === 0) throw new OperatingError(`every operation failed: ${String(lastError)}`)
-  return { perSecond: (1000 * succeeded) / (performance.now() - startMs), succeeded, failed }
+  return { rates: [(1000 * succeeded) / (performance.now() - startMs)], succeeded, failed }
 }
 
 /** The critical section increments a local counter across a turn, so overlapping holders lose an update. */

@@ -76,8 +76,9 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--systems <list>', 'systems to measure'],
       ['--workloads <list>', 'workloads to run'],
       ['--callers <n>', 'concurrent callers'],
+      ['--rounds <n>', 'number of measurements, whose median and range are printed'],
       ['--seconds <n>', 'duration of each measurement'],
-      ['--warm-up <n>', 'seconds before each measurement'],
+      ['--warm-up <n>', 'seconds of load before the first round'],
       ['--dir <path>', 'directory for temporary data'],
     ],
   },
@@ -87,6 +88,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     options: [
       ['--callers <n>', 'concurrent callers of the flooding tenant'],
       ['--rate <n>', 'its rate limit in the last measurement'],
+      ['--rounds <n>', 'number of measurements, whose median and range are printed'],
       ['--seconds <n>', 'duration of the warm-up and of each measurement'],
     ],
   },
