@@ -166,7 +166,7 @@ test('a response that is not from a gateway is reported as such', async () => {
     response.writeHead(502, { 'content-type': 'text/html' }).end('<html>')
     return true
   }
-  await refused(1, /status 502/, 'get', 'k')
+  await refused(5, /status 502/, 'get', 'k')
   gateway.misbehaviour = (_asked, response) => {
     response.writeHead(200, { 'content-type': 'application/json' }).end('<html>')
     return true

@@ -175,6 +175,7 @@ class Fake implements FakeGateway {
     const found = this.records.get(name)
     const etag = found === undefined ? {} : { etag: `"${found.revision}"` }
     if (method === 'GET') {
+      if (found?.expiresIn !== undefined) response.setHeader('flotilla-expires-in', found.expiresIn)
       if (found === undefined) sendProblem(response, 404, 'KEY_NOT_FOUND', 'the key does not exist')
       else if (headers.accept === 'application/json') sendJson(response, 200, entry(name, found))
       else response.writeHead(200, { 'content-type': 'application/octet-stream', ...etag }).end(found.value)
@@ -271,7 +272,7 @@ function entry(
 }
 
 function percentDecode(text: string): string {
-  return text.replace(/%([0-9A-F]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+  return text.replace(/%([0-9A-F]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
 }
 
 export function sendJson(response: ServerResponse, status: number, document: unknown): void {

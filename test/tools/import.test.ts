@@ -122,6 +122,19 @@ test('a stream is imported up to the invalid line, and the error shows how to re
   assert.equal(gateway.records.size, 700)
 })
 
+test('import and export retry when a proxy cannot reach the gateway', async () => {
+  const failed = new Set<string>()
+  gateway.misbehaviour = ({ url }, response) => {
+    if (failed.has(url)) return false
+    failed.add(url)
+    response.writeHead(502, { 'content-type': 'text/html' }).end('<html>')
+    return true
+  }
+  assert.equal((await flotilla(['import', '-'], { stdin: '{"key":"a","value":"ä"}' })).exitCode, 0)
+  const { exitCode, stdout } = await flotilla(['export'])
+  assert.deepEqual([exitCode, JSON.parse(stdout).value], [0, 'ä'])
+})
+
 /** Makes the gateway fail after `count` batches. */
 function refuseAfter(count: number): void {
   let batches = 0

@@ -93,7 +93,12 @@ test('an unsorted import is cut into shards of similar size, and a small one is 
   const sample = new KeySample(1_000_000)
   assert.deepEqual(sample.cuts(), [])
   for (let i = 0; i < 10_000; i++)
-    sample.add({ op: 'put', key: String((i * 7_919) % 10_000).padStart(4, '0'), value: 'x'.repeat(350) })
+    sample.add({
+      kind: 'put',
+      key: String((i * 7_919) % 10_000).padStart(4, '0'),
+      value: new Uint8Array(350),
+      condition: { kind: 'none' },
+    })
   assert.deepEqual(
     sample.cuts().map((key) => Math.round(Number(key) / 2_500)),
     [1, 2, 3],

@@ -22,26 +22,27 @@ function entry(value: string, ttlSeconds?: number): TargetEntry {
 }
 
 test('a write is planned only for a difference, and is conditional on the revision that was read', () => {
+  const condition = { kind: 'revision', revision: 7 }
   const cases = [
     [undefined, undefined, undefined],
     [entry('1'), entry('1'), undefined],
     [entry('1', 50), entry('1', 52), undefined],
-    [entry('1'), undefined, { op: 'put', ifRevision: 0 }],
-    [entry('1'), entry('2'), { op: 'put', ifRevision: 7 }],
-    [entry('1'), entry('1', 50), { op: 'put', ifRevision: 7 }],
-    [entry('1', 0.2), entry('2'), { op: 'put', ifRevision: 7, ttl: 1 }],
-    [undefined, entry('1'), { op: 'delete', ifRevision: 7 }],
-    [entry('1', 50), entry('1'), { op: 'touch', ifRevision: 7, ttl: 50 }],
-    [entry('1', 50), entry('1', 47), { op: 'touch', ifRevision: 7, ttl: 50 }],
-    [entry('1', 50), entry('1', 500), { op: 'touch', ifRevision: 7, ttl: 50 }],
+    [entry('1'), undefined, { kind: 'put', condition: { kind: 'absent' } }],
+    [entry('1'), entry('2'), { kind: 'put', condition }],
+    [entry('1'), entry('1', 50), { kind: 'put', condition }],
+    [entry('1', 0.2), entry('2'), { kind: 'put', condition, ttlSeconds: 1 }],
+    [undefined, entry('1'), { kind: 'delete', condition }],
+    [entry('1', 50), entry('1'), { kind: 'touch', condition, ttlSeconds: 50 }],
+    [entry('1', 50), entry('1', 47), { kind: 'touch', condition, ttlSeconds: 50 }],
+    [entry('1', 50), entry('1', 500), { kind: 'touch', condition, ttlSeconds: 50 }],
   ] as const
   for (const [source, target, write] of cases) {
-    const value = write?.op === 'put' ? { value: btoa('1'), encoding: 'base64' } : {}
-    const expected = write && { key: btoa('k'), keyEncoding: 'base64', ...write, ...value }
+    const value = write?.kind === 'put' ? { value: Buffer.from('1') } : {}
+    const expected = write && { key: 'k', ...write, ...value }
     assert.deepEqual(planWrite({ key: 'k', source, target }, 0, false), expected)
   }
   const renewable = planWrite({ key: 'k', source: entry('1', 2), target: entry('1', 2) }, 0, true)
-  assert.equal(renewable?.op === 'touch' && renewable.ttl, 5)
+  assert.equal(renewable?.kind === 'touch' && renewable.ttlSeconds, 5)
 })
 
 test('a scan can resume after a key of the maximum length', () => {
@@ -157,7 +158,10 @@ test('the guard settles when its own write was attributed to the previous proces
   t.after(() => guard.close())
   await guard.resume(tokenAt(1), [keyDigest('k')])
   assert.deepEqual(doubted, ['k'])
-  guard.wrote([{ op: 'put', key: 'k', value: 'x', ifRevision: 0 }], [{ ok: true, revision: 5 }])
+  guard.wrote(
+    [{ kind: 'put', key: 'k', value: Buffer.from('x'), condition: { kind: 'absent' } }],
+    [{ ok: true, revision: 5 }],
+  )
   await guard.settle()
   assert.ok(guard.isSettled)
   assert.ok(connections > 1)

@@ -73,7 +73,7 @@ export async function keepSnapshot(
   retries?: RetryOptions,
 ): Promise<void> {
   await scanPages(session, {
-    parameters: [`snapshot=${snapshot.id}`],
+    snapshot: snapshot.id,
     limit: 1,
     retry: (read) => withRetries(session, read, retries),
   }).next()

@@ -11,7 +11,7 @@ import {
   type ServerEvent,
   StreamRejectedError,
 } from '../../src/client/http/transport/index.ts'
-import { type Backend, HttpBackend, responseError as sdkError } from '../../src/client/index.ts'
+import { HttpBackend, responseError as sdkError } from '../../src/client/index.ts'
 import { CliError, EXIT, errorOfProblem, outcomeCommand, type Problem, unknownOutcome } from './cli-error.ts'
 
 export interface ClientRequest {
@@ -61,9 +61,9 @@ export class HttpClient {
   }
 
   /** Returns the SDK's data operations, with this client's timeout and errors. `observe` sees each 2xx response. */
-  backend(observe: (response: HttpResponse) => unknown): Backend {
+  backend(observe: (response: HttpResponse) => unknown, untilMs?: number): HttpBackend {
     const send = async ({ signal: _, ...request }: HttpRequest): Promise<HttpResponse> => {
-      const response = await this.#send({ ...(request as ClientRequest), isIdempotent: !request.isWrite })
+      const response = await this.#send({ ...(request as ClientRequest), isIdempotent: !request.isWrite, untilMs })
       await observe(response)
       return response
     }
@@ -118,11 +118,13 @@ function responseError(response: HttpResponse, path: string, isWrite: boolean): 
       status,
       path,
     )
-  const { code, message } = sdkError(response, isWrite)
+  const { code, message, retryable } = sdkError(response, isWrite)
   // A proxy may have forwarded the write before it failed, or have replaced the response.
   if (isWrite && (status >= 500 || response.ok))
     return new CliError(EXIT.unknownOutcome, code, message + unknownOutcome(path), [outcomeCommand(path)])
-  return new CliError(EXIT.failed, code, message, ['flotilla status -e http://HOST:PORT'])
+  return new CliError(retryable ? EXIT.unavailable : EXIT.failed, code, message, [
+    'flotilla status -e http://HOST:PORT',
+  ])
 }
 
 function transportError({ code, outcome, attempts, message }: NoResponseError, path: string): CliError {

@@ -2,7 +2,7 @@
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm, confirmOnTerminal } from './confirm.ts'
 export { type Context, isColoured, type Signal, write } from './context.ts'
-export { callData } from './data.ts'
+export { callData, type DataOptions } from './data.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
 export { asFileError, fileError, rejectShellPath } from './file-error.ts'
 export type { ClientRequest, ClientResponse, HttpClient } from './http-client.ts'

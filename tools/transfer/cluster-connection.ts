@@ -1,13 +1,14 @@
 /** Access to a Flotilla cluster for long-running transfers. It retries through outages and records them for reports. */
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
+import type { BatchResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { CliError, EXIT, type Session, streamEvents } from '../cli/index.ts'
+import { CliError, callData, EXIT, type Session, streamEvents } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
-import { type OpResult, sendBatch, throwFirstFailure } from './batches.ts'
+import { sendBatch, throwFirstFailure, type Write } from './batches.ts'
 import { ChangeStream, lacksChangeStream } from './change-stream.ts'
-import { boundsOf, jsonKeyOf } from './keys.ts'
-import type { TargetEntry, Write } from './plan.ts'
+import { boundsOf } from './keys.ts'
+import type { TargetEntry } from './plan.ts'
 import { type ScanPage, scanPages } from './scan.ts'
 
 export interface Outage {
@@ -74,32 +75,32 @@ export class ClusterConnection {
 
   /** Scans keys with their revisions and TTLs, without values. */
   scanKeys(span: KeySpan): AsyncGenerator<ScanPage> {
-    return scanPages(this.session, { span, parameters: ['keys_only=true'], retry: (request) => this.retry(request) })
+    return scanPages(this.session, { span, keysOnly: true, retry: (request) => this.retry(request) })
   }
 
   /** Rejects with BATCH_TOO_LARGE if the values do not fit in one response. */
   async read(keys: readonly Key[]): Promise<readonly (TargetEntry | undefined)[]> {
-    const gets = keys.map((key) => ({ op: 'get', ...jsonKeyOf(key) }))
-    return await this.retry(async () => {
-      const results = await sendBatch(this.session, gets, undefined, { lifetimes: true })
-      // A failed read must not be taken for a missing key.
-      throwFirstFailure(results)
-      const nowMs = this.session.context.clock.nowMs()
-      return results.map(({ value, encoding, revision = 0, expiresIn }) =>
-        value === undefined
-          ? undefined
-          : { value: Buffer.from(value, encoding), revision, expiresAtMs: expiryTime(expiresIn, nowMs) },
-      )
-    })
+    if (keys.length === 0) return []
+    const { client, context } = this.session
+    const { result } = await this.retry(() => callData(client, (data, call) => data.getEntries(keys, call)))
+    const nowMs = context.clock.nowMs()
+    return result.map(
+      (entry) =>
+        entry && {
+          value: Buffer.from(entry.value.buffer, entry.value.byteOffset, entry.value.length),
+          revision: entry.revision,
+          expiresAtMs: expiryTime(entry.expiresIn, nowMs),
+        },
+    )
   }
 
   /** Writes with an idempotency key, so that a retry returns the original revisions. */
-  async write(writes: readonly Write[], beforeAttempt?: () => Promise<void>): Promise<readonly OpResult[]> {
+  async write(writes: readonly Write[], beforeAttempt?: () => Promise<void>): Promise<readonly BatchResult[]> {
     const idempotencyKey = randomUUID()
     return await this.retry(async () => {
       await beforeAttempt?.()
       const untilMs = this.session.context.clock.nowMs() + WRITE_MS
-      const results = await sendBatch(this.session, writes, untilMs, {}, idempotencyKey)
+      const results = await sendBatch(this.session, writes, { untilMs, idempotencyKey })
       throwFirstFailure(results)
       return results
     })

@@ -9,16 +9,17 @@
  */
 import type { Key } from '../../shard-map/index.ts'
 import { LIMITS } from '../../src/base/index.ts'
+import type { BatchResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
-import { type OpResult, splitBatches } from './batches.ts'
+import { splitBatches, type Write } from './batches.ts'
 import type { ClusterConnection } from './cluster-connection.ts'
 import { ExpirySchedule } from './expiry-schedule.ts'
 import { type Identity, isReplaced } from './identity.ts'
 import { inParts } from './in-parts.ts'
 import { isUserKey, keyOf } from './keys.ts'
 import { PageSize } from './page-size.ts'
-import { type KeyState, LATER_MS_MAX, limitViolation, planWrite, type Write } from './plan.ts'
+import { type KeyState, LATER_MS_MAX, limitViolation, planWrite } from './plan.ts'
 import { Changes, type Source } from './source.ts'
 
 /** Distinguishes the engine's writes in the target from those of other clients. */
@@ -26,7 +27,7 @@ export interface Ownership {
   /** Returns the keys that the engine may write. Rejects to stop the transfer. */
   claim(states: readonly KeyState[]): Promise<readonly KeyState[]>
   /** Sends one batch of writes to keys of the latest claim, and records them as the engine's own. */
-  write(writes: readonly Write[]): Promise<readonly OpResult[]>
+  write(writes: readonly Write[]): Promise<readonly BatchResult[]>
 }
 
 export interface TransferOptions {
@@ -221,11 +222,11 @@ export class Transfer {
       const results = this.#isSuspect ? [] : await this.#options.ownership.write(batch)
       for (const [index, write] of batch.entries()) {
         const result = results[index]
-        if (result?.ok !== true || result.found === false) this.#pending.add(keyOf(write), mayDelete(keyOf(write)))
+        if (result?.ok !== true || result.found === false) this.#pending.add(write.key, mayDelete(write.key))
         else {
           written++
-          if (write.op !== 'touch') this.modified++
-          if (write.op === 'put') this.bytes += Buffer.byteLength(write.value, 'base64')
+          if (write.kind !== 'touch') this.modified++
+          if (write.kind === 'put') this.bytes += write.value.length
         }
       }
     }

@@ -1,7 +1,8 @@
 /** Point-in-time snapshots for commands that read a whole range. A store restart can lose a snapshot. */
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { CliError, parseResponse, type Session } from '../cli/index.ts'
+import { CliError, callData, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
+import { spanOf } from './keys.ts'
 
 export function isSnapshotLost(error: unknown): boolean {
   return error instanceof CliError && error.code === 'SNAPSHOT_LOST'
@@ -16,16 +17,22 @@ export async function takeSnapshot(
   prefix: Uint8Array,
   purpose: 'backup' | 'export',
 ): Promise<SnapshotDocument | undefined> {
-  const range = { prefix: Buffer.from(prefix).toString('base64'), keyEncoding: 'base64' }
+  const open = async (untilMs: number | undefined, backup?: true): Promise<SnapshotDocument> => {
+    const span = spanOf(prefix)
+    const { result } = await callData(session.client, (data, call) => data.openSnapshot(span, call, backup), {
+      untilMs,
+    })
+    return result as SnapshotDocument
+  }
   try {
     return await withRetries(session, async (untilMs) => {
       try {
-        return await request(session, purpose === 'backup' ? { ...range, backup: true } : range, untilMs)
+        return await open(untilMs, purpose === 'backup' || undefined)
       } catch (error) {
         if (!(error instanceof CliError)) throw error
         if (purpose === 'export' && error.code === 'OVERLOADED') return undefined
         // Gateways before 0.3.0 reject the field.
-        if (purpose === 'backup' && error.code === 'INVALID_ARGUMENT') return await request(session, range, untilMs)
+        if (purpose === 'backup' && error.code === 'INVALID_ARGUMENT') return await open(untilMs)
         throw error
       }
     })
@@ -33,19 +40,6 @@ export async function takeSnapshot(
     if (error instanceof CliError && (error.code === 'ROUTE_NOT_FOUND' || isOlder(error))) return undefined
     throw error
   }
-}
-
-async function request({ client }: Session, fields: object, untilMs: number | undefined): Promise<SnapshotDocument> {
-  const { body } = await client.send({
-    method: 'POST',
-    path: '/snapshots',
-    // An unused snapshot expires.
-    isIdempotent: true,
-    untilMs,
-    headers: { 'Content-Type': 'application/json' },
-    body: Buffer.from(JSON.stringify(fields), 'utf8'),
-  })
-  return parseResponse<SnapshotDocument>(body.toString('utf8'))
 }
 
 function isOlder({ code, reason, message }: CliError): boolean {
@@ -57,7 +51,7 @@ function isOlder({ code, reason, message }: CliError): boolean {
 export async function closeSnapshot(session: Session, snapshot: SnapshotDocument | undefined): Promise<void> {
   if (snapshot === undefined) return
   try {
-    await session.client.send({ method: 'DELETE', path: `/snapshots/${snapshot.id}`, isIdempotent: true })
+    await callData(session.client, (data, call) => data.closeSnapshot(snapshot.id, call))
   } catch (error) {
     if (!(error instanceof CliError)) throw error
   }

@@ -16,7 +16,6 @@ import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from '..
 import { randomName } from '../web-world.ts'
 import { type CallRequest, CallSender } from './calls/index.ts'
 import {
-  base64,
   fromJsonItem,
   fromJsonResult,
   type JsonItem,
@@ -62,6 +61,19 @@ type Request = Pick<
 
 type Success = Extract<BatchResult, { readonly ok: true }>
 
+export interface PageRequest extends ScanRange {
+  readonly snapshot?: string | undefined
+  /** The `next` of the previous page. */
+  readonly cursor: string | null
+}
+
+export interface JsonPage {
+  readonly items: JsonItem[]
+  /** Null at the end of the range. */
+  readonly next: string | null
+  readonly stalenessMs: string | undefined
+}
+
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
   constructor(urls: string | readonly string[], options: HttpClientOptions = {}) {
@@ -80,6 +92,7 @@ function openBackend(endpoints: readonly string[], options: HttpClientOptions): 
   )
 }
 
+/** The methods beyond `Backend` serve the CLI's transfers, which resume scans and snapshots and copy TTLs. */
 export class HttpBackend implements Backend {
   readonly #transport: HttpTransport
   readonly #batched: Channel
@@ -122,6 +135,16 @@ export class HttpBackend implements Backend {
       snapshot,
     )
     return results.map((result) => unwrap(result).value)
+  }
+
+  /** Reads keys with their revisions and TTLs. */
+  async getEntries(keys: readonly Key[], call: CallContext): Promise<(Omit<EntryOf, 'key'> | undefined)[]> {
+    const gets = keys.map((key) => ({ kind: 'get', key }) as const)
+    const { results } = await this.#sendBatch(gets, { lifetimes: true }, false, call)
+    return results.map((json) => {
+      const { value, revision = 0 } = unwrap(fromJsonResult(json))
+      return value && { value, revision, ...(typeof json.expiresIn === 'number' && { expiresIn: json.expiresIn }) }
+    })
   }
 
   async put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }> {
@@ -181,17 +204,7 @@ export class HttpBackend implements Backend {
     snapshot?: string,
   ): Promise<BatchResult[]> {
     const isWrite = operations.some(({ kind }) => kind !== 'get')
-    const request = post(
-      '/batch',
-      { ops: operations.map(toJsonOperation), atomic, snapshot },
-      isWrite,
-      this.#attemptHeaders(isWrite, call),
-    )
-    const [first] = operations
-    const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
-    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call)
-    const results = listOf<JsonResult>(response, 'results', isWrite)
-    if (results.length !== operations.length) throw responseError(response, isWrite)
+    const { results, lost } = await this.#sendBatch(operations, { atomic, snapshot }, isWrite, call)
     const mayBeRepeat = isWrite && this.#transport.wire.repeatsRequests
     return results.map((json) => {
       const result = fromJsonResult(json)
@@ -250,54 +263,66 @@ export class HttpBackend implements Backend {
     return response.json
   }
 
-  async *scan(
-    { start, end, reverse, limit, keysOnly }: ScanRange,
-    call: CallContext,
-    snapshot?: string,
-  ): AsyncGenerator<EntryOf[]> {
-    // In a query, an empty end would mean an unbounded range.
-    if (end === '') return
-    let query = rangeQuery(start, end) + (reverse ? '&reverse=true' : '') + (keysOnly ? '&keys_only=true' : '')
-    if (snapshot !== undefined) query += `&snapshot=${snapshot}`
-    else if (call.consistency === 'stale') query += '&consistency=stale'
-    const headers = { accept: 'application/json' }
-    for (let left = limit, cursor = ''; left > 0; ) {
+  async *scan(range: ScanRange, call: CallContext, snapshot?: string): AsyncGenerator<EntryOf[]> {
+    for (let limit = range.limit, cursor: string | null = null; limit > 0; ) {
       if (this.#transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
-      const path = `/kv?limit=${Math.min(left, LIMITS.scanPageItemsMax)}&${query}${cursor}`
-      const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call)
-      const items = listOf<JsonItem>(response, 'items', false)
-      yield items.map((item) => withStaleness(fromJsonItem(item), response.headers['flotilla-staleness-ms']))
-      left -= items.length
-      const next = response.json?.next
-      if (typeof next !== 'string') return
-      cursor = `&cursor=${encodeURIComponent(next)}`
+      const { items, next, stalenessMs } = await this.scanPage({ ...range, limit, snapshot, cursor }, call)
+      yield items.map((item) => withStaleness(fromJsonItem(item), stalenessMs))
+      if (next === null) return
+      limit -= items.length
+      cursor = next
     }
   }
 
-  async snapshot({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
-    const bounds = {
-      start: base64(latin1ToBytes(start)),
-      end: end && base64(latin1ToBytes(end)),
-      keyEncoding: 'base64',
+  async scanPage(page: PageRequest, call: CallContext): Promise<JsonPage> {
+    const { start, end, reverse, limit, keysOnly, snapshot, cursor } = page
+    // In a query, an empty end would mean an unbounded range.
+    if (end === '') return { items: [], next: null, stalenessMs: undefined }
+    let path = `/kv?limit=${Math.min(limit, LIMITS.scanPageItemsMax)}&${rangeQuery(start, end)}`
+    if (reverse) path += '&reverse=true'
+    if (keysOnly) path += '&keys_only=true'
+    if (snapshot !== undefined) path += `&snapshot=${snapshot}`
+    else if (call.consistency === 'stale') path += '&consistency=stale'
+    if (cursor !== null) path += `&cursor=${encodeURIComponent(cursor)}`
+    const headers = { accept: 'application/json' }
+    const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call)
+    const next = response.json?.next
+    return {
+      items: listOf<JsonItem>(response, 'items', false),
+      next: typeof next === 'string' ? next : null,
+      stalenessMs: response.headers['flotilla-staleness-ms'],
     }
-    // A redundant snapshot expires by itself, so the request can be hedged like a read.
-    const { response } = await this.#send(post('/snapshots', bounds, false), call, this.#direct)
-    const id = response.json?.id
-    if (typeof id !== 'string') throw responseError(response, false)
+  }
+
+  async snapshot(range: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<SnapshotReader> {
+    const { id } = await this.openSnapshot(range, call)
     return {
       id,
       getMany: (keys, own) => this.getMany(keys, own, id),
-      scan: (range, own) => this.scan(range, own, id),
-      close: async () => {
-        // After the client is closed, the snapshot is left to expire.
-        if (this.#transport.closed.aborted) return
-        await this.#send(
-          { method: 'DELETE', path: `/snapshots/${id}`, isWrite: true },
-          { ...call, limits: {} },
-          this.#direct,
-        )
-      },
+      scan: (part, own) => this.scan(part, own, id),
+      close: () => this.closeSnapshot(id, { ...call, limits: {} }),
     }
+  }
+
+  /** Returns the gateway's snapshot document. `backup` may use the capacity that is reserved for backups. */
+  async openSnapshot(
+    { start, end }: Pick<ScanRange, 'start' | 'end'>,
+    call: CallContext,
+    backup?: true,
+  ): Promise<{ readonly id: string }> {
+    const fields = { start: btoa(start), end: end && btoa(end), keyEncoding: 'base64', backup }
+    // A redundant snapshot expires by itself, so the request can be hedged like a read.
+    const { response } = await this.#send(post('/snapshots', fields, false), call, this.#direct)
+    const id = response.json?.id
+    if (typeof id !== 'string') throw responseError(response, false)
+    return { ...response.json, id }
+  }
+
+  async closeSnapshot(id: string, call: CallContext): Promise<void> {
+    // After the client is closed, the snapshot is left to expire.
+    if (this.#transport.closed.aborted) return
+    // Closing twice is harmless, so the request can be repeated like a read.
+    await this.#send({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: false }, call, this.#direct)
   }
 
   async *watch(begin: () => readonly [WatchRequest, CallContext]): AsyncGenerator<WatchEvent> {
@@ -315,6 +340,17 @@ export class HttpBackend implements Backend {
 
   async close(): Promise<void> {
     this.#transport.close('finish')
+  }
+
+  async #sendBatch(operations: readonly KvOperation[], fields: object, isWrite: boolean, call: CallContext) {
+    const document = { ops: operations.map(toJsonOperation), ...fields }
+    const request = post('/batch', document, isWrite, this.#attemptHeaders(isWrite, call))
+    const [first] = operations
+    const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
+    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call)
+    const results = listOf<JsonResult>(response, 'results', isWrite)
+    if (results.length !== operations.length) throw responseError(response, isWrite)
+    return { results, lost }
   }
 
   /** Runs a range operation as a series of short requests, so that no timeout depends on the size of the range. */

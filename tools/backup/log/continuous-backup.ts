@@ -5,7 +5,7 @@ import type { Change as StreamChange } from '../../../src/protocol/index.ts'
 import { type PositionConsistency, tokenRevision } from '../../../src/router/index.ts'
 import { CliError, EXIT, type Session, write } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
-import { sendBatch, throwFirstFailure } from '../../transfer/batches.ts'
+import { type Put, sendBatch, throwFirstFailure } from '../../transfer/batches.ts'
 import { ChangeStream, lacksChangeStream } from '../../transfer/change-stream.ts'
 import { asTransient } from '../../transfer/cluster-connection.ts'
 import { ALL_KEYS } from '../../transfer/keys.ts'
@@ -171,8 +171,9 @@ class ContinuousBackup {
     }
     const key = BACKUP_STATUS_PREFIX + createHash('sha256').update(status.location).digest('hex').slice(0, 16)
     try {
-      const put = { op: 'put', key, value: JSON.stringify(status), ttl: BACKUP_STATUS_TTL_SECONDS }
-      throwFirstFailure(await sendBatch(this.#session, [put], this.#nowMs + STATUS_TIMEOUT_MS))
+      const value = Buffer.from(JSON.stringify(status))
+      const put: Put = { kind: 'put', key, value, ttlSeconds: BACKUP_STATUS_TTL_SECONDS, condition: { kind: 'none' } }
+      throwFirstFailure(await sendBatch(this.#session, [put], { untilMs: this.#nowMs + STATUS_TIMEOUT_MS }))
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       await this.#warn(`status and alerts cannot follow this backup, because ${key} was not written`, error)

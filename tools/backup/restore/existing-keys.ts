@@ -17,7 +17,7 @@ export async function* existingKeys(
 ): AsyncGenerator<{ readonly shared: number; readonly extra: readonly Key[] }> {
   const restored = keysIn(partitions)
   let next = (await restored.next()).value
-  for await (const { items } of scanPages(session, { span, parameters: ['keys_only=true'] })) {
+  for await (const { items } of scanPages(session, { span, keysOnly: true })) {
     const keys = items.map(keyOf).filter((key) => isUserKey(key) && !skipped.has(key))
     const extra: Key[] = []
     for (const key of keys) {

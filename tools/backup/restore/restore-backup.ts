@@ -8,7 +8,7 @@ import { withRetries } from '../../cli/retry.ts'
 import { splitBatches, writeBatch } from '../../transfer/batches.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, sharesId } from '../../transfer/identity.ts'
-import { displayKey, isUserKey, jsonKeyOf } from '../../transfer/keys.ts'
+import { displayKey, isUserKey } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
 import { onInterruption } from '../interruption.ts'
@@ -241,7 +241,9 @@ async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => 
   let deleted = 0
   for await (const { extra } of existingKeys(session, plan.selection.target, plan.partitions, plan.skipped)) {
     interrupted()
-    for (const batch of splitBatches(extra.map((key) => ({ op: 'delete' as const, ...jsonKeyOf(key) }))))
+    for (const batch of splitBatches(
+      extra.map((key) => ({ kind: 'delete', key, condition: { kind: 'none' } }) as const),
+    ))
       deleted += await writeBatch(session, batch, false)
   }
   return deleted

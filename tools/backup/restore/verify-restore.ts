@@ -9,11 +9,10 @@ import { latin1ToBytes } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { CliError, EXIT, type HttpClient, type Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { missingOf } from '../../transfer/batches.ts'
+import { missingOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
-import type { Put } from '../../transfer/import/line.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { type Partition, without } from './partitions.ts'
 import type { Selection } from './selection.ts'
@@ -63,8 +62,8 @@ export async function verifyRestore(
     bytes += chunk.bytes
     return progress.show({ keys, bytes, fraction: keys / Math.max(1, total) })
   }
-  const mustExist = ({ ttl }: Put): boolean =>
-    ttl === undefined || session.context.clock.wallMs() + EXPIRY_MARGIN_MS < startedMs + ttl * 1000
+  const mustExist = ({ ttlSeconds }: Put): boolean =>
+    ttlSeconds === undefined || session.context.clock.wallMs() + EXPIRY_MARGIN_MS < startedMs + ttlSeconds * 1000
   /** The chunks to read back, and whether their checksum matched. */
   const suspects = new Map<RestoredChunk, boolean>()
   try {
@@ -85,7 +84,7 @@ export async function verifyRestore(
         if (chunk === undefined || !suspects.delete(chunk)) continue
         interrupted()
         const unverified = putsOfRecords(without(records, 0, skipped)).filter(
-          ({ ttl }) => !isMatch || ttl !== undefined,
+          ({ ttlSeconds }) => !isMatch || ttlSeconds !== undefined,
         )
         different += (await missingOf(session, unverified)).filter(mustExist).length
         await verified(chunk)

@@ -81,7 +81,6 @@ export function differencesOf(
 
 async function readRange(session: Session, client: HttpClient, span: KeySpan): Promise<readonly EntryDocument[]> {
   const items: EntryDocument[] = []
-  for await (const page of scanPages(session, { client, span, parameters: ['consistency=stale'] }))
-    items.push(...page.items)
+  for await (const page of scanPages(session, { client, span, consistency: 'stale' })) items.push(...page.items)
   return items
 }

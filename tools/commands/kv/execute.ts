@@ -1,7 +1,7 @@
 /** `flotilla execute MACHINE KEY COMMAND|-`: runs a command of an application state machine. */
 import type { Command } from 'commander'
-import { decodeTextFile } from '../../../src/base/index.ts'
-import { keyArgument, parseResponse, percentEncode, UsageError } from '../../cli/index.ts'
+import { bytesToLatin1, decodeTextFile } from '../../../src/base/index.ts'
+import { callData, keyArgument, percentEncode, UsageError } from '../../cli/index.ts'
 import { formatJson } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { readValue } from './put.ts'
@@ -35,22 +35,20 @@ export function addExecute(parent: Command, registry: Registry): void {
       ) => {
         if (idempotencyKey !== undefined && !/^[\x20-\x7e]+$/.test(idempotencyKey))
           throw new UsageError('--idempotency-key must consist of printable ASCII characters')
-        const path = `/machines/${percentEncode(Buffer.from(machine))}/${percentEncode(keyArgument(key, false))}`
-        const headers = {
-          'Content-Type': 'application/json',
-          ...(idempotencyKey && { 'Idempotency-Key': idempotencyKey }),
-        }
+        const instance = { machine: percentEncode(Buffer.from(machine)), key: bytesToLatin1(keyArgument(key, false)) }
         return withSession(registry, command, async (session) => {
           const json = text === '-' ? decodeInput(await readValue(registry.context.stdin)) : text
-          const { body } = await session.client.send({ method: 'POST', path, headers, body: Buffer.from(json) })
-          const document = parseResponse<Executed>(body.toString())
+          const request = { ...instance, namespaceBytes: 0, prefixes: [], command: json }
+          const { raw, ...document } = await callData(session.client, (data, call) => data.execute(request, call), {
+            idempotencyKey,
+          })
           const columns = [{ name: 'result', value: ({ result }: Executed) => JSON.stringify(result) }]
           await session.print({
             document,
             items: [document],
             columns,
             table: () => formatJson(document.result),
-            raw: body,
+            raw,
           })
         })
       },

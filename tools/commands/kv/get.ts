@@ -1,7 +1,11 @@
 /** `flotilla get KEY`: prints a value. Piped output is exactly the stored bytes. */
+
+import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
+import type { Key } from '../../../shard-map/index.ts'
+import { bytesToLatin1, present } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { formatDetails, keyArgument, keyPath, parseResponse, printable, type Session, write } from '../../cli/index.ts'
+import { callData, formatDetails, jsonKey, keyArgument, printable, type Session, write } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { entryColumns } from './entry-columns.ts'
 
@@ -21,20 +25,24 @@ export function addGet(parent: Command, registry: Registry): void {
       ),
     )
     .action((key: string, flags: { keyBase64?: true }, command: Command) => {
-      const path = keyPath(keyArgument(key, flags.keyBase64 === true))
-      return withSession(registry, command, (session) => get(session, path), 'raw')
+      const name = bytesToLatin1(keyArgument(key, flags.keyBase64 === true))
+      return withSession(registry, command, (session) => get(session, name), 'raw')
     })
 }
 
-async function get(session: Session, path: string): Promise<void> {
-  const isRaw = session.format === 'raw'
-  const headers = { Accept: isRaw ? 'application/octet-stream' : 'application/json' }
-  const { body } = await session.client.send({ method: 'GET', path, headers })
-  if (isRaw) {
-    await write(session.context.stdout, body)
-    return
+async function get(session: Session, key: Key): Promise<void> {
+  const { result } = await callData(session.client, (data, call) => data.getEntry(key, call))
+  // The CLI's HTTP client rejects with KEY_NOT_FOUND if the key is missing.
+  const { key: keyBytes, value, revision, expiresIn } = present(result, 'the entry')
+  if (session.format === 'raw') return await write(session.context.stdout, value)
+  const encoding = isUtf8(value) ? 'utf8' : 'base64'
+  const entry: EntryDocument = {
+    ...jsonKey(keyBytes),
+    value: Buffer.from(value).toString(encoding),
+    encoding,
+    revision,
+    ...(expiresIn === undefined ? {} : { expiresIn }),
   }
-  const entry = parseResponse<EntryDocument>(body.toString('utf8'))
   await session.print({
     document: entry,
     items: [entry],
@@ -46,6 +54,6 @@ async function get(session: Session, path: string): Promise<void> {
         ['revision', entry.revision],
         ...(entry.expiresIn === undefined ? [] : [['expires in', `${entry.expiresIn} s`] as const]),
       ]),
-    raw: body,
+    raw: value,
   })
 }

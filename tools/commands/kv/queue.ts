@@ -1,8 +1,8 @@
 /** `flotilla queue`: shows the state of a job queue, and retries or deletes its jobs. */
 import { type Command, Option } from 'commander'
-import { type Arguments, isQuery, type OperationName, type Results } from '../../../src/protocol/coordination/index.ts'
+import type { Arguments, OperationName, Results } from '../../../src/protocol/coordination/index.ts'
 import { confirm } from '../../cli/confirm.ts'
-import { CliError, EXIT, formatTable, parseResponse, printable, type Session, UsageError } from '../../cli/index.ts'
+import { CliError, callData, EXIT, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
 import { known, shortDuration } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -125,12 +125,7 @@ async function send<Name extends OperationName>(
   queue: string,
   fields: Arguments[Name],
 ): Promise<Results[Name]> {
-  const { body } = await session.client.send({
-    method: 'POST',
-    path: `/${name}`,
-    headers: { 'Content-Type': 'application/json' },
-    body: Buffer.from(JSON.stringify({ queue, ...fields })),
-    isIdempotent: isQuery(name),
-  })
-  return parseResponse(body.toString())
+  const key = Buffer.from(queue).toString('latin1')
+  const { result } = await callData(session.client, (data, call) => data.coordinate(name, key, fields, call))
+  return result as Results[Name]
 }

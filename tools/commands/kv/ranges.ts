@@ -1,12 +1,10 @@
 /** `flotilla count` and `flotilla delete-range`. Both send a series of short requests, so a range can have any size. */
 import type { Command } from 'commander'
-import { bytesToLatin1 } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { argumentBytes, callData, confirmOnTerminal, type Session, UsageError } from '../../cli/index.ts'
-import { spanOf } from '../../transfer/keys.ts'
+import { callData, confirmOnTerminal, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DeleteProgress } from './delete-progress.ts'
-import { type ScanFlags, withRange } from './scan.ts'
+import { type ScanFlags, selectedSpan, withRange } from './scan.ts'
 
 export function addCount(parent: Command, registry: Registry): void {
   withRange(parent.command('count'), 'count')
@@ -42,14 +40,6 @@ export function addDeleteRange(parent: Command, registry: Registry): void {
     })
 }
 
-function selectedSpan(prefix: string | undefined, flags: ScanFlags): KeySpan {
-  const bytesOf = (name: string, text = ''): Uint8Array => argumentBytes(name, text, flags.keyBase64 === true)
-  const { start, end } = spanOf(bytesOf('prefix', prefix))
-  const from = bytesToLatin1(bytesOf('start', flags.start))
-  const to = bytesToLatin1(bytesOf('end', flags.end))
-  return { start: from > start ? from : start, end: to !== '' && (end === undefined || to < end) ? to : end }
-}
-
 async function count(session: Session, span: KeySpan): Promise<number> {
   return (await callData(session.client, (data, call) => data.count(span, call))).result
 }
@@ -57,14 +47,12 @@ async function count(session: Session, span: KeySpan): Promise<number> {
 async function deleteRange(session: Session, span: KeySpan): Promise<number> {
   const progress = new DeleteProgress(session, span)
   let total = 0
-  const { result } = await callData(
-    session.client,
-    (data, call) => data.deleteRange(span, call),
-    async ({ deleted, next }) => {
+  const { result } = await callData(session.client, (data, call) => data.deleteRange(span, call), {
+    onPage: async ({ deleted, next }) => {
       total += Number(deleted)
       if (typeof next === 'string') await progress.show(total)
     },
-  )
+  })
   return result
 }
 

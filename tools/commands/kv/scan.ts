@@ -4,18 +4,12 @@
  */
 
 import type { Command } from 'commander'
+import { bytesToLatin1 } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import {
-  argumentBytes,
-  csvHeader,
-  csvLine,
-  formatTable,
-  parseWhole,
-  percentEncode,
-  type Session,
-  write,
-} from '../../cli/index.ts'
-import { scanPages } from '../../transfer/scan.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
+import { argumentBytes, csvHeader, csvLine, formatTable, parseWhole, type Session, write } from '../../cli/index.ts'
+import { intersect, spanOf } from '../../transfer/keys.ts'
+import { type ScanOptions, scanPages } from '../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { entryColumns, entryTableColumns } from './entry-columns.ts'
 
@@ -67,36 +61,32 @@ export function withRange(command: Command, verb: string): Command {
 }
 
 function list(registry: Registry, command: Command, prefix: string | undefined, flags: ScanFlags): Promise<void> {
-  const parameters = scanParameters(prefix, flags)
+  const span = selectedSpan(prefix, flags)
   const limit =
     flags.limit === undefined
       ? Number.POSITIVE_INFINITY
       : parseWhole('--limit', flags.limit, 1, Number.MAX_SAFE_INTEGER)
-  return withSession(registry, command, (session) => scan(session, parameters, limit, flags.keysOnly === true))
+  const options = { span, limit, reverse: flags.reverse === true, keysOnly: flags.keysOnly === true }
+  return withSession(registry, command, (session) => scan(session, options))
 }
 
-function scanParameters(prefix: string | undefined, flags: ScanFlags): readonly string[] {
-  const bounds = [
-    ['prefix', prefix],
-    ['start', flags.start],
-    ['end', flags.end],
-  ] as const
-  const parameters = bounds.flatMap(([name, text]) =>
-    text === undefined ? [] : [`${name}=${percentEncode(argumentBytes(name, text, flags.keyBase64 === true))}`],
-  )
-  if (flags.reverse === true) parameters.push('reverse=true')
-  if (flags.keysOnly === true) parameters.push('keys_only=true')
-  return parameters
+export function selectedSpan(prefix: string | undefined, flags: ScanFlags): KeySpan {
+  const bytesOf = (name: string, text = ''): Uint8Array => argumentBytes(name, text, flags.keyBase64 === true)
+  return intersect(spanOf(bytesOf('prefix', prefix)), {
+    start: bytesToLatin1(bytesOf('start', flags.start)),
+    end: bytesToLatin1(bytesOf('end', flags.end)) || undefined,
+  })
 }
 
-async function scan(session: Session, parameters: readonly string[], limit: number, keysOnly: boolean): Promise<void> {
+async function scan(session: Session, options: ScanOptions): Promise<void> {
+  const { keysOnly = false } = options
   const { stdout } = session.context
   const columns = entryColumns(keysOnly)
   const items: EntryDocument[] = []
   let cursor: string | null = null
   let isFirst = true
   // An interactive command reports a failure at once instead of retrying.
-  for await (const page of scanPages(session, { parameters, limit, retry: (request) => request() })) {
+  for await (const page of scanPages(session, { ...options, retry: (request) => request() })) {
     cursor = page.next
     switch (session.format) {
       case 'table':
@@ -112,7 +102,7 @@ async function scan(session: Session, parameters: readonly string[], limit: numb
         break
       }
       case 'raw':
-        await write(stdout, `${page.text}\n`)
+        await write(stdout, `${Buffer.from(page.raw)}\n`)
         break
     }
     isFirst = false

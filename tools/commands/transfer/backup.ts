@@ -11,9 +11,9 @@ import type { Storage } from '../../backup/storage/storage.ts'
 import { writeBackup } from '../../backup/write-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
-import { withRetries } from '../../cli/retry.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import type { FileFormat } from '../../transfer/bulk/read-chunks.ts'
+import { scanPages } from '../../transfer/scan.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { type ContinuousFlags, continuousBackup } from './backup-continuous.ts'
 
@@ -104,7 +104,7 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
     else {
       const newest = await newestBackup(folder)
       // Detect a wrong address or token now, instead of at the next scheduled backup.
-      await withRetries(session, (untilMs) => session.getJson('/kv?limit=1&keys_only=true', untilMs))
+      await scanPages(session, { limit: 1, keysOnly: true }).next()
       await runSchedule(session.context, {
         everyMs,
         lastMs: newest && Date.parse(newest.manifest.takenAt),

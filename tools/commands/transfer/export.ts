@@ -7,22 +7,22 @@ import { type FileHandle, open, stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { bytesToLatin1, fileFailureCode } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
 import {
   argumentBytes,
   asFileError,
   CliError,
   EXIT,
-  percentEncode,
   type Session,
   shellWord,
   UsageError,
   write,
 } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
+import { boundsOfShard, dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
 import { removeSource, requireSameSource, saveSource } from '../../transfer/export-source.ts'
 import { lastWholeLine } from '../../transfer/import/line-file.ts'
-import { keyOf } from '../../transfer/keys.ts'
+import { intersect, keyOf, spanOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
 import { type ScanPage, scanPages } from '../../transfer/scan.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
@@ -230,10 +230,11 @@ async function exportStale(
   started: ExportOutput,
 ): Promise<{ keys: number; bytes: number }> {
   const total = { keys: 0, bytes: 0 }
-  for (const { id, start = '', end } of await dataShards(session)) {
-    const range = [`start=${start}`, ...(end === null || end === undefined ? [] : [`end=${end}`])]
+  for (const shard of await dataShards(session)) {
+    const { id, start = '', end } = shard
+    const [first, bound] = boundsOfShard(shard)
     try {
-      const { keys, bytes } = await exportLines(session, prefix, started, ['consistency=stale', ...range])
+      const { keys, bytes } = await exportLines(session, prefix, started, { start: first, end: bound })
       total.keys += keys
       total.bytes += bytes
     } catch (error) {
@@ -253,7 +254,7 @@ async function exportLines(
   session: Session,
   prefix: Uint8Array,
   { lastKey, append, isShown, throwIfInterrupted }: ExportOutput,
-  more: readonly string[] = [],
+  staleSpan?: KeySpan,
 ): Promise<{ keys: number; bytes: number }> {
   const { context } = session
   const total =
@@ -261,9 +262,9 @@ async function exportLines(
   const progress = new ProgressLine(context, 'exported')
   let keys = 0
   let bytes = 0
-  let isTorn = more.length > 0
-  const pages = isTorn
-    ? scanPages(session, { parameters: [...more, ...prefixParameter(prefix)], pageSize: new PageSize() })
+  let isTorn = staleSpan !== undefined
+  const pages = staleSpan
+    ? scanPages(session, { span: intersect(spanOf(prefix), staleSpan), consistency: 'stale', pageSize: new PageSize() })
     : snapshotPages(session, prefix, lastKey, () => {
         isTorn = true
       })
@@ -299,9 +300,9 @@ async function* snapshotPages(
   for (;;) {
     const snapshot = await takeSnapshot(session, prefix, 'export')
     if (snapshot === undefined) onTorn()
-    const parameters = [...prefixParameter(prefix), ...(snapshot === undefined ? [] : [`snapshot=${snapshot.id}`])]
+    const options = { span: spanOf(prefix), snapshot: snapshot?.id, after, pageSize: new PageSize() }
     try {
-      for await (const page of scanPages(session, { parameters, after, pageSize: new PageSize() })) {
+      for await (const page of scanPages(session, options)) {
         yield page
         const last = page.items.at(-1)
         if (last !== undefined) after = keyOf(last)
@@ -314,8 +315,4 @@ async function* snapshotPages(
       await closeSnapshot(session, snapshot)
     }
   }
-}
-
-function prefixParameter(prefix: Uint8Array): readonly string[] {
-  return prefix.length === 0 ? [] : [`prefix=${percentEncode(prefix)}`]
 }

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 import { fileFailureCode } from '../../../src/base/index.ts'
 import { CliError, type Column, EXIT, fileError, printable, type Session, shellWord, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { batchesOf, missingOf, writeBatch } from '../../transfer/batches.ts'
+import { missingOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
 import { Ingester } from '../../transfer/bulk/ingester.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
@@ -16,6 +16,7 @@ import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
 import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json-export.ts'
 import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
+import { batchesOf } from '../../transfer/import/line-batches.ts'
 import {
   beginStream,
   formOf,
@@ -220,7 +221,7 @@ async function putLines(
       const written = await (ingester?.writePuts(puts) ?? writeBatch(session, puts, ifAbsent))
       keys += written
       skipped += batch.puts.length - written
-      bytes += batch.bytes
+      bytes += batch.puts.reduce((sum, put) => sum + writeBytes(put), 0)
       linesDone = batch.last.number
       const { endOffset } = batch.last
       if (

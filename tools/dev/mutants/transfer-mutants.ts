@@ -6,8 +6,8 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
     id: 'write to the target unconditionally',
     area: 'transfer',
     file: 'tools/transfer/plan.ts',
-    before: 'ifRevision: target?.revision ?? 0 }',
-    after: 'ifRevision: undefined as unknown as number }',
+    before: 'atRevision(target?.revision ?? 0)',
+    after: "{ kind: 'none' } as const",
     breaks: 'a concurrent write in the target is never overwritten',
   },
   {

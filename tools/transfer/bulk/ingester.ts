@@ -1,9 +1,7 @@
 /** Writes sorted chunks of records through `POST /ingest`, or through `POST /batch` to an older gateway. */
 import { encodeBlock, RecordCursor, RecordPacker } from '../../../src/chunks/index.ts'
 import type { HttpClient, Session } from '../../cli/index.ts'
-import { splitBatches, writeBatch } from '../batches.ts'
-import type { Put } from '../import/line.ts'
-import { jsonKeyOf, keyOf } from '../keys.ts'
+import { type Put, splitBatches, writeBatch } from '../batches.ts'
 import { sendBulk } from './bulk-request.ts'
 
 const REQUEST = { method: 'POST', path: '/ingest', headers: { 'Content-Type': 'application/octet-stream' } } as const
@@ -39,15 +37,14 @@ export function putsOfRecords(records: Uint8Array): Put[] {
   const puts: Put[] = []
   for (const cursor = new RecordCursor(records); cursor.next(); ) {
     const { key, value, ttlSeconds } = cursor
-    const ttl = ttlSeconds === undefined ? {} : { ttl: ttlSeconds }
-    puts.push({ op: 'put', ...jsonKeyOf(key), value: value.toString('base64'), encoding: 'base64', ...ttl })
+    puts.push({ kind: 'put', key, value, ttlSeconds, condition: { kind: 'none' } })
   }
   return puts
 }
 
 function recordsOfPuts(puts: readonly Put[]): Buffer {
   const packer = new RecordPacker()
-  const sorted = puts.map((put) => ({ key: keyOf(put), put })).sort((one, other) => (one.key < other.key ? -1 : 1))
-  for (const { key, put } of sorted) packer.add(key, Buffer.from(put.value, put.encoding ?? 'utf8'), 0, put.ttl)
+  const sorted = puts.toSorted((one, other) => (one.key < other.key ? -1 : 1))
+  for (const { key, value, ttlSeconds } of sorted) packer.add(key, value, 0, ttlSeconds)
   return packer.finish()
 }

@@ -53,7 +53,7 @@ export async function* readChunks(session: Session, options: ChunkOptions): Asyn
 
 async function* scanChunks(session: Session, options: ChunkOptions): AsyncGenerator<ReadChunk> {
   const { client, span, snapshot, format } = options
-  const scan = { client, span, parameters: [`snapshot=${snapshot}`], pageSize: new PageSize() }
+  const scan = { client, span, snapshot, pageSize: new PageSize() }
   for await (const { items, tookMs } of scanPages(session, scan)) {
     let packer = new RecordPacker()
     let first: Key = ''

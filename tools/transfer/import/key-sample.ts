@@ -1,8 +1,6 @@
 /** Samples the keys of an import by volume, to choose split keys for input in any order. */
 import type { Key } from '../../../shard-map/index.ts'
-import { textBytesOf } from '../batches.ts'
-import { keyOf } from '../keys.ts'
-import type { Put } from './line.ts'
+import { type Put, writeBytes } from '../batches.ts'
 
 const SAMPLES_PER_SHARD = 64
 /** The revision, checksum and index data that a store adds to each record. */
@@ -18,8 +16,8 @@ export class KeySample {
   }
 
   add(put: Put): void {
-    this.#bytes += textBytesOf(put) + RECORD_OVERHEAD_BYTES
-    for (; this.#bytes >= this.#intervalBytes; this.#bytes -= this.#intervalBytes) this.#keys.push(keyOf(put))
+    this.#bytes += writeBytes(put) + RECORD_OVERHEAD_BYTES
+    for (; this.#bytes >= this.#intervalBytes; this.#bytes -= this.#intervalBytes) this.#keys.push(put.key)
   }
 
   /** Returns distinct keys in ascending order, which divide the input into equal shards. */

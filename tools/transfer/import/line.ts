@@ -1,15 +1,7 @@
 /** Parses and validates one line of an import, with specific errors for common mistakes. */
 import { isCount, LIMITS } from '../../../src/base/index.ts'
+import type { Put } from '../batches.ts'
 import { InvalidLineError, type Line } from './line-file.ts'
-
-export interface Put {
-  readonly op: 'put'
-  readonly key: string
-  readonly keyEncoding?: 'base64'
-  readonly value: string
-  readonly encoding?: 'base64'
-  readonly ttl?: number
-}
 
 const FIELDS = new Set(['key', 'keyEncoding', 'value', 'encoding', 'expiresIn', 'ttl', 'revision'])
 const ETCD_COUNTERS = new Set(['create_revision', 'mod_revision', 'version'])
@@ -41,14 +33,12 @@ export function putOfLine({ text, number }: Line, warn?: (message: string) => vo
     throw refuse(`has a key of more than ${LIMITS.keyBytesMax} bytes`)
   if (Buffer.byteLength(value, isValueBase64 ? 'base64' : 'utf8') > LIMITS.valueBytesMax)
     throw refuse(`has a value of more than ${LIMITS.valueBytesMax} bytes`)
-  const ttl = ttlOfLine(line, refuse)
   return {
-    op: 'put',
-    key,
-    ...(isKeyBase64 ? { keyEncoding: 'base64' } : {}),
-    value,
-    ...(isValueBase64 ? { encoding: 'base64' } : {}),
-    ...(ttl === undefined ? {} : { ttl }),
+    kind: 'put',
+    key: Buffer.from(key, isKeyBase64 ? 'base64' : 'utf8').toString('latin1'),
+    value: Buffer.from(value, isValueBase64 ? 'base64' : 'utf8'),
+    condition: { kind: 'none' },
+    ttlSeconds: ttlOfLine(line, refuse),
   }
 }
 

@@ -5,12 +5,13 @@
 import { hash, randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import { present } from '../../../src/base/index.ts'
+import type { BatchResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import type { OpResult } from '../batches.ts'
+import type { Write } from '../batches.ts'
 import { type ClusterConnection, expiryTime } from '../cluster-connection.ts'
 import type { Ownership } from '../engine.ts'
 import { keyOf } from '../keys.ts'
-import type { KeyState, TargetEntry, Write } from '../plan.ts'
+import type { KeyState, TargetEntry } from '../plan.ts'
 import type { Entry } from '../source.ts'
 import type { KeyRecord, Ledger } from './ledger.ts'
 
@@ -67,17 +68,18 @@ export class KeyOwnership implements Ownership {
     return states.filter(({ key }) => this.#claimed.has(key))
   }
 
-  async write(writes: readonly Write[]): Promise<readonly OpResult[]> {
+  async write(writes: readonly Write[]): Promise<readonly BatchResult[]> {
     const sentMs = this.#wallMs
     const results = await this.#target.write(writes)
     const records = writes.flatMap((write, index): [Key, KeyRecord][] => {
-      const { ok, found, revision = 0 } = present(results[index], 'the result of a write')
-      if (!ok || found === false) return []
-      const key = keyOf(write)
+      const result = present(results[index], 'the result of a write')
+      if (!result.ok || result.found === false) return []
+      const { revision = 0 } = result
+      const { key } = write
       const { record, source } = present(this.#claimed.get(key), 'the claim of a written key')
-      const ttl = write.op === 'delete' ? undefined : write.ttl
+      const ttl = write.kind === 'delete' ? undefined : write.ttlSeconds
       const expiry = ttl === undefined ? undefined : ([sentMs + ttl * 1000, this.#wallMs + ttl * 1000] as const)
-      const written = { revision: write.op === 'delete' ? 0 : revision, expiry, digest: digestOf(source) }
+      const written = { revision: write.kind === 'delete' ? 0 : revision, expiry, digest: digestOf(source) }
       return [[key, { ...record, owner: 'migration', ...written }]]
     })
     await this.#ledger.write(records)

@@ -4,12 +4,11 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
-import { latin1ToBytes } from '../../../src/base/index.ts'
-import { CliError, EXIT, keyPath, printable } from '../../cli/index.ts'
+import { CliError, callData, EXIT, printable } from '../../cli/index.ts'
 import { isGone, type ProcessName, thisProcess } from '../../cli/other-process.ts'
 import { pause } from '../../cli/retry.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
-import type { TargetEntry } from '../plan.ts'
+import { atRevision, type TargetEntry } from '../plan.ts'
 
 export interface MirrorState {
   /** The addresses of the source. */
@@ -157,7 +156,8 @@ export class Checkpoint {
   async remove(): Promise<void> {
     this.#isClosed = true
     await this.#saving
-    await ignoring(this.#request('DELETE'))
+    const operation = { kind: 'delete', key: this.#key, condition: atRevision(this.#revision) } as const
+    await ignoring(callData(this.#cluster.session.client, (data, call) => data.delete(operation, call)))
   }
 
   async #renew(): Promise<void> {
@@ -188,8 +188,13 @@ export class Checkpoint {
   /** Returns the new revision, or undefined if the condition failed or the outcome is unknown. */
   async #put(text: string): Promise<number | undefined> {
     try {
-      const { headers } = await this.#request('PUT', text)
-      return Number(headers['flotilla-revision'])
+      const put = {
+        kind: 'put',
+        key: this.#key,
+        value: Buffer.from(text),
+        condition: atRevision(this.#revision),
+      } as const
+      return (await callData(this.#cluster.session.client, (data, call) => data.put(put, call))).result.revision
     } catch (error) {
       if (!(error instanceof CliError)) throw error
       if (error.exitCode !== EXIT.unknownOutcome && error.code !== 'PRECONDITION_FAILED') throw error
@@ -205,16 +210,6 @@ export class Checkpoint {
       throw new CliError(EXIT.unavailable, 'UNAVAILABLE', 'the mirror could not save its checkpoint')
     this.#lost = lostTo(now?.document.writer)
     throw this.#lost
-  }
-
-  #request(method: 'PUT' | 'DELETE', text?: string) {
-    const condition = this.#revision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${this.#revision}"` }
-    return this.#cluster.session.client.send({
-      method,
-      path: keyPath(latin1ToBytes(this.#key)),
-      headers: condition,
-      ...(text === undefined ? {} : { body: Buffer.from(text, 'utf8') }),
-    })
   }
 }
 

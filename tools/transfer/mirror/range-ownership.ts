@@ -1,11 +1,12 @@
 /** Ownership for mirrors: the mirror owns the whole range of the target, and stops when another client writes in it. */
+
+import type { BatchResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
-import type { OpResult } from '../batches.ts'
+import type { Write } from '../batches.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import type { Ownership } from '../engine.ts'
-import { keyOf } from '../keys.ts'
-import type { KeyState, Write } from '../plan.ts'
+import type { KeyState } from '../plan.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import { keyDigest, type TargetGuard } from './target-guard.ts'
 
@@ -31,10 +32,10 @@ export class RangeOwnership implements Ownership {
     return states
   }
 
-  async write(writes: readonly Write[]): Promise<readonly OpResult[]> {
+  async write(writes: readonly Write[]): Promise<readonly BatchResult[]> {
     await this.#guard.settle()
     // Write-ahead record: a successor must recognise these writes even if this process dies before the response.
-    const writing = writes.map((write) => keyDigest(keyOf(write)))
+    const writing = writes.map((write) => keyDigest(write.key))
     this.#checkpoint.update({ guard: this.#guard.position ?? null, writing })
     await this.#target.retry(() => this.#checkpoint.save())
     // Other clients may have written during an outage, while the guard's watch was disconnected.

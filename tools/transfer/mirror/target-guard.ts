@@ -7,15 +7,15 @@
  */
 import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
+import type { BatchResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
 import { CliError, EXIT } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
-import type { OpResult } from '../batches.ts'
+import type { Write } from '../batches.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { type KeyChange, KeyStream } from '../key-stream.ts'
 import { displayKey, isUserKey, keyOf } from '../keys.ts'
-import type { Write } from '../plan.ts'
 import { REPLACE_HINT } from './take-target.ts'
 
 export interface GuardOptions {
@@ -121,12 +121,13 @@ export class TargetGuard {
   }
 
   /** Records the mirror's own writes. */
-  wrote(writes: readonly Write[], results: readonly OpResult[]): void {
-    for (const [place, write] of writes.entries()) {
-      const { revision, deleted } = results[place] ?? {}
+  wrote(writes: readonly Write[], results: readonly BatchResult[]): void {
+    for (const [index, { kind, key }] of writes.entries()) {
+      const result = results[index]
+      if (result?.ok !== true) continue
+      const { revision, deleted } = result
       // A touch, or the deletion of a missing key, produces no event.
-      if (revision === undefined || deleted === 0 || write.op === 'touch') continue
-      const key = keyOf(write)
+      if (revision === undefined || deleted === 0 || kind === 'touch') continue
       if (!this.#unexplained.delete(`${revision} ${key}`)) this.#own.set(key, revision)
     }
   }
