@@ -87,7 +87,7 @@ export class Group {
       const keyed = this.#evaluated.filter(({ command }) => command.request.once !== undefined)
       const conflicts = await this.#commit(evaluation, keyed.map(receiptOf))
       if (conflicts === undefined) for (const evaluated of this.#evaluated) this.#respond(evaluated)
-      else for (const [position, { command }] of keyed.entries()) this.#answerRetry(command, conflicts[position])
+      else for (const [position, { command }] of keyed.entries()) this.#handleRetry(command, conflicts[position])
     } finally {
       this.memory.release()
     }
@@ -177,7 +177,7 @@ export class Group {
   }
 
   /** Nothing was committed. A command that had run before receives its stored outcome, and any other runs again. */
-  #answerRetry(original: Command, conflict: ReceiptConflict | undefined): void {
+  #handleRetry(original: Command, conflict: ReceiptConflict | undefined): void {
     if (conflict === undefined) return
     for (const command of this.#attemptsOf(original)) {
       const { once } = command.request

@@ -8,7 +8,7 @@ import { Exchange } from './http/exchange.ts'
 import { ExchangeSet } from './http/exchange-set.ts'
 import { replaceCertificates } from './http/http-server.ts'
 import { Listener } from './http/listener.ts'
-import { MountedCarrier } from './http/mounted-carrier.ts'
+import { MountedAdapter } from './http/mounted-adapter.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import { GATEWAY_LIMITS } from './limits.ts'
 import type { AccessToken } from './middleware/access.ts'
@@ -110,9 +110,9 @@ class RunningGateway implements Gateway {
   })
 
   async fetch(request: Request, bindings?: unknown): Promise<Response> {
-    const carrier = new MountedCarrier(request, bindings)
-    const exchange = new Exchange(this.#services, this.#set, carrier)
-    const { response } = carrier.builder
+    const adapter = new MountedAdapter(request, bindings)
+    const exchange = new Exchange(this.#services, this.#set, adapter)
+    const { response } = adapter.builder
     if (!this.#draining) return await this.#app.fetch(request, { exchange, response })
     exchange.sendError(draining())
     return await response

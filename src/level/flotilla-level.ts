@@ -62,7 +62,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
   readonly #pending = new Set<Promise<unknown>>()
   readonly #hasSnapshots: boolean
   /** Iterators that must take their snapshot before the next write. */
-  readonly #unfixed = new Set<{ fix(): Promise<void> }>()
+  readonly #awaitingSnapshot = new Set<{ fix(): Promise<void> }>()
 
   /** `place` is a client, or a directory in which the database opens its own store. */
   constructor(place: string | Client, options?: FlotillaLevelOptions<KDefault, VDefault>) {
@@ -176,16 +176,16 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
       keys: this.#keys,
       range: this.#keys.range(options),
       hasSnapshots: this.#hasSnapshots,
-      fixed: (fixed) => this.#unfixed.delete(fixed),
+      fixed: (fixed) => this.#awaitingSnapshot.delete(fixed),
     })
-    if (this.#hasSnapshots) this.#unfixed.add(iterator)
+    if (this.#hasSnapshots) this.#awaitingSnapshot.add(iterator)
     return iterator
   }
 
   #write<T>(request: (client: Client) => Promise<T>): Promise<T> {
-    if (this.#unfixed.size === 0) return this.#run(request)
+    if (this.#awaitingSnapshot.size === 0) return this.#run(request)
     return this.#run(async (client) => {
-      await Promise.all([...this.#unfixed].map((iterator) => iterator.fix()))
+      await Promise.all([...this.#awaitingSnapshot].map((iterator) => iterator.fix()))
       return await request(client)
     })
   }

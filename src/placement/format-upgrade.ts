@@ -80,14 +80,14 @@ export class FormatUpgrade {
     else this.#requesters.add(info.id)
     const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
-    let obstacle: string | undefined
+    let blockedReason: string | undefined
     for (const format of this.#wantedAbove(inUse, ms)) {
       const found = this.#findBlocker(machine.map, format, ms)
       if (found?.isMark !== false) this.#markFormat = Math.max(this.#markFormat, format)
       if (found === undefined && mayRaise) this.#raise(machine, format, raised)
-      if (format === formats.wanted) obstacle = found?.text
+      if (format === formats.wanted) blockedReason = found?.text
     }
-    return { mark: this.#needed, obstacle }
+    return { mark: this.#needed, blockedReason }
   }
 
   /** Whether the store may register: its directory must be marked with every format that it could receive. */

@@ -23,17 +23,17 @@ class Strongest extends SeededRandom {
 
 test('each fault is reported and clears', async (t) => {
   t.after(await claimNetwork())
-  const scene = await ChaosCluster.open({
+  const chaos = await ChaosCluster.open({
     broker: ANY_BROKER,
     stores: 3,
     shards: 2,
     recorder: new Recorder(),
     print() {},
   })
-  t.after(() => scene.close())
-  const { cluster } = scene
+  t.after(() => chaos.close())
+  const { cluster } = chaos
   await cluster.startAll()
-  scene.starts = (await cluster.dataShards()).map(({ start = '' }) => start)
+  chaos.starts = (await cluster.dataShards()).map(({ start = '' }) => start)
   const untilClear = async (codes: readonly string[]): Promise<void> => {
     for (const id of cluster.ids)
       await poll(`${id} reports a healthy cluster`, WAIT_MS, async () => {
@@ -46,7 +46,7 @@ test('each fault is reported and clears', async (t) => {
       })
   }
   for (const fault of FAULTS)
-    await t.test(fault.name, { skip: fault.impossible?.(scene) ?? false }, async () => {
+    await t.test(fault.name, { skip: fault.impossible?.(chaos) ?? false }, async () => {
       // This finding outlasts the faults that cause it.
       await untilClear(['loss', 'reset'].includes(fault.name) ? ['messages-lost'] : [])
       const expected: string[] = []
@@ -56,14 +56,14 @@ test('each fault is reported and clears', async (t) => {
       }
       const lasts = async (_: number, ...findings: readonly string[]): Promise<number> => {
         expected.push(...findings)
-        const observers = scene.sound.length > 0 && fault.name !== 'pair' ? scene.sound : cluster.running
+        const observers = chaos.sound.length > 0 && fault.name !== 'pair' ? chaos.sound : cluster.running
         if (findings.length > 0)
           await poll(`the status reports ${findings}`, WAIT_MS, () => Promise.any(observers.map(reports)))
         return 0
       }
-      assert.equal(await fault.run(scene, new Strongest(1), { begins() {}, lasts, ends() {} }), 'done')
+      assert.equal(await fault.run(chaos, new Strongest(1), { begins() {}, lasts, ends() {} }), 'done')
       assert.equal(expected.length === 0, WITHOUT_FINDING.includes(fault.name))
       await untilClear(expected)
     })
-  assert.deepEqual(scene.failures, [])
+  assert.deepEqual(chaos.failures, [])
 })

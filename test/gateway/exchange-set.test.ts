@@ -11,7 +11,7 @@ const SOCKET = {} as Duplex
 
 /** A minimal exchange stub. */
 function exchangeOn(socket: Duplex): Exchange {
-  return { place: 0, number: 0, hasUnreadBody: false, carrier: { socket } } as unknown as Exchange
+  return { place: 0, number: 0, hasUnreadBody: false, adapter: { socket } } as unknown as Exchange
 }
 
 test('lists the requests of a connection in arrival order after removals', () => {

@@ -563,7 +563,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
       leaders,
       config: fc.option(config, { nil: undefined }),
       snapshotBytesPerSecond: fc.option(fc.integer({ min: 1 }), { nil: undefined }),
-      formats: fc.option(fc.record({ mark: fc.nat(), obstacle: fc.option(fc.string(), { nil: undefined }) }), {
+      formats: fc.option(fc.record({ mark: fc.nat(), blockedReason: fc.option(fc.string(), { nil: undefined }) }), {
         nil: undefined,
       }),
       timeMs: fc.option(u53, { nil: undefined }),

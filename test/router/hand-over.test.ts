@@ -15,13 +15,13 @@ type Key = (typeof KEYS)[number]
 const PUT = { kind: 'put', revision: 2 } as const
 const FINISHED: KvResult = { kind: 'finished', isHeld: true, written: [] }
 
-class Scene {
+class Fixture {
   /** Of each `finish`: whether it may be deferred. */
   readonly finishes: boolean[] = []
   /** The key that fails validation. */
   overtaken: Key | undefined
   /** The number of commits that meet a lock conflict. */
-  obstacles = 0
+  rejections = 0
   isFinishing = true
   readonly #made = makeRouter((request) => this.#answer(request))
   readonly clock = this.#made.clock
@@ -82,22 +82,22 @@ class Scene {
     assert.equal(request.isDeferrable, undefined)
     if (this.overtaken === (kind === 'prepare' ? 'x' : 'a')) return said({ kind: 'conflict', index: 0 })
     if (kind === 'prepare') return said({ kind: 'prepared', number: 2, results: [PUT] })
-    if (this.obstacles-- > 0) return said({ kind: 'locks-full' })
+    if (this.rejections-- > 0) return said({ kind: 'locks-full' })
     return said({ kind: 'decided', isCommitted: true, clockMs: 0, results: [PUT] })
   }
 }
 
 test('a contended commit responds after a further quarter of its duration, and may defer resolution', async () => {
-  const scene = new Scene()
-  await scene.lose('a')
-  assert.equal(await scene.answerDelay(), 0.5)
-  assert.deepEqual(scene.finishes, [true])
+  const fixture = new Fixture()
+  await fixture.lose('a')
+  assert.equal(await fixture.answerDelay(), 0.5)
+  assert.deepEqual(fixture.finishes, [true])
 })
 
 test('an uncontended commit responds at the commit point and does not defer resolution', async () => {
-  const scene = new Scene()
-  assert.equal(await scene.answerDelay(), 0)
-  assert.deepEqual(scene.finishes, [false])
+  const fixture = new Fixture()
+  assert.equal(await fixture.answerDelay(), 0)
+  assert.deepEqual(fixture.finishes, [false])
 })
 
 test('resolution is awaited if the caller needs revisions or a contended key is still locked', async () => {
@@ -107,17 +107,17 @@ test('resolution is awaited if the caller needs revisions or a contended key is 
     { lost: ['a', 'x'], options: {} },
   ]
   for (const { lost, options } of cases) {
-    const scene = new Scene()
-    for (const key of lost) await scene.lose(key)
-    assert.ok((await scene.answerDelay(options)) > 900, `answered early after losing ${lost}`)
-    assert.deepEqual(scene.finishes, [false])
+    const fixture = new Fixture()
+    for (const key of lost) await fixture.lose(key)
+    assert.ok((await fixture.answerDelay(options)) > 900, `answered early after losing ${lost}`)
+    assert.deepEqual(fixture.finishes, [false])
   }
 })
 
 test('an attempt that has locked the key in the deciding shard too defers nothing', async () => {
-  const scene = new Scene()
-  await scene.lose('a')
-  scene.obstacles = 2
-  await answer(scene.clock, scene.commit({}))
-  assert.deepEqual(scene.finishes, [false, false, false, false])
+  const fixture = new Fixture()
+  await fixture.lose('a')
+  fixture.rejections = 2
+  await answer(fixture.clock, fixture.commit({}))
+  assert.deepEqual(fixture.finishes, [false, false, false, false])
 })

@@ -19,7 +19,7 @@ const SPAN = { start: 'x', end: 'x\0' }
 const ABORTED: TransactionRecord = { isCommitted: false }
 
 /** Two shards. The first is the primary. */
-class Scene {
+class Fixture {
   decision: TransactionRecord | undefined
   /** The primary shard's clock. */
   clockMs = 5_000
@@ -99,10 +99,10 @@ test('only the participants and prepare revisions in the commit record are commi
     [ABORTED, false],
   ]
   for (const [decision, expected] of cases) {
-    const scene = new Scene()
-    scene.decision = decision
-    assert.equal(await scene.settle(), expected, JSON.stringify(decision))
-    assert.equal(scene.givenUp, 0)
+    const fixture = new Fixture()
+    fixture.decision = decision
+    assert.equal(await fixture.settle(), expected, JSON.stringify(decision))
+    assert.equal(fixture.givenUp, 0)
   }
 })
 
@@ -111,18 +111,18 @@ test('without a record, an attempt is aborted explicitly before its deadline and
     [9_999, 1],
     [10_000, 0],
   ] as const) {
-    const scene = new Scene()
-    scene.clockMs = clockMs
-    assert.equal(await scene.settle(), false)
-    assert.equal(scene.givenUp, givenUp)
+    const fixture = new Fixture()
+    fixture.clockMs = clockMs
+    assert.equal(await fixture.settle(), false)
+    assert.equal(fixture.givenUp, givenUp)
   }
 })
 
 test('a commit that races with an abort is resolved as its record says', async () => {
   for (const number of [7, 6]) {
-    const scene = new Scene()
-    scene.onGivingUp = committed([1, number])
-    assert.equal(await scene.settle(), number === 7)
+    const fixture = new Fixture()
+    fixture.onGivingUp = committed([1, number])
+    assert.equal(await fixture.settle(), number === 7)
   }
 })
 
@@ -132,12 +132,12 @@ test('a participant is resolved once no shard in its range holds its locks', asy
     key: 'x',
     holder: { ...HOLDER, ...changed },
   })
-  const scene = new Scene()
-  scene.held[1] = [lockOf({ number: 8 }), lockOf({ part: 2 }), lockOf({ id: 'somebody else   ' })]
-  assert.deepEqual(await scene.over(part), [7])
-  assert.deepEqual(scene.finished, [])
+  const fixture = new Fixture()
+  fixture.held[1] = [lockOf({ number: 8 }), lockOf({ part: 2 }), lockOf({ id: 'somebody else   ' })]
+  assert.deepEqual(await fixture.over(part), [7])
+  assert.deepEqual(fixture.finished, [])
   for (const place of [0, 1]) {
-    const holding = new Scene()
+    const holding = new Fixture()
     holding.held[place] = [LOCK]
     assert.deepEqual(await holding.over(part, { ...part, number: 9 }), [9])
     assert.deepEqual(
@@ -148,7 +148,7 @@ test('a participant is resolved once no shard in its range holds its locks', asy
       ],
       'it is finished in both shards',
     )
-    const silent = new Scene()
+    const silent = new Fixture()
     silent.held[place] = undefined
     assert.deepEqual(await silent.over(part), [], 'nobody knows what a silent shard holds')
   }
@@ -158,10 +158,10 @@ test('an unresponsive shard does not block results for other shards', async () =
   const partAt = (key: string, number: number): CommittedParticipant => {
     return { id: HOLDER.id, part: 1, number, span: { start: key, end: `${key}\0` } }
   }
-  const scene = new Scene()
-  scene.held[1] = undefined
-  assert.deepEqual(await scene.over(partAt('x', 1), partAt('b', 2), partAt('y', 3), partAt('a', 4)), [2, 4])
-  assert.equal(scene.asked, 2, 'each shard is asked once')
+  const fixture = new Fixture()
+  fixture.held[1] = undefined
+  assert.deepEqual(await fixture.over(partAt('x', 1), partAt('b', 2), partAt('y', 3), partAt('a', 4)), [2, 4])
+  assert.equal(fixture.asked, 2, 'each shard is asked once')
 })
 
 test('a query over many unresponsive shards completes within seconds', async () => {

@@ -19,7 +19,7 @@ const epoch = { membership: 1, range: 3 }
 const PARENT: Shard = { id: 5, start: 'b', end: 'm', epoch, replicas: [{ id: 50, store: 's1', role: 'voter' }] }
 const CHILD: Shard = { id: 6, start: 'm', end: 'z', epoch, replicas: [{ id: 60, store: 's1', role: 'voter' }] }
 
-interface Scene {
+interface Fixture {
   readonly lifecycle: Lifecycle
   readonly table: ReplicaTable
   readonly data: DataStore
@@ -28,7 +28,7 @@ interface Scene {
 }
 
 /** Creates an empty store with a slow disk. */
-async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
+async function withStore(run: (fixture: Fixture) => Promise<void>): Promise<void> {
   const data = await openDataStore({
     engine: { kind: 'memory', disk: new MemoryDisk() },
     overlayBytes: 1 << 20,
@@ -72,7 +72,7 @@ async function withStore(run: (scene: Scene) => Promise<void>): Promise<void> {
 }
 
 /** Shard 6 is split off shard 5. */
-function split({ lifecycle, table }: Scene): void {
+function split({ lifecycle, table }: Fixture): void {
   const queue = { clear: () => {} }
   const parent = { id: 50, group: 5, shard: PARENT, isInitialised: true, retire: () => {}, queue, absorbed: [] }
   table.add(parent as unknown as Replica)
@@ -80,9 +80,9 @@ function split({ lifecycle, table }: Scene): void {
 }
 
 test('a snapshot that displaces a shard also displaces its pending split child', async () => {
-  await withStore(async (scene) => {
-    const { lifecycle, table, makeDurable } = scene
-    split(scene)
+  await withStore(async (fixture) => {
+    const { lifecycle, table, makeDurable } = fixture
+    split(fixture)
     // Shard 4 absorbed both elsewhere. Its snapshot was accepted before the split was applied here.
     const displacing = lifecycle.displace(4, { start: 'a', end: undefined })
     makeDurable()
@@ -95,9 +95,9 @@ test('a snapshot that displaces a shard also displaces its pending split child',
 })
 
 test('a pending split child does not start after a directory rollback is detected', async () => {
-  await withStore(async (scene) => {
-    const { lifecycle, table, data, makeDurable } = scene
-    split(scene)
+  await withStore(async (fixture) => {
+    const { lifecycle, table, data, makeDurable } = fixture
+    split(fixture)
     // It may have existed here, and voted, before the rollback.
     lifecycle.quarantine.handleRollback('entry 9 is missing')
     makeDurable()

@@ -24,7 +24,7 @@ function replicaOf(group: number, start: string, end: string | undefined, isLead
   return { group, shard, isLeader, isInitialised: true } as unknown as Replica
 }
 
-class Scene {
+class Fixture {
   readonly data: DataStore
   readonly time = { lowMs: 0 as number | undefined, highMs: 0 as number | undefined }
   formatInUse = FORMAT_TTL
@@ -47,7 +47,7 @@ class Scene {
       return scan(options)
     }
     const { time } = this
-    const scene = this
+    const fixture = this
     this.expiry = new Expiry({
       options: { clock: testClock, data, logger: silentLogger },
       replicas: this.replicas,
@@ -55,7 +55,7 @@ class Scene {
       time: { low: () => time.lowMs, high: () => time.highMs },
       formats: {
         get inUse() {
-          return scene.formatInUse
+          return fixture.formatInUse
         },
       },
       request: (request: Request, _timeoutMs: number, done: (reply: Reply) => void) => {
@@ -92,88 +92,88 @@ class Scene {
   }
 }
 
-function withScene(run: (scene: Scene) => Promise<void>): Promise<void> {
-  return withVirtualTime(1, () => runScene(run))
+function withFixture(run: (fixture: Fixture) => Promise<void>): Promise<void> {
+  return withVirtualTime(1, () => runFixture(run))
 }
 
-async function runScene(run: (scene: Scene) => Promise<void>): Promise<void> {
+async function runFixture(run: (fixture: Fixture) => Promise<void>): Promise<void> {
   const engine = { kind: 'memory', disk: new MemoryDisk() } as const
   const onFatal = (error: Error): never => assert.fail(error)
   const data = await openDataStore({ engine, overlayBytes: 1 << 24, clock: testClock, onFatal })
-  const scene = new Scene(data)
-  scene.replicas.set(2, replicaOf(2, '', 'm', true))
-  scene.replicas.set(3, replicaOf(3, 'm', undefined, false))
-  await run(scene)
-  await scene.expiry.stop()
+  const fixture = new Fixture(data)
+  fixture.replicas.set(2, replicaOf(2, '', 'm', true))
+  fixture.replicas.set(3, replicaOf(3, 'm', undefined, false))
+  await run(fixture)
+  await fixture.expiry.stop()
   await data.close()
 }
 
 test('only keys that have certainly expired are proposed, each to its own shard', () =>
-  withScene(async (scene) => {
-    scene.put('a', 1_000)
-    scene.put('b', 2_000)
-    scene.put('z', 1_000)
-    assert.deepEqual(await scene.sweepAt(999, 5_000), [], 'it may be early')
-    assert.deepEqual(await scene.sweepAt(undefined, 5_000), [], 'cluster time is unknown')
-    assert.deepEqual(await scene.sweepAt(1_000, 5_000), ['2: a 1000'])
-    assert.deepEqual([scene.proposed[0]?.clockMs, scene.proposed[0]?.rangeEpoch], [1_000, 2])
-    assert.deepEqual(await scene.sweepAt(1_999, 5_000), [])
-    assert.deepEqual(await scene.sweepAt(2_000, 5_000), ['2: b 2000'])
+  withFixture(async (fixture) => {
+    fixture.put('a', 1_000)
+    fixture.put('b', 2_000)
+    fixture.put('z', 1_000)
+    assert.deepEqual(await fixture.sweepAt(999, 5_000), [], 'it may be early')
+    assert.deepEqual(await fixture.sweepAt(undefined, 5_000), [], 'cluster time is unknown')
+    assert.deepEqual(await fixture.sweepAt(1_000, 5_000), ['2: a 1000'])
+    assert.deepEqual([fixture.proposed[0]?.clockMs, fixture.proposed[0]?.rangeEpoch], [1_000, 2])
+    assert.deepEqual(await fixture.sweepAt(1_999, 5_000), [])
+    assert.deepEqual(await fixture.sweepAt(2_000, 5_000), ['2: b 2000'])
   }))
 
 test('a metadata row expires through the shard that owns its key', () =>
-  withScene(async (scene) => {
+  withFixture(async (fixture) => {
     const beside = (key: string): string => metadataRowOf(key, METADATA_DEDUP, 'id')
-    for (const key of ['b\0', 'z']) scene.put(beside(key), 1_000)
-    scene.put('b', 1_000)
-    assert.deepEqual(await scene.sweepAt(1_000), [`2: b 1000`, `2: ${beside('b\0')} 1000`])
-    assert.equal(scene.proposed.length, 1)
+    for (const key of ['b\0', 'z']) fixture.put(beside(key), 1_000)
+    fixture.put('b', 1_000)
+    assert.deepEqual(await fixture.sweepAt(1_000), [`2: b 1000`, `2: ${beside('b\0')} 1000`])
+    assert.equal(fixture.proposed.length, 1)
   }))
 
 test('keys are rescanned after gaining leadership and after a failed proposal', () =>
-  withScene(async (scene) => {
-    scene.put('z', 1_000)
-    assert.deepEqual(await scene.sweepAt(5_000), [])
-    scene.replicas.set(3, replicaOf(3, 'm', undefined, true))
-    scene.expiry.reconsider()
-    scene.answer = () => ({ kind: 'error' })
-    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
-    scene.answer = () => ({ kind: 'write', result: { kind: 'stale-epoch' } })
-    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
-    scene.answer = () => DONE
-    assert.deepEqual(await scene.sweepAt(5_000), ['3: z 1000'])
-    assert.deepEqual(await scene.sweepAt(5_000), [], 'the deletion was committed')
+  withFixture(async (fixture) => {
+    fixture.put('z', 1_000)
+    assert.deepEqual(await fixture.sweepAt(5_000), [])
+    fixture.replicas.set(3, replicaOf(3, 'm', undefined, true))
+    fixture.expiry.reconsider()
+    fixture.answer = () => ({ kind: 'error' })
+    assert.deepEqual(await fixture.sweepAt(5_000), ['3: z 1000'])
+    fixture.answer = () => ({ kind: 'write', result: { kind: 'stale-epoch' } })
+    assert.deepEqual(await fixture.sweepAt(5_000), ['3: z 1000'])
+    fixture.answer = () => DONE
+    assert.deepEqual(await fixture.sweepAt(5_000), ['3: z 1000'])
+    assert.deepEqual(await fixture.sweepAt(5_000), [], 'the deletion was committed')
   }))
 
 test('the index is not scanned while no key can have expired', () =>
-  withScene(async (scene) => {
-    scene.formatInUse = 1
-    await scene.sweepAt(1_000)
-    assert.equal(scene.scans.length, 0, 'the cluster has never used TTLs')
-    scene.formatInUse = FORMAT_TTL
-    await scene.sweepAt(1_000)
-    assert.equal(scene.scans.length, 1, 'one scan is needed after startup')
-    for (let i = 0; i < 5; i++) await scene.sweepAt(10_000 + i)
-    assert.equal(scene.scans.length, 1)
-    scene.put('a', 50_000)
-    await scene.sweepAt(49_999)
-    assert.equal(scene.scans.length, 1)
-    assert.deepEqual(await scene.sweepAt(50_000), ['2: a 50000'])
+  withFixture(async (fixture) => {
+    fixture.formatInUse = 1
+    await fixture.sweepAt(1_000)
+    assert.equal(fixture.scans.length, 0, 'the cluster has never used TTLs')
+    fixture.formatInUse = FORMAT_TTL
+    await fixture.sweepAt(1_000)
+    assert.equal(fixture.scans.length, 1, 'one scan is needed after startup')
+    for (let i = 0; i < 5; i++) await fixture.sweepAt(10_000 + i)
+    assert.equal(fixture.scans.length, 1)
+    fixture.put('a', 50_000)
+    await fixture.sweepAt(49_999)
+    assert.equal(fixture.scans.length, 1)
+    assert.deepEqual(await fixture.sweepAt(50_000), ['2: a 50000'])
   }))
 
 test('mass expiry proceeds in rounds with a bounded number of keys per entry', () =>
-  withScene(async (scene) => {
+  withFixture(async (fixture) => {
     const count = 5_000
-    for (let i = 0; i < count; i++) scene.put(`a${i}`, 1_000 + (i % 7))
-    scene.time.lowMs = 2_000
-    scene.expiry.sweep(500)
-    const proposed = (): number => scene.proposed.reduce((sum, { rows }) => sum + rows.length, 0)
+    for (let i = 0; i < count; i++) fixture.put(`a${i}`, 1_000 + (i % 7))
+    fixture.time.lowMs = 2_000
+    fixture.expiry.sweep(500)
+    const proposed = (): number => fixture.proposed.reduce((sum, { rows }) => sum + rows.length, 0)
     await poll('all keys to be proposed', 10_000, () => proposed() >= count)
-    const keys = scene.proposed.flatMap(({ rows }) => rows.map(({ key }) => key))
+    const keys = fixture.proposed.flatMap(({ rows }) => rows.map(({ key }) => key))
     assert.equal(new Set(keys).size, count)
     assert.equal(keys.length, count, 'each once')
-    for (const { rows } of scene.proposed) assert(rows.length <= LIMITS.expireKeysMax, `${rows.length} keys`)
-    assert(scene.unansweredMost <= 512, `${scene.unansweredMost} keys at once`)
+    for (const { rows } of fixture.proposed) assert(rows.length <= LIMITS.expireKeysMax, `${rows.length} keys`)
+    assert(fixture.unansweredMost <= 512, `${fixture.unansweredMost} keys at once`)
   }))
 
 /** Proposes a put with a TTL at the given cluster time, and returns the commands and replies. */

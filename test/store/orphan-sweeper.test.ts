@@ -12,7 +12,7 @@ import { OrphanSweeper } from '../../src/store/upkeep/orphan-sweeper.ts'
 
 const PART = { part: 1, number: 7, span: { start: 'x', end: 'y' } }
 
-class Scene {
+class Fixture {
   nowMs = 0
   readonly rows = new Map<string, Uint8Array>()
   readonly settled: LockConflict[] = []
@@ -24,14 +24,14 @@ class Scene {
   readonly unfinished: OrphanSweeper
 
   constructor() {
-    const scene = this
+    const fixture = this
     const replica = {
       get isLeader() {
-        return scene.isLeader
+        return fixture.isLeader
       },
       machine: {
         get locks() {
-          return scene.locks
+          return fixture.locks
         },
       },
     }
@@ -61,34 +61,38 @@ class Scene {
 }
 
 test('a committed transaction record is kept while any participant holds locks', async () => {
-  const scene = new Scene()
-  const [committed, aborted] = [scene.decide('committed       ', true), scene.decide('given up        ', false)]
+  const fixture = new Fixture()
+  const [committed, aborted] = [fixture.decide('committed       ', true), fixture.decide('given up        ', false)]
   const record = { key: 'k', dueMs: 9_000 }
   const due = [committed, record, aborted]
-  assert.deepEqual(await scene.unfinished.deletable([record]), [record])
-  assert.deepEqual(await scene.unfinished.deletable(due), [record, aborted])
-  assert.deepEqual(scene.asked, [{ ...PART, id: 'committed       ' }])
-  scene.over = ['committed       ']
-  scene.nowMs = 9_000
-  assert.deepEqual(await scene.unfinished.deletable(due), [record, aborted], 'other shards are asked every ten seconds')
-  assert.equal(scene.asked.length, 1)
-  scene.nowMs = 10_000
-  assert.deepEqual(await scene.unfinished.deletable(due), due)
+  assert.deepEqual(await fixture.unfinished.deletable([record]), [record])
+  assert.deepEqual(await fixture.unfinished.deletable(due), [record, aborted])
+  assert.deepEqual(fixture.asked, [{ ...PART, id: 'committed       ' }])
+  fixture.over = ['committed       ']
+  fixture.nowMs = 9_000
+  assert.deepEqual(
+    await fixture.unfinished.deletable(due),
+    [record, aborted],
+    'other shards are asked every ten seconds',
+  )
+  assert.equal(fixture.asked.length, 1)
+  fixture.nowMs = 10_000
+  assert.deepEqual(await fixture.unfinished.deletable(due), due)
 })
 
 test('only the leader passes a lock older than one second to the resolver', () => {
-  const scene = new Scene()
+  const fixture = new Fixture()
   const holder = { id: 'somebody        ', home: 'a', deadlineMs: 10_000, part: 1, number: 7 }
-  scene.locks = new LockTable([newLockSet(holder, new KeyMap([['x', 'write']]), [])])
+  fixture.locks = new LockTable([newLockSet(holder, new KeyMap([['x', 'write']]), [])])
   const sweepAt = (nowMs: number): void => {
-    scene.nowMs = nowMs
-    scene.unfinished.sweep(nowMs)
+    fixture.nowMs = nowMs
+    fixture.unfinished.sweep(nowMs)
   }
   for (const nowMs of [100, 600, 1_000]) sweepAt(nowMs)
-  assert.deepEqual(scene.settled, [])
+  assert.deepEqual(fixture.settled, [])
   sweepAt(1_200)
-  assert.deepEqual(scene.settled, [{ key: 'x', holder }])
-  scene.isLeader = false
+  assert.deepEqual(fixture.settled, [{ key: 'x', holder }])
+  fixture.isLeader = false
   sweepAt(2_000)
-  assert.equal(scene.settled.length, 1)
+  assert.equal(fixture.settled.length, 1)
 })

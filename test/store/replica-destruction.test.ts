@@ -19,7 +19,7 @@ function replicaOf(group: number, start: string, end: string): Replica {
   } as unknown as Replica
 }
 
-interface Scene {
+interface Fixture {
   readonly destruction: ReplicaDestruction
   /** Deletions complete only when this is called. */
   readonly finishDeleting: () => void
@@ -29,7 +29,7 @@ interface Scene {
   readonly table: ReplicaTable
 }
 
-function scene(replicas: readonly Replica[], isSlow = false): Scene {
+function fixture(replicas: readonly Replica[], isSlow = false): Fixture {
   const deleted: string[] = []
   let finishDeleting = (): void => {}
   const finished = new Promise<void>((resolve) => {
@@ -67,7 +67,7 @@ function isBeingDeleted(table: ReplicaTable, start: string, end: string | undefi
 
 test('the keys of a displaced replica beyond the snapshot stay claimed until they are deleted', async () => {
   // Shard 5 still spans b to z here. Elsewhere it was split at m, and shard 4 absorbed the left half.
-  const { destruction, deleted, table } = scene([replicaOf(5, 'b', 'z')])
+  const { destruction, deleted, table } = fixture([replicaOf(5, 'b', 'z')])
   const displacing = destruction.displace(4, { start: 'a', end: 'm' })
   assert(isBeingDeleted(table, 'p', 'q'), 'before its writes are durable')
   assert.equal(table.replicas.size, 0)
@@ -84,7 +84,7 @@ test('the keys of a displaced replica beyond the snapshot stay claimed until the
 
 test('destruction claims the range immediately and releases it after the deletion', async () => {
   const replica = replicaOf(6, 'd', 'f')
-  const { destruction, deleted, table } = scene([replica])
+  const { destruction, deleted, table } = fixture([replica])
   destruction.destroy(replica, 4, 'a test')
   assert(isBeingDeleted(table, 'e', 'g'))
   await destruction.settled()
@@ -95,7 +95,7 @@ test('destruction claims the range immediately and releases it after the deletio
 test('a snapshot installation waits for overlapping deletions', async () => {
   // Shard 5 is found obsolete after the snapshot of shard 4, which absorbed it, was accepted.
   const replica = replicaOf(5, 'b', 'm')
-  const { destruction, deleted, finishDeleting } = scene([replica], true)
+  const { destruction, deleted, finishDeleting } = fixture([replica], true)
   destruction.destroy(replica, 4, 'a test')
   let mayInstall = false
   const displacing = destruction.displace(4, { start: 'a', end: 'm' }).then(() => {
@@ -109,7 +109,7 @@ test('a snapshot installation waits for overlapping deletions', async () => {
 })
 
 test('a replica stays quarantined until its log is durably destroyed, without blocking shutdown', async () => {
-  const { destruction, deleted, table, finishWriting } = scene([])
+  const { destruction, deleted, table, finishWriting } = fixture([])
   table.markDamaged(6, 'a torn record')
   const tombstone = { replica: 76, membership: 2, mergedInto: undefined }
   destruction.destroyDamaged(6, replicaOf(6, 'd', 'f').shard, tombstone, true)

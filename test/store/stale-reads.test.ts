@@ -8,7 +8,7 @@ import type { Replica } from '../../src/store/replica/replica.ts'
 import { StaleReads } from '../../src/store/turn/stale-reads.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
-interface Scene {
+interface Fixture {
   readonly clock: VirtualClock
   readonly served: Map<number, number>
   readonly refused: string[]
@@ -17,7 +17,7 @@ interface Scene {
 }
 
 /** A follower with an unresponsive leader. Records when each call is served. */
-function waiting(deadlines: readonly number[]): Scene {
+function waiting(deadlines: readonly number[]): Fixture {
   const clock = new VirtualClock()
   const served = new Map<number, number>()
   const refused: string[] = []

@@ -17,11 +17,11 @@ import {
   repeatKill,
   resultsTable,
   runChild,
-  type Scene,
   type SearchLimits,
   summary,
   VerdictCache,
   WorkingCopy,
+  type Workspace,
 } from '../../tools/dev/mutants/index.ts'
 import { ROOT } from '../support/places.ts'
 
@@ -39,7 +39,7 @@ function sourceOf({ file }: Mutant): string {
 const LIMITS: SearchLimits = { seeds: 1, ticks: 100, simulationMs: 60_000, testsMs: 60_000 }
 
 /** A setup in which all baseline checks pass, or all fail. */
-function sceneIn({ directory }: WorkingCopy, passes = true): Scene {
+function workspaceIn({ directory }: WorkingCopy, passes = true): Workspace {
   const baseline = { passesFile: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
   return { directory, baseline, costs: new Map<string, number>() }
 }
@@ -55,17 +55,17 @@ test('a mutant is applied and killed in a copy, leaving the sources unchanged', 
   try {
     assert.equal((await fails(workshop.directory, file)).isFailing, false, 'it fails without the bug')
     const sources = workshop.fingerprint()
-    const scene = sceneIn(workshop)
+    const workspace = workspaceIn(workshop)
     await workshop.with(mutant, async () => {
       assert.notEqual(workshop.fingerprint(), sources, 'other sources have the same name')
       assert.equal(sourceOf(mutant), before)
-      assert.equal(await killWithTests(scene, [file], LIMITS), file)
+      assert.equal(await killWithTests(workspace, [file], LIMITS), file)
       const known = { simulation: undefined, tests: file }
-      assert.deepEqual(await repeatKill(scene, known, LIMITS), known)
-      const accused = await killWithTests(sceneIn(workshop, false), [file], LIMITS)
+      assert.deepEqual(await repeatKill(workspace, known, LIMITS), known)
+      const accused = await killWithTests(workspaceIn(workshop, false), [file], LIMITS)
       assert.equal(accused, undefined, 'what fails without the bug too has noticed nothing')
     })
-    assert.equal(await killWithTests(scene, [], LIMITS), undefined)
+    assert.equal(await killWithTests(workspace, [], LIMITS), undefined)
     assert.equal(workshop.fingerprint(), sources)
     assert.equal(readFileSync(path.join(workshop.directory, mutant.file), 'utf8'), before, 'the bug is taken out again')
   } finally {

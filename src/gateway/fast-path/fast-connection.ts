@@ -6,7 +6,12 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { bytesToLatin1, type Clock, EMPTY_BYTES, type Timer } from '../../base/index.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from '../http/carrier.ts'
+import {
+  type ConnectionAdapter,
+  JOINED_BYTES_MAX,
+  type ResponseBody,
+  type ResponseStream,
+} from '../http/connection-adapter.ts'
 import { DirectStream } from '../http/direct-stream.ts'
 import type { UnreadResponses } from '../http/unread-responses.ts'
 import type { GatewayLimits } from '../options.ts'
@@ -30,7 +35,7 @@ export interface ConnectionHost {
    * Undefined if the fast path is disabled. Connections then wait here only for their first byte, because Node would
    * apply its header timeout to one that is merely idle.
    */
-  readonly serve: ((request: Carrier) => void) | undefined
+  readonly serve: ((request: ConnectionAdapter) => void) | undefined
   /** Node's server takes the socket as if it had just been accepted. */
   handOver(socket: Socket): void
   forget(connection: FastConnection): void

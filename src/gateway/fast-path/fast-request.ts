@@ -1,12 +1,12 @@
-/** The carrier for a fully received fast-path request. */
+/** The adapter for a fully received fast-path request. */
 import type { Socket } from 'node:net'
 import type { BodySink } from '../http/body.ts'
-import type { Carrier, ResponseBody, ResponseStream } from '../http/carrier.ts'
+import type { ConnectionAdapter, ResponseBody, ResponseStream } from '../http/connection-adapter.ts'
 import type { RequestHead } from './request-head.ts'
 
-export type Responder = Pick<Carrier, 'send' | 'stream' | 'whenClosed'> & { readonly socket: Socket }
+export type Responder = Pick<ConnectionAdapter, 'send' | 'stream' | 'whenClosed'> & { readonly socket: Socket }
 
-export class FastRequest implements Carrier {
+export class FastRequest implements ConnectionAdapter {
   readonly #connection: Responder
   readonly #head: RequestHead
   readonly #bytes: Buffer
@@ -26,7 +26,7 @@ export class FastRequest implements Carrier {
     return this.#head.url
   }
 
-  get headers(): Carrier['headers'] {
+  get headers(): ConnectionAdapter['headers'] {
     return this.#head.section.headers
   }
 

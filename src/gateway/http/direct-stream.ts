@@ -1,6 +1,6 @@
 /** A streamed response that is written to Node's objects directly, because the fast path has no `Response`. */
 import type { Writable } from 'node:stream'
-import type { ResponseStream } from './carrier.ts'
+import type { ResponseStream } from './connection-adapter.ts'
 
 export class DirectStream implements ResponseStream {
   readonly status: number

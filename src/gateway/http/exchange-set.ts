@@ -39,7 +39,7 @@ export class ExchangeSet {
   readonly #bodies = new WeakMap<Exchange, Watched>()
   readonly memory: MemoryPool
   #begun = 0
-  #answered = 0
+  #responseCount = 0
   #timer: Timer | undefined
   #whenEmpty: (() => void) | undefined
 
@@ -61,7 +61,7 @@ export class ExchangeSet {
 
   /** The total number of requests completed. */
   get answered(): number {
-    return this.#answered
+    return this.#responseCount
   }
 
   get bodyBytes(): number {
@@ -82,7 +82,7 @@ export class ExchangeSet {
 
   remove(exchange: Exchange): void {
     leave(this.#streaming[exchange.place] === exchange ? this.#streaming : this.#open, exchange)
-    this.#answered++
+    this.#responseCount++
     if (exchange.hasUnreadBody) this.#unfinished.set(exchange, this.#clock.nowMs())
     if (this.size === 0) this.#whenEmpty?.()
   }
@@ -92,7 +92,7 @@ export class ExchangeSet {
    * Scans all requests, so avoid it on hot paths.
    */
   openOn(socket: Duplex | undefined): Exchange[] {
-    const isOn = (exchange: Exchange): boolean => exchange.carrier.socket === socket
+    const isOn = (exchange: Exchange): boolean => exchange.adapter.socket === socket
     const open = [...this.#open.filter(isOn), ...this.#streaming.filter(isOn)]
     return open.sort((left, right) => left.number - right.number)
   }
@@ -122,7 +122,7 @@ export class ExchangeSet {
     this.unread.makeRoom()
     // Iterate over a copy, since the sweep removes entries.
     for (const exchange of [...this.#open]) {
-      const isStalledCall = exchange.carrier.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
+      const isStalledCall = exchange.adapter.call !== undefined && nowMs - exchange.startedMs > CALL_SLOT_MS
       if (isStalledCall && this.#open.length < this.#limits.inflightMax) exchange.releaseSlot()
       if (exchange.isAbandoned) this.#sweepAbandoned(exchange, nowMs)
       else if (this.#hasLostAccess(exchange) && (exchange.phase === 'reading' || exchange.services.waits.has(exchange)))

@@ -21,7 +21,12 @@ import type { LoadLimiter } from '../middleware/load-limiter.ts'
 import { LEASE_ROUTE } from '../middleware/token-usage.ts'
 import type { Services } from '../services.ts'
 import { type BodySink, type BodyTooLargeCode, bodyCost, bodyTooLarge, NO_BODY, type WantedBody } from './body.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
+import {
+  type ConnectionAdapter,
+  JOINED_BYTES_MAX,
+  type ResponseBody,
+  type ResponseStream,
+} from './connection-adapter.ts'
 import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
 import { EMPTY_QUERY, Query } from './query.ts'
 import { isSaneRequestId, parseTimeoutMs } from './request-headers.ts'
@@ -83,7 +88,7 @@ export class Exchange implements BodySink, CallWitness {
   number = 0
   /** Body bytes received; tells a slow body from one that stalled. */
   receivedBytes = 0
-  readonly carrier: Carrier
+  readonly adapter: ConnectionAdapter
   /** Covers the body and the values read, until the response is complete. */
   readonly memory: Reservation
   readonly #owner: ExchangeOwner
@@ -102,24 +107,24 @@ export class Exchange implements BodySink, CallWitness {
   #waitBeganMs: number | undefined
   #isTagged = false
   #stream: ResponseStream | undefined
-  #bodyIsComing: boolean
+  #isBodyExpected: boolean
   #wanted: WantedBody | undefined
 
-  constructor(services: Services, owner: ExchangeOwner, carrier: Carrier) {
+  constructor(services: Services, owner: ExchangeOwner, adapter: ConnectionAdapter) {
     this.services = services
     this.#owner = owner
-    this.carrier = carrier
+    this.adapter = adapter
     this.memory = new Reservation(owner.memory, this)
-    this.target = parseTarget(carrier.url)
-    this.method = carrier.method
+    this.target = parseTarget(adapter.url)
+    this.method = adapter.method
     this.startedMs = services.clock.nowMs()
     this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
-    const { headers } = carrier
+    const { headers } = adapter
     const ownId = headers['request-id']
     this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
-    this.#bodyIsComing =
-      carrier.hasBody === true || headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
+    this.#isBodyExpected =
+      adapter.hasBody === true || headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
     const { traceparent } = headers
     if (traceparent !== undefined || services.tracer.isOn)
       this.span = beginRequestSpan(services, traceparent, this.#headers)
@@ -128,7 +133,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
   takeTimeout(): void {
-    const timeout = this.carrier.headers['flotilla-timeout-ms']
+    const timeout = this.adapter.headers['flotilla-timeout-ms']
     if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
   }
 
@@ -137,7 +142,7 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   get isMounted(): boolean {
-    return this.carrier.socket === undefined
+    return this.adapter.socket === undefined
   }
 
   /** The path as it arrived, without decoding or normalisation. */
@@ -148,7 +153,7 @@ export class Exchange implements BodySink, CallWitness {
   }
 
   get remoteAddress(): string {
-    return this.carrier.socket?.remoteAddress ?? ''
+    return this.adapter.socket?.remoteAddress ?? ''
   }
 
   /** Called by the router for each shard call. */
@@ -169,7 +174,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** By lower-case name. Node makes a list only of `set-cookie`, which no route reads. */
   get requestHeaders(): Readonly<Record<string, string | undefined>> {
-    return this.carrier.headers as Record<string, string | undefined>
+    return this.adapter.headers as Record<string, string | undefined>
   }
 
   get query(): Query {
@@ -188,14 +193,14 @@ export class Exchange implements BodySink, CallWitness {
       const cancellation = new Cancellation()
       this.#cancellation = cancellation
       if (this.isAbandoned || this.phase === 'done') cancellation.abort()
-      else this.carrier.whenClosed(() => cancellation.abort())
+      else this.adapter.whenClosed(() => cancellation.abort())
     }
     return this.#cancellation
   }
 
   /** The signal for a single-key request, which needs one only if its client may soon repeat it. */
   get interruption(): CancelSignal | undefined {
-    return this.carrier.call?.isRepeatable === true ? this.signal : undefined
+    return this.adapter.call?.isRepeatable === true ? this.signal : undefined
   }
 
   /** Aborts the signal. */
@@ -212,7 +217,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** The client is gone, or never finished its request. */
   get isAbandoned(): boolean {
-    return this.carrier.isAbandoned
+    return this.adapter.isAbandoned
   }
 
   /** Waits for more memory. Rejects with OVERLOADED at the deadline. */
@@ -246,12 +251,12 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Returns the body synchronously if it is complete and within limits. Otherwise use `readBody`. */
   takeBody(bytesMax: number): Buffer | undefined {
-    const { body } = this.carrier
+    const { body } = this.adapter
     if (body === undefined || body.length === 0 || body.length > bytesMax) return undefined
     const missingBytes = bodyCost(body.length, this.target.kind === 'path') - this.memory.bytes
     if (!this.memory.pool.tryGrow(this.memory, missingBytes)) return undefined
     this.receivedBytes += body.length
-    this.#bodyIsComing = false
+    this.#isBodyExpected = false
     return body
   }
 
@@ -261,8 +266,8 @@ export class Exchange implements BodySink, CallWitness {
    * would be a second promise per write.
    */
   readBody(bytesMax: number, tooLargeCode: BodyTooLargeCode): Promise<Buffer> | Buffer {
-    if (!this.#bodyIsComing) return NO_BODY
-    const declared = this.carrier.headers['content-length']
+    if (!this.#isBodyExpected) return NO_BODY
+    const declared = this.adapter.headers['content-length']
     const declaredBytes = declared === undefined ? undefined : Number(declared)
     if (declaredBytes === 0) return NO_BODY
     if (declaredBytes !== undefined && declaredBytes > bytesMax) throw bodyTooLarge(tooLargeCode, bytesMax)
@@ -277,7 +282,7 @@ export class Exchange implements BodySink, CallWitness {
     this.phase = 'reading'
     return new Promise((resolve, reject) => {
       this.#wanted = { bytesMax, tooLargeCode, resolve, reject }
-      this.carrier.readBody(declaredBytes, this)
+      this.adapter.readBody(declaredBytes, this)
     })
   }
 
@@ -298,7 +303,7 @@ export class Exchange implements BodySink, CallWitness {
   endBody(body: Buffer): void {
     if (this.phase !== 'reading') return
     this.phase = 'working'
-    this.#bodyIsComing = false
+    this.#isBodyExpected = false
     const missingBytes = bodyCost(body.length, this.target.kind === 'path') - this.memory.bytes
     if (this.memory.pool.tryGrow(this.memory, missingBytes)) this.#wanted?.resolve(body)
     else this.#wanted?.resolve(this.reserve(missingBytes).then(() => body))
@@ -341,7 +346,7 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Adds headers that identify where a single-key request was served. */
   servedHeaders(served: Served): void {
-    if (this.carrier.call === undefined) addServedHeaders(this.#headers, served)
+    if (this.adapter.call === undefined) addServedHeaders(this.#headers, served)
   }
 
   sendEmpty(status: number): void {
@@ -448,7 +453,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
     if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
-    this.#stream = this.carrier.stream(status, this.#headers, this.services.isDraining())
+    this.#stream = this.adapter.stream(status, this.#headers, this.services.isDraining())
   }
 
   /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
@@ -491,30 +496,30 @@ export class Exchange implements BodySink, CallWitness {
   abandon(): void {
     if (this.phase === 'done') return
     this.#done(499)
-    this.carrier.abandon?.()
+    this.adapter.abandon?.()
     this.#stream?.abort()
     this.#wanted?.reject(clientGone())
   }
 
   /** Closes the connection of a completed exchange whose body is still incomplete. */
   destroyIfUnread(): void {
-    if (this.hasUnreadBody) this.carrier.socket?.destroy()
+    if (this.hasUnreadBody) this.adapter.socket?.destroy()
   }
 
   /** The client has announced a body and not sent all of it. */
   get hasUnreadBody(): boolean {
-    return this.#bodyIsComing && !this.carrier.isComplete && this.carrier.socket?.destroyed === false
+    return this.#isBodyExpected && !this.adapter.isComplete && this.adapter.socket?.destroyed === false
   }
 
   #send(status: number, body: ResponseBody | undefined): void {
     if (this.phase === 'done') return
-    const { carrier } = this
+    const { adapter } = this
     // Without 100 Continue, the client may or may not send its body, so the next request boundary is unknown.
-    const bodyIsUncertain = carrier.expectsContinue && this.receivedBytes === 0 && !carrier.isComplete
+    const bodyIsUncertain = adapter.expectsContinue && this.receivedBytes === 0 && !adapter.isComplete
     const isLast = this.#closesConnection || bodyIsUncertain || this.services.isDraining()
     this.#countSent(body?.length ?? 0)
     this.#done(status)
-    carrier.send(status, this.#headers, body, isLast)
+    adapter.send(status, this.#headers, body, isLast)
   }
 
   #countSent(bytes: number): void {

@@ -121,7 +121,7 @@ function onClientError(
   }
   const last = set.openOn(socket).at(-1)
   const reject = (): void => respondRaw(services, socket, failureOf(error))
-  if (last?.phase === 'reading' && !last.carrier.isComplete)
+  if (last?.phase === 'reading' && !last.adapter.isComplete)
     last.failBody(invalidArgument('the request body is malformed'))
   else if (lastResponse === undefined || lastResponse.writableFinished) reject()
   else lastResponse.once('finish', reject)

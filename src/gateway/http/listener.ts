@@ -8,13 +8,13 @@ import { FastPath } from '../fast-path/fast-path.ts'
 import { type HotRoutes, isHotRoute } from '../fast-path/hot-routes.ts'
 import type { GatewayOptions, GatewayTls } from '../options.ts'
 import type { Services } from '../services.ts'
-import type { Carrier } from './carrier.ts'
+import type { ConnectionAdapter } from './connection-adapter.ts'
 import { drain } from './drain.ts'
 import { Exchange } from './exchange.ts'
 import type { ExchangeSet } from './exchange-set.ts'
 import { createHttpServer, type Expectation } from './http-server.ts'
 import { faultOf } from './message-faults.ts'
-import { NodeCarrier } from './node-carrier.ts'
+import { NodeAdapter } from './node-adapter.ts'
 import { Pipelines } from './pipelines.ts'
 import { ResponseBuilder } from './response-builder.ts'
 
@@ -41,7 +41,7 @@ export class Listener {
     this.server = createHttpServer(services, set, tls, (incoming, outgoing, expectation) =>
       this.#onRequest(incoming, outgoing, expectation),
     )
-    const serve = hot && ((request: Carrier) => hot.run(new Exchange(services, set, request)))
+    const serve = hot && ((request: ConnectionAdapter) => hot.run(new Exchange(services, set, request)))
     this.#fastPath = new FastPath(this.server, { clock, limits, unread: set.unread, serve })
   }
 
@@ -76,7 +76,7 @@ export class Listener {
     const exchange = new Exchange(
       services,
       set,
-      new NodeCarrier(incoming, outgoing, expectation === 'continue', set.unread, builder),
+      new NodeAdapter(incoming, outgoing, expectation === 'continue', set.unread, builder),
     )
     if (builder !== undefined) void this.#serve(exchange, builder.response, incoming, outgoing)
     else
@@ -99,7 +99,7 @@ export class Listener {
         // A pipelined request can be rejected or time out before its turn.
         void response.then(resolve)
       })
-    // The exchange has the raw target. The adapter needs a valid URL, whatever bytes the key and the Host header hold.
+    // The exchange has the raw target. Hono's Node server needs a valid URL, whatever bytes the key and the Host header hold.
     incoming.url = `http://localhost/${encodeURI(exchange.path.slice(1)).replaceAll('#', '%23')}`
     await getRequestListener(dispatch, {
       overrideGlobalObjects: false,

@@ -1,5 +1,5 @@
 /** Turns an exchange's output into the `Response` that its Hono handler returns. */
-import type { ResponseBody, ResponseStream } from './carrier.ts'
+import type { ResponseBody, ResponseStream } from './connection-adapter.ts'
 
 /** A stream applies backpressure once this much is queued, like a socket. */
 const QUEUE = new ByteLengthQueuingStrategy({ highWaterMark: 16 * 1024 })

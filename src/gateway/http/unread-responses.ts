@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import { type Clock, type MemoryPool, Reservation } from '../../base/index.ts'
 import { CONTENDED_STALL_MS } from '../limits.ts'
-import type { ResponseStream } from './carrier.ts'
+import type { ResponseStream } from './connection-adapter.ts'
 
 /** Even in an exhausted pool, a stream gets this long, because every large write briefly blocks it. */
 const STREAM_GRACE_MS = 250

@@ -21,7 +21,7 @@ export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchan
     // The calls of a list are admitted individually.
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
     const { grant } = exchange
-    const isRenewal = exchange.carrier.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
+    const isRenewal = exchange.adapter.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
     const completionLimit = grant?.limit && LEASE_ROUTE.test(route.path) ? grant.completionLimit : undefined
     const leaseLimit = isRenewal ? grant?.renewalLimit : completionLimit
     const isWithinRate = leaseLimit?.take(1, clock.nowMs()) || grant?.limit?.take(1, clock.nowMs()) !== false

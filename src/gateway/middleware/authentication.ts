@@ -72,7 +72,7 @@ export class Authentication {
   }
 
   #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
-    const grant = exchange.carrier.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
+    const grant = exchange.adapter.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
     // After a restart, a 401 would make clients give up on a valid token.
     if (grant === undefined && this.#stored === undefined && storedNameOf(exchange.requestHeaders.authorization))
       throw rejection('NOT_READY', 'this gateway has not received the stored tokens yet')

@@ -19,7 +19,7 @@ export class DenialAudit {
   readonly #events: EventSink
   #credit = BURST
   #sinceMs: number
-  #untold = 0
+  #suppressed = 0
 
   constructor(clock: Clock, events: EventSink) {
     this.#clock = clock
@@ -36,7 +36,7 @@ export class DenialAudit {
     if (status === 401 && route.operationId === 'showStats' && exchange.requestHeaders.authorization === undefined)
       return
     if (!this.#mayEmit()) {
-      this.#untold++
+      this.#suppressed++
       return
     }
     const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
@@ -47,10 +47,10 @@ export class DenialAudit {
         path: path.slice(0, AUDIT_PATH_CHARS_MAX),
         status,
         ...callerOf(exchange),
-        ...(this.#untold === 0 ? {} : { untold: this.#untold }),
+        ...(this.#suppressed === 0 ? {} : { untold: this.#suppressed }),
       },
     })
-    this.#untold = 0
+    this.#suppressed = 0
   }
 
   #mayEmit(): boolean {

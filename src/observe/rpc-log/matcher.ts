@@ -70,7 +70,7 @@ export class Matcher {
       case RPC_KIND.RequestVoteReply:
       case RPC_KIND.PreVoteReply:
         if (lane.first !== NO_SLOT)
-          this.#answered(lane, lane.first, NO_SLOT, message.atMs, message.failed ? ERROR.refused : ERROR.none)
+          this.#completeRpc(lane, lane.first, NO_SLOT, message.atMs, message.failed ? ERROR.refused : ERROR.none)
         return
       case RPC_KIND.AppendEntriesReply:
         if (message.failed) this.#completeByIndex(lane, message, ERROR.rejected)
@@ -135,7 +135,7 @@ export class Matcher {
   /** A successful append response acknowledges all calls that end at or before its index. */
   #acknowledged(lane: Lane, { index, atMs }: RecordedMessage): void {
     while (lane.first !== NO_SLOT && this.#calls.index(lane.first) <= index)
-      this.#answered(lane, lane.first, NO_SLOT, atMs, ERROR.none)
+      this.#completeRpc(lane, lane.first, NO_SLOT, atMs, ERROR.none)
   }
 
   /**
@@ -150,10 +150,10 @@ export class Matcher {
       before = at
       at = calls.after(at)
     }
-    if (at !== NO_SLOT) this.#answered(lane, at, before, atMs, error)
+    if (at !== NO_SLOT) this.#completeRpc(lane, at, before, atMs, error)
   }
 
-  #answered(lane: Lane, at: number, before: number, atMs: number, error: number): void {
+  #completeRpc(lane: Lane, at: number, before: number, atMs: number, error: number): void {
     this.#calls.remove(lane, at, before, this.#request)
     this.#emit(this.#request, Math.max(0, atMs - this.#request.atMs), error)
   }

@@ -148,7 +148,8 @@ function optionalList<T>(fields: FieldReader, width: number, read: (fields: Fiel
 export function heartbeatResponseToPlain(response: StoreHeartbeatResponse): readonly unknown[] {
   const map = response.map === undefined ? null : mapToPlain(response.map)
   const config = response.config === undefined ? null : configToPlain(response.config)
-  const formats = response.formats === undefined ? null : [response.formats.mark, response.formats.obstacle ?? null]
+  const formats =
+    response.formats === undefined ? null : [response.formats.mark, response.formats.blockedReason ?? null]
   const { snapshotBytesPerSecond = null, timeMs = null } = response
   return [response.resend, map, leadersToPlain(response.leaders), config, snapshotBytesPerSecond, formats, timeMs]
 }
@@ -166,7 +167,7 @@ export function readHeartbeatResponse(fields: FieldReader): StoreHeartbeatRespon
 }
 
 function readFormatsResponse(fields: FieldReader): FormatsResponse {
-  return { mark: fields.count(), obstacle: fields.optional(() => fields.text()) }
+  return { mark: fields.count(), blockedReason: fields.optional(() => fields.text()) }
 }
 
 export function configToPlain({ version, settings }: ClusterConfig): readonly unknown[] {

@@ -178,7 +178,7 @@ export interface FormatsResponse {
   /** The format with which the store must mark its directory before an upgrade or its registration can proceed. */
   readonly mark: number
   /** A human-readable reason why the requested format is not enabled yet. */
-  readonly obstacle: string | undefined
+  readonly blockedReason: string | undefined
 }
 
 export interface PlacementStatus {

@@ -26,7 +26,7 @@ export class HotKeyTicket {
   #name: number | undefined
   /** The key for which a turn was requested, and possibly granted. */
   #held: KvCheck | undefined
-  #answeredMs = 0
+  #respondedMs = 0
 
   constructor(context: RoutingContext) {
     this.#context = context
@@ -55,7 +55,7 @@ export class HotKeyTicket {
   giveHeadStart(deadlineMs: number): Promise<void> {
     const { clock } = this.#context
     const nowMs = clock.nowMs()
-    const waitMs = Math.min((nowMs - this.#answeredMs) * HEAD_START_SHARE, HEAD_START_MS_MAX, deadlineMs - nowMs)
+    const waitMs = Math.min((nowMs - this.#respondedMs) * HEAD_START_SHARE, HEAD_START_MS_MAX, deadlineMs - nowMs)
     return new Promise((resolve) => clock.after(Math.max(0, waitMs), resolve))
   }
 
@@ -85,7 +85,7 @@ export class HotKeyTicket {
       if (error instanceof FlotillaError) return undefined
       throw error
     } finally {
-      this.#answeredMs = this.#context.clock.nowMs()
+      this.#respondedMs = this.#context.clock.nowMs()
     }
   }
 

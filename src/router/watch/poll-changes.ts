@@ -115,11 +115,11 @@ class LongPoll {
       if (view.leaderOf(this.#shard.id) === store) view.learnLeader(this.#shard.id, undefined)
       this.#retry(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))
     } else if (reply.kind === 'changes') this.#done({ kind: 'changes', reply })
-    else if (reply.kind === 'error') this.#answeredNo(reply.error, store)
+    else if (reply.kind === 'error') this.#onRejected(reply.error, store)
     else this.#retry(errorValue('INTERNAL', `unexpected reply ${reply.kind} to a changes request`))
   }
 
-  #answeredNo(error: ErrorValue, store: StoreId): void {
+  #onRejected(error: ErrorValue, store: StoreId): void {
     const { view, refresher } = this.#context
     switch (error.code) {
       case 'NOT_LEADER':

@@ -88,7 +88,7 @@ export class StoreLiveness {
   #groups = 0
   #requestIntervalMs = REQUEST_INTERVAL_MS
   #havePeersChanged = false
-  #answeredMs = Number.NEGATIVE_INFINITY
+  #respondedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: LivenessOptions) {
     this.#options = options
@@ -237,7 +237,7 @@ export class StoreLiveness {
 
   /** When another store last answered a request for support. */
   get answeredMs(): number {
-    return this.#answeredMs
+    return this.#respondedMs
   }
 
   #sendRequests(nowMs: number): void {
@@ -312,7 +312,7 @@ export class StoreLiveness {
   #onResponse(from: StoreId, response: SupportResponse): void {
     const series = this.#table.epochOf(from)
     if (!this.#table.onResponse(from, response)) return
-    this.#answeredMs = this.#options.clock.nowMs()
+    this.#respondedMs = this.#options.clock.nowMs()
     if (series === undefined) this.#returned(from)
     else if (series !== response.series) this.#dropSupportersOn(from)
     this.#notices.onResponse(from, response.id)

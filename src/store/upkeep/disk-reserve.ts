@@ -121,7 +121,7 @@ export class DiskReserve {
   /** Applies rules 2 and 3 to the peer's replicas of all groups led here. */
   #updateReplication(store: StoreId): void {
     const peerDisk = this.#peers.get(store)
-    const shrinking = peerDisk?.state === 'exhausted' ? this.#mostShrunken(peerDisk) : undefined
+    const shrinking = peerDisk?.state === 'exhausted' ? this.#mostReclaimable(peerDisk) : undefined
     for (const replica of this.#store.replicas.values()) {
       const member = replica.isLeader ? replica.replicaOn(store) : undefined
       if (member === undefined) continue
@@ -133,7 +133,7 @@ export class DiskReserve {
   }
 
   /** Returns the group whose catch-up would free the most space on the peer. */
-  #mostShrunken({ bytes }: PeerDisk): number | undefined {
+  #mostReclaimable({ bytes }: PeerDisk): number | undefined {
     let best: number | undefined
     let mostFreed = 0
     for (const [group, peerState] of bytes) {

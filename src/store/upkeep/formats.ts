@@ -82,7 +82,7 @@ export class Formats implements FormatsInUse {
   /** Handles the driver's response to the last report. `response` is undefined if the driver runs an older release. */
   onResponse(response: FormatsResponse | undefined, driver: StoreId): void {
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
-    this.#blockedReason = response === undefined ? isOld : response.obstacle
+    this.#blockedReason = response === undefined ? isOld : response.blockedReason
     if (response !== undefined && response.mark > this.#host.options.formatMark.format) this.#mark(response.mark)
   }
 

@@ -16,7 +16,7 @@ const RETAINED_MAX = 4
 export class RepeatedRequests implements OwnRequests {
   readonly #client: string
   readonly #revisions = new Map<Key, number>()
-  readonly #answered: RepeatedRequest[] = []
+  readonly #completed: RepeatedRequest[] = []
   #open: RepeatedRequest | undefined
 
   constructor(client: string) {
@@ -28,7 +28,7 @@ export class RepeatedRequests implements OwnRequests {
     const number = random.below(3)
     const key = reservedKey(number, `${this.#client}.again.${number}`)
     const roll = random.below(100)
-    const known = roll < 25 ? random.pick(this.#answered) : undefined
+    const known = roll < 25 ? random.pick(this.#completed) : undefined
     if (known !== undefined) return known
     if (roll < 40) return key
     const revision = this.#revisions.get(key)
@@ -43,8 +43,8 @@ export class RepeatedRequests implements OwnRequests {
   answered(request: RepeatedRequest, revision: number | undefined): void {
     if (request !== this.#open) return
     this.#open = undefined
-    this.#answered.push(request)
-    if (this.#answered.length > RETAINED_MAX) this.#answered.shift()
+    this.#completed.push(request)
+    if (this.#completed.length > RETAINED_MAX) this.#completed.shift()
     if (request.value === undefined || revision === undefined) this.#revisions.delete(request.key)
     else this.#revisions.set(request.key, revision)
   }

@@ -24,12 +24,12 @@ const RETAINED_MAX = 3
 const CONFLICTS: ReadonlySet<string> = new Set(['TRANSACTION_CONFLICT', 'PRECONDITION_FAILED'])
 
 export class SentCommits implements OwnCommits {
-  readonly #answered: SentCommit[] = []
+  readonly #completed: SentCommit[] = []
   #open: SentCommit | undefined
 
   pickRetry(random: SeededRandom): ReturnType<OwnCommits['pickRetry']> {
     if (this.#open !== undefined) return random.chance(700) ? { sent: this.#open, isAnswered: false } : undefined
-    const sent = random.chance(60) ? random.pick(this.#answered) : undefined
+    const sent = random.chance(60) ? random.pick(this.#completed) : undefined
     return sent === undefined ? undefined : { sent, isAnswered: true }
   }
 
@@ -40,9 +40,9 @@ export class SentCommits implements OwnCommits {
 
   closed(sent: SentCommit, hasResponse: boolean): void {
     if (this.#open === sent) this.#open = undefined
-    if (!hasResponse || this.#answered.includes(sent)) return
-    this.#answered.push(sent)
-    if (this.#answered.length > RETAINED_MAX) this.#answered.shift()
+    if (!hasResponse || this.#completed.includes(sent)) return
+    this.#completed.push(sent)
+    if (this.#completed.length > RETAINED_MAX) this.#completed.shift()
   }
 }
 

@@ -14,23 +14,23 @@ function cableFault(name: string, weight: number, deafOf: (random: SeededRandom)
   return {
     name,
     weight,
-    impossible: (scene: ChaosCluster) =>
-      scene.cluster.ids.some((id) => scene.network(id) === undefined) ? NO_NAMESPACES : undefined,
-    async run(scene, random, mark) {
-      const ids = await oneStore(scene, random)
+    impossible: (chaos: ChaosCluster) =>
+      chaos.cluster.ids.some((id) => chaos.network(id) === undefined) ? NO_NAMESPACES : undefined,
+    async run(chaos, random, mark) {
+      const ids = await oneStore(chaos, random)
       const [id] = ids
-      const network = id === undefined ? undefined : scene.network(id)
+      const network = id === undefined ? undefined : chaos.network(id)
       if (id === undefined || network === undefined) return 'not now'
       const deaf = deafOf(random)
       mark.begins(`the cable of ${id} ${deaf === undefined ? 'is pulled' : `loses what is sent to the ${deaf}`}`)
       if (deaf === undefined) network.pull()
       else network.dropPackets(deaf)
       const heldMs = await mark.lasts(random.between(...CUT_MS), 'store-unreachable')
-      if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
+      if (heldMs > UNREADY_AFTER_MS) await mustNotBeReady(chaos, id)
       network.heal()
       mark.ends()
-      await scene.waitServing(id)
-      scene.release(ids)
+      await chaos.waitServing(id)
+      chaos.release(ids)
       return 'done'
     },
   }

@@ -21,7 +21,7 @@ const BULK_ROUNDS = 10
 const BULK_KEYS = 5
 const BULK_VALUE_BYTES = 20_000
 
-export interface SceneOptions {
+export interface ChaosClusterOptions {
   readonly broker: 'nats-server' | 'embedded'
   readonly stores: number
   readonly shards: number
@@ -38,7 +38,7 @@ export class ChaosCluster {
   /** A small tmpfs for the last store, if mounting is permitted. */
   readonly smallDisk: SmallDisk | undefined
   /** Stores reserved by a fault. */
-  readonly #troubled = new Set<string>()
+  readonly #faulted = new Set<string>()
   readonly #proxies: ReadonlyMap<string, TcpProxy>
   readonly #networks: ReadonlyMap<string, NetworkNamespace>
   /** Percent-encoded shard start keys, set after start-up. */
@@ -51,7 +51,7 @@ export class ChaosCluster {
 
   private constructor(
     cluster: ProcessCluster,
-    options: SceneOptions,
+    options: ChaosClusterOptions,
     proxies: ReadonlyMap<string, TcpProxy>,
     networks: ReadonlyMap<string, NetworkNamespace>,
     smallDisk: SmallDisk | undefined,
@@ -64,7 +64,7 @@ export class ChaosCluster {
     this.smallDisk = smallDisk
   }
 
-  static async open(options: SceneOptions): Promise<ChaosCluster> {
+  static async open(options: ChaosClusterOptions): Promise<ChaosCluster> {
     const proxies = new Map<string, TcpProxy>()
     const smallDisk = options.config
       ? undefined
@@ -115,20 +115,20 @@ export class ChaosCluster {
 
   /** Reserves `count` stores until `release`. Returns none if too few are free. */
   reserve(count: number, random: SeededRandom, wanted: (id: string) => boolean = () => true): string[] {
-    const free = random.shuffled(this.cluster.ids.filter((id) => !this.#troubled.has(id) && wanted(id)))
+    const free = random.shuffled(this.cluster.ids.filter((id) => !this.#faulted.has(id) && wanted(id)))
     const chosen = free.slice(0, count)
     if (chosen.length < count) return []
-    for (const id of chosen) this.#troubled.add(id)
+    for (const id of chosen) this.#faulted.add(id)
     return chosen
   }
 
   release(ids: readonly string[]): void {
-    for (const id of ids) this.#troubled.delete(id)
+    for (const id of ids) this.#faulted.delete(id)
   }
 
   /** Running stores without an active fault. */
   get sound(): readonly string[] {
-    return this.cluster.running.filter((id) => !this.#troubled.has(id))
+    return this.cluster.running.filter((id) => !this.#faulted.has(id))
   }
 
   /** Starts a stopped store and waits until it serves. */
@@ -147,7 +147,7 @@ export class ChaosCluster {
       const reasons = await this.reasonsOf(id)
       const left = reasons.filter((reason) => !this.isKnownDamage(id, reason))
       const isLonely =
-        this.#troubled.size > 1 && left.every(({ code }) => ['no-leader', 'no-map', 'isolated'].includes(code))
+        this.#faulted.size > 1 && left.every(({ code }) => ['no-leader', 'no-map', 'isolated'].includes(code))
       if (left.length > 0 && !isLonely) throw new Error(JSON.stringify(left))
       return true
     })
@@ -196,7 +196,7 @@ export class ChaosCluster {
       if (this.cluster.running.includes(id)) this.cluster.continue(id)
     }
     this.smallDisk?.free()
-    this.#troubled.clear()
+    this.#faulted.clear()
     for (const id of this.cluster.ids) if (!this.cluster.running.includes(id)) this.cluster.start(id)
   }
 

@@ -21,38 +21,38 @@ const TAIL_BYTES = 8_192
 const full: Fault = {
   name: 'disk-full',
   weight: 2,
-  impossible: (scene) => (scene.smallDisk === undefined ? NO_SMALL_DISK : undefined),
-  async run(scene, random, mark) {
-    const { smallDisk, storeOnSmallDisk } = scene
-    const ids = scene.reserve(1, random, (id) => id === storeOnSmallDisk)
+  impossible: (chaos) => (chaos.smallDisk === undefined ? NO_SMALL_DISK : undefined),
+  async run(chaos, random, mark) {
+    const { smallDisk, storeOnSmallDisk } = chaos
+    const ids = chaos.reserve(1, random, (id) => id === storeOnSmallDisk)
     const [id] = ids
     if (id === undefined || smallDisk === undefined) return 'not now'
     mark.begins(`the disk of ${id} is full`)
     smallDisk.fill(random.below(LEFT_BYTES_MAX))
-    const untilMs = scene.recorder.nowMs() + FULL_MS_MAX
-    while (scene.cluster.running.includes(id) && scene.recorder.nowMs() < untilMs) {
-      await scene.writeBulk(random)
+    const untilMs = chaos.recorder.nowMs() + FULL_MS_MAX
+    while (chaos.cluster.running.includes(id) && chaos.recorder.nowMs() < untilMs) {
+      await chaos.writeBulk(random)
       await delay(50)
     }
-    if (scene.cluster.running.includes(id)) {
-      scene.timeline.note(`${id} needed no more room within ${FULL_MS_MAX} ms`)
+    if (chaos.cluster.running.includes(id)) {
+      chaos.timeline.note(`${id} needed no more room within ${FULL_MS_MAX} ms`)
       await mark.lasts(0, 'disk-full')
       smallDisk.free()
       mark.ends()
     } else {
-      const { code, signal } = await scene.cluster.process(id).exited
-      const lastWords = scene.cluster.process(id).lines.slice(-12).join('\n')
+      const { code, signal } = await chaos.cluster.process(id).exited
+      const lastWords = chaos.cluster.process(id).lines.slice(-12).join('\n')
       if (code !== 1 || !/full|space/i.test(lastWords))
-        scene.fail(
+        chaos.fail(
           `${id} exited on a full disk with ${signal ?? `code ${code}`}, but must exit with code 1 and report the cause`,
         )
       await mark.lasts(random.between(0, 2_000), 'store-unreachable')
       smallDisk.free()
       mark.ends()
-      scene.cluster.start(id)
+      chaos.cluster.start(id)
     }
-    await scene.waitServing(id)
-    scene.release(ids)
+    await chaos.waitServing(id)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -60,28 +60,28 @@ const full: Fault = {
 const damage: Fault = {
   name: 'damage',
   weight: 1,
-  async run(scene, random, mark) {
-    if (scene.isDamageDone) return 'not now'
-    const ids = scene.reserve(1, random)
+  async run(chaos, random, mark) {
+    if (chaos.isDamageDone) return 'not now'
+    const ids = chaos.reserve(1, random)
     const [id] = ids
     if (id === undefined) return 'not now'
-    scene.isDamageDone = true
+    chaos.isDamageDone = true
     mark.begins(`kill -9 of ${id} and a flipped bit in its log`)
-    await scene.cluster.kill9(id)
-    const where = flipBit(scene, id, random)
-    scene.timeline.note(where)
+    await chaos.cluster.kill9(id)
+    const where = flipBit(chaos, id, random)
+    chaos.timeline.note(where)
     await mark.lasts(0, 'store-unreachable')
     mark.ends()
-    scene.cluster.start(id)
-    await learnDamage(scene, id)
-    scene.release(ids)
+    chaos.cluster.start(id)
+    await learnDamage(chaos, id)
+    chaos.release(ids)
     return 'done'
   },
 }
 
 /** Flips one bit in a log segment and describes where. */
-function flipBit(scene: ChaosCluster, id: string, random: SeededRandom): string {
-  const root = scene.cluster.directory(id)
+function flipBit(chaos: ChaosCluster, id: string, random: SeededRandom): string {
+  const root = chaos.cluster.directory(id)
   const segments = readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.segment'))
     .sort()
@@ -104,21 +104,21 @@ function flipBit(scene: ChaosCluster, id: string, random: SeededRandom): string 
  * Records the replicas that the restarted store reports as corrupt. There may be none, if the bit was in garbage. The
  * final checks verify that no acknowledged write was lost and that replicas are equal.
  */
-async function learnDamage(scene: ChaosCluster, id: string): Promise<void> {
+async function learnDamage(chaos: ChaosCluster, id: string): Promise<void> {
   await poll(`${id} answers after the damage`, 60_000, async () => {
-    const reasons = await scene.reasonsOf(id)
+    const reasons = await chaos.reasonsOf(id)
     const shards = reasons.flatMap(({ code, shard = 0 }) => (code === 'corrupt' ? [shard] : []))
-    scene.damaged = { store: id, shards }
+    chaos.damaged = { store: id, shards }
     return true
   })
-  const shards = scene.damaged?.shards ?? []
-  const reported = scene.cluster.logged(id, 'corruption_detected').length
-  if (shards.length !== reported) scene.fail(`${id} names ${shards.length} damaged shards and logged ${reported}`)
-  if (shards.length > 1) scene.fail(`one flipped bit damaged the shards ${shards.join(', ')} of ${id}`)
-  scene.timeline.note(
+  const shards = chaos.damaged?.shards ?? []
+  const reported = chaos.cluster.logged(id, 'corruption_detected').length
+  if (shards.length !== reported) chaos.fail(`${id} names ${shards.length} damaged shards and logged ${reported}`)
+  if (shards.length > 1) chaos.fail(`one flipped bit damaged the shards ${shards.join(', ')} of ${id}`)
+  chaos.timeline.note(
     shards.length === 0 ? `${id} lost nothing` : `${id} stopped its replica of shard ${shards.join()}`,
   )
-  await scene.waitServing(id)
+  await chaos.waitServing(id)
 }
 
 export const DISK_FAULTS: readonly Fault[] = [full, damage]

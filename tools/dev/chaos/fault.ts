@@ -8,12 +8,12 @@ export interface Fault {
   /** Relative frequency. */
   readonly weight: number
   /** Returns why the fault is unavailable in this environment, if it is. */
-  impossible?(scene: ChaosCluster): string | undefined
+  impossible?(chaos: ChaosCluster): string | undefined
   /**
    * Resolves once the fault is healed and the affected stores serve again, or with `not now` if active faults prevent
    * it.
    */
-  run(scene: ChaosCluster, random: SeededRandom, mark: Mark): Promise<'done' | 'not now'>
+  run(chaos: ChaosCluster, random: SeededRandom, mark: Mark): Promise<'done' | 'not now'>
 }
 
 /** Records the start and end of a fault for the report. */
@@ -32,19 +32,19 @@ export async function hold(random: SeededRandom, leastMs: number, mostMs: number
 }
 
 /** Reserves a store. Half of the time it prefers the one with the most leaders. */
-export async function oneStore(scene: ChaosCluster, random: SeededRandom): Promise<readonly string[]> {
-  const leader = random.chance(500) ? await busiestLeader(scene) : undefined
-  const chosen = leader === undefined ? [] : scene.reserve(1, random, (id) => id === leader)
-  return chosen.length > 0 ? chosen : scene.reserve(1, random)
+export async function oneStore(chaos: ChaosCluster, random: SeededRandom): Promise<readonly string[]> {
+  const leader = random.chance(500) ? await busiestLeader(chaos) : undefined
+  const chosen = leader === undefined ? [] : chaos.reserve(1, random, (id) => id === leader)
+  return chosen.length > 0 ? chosen : chaos.reserve(1, random)
 }
 
 /** Undefined if no store responds. */
-async function busiestLeader(scene: ChaosCluster): Promise<string | undefined> {
-  const [via] = scene.sound
+async function busiestLeader(chaos: ChaosCluster): Promise<string | undefined> {
+  const [via] = chaos.sound
   if (via === undefined) return undefined
   try {
     const counts = new Map<string, number>()
-    for (const { leader } of await scene.cluster.shards(via))
+    for (const { leader } of await chaos.cluster.shards(via))
       if (leader !== null) counts.set(leader, (counts.get(leader) ?? 0) + 1)
     return [...counts].sort((left, right) => right[1] - left[1])[0]?.[0]
   } catch {

@@ -19,43 +19,43 @@ const CHECK_MS_MAX = 60_000
 const CHECK_MS_PER_OPERATION = 1
 
 /** Writes to each shard through each gateway until all succeed. Returns the elapsed time. */
-export async function becomesLive(scene: ChaosCluster, bounds: ShardBounds): Promise<number> {
-  const startedMs = scene.recorder.nowMs()
+export async function becomesLive(chaos: ChaosCluster, bounds: ShardBounds): Promise<number> {
+  const startedMs = chaos.recorder.nowMs()
   await Promise.all(
-    scene.cluster.ids.map(async (id) => {
-      await scene.waitServing(id, LIVE_MS_MAX)
-      const target = readerAt(scene, id)
+    chaos.cluster.ids.map(async (id) => {
+      await chaos.waitServing(id, LIVE_MS_MAX)
+      const target = readerAt(chaos, id)
       for (const start of bounds.starts) {
         const key = `${start}!live.${id}`
         await poll(`shard ${bounds.shardOf(key)} serves writes through ${id}`, LIVE_MS_MAX, async () => {
-          const value = `live.${id}.${scene.recorder.nowMs()}`
-          const calledMs = scene.recorder.nowMs()
+          const value = `live.${id}.${chaos.recorder.nowMs()}`
+          const calledMs = chaos.recorder.nowMs()
           const action = { kind: 'put', value, condition: { kind: 'none' } } as const
           const outcome = await target.perform(key, action)
           if (outcome === undefined) return false
-          scene.recorder.operation(`live-${id}`, key, action, calledMs, outcome)
+          chaos.recorder.operation(`live-${id}`, key, action, calledMs, outcome)
           return outcome.kind === 'written'
         })
       }
       await target.close()
     }),
   )
-  return scene.recorder.nowMs() - startedMs
+  return chaos.recorder.nowMs() - startedMs
 }
 
 /** Reads every key through every gateway, so that the history exposes lost writes. */
-export async function readEverything(scene: RecordedRun, keys: readonly string[]): Promise<void> {
+export async function readEverything(chaos: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
-    scene.cluster.ids.flatMap((id) =>
+    chaos.cluster.ids.flatMap((id) =>
       Array.from({ length: READERS_PER_STORE }, async (_, reader) => {
-        const target = readerAt(scene, id)
+        const target = readerAt(chaos, id)
         for (let position = reader; position < keys.length; position += READERS_PER_STORE) {
           const key = keys[position] ?? ''
           await poll(`${id} reads ${JSON.stringify(key)}`, LIVE_MS_MAX, async () => {
-            const calledMs = scene.recorder.nowMs()
+            const calledMs = chaos.recorder.nowMs()
             const outcome = await target.perform(key, { kind: 'get' })
             if (outcome?.kind !== 'read') return false
-            scene.recorder.operation(`last-${id}-${reader}`, key, { kind: 'get' }, calledMs, outcome)
+            chaos.recorder.operation(`last-${id}-${reader}`, key, { kind: 'get' }, calledMs, outcome)
             return true
           })
         }
@@ -66,35 +66,35 @@ export async function readEverything(scene: RecordedRun, keys: readonly string[]
 }
 
 /** The same for the list-append history. */
-export async function readLists(scene: RecordedRun, keys: readonly string[]): Promise<void> {
+export async function readLists(chaos: RecordedRun, keys: readonly string[]): Promise<void> {
   await Promise.all(
-    scene.cluster.ids.map(async (id) => {
-      const target = readerAt(scene, id)
+    chaos.cluster.ids.map(async (id) => {
+      const target = readerAt(chaos, id)
       for (const key of keys)
         await poll(`${id} reads ${JSON.stringify(key)}`, LIVE_MS_MAX, async () => {
-          return (await readList(`last-${id}`, target, scene.recorder, key)) !== undefined
+          return (await readList(`last-${id}`, target, chaos.recorder, key)) !== undefined
         })
       await target.close()
     }),
   )
 }
 
-function readerAt(scene: RecordedRun, id: string): HttpTarget {
+function readerAt(chaos: RecordedRun, id: string): HttpTarget {
   return new HttpTarget({
-    address: () => scene.cluster.address(id),
+    address: () => chaos.cluster.address(id),
     timeoutMs: ATTEMPT_MS,
-    complain: scene.recorder.complain,
+    complain: chaos.recorder.complain,
   })
 }
 
 /** Waits for all replicas to reach the same applied index, then compares their data. The workload must have stopped. */
-export async function becomesEqual(scene: ChaosCluster): Promise<void> {
-  const { cluster } = scene
+export async function becomesEqual(chaos: ChaosCluster): Promise<void> {
+  const { cluster } = chaos
   await poll('all replicas of each shard have applied the same', EQUAL_MS_MAX, async () => {
     for (const { id: shard, replicas } of await cluster.shards()) {
       const indexes = new Map<string, unknown>()
       for (const { store } of replicas) {
-        if (scene.damaged?.store === store && scene.damaged.shards.includes(shard)) continue
+        if (chaos.damaged?.store === store && chaos.damaged.shards.includes(shard)) continue
         const { commitIndex, appliedIndex } = await cluster.replica(store, shard)
         indexes.set(store, `${commitIndex}/${appliedIndex}`)
         if (commitIndex !== appliedIndex) throw new Error(`shard ${shard} at ${store}: ${commitIndex}/${appliedIndex}`)
@@ -104,23 +104,23 @@ export async function becomesEqual(scene: ChaosCluster): Promise<void> {
     return true
   })
   const [first = '', ...others] = cluster.ids
-  const expected = await contentsOf(scene, first)
+  const expected = await contentsOf(chaos, first)
   for (const id of others) {
-    const contents = await contentsOf(scene, id)
+    const contents = await contentsOf(chaos, id)
     const different = [...new Set([...expected.keys(), ...contents.keys()])].filter(
       (key) => expected.get(key) !== contents.get(key),
     )
     for (const key of different.slice(0, 5))
-      scene.fail(
+      chaos.fail(
         `${first} holds ${expected.get(key) ?? 'nothing'} and ${id} ${contents.get(key) ?? 'nothing'} at ${key}`,
       )
   }
-  scene.timeline.note(`${cluster.ids.length} stores hold the same ${expected.size} records`)
+  chaos.timeline.note(`${cluster.ids.length} stores hold the same ${expected.size} records`)
 }
 
 /** Returns a store's local copy of all records, by key. */
-async function contentsOf(scene: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
-  const response = await scene.cluster.http(id, {
+async function contentsOf(chaos: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
+  const response = await chaos.cluster.http(id, {
     method: 'GET',
     path: '/kv?consistency=stale',
     headers: { Accept: 'application/x-ndjson' },
@@ -130,20 +130,20 @@ async function contentsOf(scene: ChaosCluster, id: string): Promise<ReadonlyMap<
   for (const line of response.body.toString('utf8').split('\n')) {
     if (line === '') continue
     const item = JSON.parse(line) as Readonly<Record<string, unknown>>
-    if (item.error !== undefined) scene.fail(`the stale scan at ${id} ended with ${JSON.stringify(item.error)}`)
+    if (item.error !== undefined) chaos.fail(`the stale scan at ${id} ended with ${JSON.stringify(item.error)}`)
     contents.set(String(item.key), `${JSON.stringify(item.value)} at ${String(item.revision)}`)
   }
   return contents
 }
 
 /** Log errors that the injected faults explain. */
-function expectedComplaints(scene: ChaosCluster): readonly RegExp[] {
+function expectedComplaints(chaos: ChaosCluster): readonly RegExp[] {
   // A store may detect the exhausted disk reserve before a write fails.
   const full = [/disk_reserve_reached/, /disk_full/, /store_failed/, /DISK_FULL/, /ENOSPC/, /disk space/, /No space/]
   const damaged = [/corruption_detected/, /does not start/, /the log of a group is damaged/]
   return [
-    ...(scene.smallDisk === undefined ? [] : full),
-    ...(scene.isDamageDone ? damaged : []),
+    ...(chaos.smallDisk === undefined ? [] : full),
+    ...(chaos.isDamageDone ? damaged : []),
     // The broker was killed, or a proxy cut a connection in the middle of a message.
     /the broker reported an error/,
     // Stores in namespaces listen on non-loopback addresses and therefore use tokens, on private test networks.
@@ -154,23 +154,23 @@ function expectedComplaints(scene: ChaosCluster): readonly RegExp[] {
 /** Fails the run at any log level. */
 const NEVER = /unhandled|uncaught|assertion|out of memory|MaxListenersExceeded/i
 
-export function checkLogs(scene: ChaosCluster): void {
-  for (const complaint of scene.cluster.complaints(expectedComplaints(scene)).slice(0, 10)) scene.fail(complaint)
-  for (const child of scene.cluster.past) {
-    for (const line of child.lines) if (NEVER.test(line)) scene.fail(`${child.name}: ${line}`)
+export function checkLogs(chaos: ChaosCluster): void {
+  for (const complaint of chaos.cluster.complaints(expectedComplaints(chaos)).slice(0, 10)) chaos.fail(complaint)
+  for (const child of chaos.cluster.past) {
+    for (const line of child.lines) if (NEVER.test(line)) chaos.fail(`${child.name}: ${line}`)
   }
-  for (const complaint of scene.recorder.complaints.slice(0, 10)) scene.fail(`contract violation ${complaint}`)
+  for (const complaint of chaos.recorder.complaints.slice(0, 10)) chaos.fail(`contract violation ${complaint}`)
 }
 
 /** Checks the history and returns one line per checker. */
-export function checkRecordedHistory(scene: RecordedRun): readonly string[] {
-  const { operations, staleReads, pages } = scene.recorder
+export function checkRecordedHistory(chaos: RecordedRun): readonly string[] {
+  const { operations, staleReads, pages } = chaos.recorder
   const startedMs = performance.now()
   const isOver = (): boolean =>
     performance.now() - startedMs > CHECK_MS_MAX + CHECK_MS_PER_OPERATION * operations.length
   const judge = (what: string, history: History): string => {
     const verdict = checkHistory(history, { isOver })
-    if (!verdict.ok) scene.fail(`${what}: ${verdict.kind}: ${verdict.reason}`)
+    if (!verdict.ok) chaos.fail(`${what}: ${verdict.kind}: ${verdict.reason}`)
     return `${what}: ${verdict.ok ? 'passed' : verdict.kind}`
   }
   const verdicts = [
@@ -178,9 +178,9 @@ export function checkRecordedHistory(scene: RecordedRun): readonly string[] {
     judge(`consistency of ${pages.length} scan pages`, { operations, staleReads: [], pages }),
     judge(`staleness bounds of ${staleReads.length} stale reads`, { operations, staleReads, pages: [] }),
   ]
-  const { transactions } = scene.recorder
+  const { transactions } = chaos.recorder
   const verdict = checkTransactions(transactions)
-  if (!verdict.ok) scene.fail(`transactions: ${verdict.kind}: ${verdict.reason}`)
+  if (!verdict.ok) chaos.fail(`transactions: ${verdict.kind}: ${verdict.reason}`)
   verdicts.push(
     `strict serializability of ${transactions.length} transactions: ${verdict.ok ? 'passed' : verdict.kind}`,
   )
@@ -188,26 +188,26 @@ export function checkRecordedHistory(scene: RecordedRun): readonly string[] {
 }
 
 /** Checks that every store shuts down gracefully. */
-export async function stopsInOrder(scene: ChaosCluster): Promise<void> {
+export async function stopsInOrder(chaos: ChaosCluster): Promise<void> {
   await Promise.all(
-    scene.cluster.ids.map(async (id) => {
-      const { code, signal } = await scene.cluster.stop(id)
-      if (code !== 0) scene.fail(`${id} exited with ${signal ?? `code ${code}`} on the final shutdown`)
+    chaos.cluster.ids.map(async (id) => {
+      const { code, signal } = await chaos.cluster.stop(id)
+      if (code !== 0) chaos.fail(`${id} exited with ${signal ?? `code ${code}`} on the final shutdown`)
     }),
   )
 }
 
 /** Checks that each store reports ready after healing, apart from a corrupt replica that is still being rebuilt. */
-export async function readinessIsTrue(scene: ChaosCluster): Promise<void> {
-  for (const id of scene.cluster.ids) {
+export async function readinessIsTrue(chaos: ChaosCluster): Promise<void> {
+  for (const id of chaos.cluster.ids) {
     try {
-      const reasons = await scene.reasonsOf(id)
-      const unexplained = reasons.filter((reason) => !scene.isKnownDamage(id, reason))
+      const reasons = await chaos.reasonsOf(id)
+      const unexplained = reasons.filter((reason) => !chaos.isKnownDamage(id, reason))
       if (unexplained.length > 0)
-        scene.fail(`${id} serves and says that it is not ready: ${JSON.stringify(unexplained)}`)
+        chaos.fail(`${id} serves and says that it is not ready: ${JSON.stringify(unexplained)}`)
     } catch (error) {
       if (!(error instanceof NoResponse)) throw error
-      scene.fail(`${id} does not answer /readyz: ${error.message}`)
+      chaos.fail(`${id} does not answer /readyz: ${error.message}`)
     }
   }
 }

@@ -45,12 +45,12 @@ export interface HttpTargetOptions {
 export class HttpTarget implements Target {
   readonly asksForPages = true
   readonly #options: HttpTargetOptions
-  readonly #judge: OutcomeClassifier
+  readonly #classifier: OutcomeClassifier
   readonly #agent: Agent = keptConnections(1)
 
   constructor(options: HttpTargetOptions) {
     this.#options = options
-    this.#judge = new OutcomeClassifier(options.complain, TOLERATED_CODES)
+    this.#classifier = new OutcomeClassifier(options.complain, TOLERATED_CODES)
   }
 
   async perform(key: string, action: Action): Promise<Outcome | undefined> {
@@ -61,7 +61,7 @@ export class HttpTarget implements Target {
       action.kind === 'put' ? action.value : undefined,
     )
     if (response === 'refused') return undefined
-    return response === 'lost' ? { kind: 'unknown' } : this.#judge.answered(response, key, action)
+    return response === 'lost' ? { kind: 'unknown' } : this.#classifier.answered(response, key, action)
   }
 
   async batch(steps: readonly BatchStep[], atomic: boolean): Promise<readonly Outcome[] | undefined> {
@@ -75,7 +75,7 @@ export class HttpTarget implements Target {
     if (response === 'refused') return undefined
     if (response === 'lost') return steps.map(() => ({ kind: 'unknown' }))
     if (response.status !== 200) {
-      const kind = this.#judge.failed(response, 'batch')
+      const kind = this.#classifier.failed(response, 'batch')
       return steps.map(() => ({ kind }))
     }
     const { results } = json(response) as { readonly results: readonly BatchResult[] }
@@ -98,7 +98,7 @@ export class HttpTarget implements Target {
       return (json(response) as { readonly succeeded: boolean }).succeeded ? 'committed' : 'aborted'
     const failure = problem(response)
     if (failure?.code === 'TRANSACTION_CONFLICT' && failure.outcome === 'none') return 'aborted'
-    return this.#judge.failed(response, 'transaction')
+    return this.#classifier.failed(response, 'transaction')
   }
 
   async scan(start: string, end: string, itemsMax: number, reverse: boolean): Promise<Page | undefined> {
@@ -106,7 +106,7 @@ export class HttpTarget implements Target {
     const response = await this.#send('GET', `/kv?${query}`, {}, undefined)
     if (typeof response === 'string') return undefined
     if (response.status !== 200) {
-      this.#judge.failed(response, 'scan')
+      this.#classifier.failed(response, 'scan')
       return undefined
     }
     const page = json(response) as { readonly items: readonly JsonItem[]; readonly next: string | null }
@@ -119,7 +119,7 @@ export class HttpTarget implements Target {
     const stalenessMs = Number(response.headers['flotilla-staleness-ms'])
     const isAbsent = response.status === 404 && problem(response)?.code === 'KEY_NOT_FOUND'
     if (response.status !== 200 && !isAbsent) {
-      this.#judge.failed(response, 'stale get')
+      this.#classifier.failed(response, 'stale get')
       return undefined
     }
     if (!Number.isFinite(stalenessMs)) {
@@ -164,7 +164,7 @@ export class HttpTarget implements Target {
   #classifyStep(action: Action, result: BatchResult | undefined): Outcome {
     if (result === undefined) return { kind: 'unknown' }
     if (!result.ok) {
-      return { kind: this.#judge.refused(result.error ?? { code: 'none given' }, 'a step of a batch') }
+      return { kind: this.#classifier.refused(result.error ?? { code: 'none given' }, 'a step of a batch') }
     }
     const { revision = 0, value = '', encoding, found, deleted } = result
     switch (action.kind) {

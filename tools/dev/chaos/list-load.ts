@@ -75,14 +75,14 @@ export class ListLoad {
     }
     const calledMs = this.#recorder.nowMs()
     const name = commit.puts.length === 0 ? undefined : `${this.#client}-${++this.#sequence}`
-    const outcome = await this.#insist(commit, name)
+    const outcome = await this.#commitWithRetries(commit, name)
     this.#recorder.count('transaction', outcome)
     this.#recorder.transaction({ client: this.#client, steps, calledMs, returnedMs: this.#recorder.nowMs(), outcome })
     return outcome !== 'unknown'
   }
 
   /** Retries while the outcome is unknown. A rejection of a retry says nothing about earlier attempts. */
-  async #insist(commit: ListCommit, name: string | undefined): Promise<ListTransaction['outcome']> {
+  async #commitWithRetries(commit: ListCommit, name: string | undefined): Promise<ListTransaction['outcome']> {
     let isOpen = false
     for (let attempts = 1; attempts <= ATTEMPTS_MAX; attempts++) {
       const outcome: CommitOutcome | undefined = await this.#target.commit(commit, name)

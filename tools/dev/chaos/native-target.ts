@@ -12,16 +12,22 @@ export class NativeTarget implements Target {
   readonly asksForPages = false
   readonly #client: Client
   readonly #timeout: number
-  readonly #judge: OutcomeClassifier
+  readonly #classifier: OutcomeClassifier
 
   constructor(client: Client, timeoutMs: number, complain: (what: string) => void) {
     this.#client = client
     this.#timeout = timeoutMs
-    this.#judge = new OutcomeClassifier(complain, TOLERATED_CODES)
+    this.#classifier = new OutcomeClassifier(complain, TOLERATED_CODES)
   }
 
   perform(key: string, action: Action): Promise<Outcome> {
-    return this.#judge.perform(this.#client, keyBytes(key), action, this.#timeout, `${action.kind} ${key} (native)`)
+    return this.#classifier.perform(
+      this.#client,
+      keyBytes(key),
+      action,
+      this.#timeout,
+      `${action.kind} ${key} (native)`,
+    )
   }
 
   async batch(steps: readonly BatchStep[], atomic: boolean): Promise<readonly Outcome[]> {
@@ -35,7 +41,7 @@ export class NativeTarget implements Target {
       return steps.map(({ action }, position) => {
         const result = results[position]
         if (result === undefined) return { kind: 'unknown' }
-        if (!result.ok) return { kind: this.#judge.refused(result.error, 'a step of a batch (native)') }
+        if (!result.ok) return { kind: this.#classifier.refused(result.error, 'a step of a batch (native)') }
         const { revision = 0, value } = result
         if (action.kind === 'put') return { kind: 'written', revision }
         if (action.kind === 'delete') return { kind: 'deleted', existed: result.deleted === 1 }
@@ -43,7 +49,7 @@ export class NativeTarget implements Target {
       })
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
-      const kind = this.#judge.refused(error, 'batch (native)')
+      const kind = this.#classifier.refused(error, 'batch (native)')
       return steps.map(() => ({ kind }))
     }
   }
@@ -63,7 +69,7 @@ export class NativeTarget implements Target {
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error
       if (error.code === 'TRANSACTION_CONFLICT' && error.outcome === 'none') return 'aborted'
-      return this.#judge.refused(error, 'transaction (native)')
+      return this.#classifier.refused(error, 'transaction (native)')
     }
   }
 

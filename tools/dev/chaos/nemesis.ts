@@ -25,15 +25,15 @@ export interface InjectedFault {
 
 export class Nemesis {
   readonly happened: InjectedFault[] = []
-  readonly #scene: ChaosCluster
+  readonly #chaos: ChaosCluster
   readonly #faults: readonly Fault[]
   readonly #random: SeededRandom
   readonly #untilMs: number
   #hasFailed = false
 
   /** No fault starts after `untilMs` on the recorder's clock. */
-  constructor(scene: ChaosCluster, faults: readonly Fault[], random: SeededRandom, untilMs: number) {
-    this.#scene = scene
+  constructor(chaos: ChaosCluster, faults: readonly Fault[], random: SeededRandom, untilMs: number) {
+    this.#chaos = chaos
     this.#faults = faults
     this.#random = random
     this.#untilMs = untilMs
@@ -45,10 +45,10 @@ export class Nemesis {
 
   async #lane(random: SeededRandom, pauseMsMax: number): Promise<void> {
     await delay(random.below(pauseMsMax))
-    while (!this.#hasFailed && this.#scene.recorder.nowMs() < this.#untilMs) {
+    while (!this.#hasFailed && this.#chaos.recorder.nowMs() < this.#untilMs) {
       const fault = this.#choose(random)
       if (fault === undefined) return
-      const result = await this.#happen(fault, random)
+      const result = await this.#inject(fault, random)
       await delay(result === 'done' ? random.below(pauseMsMax) : NOT_NOW_PAUSE_MS)
     }
   }
@@ -63,9 +63,9 @@ export class Nemesis {
     return undefined
   }
 
-  async #happen(fault: Fault, random: SeededRandom): Promise<'done' | 'not now'> {
+  async #inject(fault: Fault, random: SeededRandom): Promise<'done' | 'not now'> {
     let happened: InjectedFault | undefined
-    const { timeline, recorder } = this.#scene
+    const { timeline, recorder } = this.#chaos
     const mark: Mark = {
       begins: (what) => {
         timeline.note(`${fault.name}: ${what}`)
@@ -80,13 +80,13 @@ export class Nemesis {
       },
     }
     try {
-      const result = await fault.run(this.#scene, random, mark)
+      const result = await fault.run(this.#chaos, random, mark)
       if (result === 'done' && happened !== undefined) (happened as InjectedFault).recoveredMs = recorder.nowMs()
       return result
     } catch (error) {
       // A failed expectation inside a fault fails and ends the run.
       this.#hasFailed = true
-      this.#scene.fail(`${fault.name}: ${error instanceof Error ? error.message : String(error)}`)
+      this.#chaos.fail(`${fault.name}: ${error instanceof Error ? error.message : String(error)}`)
       return 'done'
     }
   }

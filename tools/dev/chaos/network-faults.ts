@@ -17,7 +17,7 @@ export const UNREADY_AFTER_MS = 6_000
 
 /** Applies a fault to the proxies of these stores until `hold` resolves. */
 async function withProxyFault(
-  scene: ChaosCluster,
+  chaos: ChaosCluster,
   ids: readonly string[],
   mark: Mark,
   change: Partial<ProxyFaults>,
@@ -25,61 +25,61 @@ async function withProxyFault(
   resets: boolean,
 ): Promise<void> {
   const good = { stalled: new Set<Direction>(), delayMs: 0, refuses: false, isLost: () => false }
-  for (const id of ids) scene.proxy(id).behave(change)
+  for (const id of ids) chaos.proxy(id).behave(change)
   await hold()
   for (const id of ids) {
     // After a real outage, buffered data arrives late or the connection is reset.
-    if (resets) scene.proxy(id).breakConnections()
-    scene.proxy(id).behave(good)
+    if (resets) chaos.proxy(id).breakConnections()
+    chaos.proxy(id).behave(good)
   }
   mark.ends()
-  await Promise.all(ids.map((id) => scene.waitServing(id)))
+  await Promise.all(ids.map((id) => chaos.waitServing(id)))
 }
 
 function cutFault(name: string, weight: number, directions: readonly Direction[]): Fault {
   return {
     name,
     weight,
-    async run(scene, random, mark) {
-      const ids = await oneStore(scene, random)
+    async run(chaos, random, mark) {
+      const ids = await oneStore(chaos, random)
       const [id] = ids
       if (id === undefined) return 'not now'
       const resets = random.chance(500)
       mark.begins(`${id} is cut off (${directions.join(' and ')}${resets ? ', then its connections break' : ''})`)
       const heldMs = random.between(...CUT_MS)
       const held = async (): Promise<void> => {
-        if ((await mark.lasts(heldMs, 'store-unreachable')) > UNREADY_AFTER_MS) await mustNotBeReady(scene, id)
+        if ((await mark.lasts(heldMs, 'store-unreachable')) > UNREADY_AFTER_MS) await mustNotBeReady(chaos, id)
       }
-      await withProxyFault(scene, ids, mark, { stalled: new Set(directions) }, held, resets)
-      scene.release(ids)
+      await withProxyFault(chaos, ids, mark, { stalled: new Set(directions) }, held, resets)
+      chaos.release(ids)
       return 'done'
     },
   }
 }
 
 /** Fails the run if an isolated store reports ready. */
-export async function mustNotBeReady(scene: ChaosCluster, id: string): Promise<void> {
-  const reasons = await scene.reasonsOf(id)
+export async function mustNotBeReady(chaos: ChaosCluster, id: string): Promise<void> {
+  const reasons = await chaos.reasonsOf(id)
   if (reasons.length === 0)
-    scene.fail(`${id} is cut off from all others for ${UNREADY_AFTER_MS} ms and says that it is ready`)
+    chaos.fail(`${id} is cut off from all others for ${UNREADY_AFTER_MS} ms and says that it is ready`)
 }
 
 const pair: Fault = {
   name: 'pair',
   weight: 4,
-  async run(scene, random, mark) {
-    const ids = scene.reserve(2, random)
+  async run(chaos, random, mark) {
+    const ids = chaos.reserve(2, random)
     const [from, to] = ids
     if (from === undefined || to === undefined) return 'not now'
     const isOneWay = random.chance(500)
     mark.begins(`messages from ${from} to ${to}${isOneWay ? '' : ' and back'} are dropped`)
-    scene.proxy(from).behave({ isLost: (subject) => subject.endsWith(`.${to}`) })
-    if (!isOneWay) scene.proxy(to).behave({ isLost: (subject) => subject.endsWith(`.${from}`) })
+    chaos.proxy(from).behave({ isLost: (subject) => subject.endsWith(`.${to}`) })
+    if (!isOneWay) chaos.proxy(to).behave({ isLost: (subject) => subject.endsWith(`.${from}`) })
     await mark.lasts(random.between(...CUT_MS), 'store-unreachable')
-    for (const id of ids) scene.proxy(id).behave({ isLost: () => false })
+    for (const id of ids) chaos.proxy(id).behave({ isLost: () => false })
     mark.ends()
-    await Promise.all(ids.map((id) => scene.waitServing(id)))
-    scene.release(ids)
+    await Promise.all(ids.map((id) => chaos.waitServing(id)))
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -87,20 +87,20 @@ const pair: Fault = {
 const slow: Fault = {
   name: 'slow-network',
   weight: 2,
-  async run(scene, random, mark) {
-    const ids = await oneStore(scene, random)
+  async run(chaos, random, mark) {
+    const ids = await oneStore(chaos, random)
     if (ids.length === 0) return 'not now'
     const delayMs = random.between(...DELAY_MS)
     mark.begins(`broker traffic of ${ids.join()} is delayed by ${delayMs} ms`)
     await withProxyFault(
-      scene,
+      chaos,
       ids,
       mark,
       { delayMs },
       () => mark.lasts(random.between(...SLOW_MS), 'slow-network'),
       false,
     )
-    scene.release(ids)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -108,8 +108,8 @@ const slow: Fault = {
 const lossy: Fault = {
   name: 'loss',
   weight: 2,
-  async run(scene, random, mark) {
-    const ids = await oneStore(scene, random)
+  async run(chaos, random, mark) {
+    const ids = await oneStore(chaos, random)
     if (ids.length === 0) return 'not now'
     const perMille = random.between(...LOST_PER_MILLE)
     const faultRandom = random.fork()
@@ -117,14 +117,14 @@ const lossy: Fault = {
     // Drop only Flotilla's messages. TCP would not lose an individual protocol ping.
     const isLost = (subject: string): boolean => subject.startsWith('flotilla.') && faultRandom.below(1_000) < perMille
     await withProxyFault(
-      scene,
+      chaos,
       ids,
       mark,
       { isLost },
       () => mark.lasts(random.between(...SLOW_MS), 'messages-lost'),
       false,
     )
-    scene.release(ids)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -132,21 +132,21 @@ const lossy: Fault = {
 const reset: Fault = {
   name: 'reset',
   weight: 2,
-  async run(scene, random, mark) {
-    const ids = await oneStore(scene, random)
+  async run(chaos, random, mark) {
+    const ids = await oneStore(chaos, random)
     if (ids.length === 0) return 'not now'
     const refuses = random.chance(500)
     mark.begins(`the connections of ${ids.join()} break${refuses ? ' and are refused' : ''}`)
-    for (const id of ids) scene.proxy(id).breakConnections()
+    for (const id of ids) chaos.proxy(id).breakConnections()
     await withProxyFault(
-      scene,
+      chaos,
       ids,
       mark,
       { refuses },
       () => mark.lasts(random.between(0, refuses ? 4_000 : 0), refuses ? 'store-unreachable' : 'messages-lost'),
       false,
     )
-    scene.release(ids)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -161,17 +161,17 @@ function brokerFault(
   return {
     name,
     weight,
-    async run(scene: ChaosCluster, random: SeededRandom, mark: Mark) {
+    async run(chaos: ChaosCluster, random: SeededRandom, mark: Mark) {
       // A broker fault affects every store.
-      const ids = scene.reserve(scene.cluster.ids.length, random)
+      const ids = chaos.reserve(chaos.cluster.ids.length, random)
       if (ids.length === 0) return 'not now'
       mark.begins(what)
-      await away(scene.broker)
+      await away(chaos.broker)
       await mark.lasts(random.between(...BROKER_AWAY_MS), 'isolated')
-      await back(scene.broker)
+      await back(chaos.broker)
       mark.ends()
-      await Promise.all(ids.map((id) => scene.waitServing(id)))
-      scene.release(ids)
+      await Promise.all(ids.map((id) => chaos.waitServing(id)))
+      chaos.release(ids)
       return 'done'
     },
   }

@@ -6,17 +6,17 @@ const MOVES_MAX = 6
 const transfer: Fault = {
   name: 'transfer',
   weight: 2,
-  async run(scene, random, mark) {
-    const via = random.pick(scene.sound)
+  async run(chaos, random, mark) {
+    const via = random.pick(chaos.sound)
     if (via === undefined) return 'not now'
     mark.begins(`leader transfers through ${via}`)
     for (let count = random.between(1, MOVES_MAX); count > 0; count--) {
       // Concurrent faults may make a transfer fail, which is acceptable.
       try {
-        const shard = random.pick(await scene.cluster.shards(via))
+        const shard = random.pick(await chaos.cluster.shards(via))
         const store = random.pick(shard?.replicas ?? [])?.store
         if (shard === undefined || store === undefined) continue
-        await scene.cluster.http(via, {
+        await chaos.cluster.http(via, {
           method: 'POST',
           path: `/admin/shards/${shard.id}/transfer-leader`,
           headers: { 'Flotilla-Timeout-Ms': '2000' },

@@ -11,55 +11,55 @@ const PAUSED_MS = [1_200, 6_000] as const
 const SNAPSHOT_DOWN_MS = [4_000, 8_000] as const
 const SNAPSHOT_BEGINS_MS = [150, 2_500] as const
 
-function majority(scene: ChaosCluster): number {
-  return Math.floor(scene.cluster.ids.length / 2) + 1
+function majority(chaos: ChaosCluster): number {
+  return Math.floor(chaos.cluster.ids.length / 2) + 1
 }
 
 /** The findings while these stores are down. There are none if no store is left to report them. */
-function findingsWithout(scene: ChaosCluster, ids: readonly string[]): string[] {
-  if (ids.length === scene.cluster.ids.length) return []
+function findingsWithout(chaos: ChaosCluster, ids: readonly string[]): string[] {
+  if (ids.length === chaos.cluster.ids.length) return []
   return [ids.length === 1 ? 'store-unreachable' : 'shard-leaderless']
 }
 
-async function startAll(scene: ChaosCluster, ids: readonly string[]): Promise<void> {
-  for (const id of ids) scene.cluster.start(id)
-  await Promise.all(ids.map((id) => scene.waitServing(id)))
-  scene.release(ids)
+async function startAll(chaos: ChaosCluster, ids: readonly string[]): Promise<void> {
+  for (const id of ids) chaos.cluster.start(id)
+  await Promise.all(ids.map((id) => chaos.waitServing(id)))
+  chaos.release(ids)
 }
 
-function killFault(name: string, weight: number, count: (scene: ChaosCluster) => number): Fault {
+function killFault(name: string, weight: number, count: (chaos: ChaosCluster) => number): Fault {
   return {
     name,
     weight,
-    async run(scene, random, mark) {
-      const wanted = count(scene)
-      const ids = wanted === 1 ? await oneStore(scene, random) : scene.reserve(wanted, random)
+    async run(chaos, random, mark) {
+      const wanted = count(chaos)
+      const ids = wanted === 1 ? await oneStore(chaos, random) : chaos.reserve(wanted, random)
       if (ids.length === 0) return 'not now'
       mark.begins(`kill -9 of ${ids.join(', ')}`)
-      await scene.cluster.kill9(...ids)
-      await mark.lasts(random.between(...DOWN_MS), ...findingsWithout(scene, ids))
+      await chaos.cluster.kill9(...ids)
+      await mark.lasts(random.between(...DOWN_MS), ...findingsWithout(chaos, ids))
       mark.ends()
-      await startAll(scene, ids)
+      await startAll(chaos, ids)
       return 'done'
     },
   }
 }
 
-function pauseFault(name: string, weight: number, count: (scene: ChaosCluster) => number): Fault {
+function pauseFault(name: string, weight: number, count: (chaos: ChaosCluster) => number): Fault {
   return {
     name,
     weight,
-    async run(scene, random, mark) {
-      const wanted = count(scene)
-      const ids = wanted === 1 ? await oneStore(scene, random) : scene.reserve(wanted, random)
+    async run(chaos, random, mark) {
+      const wanted = count(chaos)
+      const ids = wanted === 1 ? await oneStore(chaos, random) : chaos.reserve(wanted, random)
       if (ids.length === 0) return 'not now'
       mark.begins(`SIGSTOP of ${ids.join(', ')}`)
-      for (const id of ids) scene.cluster.pause(id)
-      await mark.lasts(random.between(...PAUSED_MS), ...findingsWithout(scene, ids))
-      for (const id of ids) scene.cluster.continue(id)
+      for (const id of ids) chaos.cluster.pause(id)
+      await mark.lasts(random.between(...PAUSED_MS), ...findingsWithout(chaos, ids))
+      for (const id of ids) chaos.cluster.continue(id)
       mark.ends()
-      await Promise.all(ids.map((id) => scene.waitServing(id)))
-      scene.release(ids)
+      await Promise.all(ids.map((id) => chaos.waitServing(id)))
+      chaos.release(ids)
       return 'done'
     },
   }
@@ -68,17 +68,17 @@ function pauseFault(name: string, weight: number, count: (scene: ChaosCluster) =
 const restart: Fault = {
   name: 'restart',
   weight: 3,
-  async run(scene, random, mark) {
-    const ids = await oneStore(scene, random)
+  async run(chaos, random, mark) {
+    const ids = await oneStore(chaos, random)
     const [id] = ids
     if (id === undefined) return 'not now'
     mark.begins(`graceful shutdown of ${id}`)
-    const exit = await scene.cluster.stop(id)
-    if (exit.code !== 0) scene.fail(`${id} exited with ${exit.signal ?? `code ${exit.code}`} on a graceful shutdown`)
+    const exit = await chaos.cluster.stop(id)
+    if (exit.code !== 0) chaos.fail(`${id} exited with ${exit.signal ?? `code ${exit.code}`} on a graceful shutdown`)
     await mark.lasts(random.between(...DOWN_MS), 'store-unreachable')
     mark.ends()
-    await scene.start(id)
-    scene.release(ids)
+    await chaos.start(id)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -86,23 +86,23 @@ const restart: Fault = {
 const snapshotRestart: Fault = {
   name: 'kill-in-snapshot',
   weight: 2,
-  async run(scene, random, mark) {
-    const ids = scene.reserve(1, random)
+  async run(chaos, random, mark) {
+    const ids = chaos.reserve(1, random)
     const [id] = ids
     if (id === undefined) return 'not now'
     mark.begins(`kill -9 of ${id} until it needs snapshots, and again while it gets them`)
-    await scene.cluster.kill9(id)
-    await Promise.all([mark.lasts(random.between(...SNAPSHOT_DOWN_MS), 'store-unreachable'), scene.writeBulk(random)])
+    await chaos.cluster.kill9(id)
+    await Promise.all([mark.lasts(random.between(...SNAPSHOT_DOWN_MS), 'store-unreachable'), chaos.writeBulk(random)])
     for (let round = random.between(1, 2); round > 0; round--) {
-      scene.cluster.start(id)
+      chaos.cluster.start(id)
       await hold(random, ...SNAPSHOT_BEGINS_MS)
-      await scene.cluster.kill9(id)
+      await chaos.cluster.kill9(id)
     }
     mark.ends()
-    await scene.start(id)
-    const installed = scene.cluster.logged(id, 'snapshot_installed').length
-    if (installed > 0) scene.timeline.note(`${id} installed ${installed} snapshots`)
-    scene.release(ids)
+    await chaos.start(id)
+    const installed = chaos.cluster.logged(id, 'snapshot_installed').length
+    if (installed > 0) chaos.timeline.note(`${id} installed ${installed} snapshots`)
+    chaos.release(ids)
     return 'done'
   },
 }
@@ -110,7 +110,7 @@ const snapshotRestart: Fault = {
 export const PROCESS_FAULTS: readonly Fault[] = [
   killFault('kill', 5, () => 1),
   killFault('kill-majority', 2, majority),
-  killFault('kill-all', 2, (scene) => scene.cluster.ids.length),
+  killFault('kill-all', 2, (chaos) => chaos.cluster.ids.length),
   pauseFault('pause', 5, () => 1),
   pauseFault('pause-majority', 2, majority),
   restart,

@@ -12,12 +12,12 @@ const RESIDENT_MIB_MAX = 512
 
 export class ProcessMonitor {
   readonly residentMibMax = new Map<string, number>()
-  readonly #scene: ChaosCluster
+  readonly #chaos: ChaosCluster
   readonly #timer: NodeJS.Timeout
   readonly #reported = new Set<string>()
 
-  constructor(scene: ChaosCluster) {
-    this.#scene = scene
+  constructor(chaos: ChaosCluster) {
+    this.#chaos = chaos
     this.#timer = setInterval(() => this.#poll(), POLL_INTERVAL_MS)
   }
 
@@ -27,23 +27,23 @@ export class ProcessMonitor {
   }
 
   #poll(): void {
-    const { cluster } = this.#scene
+    const { cluster } = this.#chaos
     for (const id of cluster.running) {
       const mib = residentMib(cluster.process(id).pid)
       if (mib === undefined) continue
       this.residentMibMax.set(id, Math.max(mib, this.residentMibMax.get(id) ?? 0))
       if (mib > RESIDENT_MIB_MAX && !this.#reported.has(id)) {
         this.#reported.add(id)
-        this.#scene.fail(`${id} takes ${mib} MiB of memory; ${RESIDENT_MIB_MAX} are allowed`)
+        this.#chaos.fail(`${id} takes ${mib} MiB of memory; ${RESIDENT_MIB_MAX} are allowed`)
       }
     }
     for (const { name, pid, exit, wasEnded } of cluster.past) {
       const key = `${name} ${pid}`
       if (exit === undefined || wasEnded || this.#reported.has(key)) continue
-      const isFull = name === this.#scene.storeOnSmallDisk && exit.code === 1
+      const isFull = name === this.#chaos.storeOnSmallDisk && exit.code === 1
       if (isFull) continue
       this.#reported.add(key)
-      this.#scene.fail(`${name} (pid ${pid}) exited unexpectedly with ${exit.signal ?? `code ${exit.code}`}`)
+      this.#chaos.fail(`${name} (pid ${pid}) exited unexpectedly with ${exit.signal ?? `code ${exit.code}`}`)
     }
   }
 }

@@ -55,78 +55,78 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
   const folder = mkdtempSync(path.join(tmpdir(), `flotilla-chaos-${seed}-`))
   const recorder = new Recorder()
   print(`chaos: seed ${seed}; history and logs go to ${folder}`)
-  const scene = await ChaosCluster.open({ ...options, recorder, config: soakConfig(soakEngine) })
-  const soak = soakEngine === undefined ? undefined : new Soak(scene, folder)
+  const chaos = await ChaosCluster.open({ ...options, recorder, config: soakConfig(soakEngine) })
+  const soak = soakEngine === undefined ? undefined : new Soak(chaos, folder)
   const clients: LoadClient[] = []
   const results = { verdicts: [] as readonly string[], liveAfterHealingMs: undefined as number | undefined }
   let happened: readonly InjectedFault[] = []
   let bounds: ShardBounds | undefined
   let watch: ProcessMonitor | undefined
-  const possible = options.faults.filter((fault) => fault.impossible?.(scene) === undefined)
+  const possible = options.faults.filter((fault) => fault.impossible?.(chaos) === undefined)
   try {
-    await scene.cluster.startAll()
-    await scene.cluster.leaders()
-    watch = new ProcessMonitor(scene)
-    const shards = await scene.cluster.dataShards()
+    await chaos.cluster.startAll()
+    await chaos.cluster.leaders()
+    watch = new ProcessMonitor(chaos)
+    const shards = await chaos.cluster.dataShards()
     bounds = new ShardBounds(shards)
-    scene.starts = shards.map(({ start = '' }) => start)
+    chaos.starts = shards.map(({ start = '' }) => start)
     const keys = new KeySpace(bounds.starts, recorder)
     const random = new SeededRandom(seed)
-    clients.push(...(await openClients(scene, keys, options.clients, random)))
+    clients.push(...(await openClients(chaos, keys, options.clients, random)))
     for (const client of clients) client.start()
     await soak?.start(random.fork())
-    scene.timeline.note(`${options.stores} stores and ${clients.length} clients run`)
-    const nemesis = new Nemesis(scene, possible, random.fork(), recorder.nowMs() + options.seconds * 1_000)
+    chaos.timeline.note(`${options.stores} stores and ${clients.length} clients run`)
+    const nemesis = new Nemesis(chaos, possible, random.fork(), recorder.nowMs() + options.seconds * 1_000)
     happened = nemesis.happened
     await nemesis.run()
-    await scene.heal()
-    scene.timeline.note('healed')
-    results.liveAfterHealingMs = await becomesLive(scene, bounds)
+    await chaos.heal()
+    chaos.timeline.note('healed')
+    results.liveAfterHealingMs = await becomesLive(chaos, bounds)
     await Promise.all(clients.splice(0).map((client) => client.stop()))
     await soak?.finish()
-    await readinessIsTrue(scene)
-    await readEverything(scene, [...keys.used])
-    await readLists(scene, [...keys.lists])
-    await becomesEqual(scene)
+    await readinessIsTrue(chaos)
+    await readEverything(chaos, [...keys.used])
+    await readLists(chaos, [...keys.lists])
+    await becomesEqual(chaos)
     watch.stop()
-    await stopsInOrder(scene)
+    await stopsInOrder(chaos)
   } catch (error) {
     // Record the failure, and still check the history so far.
-    scene.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
+    chaos.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   } finally {
     watch?.stop()
     const stopping = clients.map((client) => client.stop())
     await soak?.close()
-    await scene.close()
+    await chaos.close()
     await Promise.all(stopping)
   }
-  results.verdicts = checkRecordedHistory(scene)
-  checkLogs(scene)
+  results.verdicts = checkRecordedHistory(chaos)
+  checkLogs(chaos)
   const report: Report = {
     ...options,
     ...results,
     seconds: recorder.nowMs() / 1_000,
     folder,
     faults: countBy(happened.map(({ fault }) => fault)),
-    skipped: skippedOf(options.faults, scene),
+    skipped: skippedOf(options.faults, chaos),
     operations: Object.fromEntries([...recorder.counts].map(([kind, counts]) => [kind, Object.fromEntries(counts)])),
     unavailability: bounds === undefined ? [] : unavailability(recorder.operations, happened, bounds),
-    lostMessages: scene.lostMessages,
+    lostMessages: chaos.lostMessages,
     residentMibMax: Object.fromEntries(watch?.residentMibMax ?? []),
-    failures: scene.failures,
+    failures: chaos.failures,
   }
-  keep(folder, scene, report)
-  print(reportText(report, scene.timeline.entries))
-  return scene.failures
+  keep(folder, chaos, report)
+  print(reportText(report, chaos.timeline.entries))
+  return chaos.failures
 }
 
 async function openClients(
-  scene: ChaosCluster,
+  chaos: ChaosCluster,
   keys: KeySpace,
   count: number,
   random: SeededRandom,
 ): Promise<readonly LoadClient[]> {
-  const { recorder, cluster } = scene
+  const { recorder, cluster } = chaos
   const clients: LoadClient[] = []
   for (let number = 0; number < count; number++) {
     const choice = random.fork()
@@ -143,10 +143,10 @@ async function openClients(
   return clients
 }
 
-function skippedOf(faults: readonly Fault[], scene: ChaosCluster): Record<string, string> {
+function skippedOf(faults: readonly Fault[], chaos: ChaosCluster): Record<string, string> {
   return Object.fromEntries(
     faults.flatMap((fault) => {
-      const reason = fault.impossible?.(scene)
+      const reason = fault.impossible?.(chaos)
       return reason === undefined ? [] : [[fault.name, reason]]
     }),
   )
@@ -158,13 +158,13 @@ function countBy(words: readonly string[]): Record<string, number> {
   return counts
 }
 
-function keep(folder: string, scene: ChaosCluster, report: Report): void {
-  scene.recorder.save(folder)
-  writeFileSync(path.join(folder, 'timeline.txt'), scene.timeline.text())
+function keep(folder: string, chaos: ChaosCluster, report: Report): void {
+  chaos.recorder.save(folder)
+  writeFileSync(path.join(folder, 'timeline.txt'), chaos.timeline.text())
   writeFileSync(path.join(folder, 'report.json'), JSON.stringify(report, undefined, 2))
   const logs = path.join(folder, 'logs')
   mkdirSync(logs)
-  for (const child of scene.cluster.past) {
+  for (const child of chaos.cluster.past) {
     writeFileSync(path.join(logs, `${child.name}-${child.pid ?? 'none'}.log`), `${child.lines.join('\n')}\n`)
   }
 }

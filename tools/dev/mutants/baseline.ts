@@ -8,7 +8,7 @@ import type { WorkingCopy } from './working-copy.ts'
 export class Baseline implements BaselineSources {
   readonly #copy: WorkingCopy
   readonly #limits: SearchLimits
-  readonly #asked = new Map<string, Promise<boolean>>()
+  readonly #results = new Map<string, Promise<boolean>>()
 
   constructor(copy: WorkingCopy, limits: SearchLimits) {
     this.#copy = copy
@@ -27,13 +27,13 @@ export class Baseline implements BaselineSources {
   }
 
   #once(check: string, ask: () => Promise<boolean>): Promise<boolean> {
-    const known = this.#asked.get(check)
+    const known = this.#results.get(check)
     if (known !== undefined) return known
     const asked = ask().then((passes) => {
       if (!passes) console.log(`without any planted bug ${check} fails: it is not asked`)
       return passes
     })
-    this.#asked.set(check, asked)
+    this.#results.set(check, asked)
     return asked
   }
 }

@@ -28,7 +28,7 @@ export interface Catches {
 }
 
 /** The mutated copy, and the baseline check. */
-export interface Scene {
+export interface Workspace {
   /** The copy with the bug. */
   readonly directory: string
   readonly baseline: BaselineSources
@@ -57,9 +57,13 @@ const SIMULATOR = 'tools/dev/sim/main.ts'
 const TIME_IS_OVER = 'time is over'
 
 /** Runs both the simulator and the tests. */
-export async function killWithBoth(scene: Scene, files: readonly string[], limits: SearchLimits): Promise<Catches> {
-  const simulation = await killWithSimulation(scene, limits)
-  const tests = await killWithTests(scene, byCost(files, scene.costs), limits)
+export async function killWithBoth(
+  workspace: Workspace,
+  files: readonly string[],
+  limits: SearchLimits,
+): Promise<Catches> {
+  const simulation = await killWithSimulation(workspace, limits)
+  const tests = await killWithTests(workspace, byCost(files, workspace.costs), limits)
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
 
@@ -68,51 +72,55 @@ export async function killWithBoth(scene: Scene, files: readonly string[], limit
  * tests. Within each class, the cheapest runs first.
  */
 export async function killLikeliestFirst(
-  scene: Scene,
+  workspace: Workspace,
   module: string,
   files: readonly string[],
   limits: SearchLimits,
 ): Promise<Catches> {
   const isNear = (file: string): boolean =>
-    readFileSync(path.join(scene.directory, file), 'utf8').includes(path.posix.basename(module))
-  const ordered = byCost(files, scene.costs)
+    readFileSync(path.join(workspace.directory, file), 'utf8').includes(path.posix.basename(module))
+  const ordered = byCost(files, workspace.costs)
   const near = ordered.filter(isNear)
-  const quick = ordered.filter((file) => !near.includes(file) && costOf(file, scene.costs) <= QUICK_MS_MAX)
+  const quick = ordered.filter((file) => !near.includes(file) && costOf(file, workspace.costs) <= QUICK_MS_MAX)
   const first = [...near, ...quick]
-  const early = await killWithTests(scene, first, limits)
+  const early = await killWithTests(workspace, first, limits)
   if (early !== undefined && early !== TIME_IS_OVER) return { simulation: undefined, tests: early }
-  const simulation = await killWithSimulation(scene, limits)
+  const simulation = await killWithSimulation(workspace, limits)
   if (simulation !== undefined) return { simulation, tests: undefined }
   const others = ordered.filter((file) => !first.includes(file))
-  const tests = await killWithTests(scene, others, limits)
+  const tests = await killWithTests(workspace, others, limits)
   return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
 }
 
 /** Reruns only the checks that killed it before. Undefined if there were none or they no longer do. */
-export async function repeatKill(scene: Scene, known: Catches, limits: SearchLimits): Promise<Catches | undefined> {
-  const { directory } = scene
+export async function repeatKill(
+  workspace: Workspace,
+  known: Catches,
+  limits: SearchLimits,
+): Promise<Catches | undefined> {
+  const { directory } = workspace
   if (known.tests !== undefined) {
     const files = testFiles(directory, known.tests)
-    const tests = await killWithTests(scene, files, limits)
+    const tests = await killWithTests(workspace, files, limits)
     return tests === undefined || tests === TIME_IS_OVER ? undefined : { simulation: undefined, tests }
   }
   const seed = /^seed (\d+)/.exec(known.simulation ?? '')?.[1]
   if (seed === undefined) return undefined
-  const simulation = await runSeeds(scene, Number(seed), 1, limits)
+  const simulation = await runSeeds(workspace, Number(seed), 1, limits)
   return simulation === undefined ? undefined : { simulation, tests: undefined }
 }
 
 /** Plays seeds in one process, until one fails or the time is over. */
-export function killWithSimulation(scene: Scene, limits: SearchLimits): Promise<Catch> {
-  return runSeeds(scene, 1, limits.seeds, limits)
+export function killWithSimulation(workspace: Workspace, limits: SearchLimits): Promise<Catch> {
+  return runSeeds(workspace, 1, limits.seeds, limits)
 }
 
-async function runSeeds(scene: Scene, first: number, count: number, limits: SearchLimits): Promise<Catch> {
-  const { kind, output } = await simulate(scene.directory, first, count, limits)
+async function runSeeds(workspace: Workspace, first: number, count: number, limits: SearchLimits): Promise<Catch> {
+  const { kind, output } = await simulate(workspace.directory, first, count, limits)
   // Exhausting the budget is inconclusive. A hung seed reports its own failure.
   if (kind !== 'failed') return undefined
   const seed = /FAILURE of seed (\d+)/.exec(output)?.[1]
-  if (!(await scene.baseline.passesSeed(Number(seed ?? first)))) return undefined
+  if (!(await workspace.baseline.passesSeed(Number(seed ?? first)))) return undefined
   return seed === undefined ? `before any seed: ${reasonOf(output)}` : `seed ${seed}: ${reasonOf(output)}`
 }
 
@@ -124,14 +132,18 @@ export function simulate(directory: string, first: number, count: number, limits
 }
 
 /** Returns the first file that kills the mutant, or `TIME_IS_OVER`. */
-export async function killWithTests(scene: Scene, files: readonly string[], limits: SearchLimits): Promise<Catch> {
+export async function killWithTests(
+  workspace: Workspace,
+  files: readonly string[],
+  limits: SearchLimits,
+): Promise<Catch> {
   let leftMs = limits.testsMs
   for (const file of files) {
     if (leftMs <= 0) return TIME_IS_OVER
-    const { isFailing, spentMs } = await fails(scene.directory, file)
+    const { isFailing, spentMs } = await fails(workspace.directory, file)
     leftMs -= spentMs
-    if (!isFailing) scene.costs.set(file, spentMs)
-    else if (await scene.baseline.passesFile(file)) return file
+    if (!isFailing) workspace.costs.set(file, spentMs)
+    else if (await workspace.baseline.passesFile(file)) return file
   }
   return undefined
 }

@@ -129,14 +129,14 @@ async function testQueue(queue: Mutant[], { cache, published, baseline, limits, 
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
       const { directory } = copy
       const { id, area } = mutant
-      const scene = { directory, baseline, costs: cache }
+      const workspace = { directory, baseline, costs: cache }
       const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
       const last = cache.verdict(id) ?? published.get(id)
       const known = last !== undefined && countsFor(mutant, last) ? last : undefined
       const catches = await copy.with(mutant, async (): Promise<Catches> => {
-        if (!isFast) return killWithBoth(scene, files, limits)
-        const again = known === undefined ? undefined : await repeatKill(scene, known, limits)
-        return again ?? killLikeliestFirst(scene, mutant.file, files, limits)
+        if (!isFast) return killWithBoth(workspace, files, limits)
+        const again = known === undefined ? undefined : await repeatKill(workspace, known, limits)
+        return again ?? killLikeliestFirst(workspace, mutant.file, files, limits)
       })
       const { simulation, tests, isCutShort } = catches
       if (isCutShort === true && simulation === undefined) {

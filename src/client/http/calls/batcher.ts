@@ -107,7 +107,7 @@ export class Batcher {
   }
 
   async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[]): Promise<void> {
-    const batch = new CallBatch(calls, this.#connections.holdMs(name, calls), this.#timers, this.#answered)
+    const batch = new CallBatch(calls, this.#connections.holdMs(name, calls), this.#timers, this.#onResult)
     lane.open.push(batch)
     this.#connections.add(name, batch)
     try {
@@ -127,7 +127,7 @@ export class Batcher {
     if (this.#unsettled > 0) this.#schedule()
   }
 
-  readonly #answered: ResultHandler = (call, response) => {
+  readonly #onResult: ResultHandler = (call, response) => {
     const { request } = call
     if (response.status === STATUS_INTERRUPTED) {
       call.interruptions++

@@ -14,7 +14,7 @@ import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { rejectConditions } from '../kv/conditions.ts'
 import { timeout } from '../kv/parameters.ts'
-import { CallCarrier } from './call-carrier.ts'
+import { CallAdapter } from './call-adapter.ts'
 import { ResultStream } from './result-stream.ts'
 
 const HOLD_MS_MIN = 100
@@ -67,11 +67,11 @@ async function runCalls(exchange: Exchange, set: ExchangeSet, dispatch: (call: E
   exchange.delegate()
   const results = new ResultStream(exchange, body.length, holdMs)
   for (const call of calls) {
-    const carrier = new CallCarrier(results, results.calls.length, call)
-    const child = new Exchange(exchange.services, set, carrier)
+    const adapter = new CallAdapter(results, results.calls.length, call)
+    const child = new Exchange(exchange.services, set, adapter)
     child.deadlineMs = exchange.startedMs + call[2]
     // The calls take over the reservation. If the list kept it, calls that wait for memory could wait for their list.
-    set.memory.charge(child.memory, bodyCost(carrier.body.length, child.target.kind === 'path'))
+    set.memory.charge(child.memory, bodyCost(adapter.body.length, child.target.kind === 'path'))
     results.add(child)
   }
   set.memory.shrinkTo(exchange.memory, 0)

@@ -36,7 +36,7 @@ export class ResultStream {
     this.#progressMs = exchange.services.clock.nowMs()
     if (holdMs !== undefined) this.#checkHold()
     exchange.whenResponded = () => this.#close()
-    exchange.carrier.whenClosed(() => exchange.abandon())
+    exchange.adapter.whenClosed(() => exchange.abandon())
   }
 
   add(call: Exchange): void {
@@ -99,7 +99,7 @@ export class ResultStream {
       exchange.sendBytes(200, RESULTS_TYPE, frame)
       return
     }
-    const { socket } = exchange.carrier
+    const { socket } = exchange.adapter
     socket?.cork()
     exchange.startStream(200, RESULTS_TYPE)
     const hasRoom = exchange.writeNow(frame)
@@ -131,7 +131,7 @@ export class ResultStream {
     const { clock } = this.exchange.services
     const leftMs = this.#progressMs + this.#holdMs - clock.nowMs()
     if (leftMs > 0) this.#holdTimer = clock.after(leftMs, () => this.#checkHold())
-    else for (const call of this.calls) if (call?.phase === 'working' && call.carrier.call?.isRepeatable) call.abandon()
+    else for (const call of this.calls) if (call?.phase === 'working' && call.adapter.call?.isRepeatable) call.abandon()
   }
 
   #close(): void {

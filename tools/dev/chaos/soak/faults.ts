@@ -10,10 +10,10 @@ const CALM_MS = 10_000
 function sparingSurvivor(fault: Fault): Fault {
   return {
     ...fault,
-    async run(scene, random, mark) {
-      const spared = scene.reserve(1, random, (id) => id === SURVIVOR)
+    async run(chaos, random, mark) {
+      const spared = chaos.reserve(1, random, (id) => id === SURVIVOR)
       if (spared.length === 0) return 'not now'
-      return await fault.run(scene, random, mark).finally(() => scene.release(spared))
+      return await fault.run(chaos, random, mark).finally(() => chaos.release(spared))
     },
   }
 }
@@ -22,11 +22,11 @@ function sparingSurvivor(fault: Fault): Fault {
 const calm: Fault = {
   name: 'calm',
   weight: 60,
-  async run(scene, random, mark) {
-    const ids = scene.reserve(scene.cluster.ids.length, random)
+  async run(chaos, random, mark) {
+    const ids = chaos.reserve(chaos.cluster.ids.length, random)
     if (ids.length === 0) return 'not now'
     await mark.lasts(CALM_MS)
-    scene.release(ids)
+    chaos.release(ids)
     return 'done'
   },
 }

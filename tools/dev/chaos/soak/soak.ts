@@ -35,7 +35,7 @@ export function soakConfig(engine: string | undefined): Record<string, unknown> 
 }
 
 export class Soak {
-  readonly #scene: ChaosCluster
+  readonly #chaos: ChaosCluster
   readonly #repository: string
   readonly #stop = new AbortController()
   readonly #cleanUps: (() => unknown)[] = []
@@ -44,14 +44,14 @@ export class Soak {
   #workloads: readonly Workload[] = []
   #running: Promise<unknown> | undefined
 
-  constructor(scene: ChaosCluster, folder: string) {
-    this.#scene = scene
+  constructor(chaos: ChaosCluster, folder: string) {
+    this.#chaos = chaos
     this.#repository = path.join(folder, 'backup')
     this.#cleanUps.push(() => writeFileSync(path.join(folder, 'samples.json'), JSON.stringify(this.#series)))
   }
 
   async start(random: SeededRandom): Promise<void> {
-    const { cluster, recorder } = this.#scene
+    const { cluster, recorder } = this.#chaos
     const authority = new Authority({ after: (cleanUp) => this.#cleanUps.push(cleanUp) })
     const listen = `127.0.0.1:${await freePort()}`
     const tls = authority.sign('gateway', 'IP:127.0.0.1')
@@ -98,27 +98,27 @@ export class Soak {
 
   /** The cluster must be healed. */
   async finish(): Promise<void> {
-    const scene = this.#scene
+    const chaos = this.#chaos
     this.#stop.abort()
     await this.#running
-    const isLongEnough = scene.recorder.nowMs() >= TREND_MS_MIN
+    const isLongEnough = chaos.recorder.nowMs() >= TREND_MS_MIN
     for (const { text, isLevel } of this.#series.map(trendOf))
-      if (isLongEnough && !isLevel) scene.fail(`not levelling off: ${text}`)
-      else scene.timeline.note(text)
-    if (!isLongEnough) scene.timeline.note(`trends are checked only after ${TREND_MS_MIN / 60_000} minutes`)
+      if (isLongEnough && !isLevel) chaos.fail(`not levelling off: ${text}`)
+      else chaos.timeline.note(text)
+    if (!isLongEnough) chaos.timeline.note(`trends are checked only after ${TREND_MS_MIN / 60_000} minutes`)
     await this.#forEach(async (workload) => await workload.check?.())
   }
 
   async close(): Promise<void> {
     this.#stop.abort()
     for (const cleanUp of this.#cleanUps.reverse()) await cleanUp()
-    if (this.#scene.failures.length === 0) rmSync(this.#repository, { recursive: true, force: true })
+    if (this.#chaos.failures.length === 0) rmSync(this.#repository, { recursive: true, force: true })
   }
 
   #forEach(run: (workload: Workload) => Promise<unknown>): Promise<unknown> {
     return Promise.all(
       this.#workloads.map((workload) =>
-        run(workload).catch((error) => this.#scene.fail(`${workload.name}: ${error.code} ${error.stack}`)),
+        run(workload).catch((error) => this.#chaos.fail(`${workload.name}: ${error.code} ${error.stack}`)),
       ),
     )
   }

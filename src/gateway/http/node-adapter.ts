@@ -1,17 +1,22 @@
 /**
- * The carrier for a request parsed by Node's HTTP server. It supplies what a web-standard `Request` lacks: the raw
+ * The adapter for a request parsed by Node's HTTP server. It supplies what a web-standard `Request` lacks: the raw
  * target, `Expect: 100-continue` and the socket. Without a `builder`, as on the fast path, it also writes the response.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { bytesToLatin1 } from '../../base/index.ts'
 import { type BodySink, collectBody } from './body.ts'
-import { type Carrier, JOINED_BYTES_MAX, type ResponseBody, type ResponseStream } from './carrier.ts'
+import {
+  type ConnectionAdapter,
+  JOINED_BYTES_MAX,
+  type ResponseBody,
+  type ResponseStream,
+} from './connection-adapter.ts'
 import { DirectStream } from './direct-stream.ts'
 import type { ResponseBuilder } from './response-builder.ts'
 import type { UnreadResponses } from './unread-responses.ts'
 
-export class NodeCarrier implements Carrier {
+export class NodeAdapter implements ConnectionAdapter {
   readonly method: string
   readonly url: string
   readonly headers: IncomingHttpHeaders

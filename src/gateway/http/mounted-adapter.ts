@@ -1,14 +1,14 @@
-/** The carrier for a web-standard `Request` from an application that has mounted the gateway. It has no socket. */
+/** The adapter for a web-standard `Request` from an application that has mounted the gateway. It has no socket. */
 
 import { invalidArgument } from '../failures.ts'
 import { BodyBuffer, type BodySink } from './body.ts'
-import type { Carrier, ResponseBody, ResponseStream } from './carrier.ts'
+import type { ConnectionAdapter, ResponseBody, ResponseStream } from './connection-adapter.ts'
 import { ResponseBuilder } from './response-builder.ts'
 
-export class MountedCarrier implements Carrier {
+export class MountedAdapter implements ConnectionAdapter {
   readonly method: string
   readonly url: string
-  readonly headers: Carrier['headers']
+  readonly headers: ConnectionAdapter['headers']
   readonly hasBody: boolean
   readonly socket = undefined
   readonly expectsContinue = false
@@ -21,7 +21,7 @@ export class MountedCarrier implements Carrier {
   #whenClosed: (() => void) | undefined
 
   constructor(request: Request, bindings: unknown) {
-    // The adapter presents a consumed Node stream as an empty body, unless the platform has kept it as `rawBody`.
+    // Hono's Node server presents a consumed Node stream as an empty body, unless the platform has kept it as `rawBody`.
     const { readableDidRead, rawBody } = Object(Object(bindings).incoming)
     this.#isConsumed = readableDidRead === true && !(rawBody instanceof Buffer)
     const { pathname, search } = new URL(request.url)

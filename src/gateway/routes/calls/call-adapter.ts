@@ -1,4 +1,4 @@
-/** The carrier for one call of `POST /calls`. */
+/** The adapter for one call of `POST /calls`. */
 import {
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
@@ -7,7 +7,7 @@ import {
   type WireCall,
 } from '../../../protocol/calls/index.ts'
 import { type BodySink, NO_BODY } from '../../http/body.ts'
-import type { CallOrigin, Carrier, ResponseBody, ResponseStream } from '../../http/carrier.ts'
+import type { CallOrigin, ConnectionAdapter, ResponseBody, ResponseStream } from '../../http/connection-adapter.ts'
 import type { ResultStream } from './result-stream.ts'
 
 const NO_HEADERS = {}
@@ -19,11 +19,11 @@ const RESULT_HEADERS: ReadonlyMap<string | undefined, string> = new Map(
   ]),
 )
 
-export class CallCarrier implements Carrier {
+export class CallAdapter implements ConnectionAdapter {
   readonly method: string
   readonly url: string
-  readonly headers: Carrier['headers']
-  readonly socket: Carrier['socket']
+  readonly headers: ConnectionAdapter['headers']
+  readonly socket: ConnectionAdapter['socket']
   readonly body: Buffer
   readonly call: CallOrigin
   readonly hasBody = true
@@ -36,7 +36,7 @@ export class CallCarrier implements Carrier {
     this.method = method
     this.url = path
     this.headers = headers ?? NO_HEADERS
-    this.socket = results.exchange.carrier.socket
+    this.socket = results.exchange.adapter.socket
     this.body = body === null ? NO_BODY : Buffer.from(body.buffer, body.byteOffset, body.length)
     this.call = {
       grant: results.exchange.grant,

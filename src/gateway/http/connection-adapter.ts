@@ -21,7 +21,7 @@ export interface CallOrigin {
   readonly isRepeatable: boolean
 }
 
-export interface Carrier {
+export interface ConnectionAdapter {
   readonly call?: CallOrigin
   readonly method: string
   /** The request target as it arrived. */
