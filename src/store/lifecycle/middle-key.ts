@@ -50,8 +50,9 @@ export async function boundAfter(data: DataStore, range: KeyRange, bytes: number
     const middle = keyBetween(low, high)
     if (middle === undefined) break
     const below = await data.diskBytes({ start: range.start, end: middle })
-    if (below > bytes) high = middle
-    else if (below < 0.75 * bytes) low = middle
+    // Moving to stored keys skips long common prefixes, which bisection would cross one bit at a time.
+    if (below > bytes) high = (await endKey(data, { start: low, end: middle }, true)) ?? low
+    else if (below < 0.75 * bytes) low = (await endKey(data, { start: middle, end: high }, false)) ?? high
     else return middle
   }
   return low
