@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, afterEach, before, beforeEach, test } from 'node:test'
-import { type FakeGateway, sendProblem, startFakeGateway } from './fake-gateway.ts'
+import { type FakeGateway, sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
 import { type Ran, type RunOptions, run } from './run.ts'
 
 let gateway: FakeGateway
@@ -162,6 +162,30 @@ test('a failed or interrupted import prints a resume command, which completes it
     assert.equal(stored().k1299, 'wäre 1299')
     assert.deepEqual(readdirSync(folder), ["one's own.ndjson"])
   }
+})
+
+test('a resumed import does not take a failed read for a missing key', async () => {
+  const file = saved(`${MANY.join('\n')}\n`)
+  await flotilla(['import', file])
+  refuseAfter(1)
+  await flotilla(['import', file])
+  gateway.misbehaviour = ({ url }, response) => {
+    if (url !== '/batch') return false
+    gateway.misbehaviour = undefined
+    const error = { code: 'NO_LEADER', status: 503, outcome: 'none', retryable: true }
+    const results = [{ ok: true, found: false }, ...Array(499).fill({ ok: false, error })]
+    sendJson(response, 200, { results })
+    return true
+  }
+  assert.equal(JSON.parse((await flotilla(['import', file, '--resume'])).stdout).skipped, 500)
+})
+
+test('the request of a full batch is smaller than 1 MiB', async () => {
+  for (const length of [1_420, 1_800]) {
+    const lines = MANY.map((_, i) => JSON.stringify({ key: `k${i}`, value: 'x'.repeat(length), ttl: 1_000_000 }))
+    assert.equal((await flotilla(['import', '-', '--if-absent'], { stdin: lines.join('\n') })).exitCode, 0)
+  }
+  assert(Math.max(...gateway.asked.map(({ body }) => body.length)) < 1024 * 1024)
 })
 
 test('a keys-only export on standard input stores nothing', async () => {

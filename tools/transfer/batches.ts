@@ -8,8 +8,8 @@ export type Put = Operation<'put'>
 export type Write = Operation<'put' | 'delete' | 'touch'>
 
 export const BATCH_OPS_MAX = LIMITS.batchOpsMax / 2
-/** Well below the batch limit, so that several concurrent batches do not fill a store's queues. */
-export const BATCH_BYTES_MAX = 1024 * 1024
+/** In base64, a batch stays below 1 MiB, which is nginx's default limit and does not fill a store's queues. */
+export const BATCH_BYTES_MAX = 700 * 1024
 
 /** Returns the number of keys written. With `ifAbsent`, existing keys are left unchanged. */
 export async function writeBatch(session: Session, writes: readonly Write[], ifAbsent: boolean): Promise<number> {
@@ -58,7 +58,12 @@ export async function missingOf(session: Session, puts: readonly Put[]): Promise
   const missing: Put[] = []
   for (const batch of splitBatches(puts)) {
     const gets = batch.map(({ key }) => ({ kind: 'get', key }) as const)
-    const results = await withRetries(session, (untilMs) => sendBatch(session, gets, { untilMs }))
+    const results = await withRetries(session, async (untilMs) => {
+      const read = await sendBatch(session, gets, { untilMs })
+      // A failed read is not a missing key. A response is too large only if values differ from the expected ones.
+      throwFirstFailure(read.filter((result) => result.ok || result.error.code !== 'BATCH_TOO_LARGE'))
+      return read
+    })
     missing.push(...batch.filter(({ value }, index) => !hasValue(results[index], value)))
   }
   return missing

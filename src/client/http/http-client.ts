@@ -321,8 +321,7 @@ export class HttpBackend implements Backend {
   async closeSnapshot(id: string, call: CallContext): Promise<void> {
     // After the client is closed, the snapshot is left to expire.
     if (this.#transport.closed.aborted) return
-    // Closing twice is harmless, so the request can be repeated like a read.
-    await this.#send({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: false }, call, this.#direct)
+    await this.#send({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: true }, call, this.#direct)
   }
 
   async *watch(begin: () => readonly [WatchRequest, CallContext]): AsyncGenerator<WatchEvent> {
