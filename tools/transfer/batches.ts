@@ -1,6 +1,6 @@
 /** Groups operations into batches, and sends them through the SDK with retries. */
 import { LIMITS } from '../../src/base/index.ts'
-import type { BatchResult, Operation } from '../../src/client/index.ts'
+import type { BulkResult, Operation } from '../../src/client/index.ts'
 import { CliError, callData, type DataOptions, EXIT, printable, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
 
@@ -25,7 +25,7 @@ export async function writeBatch(session: Session, writes: readonly Write[], ifA
 }
 
 /** Throws `CliError` for the first operation that failed for another reason than its condition. */
-export function throwFirstFailure(results: readonly BatchResult[]): void {
+export function throwFirstFailure(results: readonly BulkResult[]): void {
   const first = results.find((result) => !isSettled(result))
   if (first?.ok !== false) return
   const { code, message, outcome, retryable } = first.error
@@ -69,11 +69,11 @@ export async function missingOf(session: Session, puts: readonly Put[]): Promise
   return missing
 }
 
-function hasValue(result: BatchResult | undefined, value: Uint8Array): boolean {
+function hasValue(result: BulkResult | undefined, value: Uint8Array): boolean {
   return result?.ok === true && result.value !== undefined && Buffer.compare(result.value, value) === 0
 }
 
-function isSettled(result: BatchResult | undefined): boolean {
+function isSettled(result: BulkResult | undefined): boolean {
   return result?.ok === true || result?.error.code === 'PRECONDITION_FAILED'
 }
 
@@ -82,7 +82,7 @@ export async function sendBatch(
   { client }: Session,
   operations: readonly (Write | Operation<'get'>)[],
   options: DataOptions,
-): Promise<readonly BatchResult[]> {
+): Promise<readonly BulkResult[]> {
   if (operations.length === 0) return []
-  return (await callData(client, (data, call) => data.batch(operations, false, call), options)).result
+  return (await callData(client, (data, call) => data.bulk(operations, call), options)).result
 }

@@ -1,7 +1,7 @@
 /** Access to a Flotilla cluster for long-running transfers. It retries through outages and records them for reports. */
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../shard-map/index.ts'
-import type { BatchResult } from '../../src/client/index.ts'
+import type { BulkResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, callData, EXIT, type Session, streamEvents } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
@@ -95,7 +95,7 @@ export class ClusterConnection {
   }
 
   /** Writes with an idempotency key, so that a retry returns the original revisions. */
-  async write(writes: readonly Write[], beforeAttempt?: () => Promise<void>): Promise<readonly BatchResult[]> {
+  async write(writes: readonly Write[], beforeAttempt?: () => Promise<void>): Promise<readonly BulkResult[]> {
     const idempotencyKey = randomUUID()
     return await this.retry(async () => {
       await beforeAttempt?.()

@@ -9,7 +9,7 @@
  */
 import type { Key } from '../../shard-map/index.ts'
 import { LIMITS } from '../../src/base/index.ts'
-import type { BatchResult } from '../../src/client/index.ts'
+import type { BulkResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT } from '../cli/index.ts'
 import { splitBatches, type Write } from './batches.ts'
@@ -27,7 +27,7 @@ export interface Ownership {
   /** Returns the keys that the engine may write. Rejects to stop the transfer. */
   claim(states: readonly KeyState[]): Promise<readonly KeyState[]>
   /** Sends one batch of writes to keys of the latest claim, and records them as the engine's own. */
-  write(writes: readonly Write[]): Promise<readonly BatchResult[]>
+  write(writes: readonly Write[]): Promise<readonly BulkResult[]>
 }
 
 export interface TransferOptions {

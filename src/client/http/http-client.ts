@@ -4,7 +4,7 @@ import type { Key } from '../../../shard-map/index.ts'
 import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
 import { isQuery } from '../../protocol/coordination/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
 import type { AdminRequest } from '../admin/index.ts'
@@ -28,6 +28,7 @@ import {
   afterPossibleRepeat,
   type Channel,
   isSuccess,
+  problemValue,
   type Reply,
   responseError,
   sendIdempotent,
@@ -60,6 +61,8 @@ type Request = Pick<
 >
 
 type Success = Extract<BatchResult, { readonly ok: true }>
+
+export type BulkResult = Success | { readonly ok: false; readonly error: ErrorValue }
 
 export interface PageRequest extends ScanRange {
   readonly snapshot?: string | undefined
@@ -214,6 +217,16 @@ export class HttpBackend implements Backend {
     })
   }
 
+  /**
+   * A non-atomic batch for callers that retry by themselves. Failures are plain values, because a transfer can fail the
+   * condition of every key, and an `Error` costs more than the operation.
+   */
+  async bulk(operations: readonly KvOperation[], call: CallContext): Promise<BulkResult[]> {
+    const isWrite = operations.some(({ kind }) => kind !== 'get')
+    const { results } = await this.#sendBatch(operations, {}, isWrite, call)
+    return results.map((json) => (json.ok ? fromJsonResult(json) : { ok: false, error: problemValue(json.error) }))
+  }
+
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
     const isWrite = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
     const headers = this.#attemptHeaders(isWrite, call)
@@ -249,7 +262,8 @@ export class HttpBackend implements Backend {
     const { response } = await this.#send(request, call).catch((error: FlotillaError) => {
       if (error.code !== 'ROUTE_NOT_FOUND') throw error
       const message = `the gateway runs an older release, which lacks /${name}; upgrade that store`
-      throw new FlotillaError({ ...error, code: 'NOT_READY', reason: 'upgrade-required', message })
+      const hint = '`flotilla store ls` shows the release of each store.'
+      throw new FlotillaError({ ...error, code: 'NOT_READY', reason: 'upgrade-required', message, hint })
     })
     if (response.json === undefined) throw responseError(response, isWrite)
     return response.json

@@ -1,5 +1,6 @@
 /** Sends the client's requests, retries idempotent writes, and converts failures to `FlotillaError`. */
 
+import { extended } from '../../base/index.ts'
 import { isSingleUseKey } from '../../protocol/calls/index.ts'
 import { type ErrorCode, type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
@@ -114,8 +115,12 @@ export function transportError({ code, message, outcome, cause }: NoResponseErro
 
 /** Converts an RFC 9457 problem document. */
 export function problemError(document: unknown): FlotillaError {
+  return new FlotillaError(problemValue(document))
+}
+
+export function problemValue(document: unknown): ErrorValue {
   const problem = document as ErrorValue & { readonly detail?: string; readonly title?: string }
-  return new FlotillaError({ ...problem, message: problem.detail ?? problem.title ?? problem.code })
+  return extended(problem, { message: problem.detail ?? problem.title ?? problem.code })
 }
 
 /** Returns the error for an unsuccessful or malformed response, which may come from a proxy instead of a gateway. */

@@ -5,7 +5,7 @@
 import { hash, randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import { present } from '../../../src/base/index.ts'
-import type { BatchResult } from '../../../src/client/index.ts'
+import type { BulkResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import type { Write } from '../batches.ts'
 import { type ClusterConnection, expiryTime } from '../cluster-connection.ts'
@@ -68,7 +68,7 @@ export class KeyOwnership implements Ownership {
     return states.filter(({ key }) => this.#claimed.has(key))
   }
 
-  async write(writes: readonly Write[]): Promise<readonly BatchResult[]> {
+  async write(writes: readonly Write[]): Promise<readonly BulkResult[]> {
     const sentMs = this.#wallMs
     const results = await this.#target.write(writes)
     const records = writes.flatMap((write, index): [Key, KeyRecord][] => {

@@ -1,6 +1,6 @@
 /** Ownership for mirrors: the mirror owns the whole range of the target, and stops when another client writes in it. */
 
-import type { BatchResult } from '../../../src/client/index.ts'
+import type { BulkResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
 import type { Write } from '../batches.ts'
@@ -32,7 +32,7 @@ export class RangeOwnership implements Ownership {
     return states
   }
 
-  async write(writes: readonly Write[]): Promise<readonly BatchResult[]> {
+  async write(writes: readonly Write[]): Promise<readonly BulkResult[]> {
     await this.#guard.settle()
     // Write-ahead record: a successor must recognise these writes even if this process dies before the response.
     const writing = writes.map((write) => keyDigest(write.key))

@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
-import type { BatchResult } from '../../../src/client/index.ts'
+import type { BulkResult } from '../../../src/client/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenCoverage } from '../../../src/router/index.ts'
 import { CliError, EXIT } from '../../cli/index.ts'
@@ -121,7 +121,7 @@ export class TargetGuard {
   }
 
   /** Records the mirror's own writes. */
-  wrote(writes: readonly Write[], results: readonly BatchResult[]): void {
+  wrote(writes: readonly Write[], results: readonly BulkResult[]): void {
     for (const [index, { kind, key }] of writes.entries()) {
       const result = results[index]
       if (result?.ok !== true) continue
