@@ -176,7 +176,7 @@ export class Store implements RequestContext {
       stall: () => this.disk.stall,
       mergedInto: (shard) => this.mergedInto(shard),
       refresh: (replica) => this.loop.stale.refresh(replica),
-      supportedMs: () => this.loop.liveness.answeredMs,
+      supportedMs: () => this.loop.liveness.respondedMs,
       checkQuorum: options.raft.checkQuorum,
     })
   }

@@ -180,7 +180,7 @@ const FOLLOWS = { leaderStore: 's2' as string | undefined, isLeader: false, asOf
 /** One of three stores, with one replica. The test simulates its peers. */
 function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLLOWS> = {}) {
   const clock = virtualClock()
-  const support = { answeredMs: Number.NEGATIVE_INFINITY }
+  const support = { respondedMs: Number.NEGATIVE_INFINITY }
   const asked: string[] = []
   const transport = { state: 'open' as Transport['state'], request: (to: string) => asked.push(to), flush: () => {} }
   const replica = { ...FOLLOWS, ...first }
@@ -212,7 +212,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     initialMembers: ['s1', 's2', 's3'],
     mergedInto: () => undefined,
     refresh: () => {},
-    supportedMs: () => support.answeredMs,
+    supportedMs: () => support.respondedMs,
     checkQuorum: true,
     ...given,
   })
@@ -275,7 +275,7 @@ test('an isolated leader measures silence from the last response, not from stepp
   const { replica, pass, clock, support, asked } = alone({}, { isLeader: true })
   for (let second = 0; second < 10; second++) {
     pass(1, false)
-    support.answeredMs = clock.nowMs()
+    support.respondedMs = clock.nowMs()
   }
   assert.deepEqual(asked, [], 'a store that is supported need not ask who hears it')
   assert.deepEqual(pass(2, false), [])

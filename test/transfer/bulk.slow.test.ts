@@ -31,7 +31,7 @@ async function flotilla({ url }: { readonly url: string }, ...args: string[]) {
 
 type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
 
-/** Reports every shard as large, so that each is a range. `intercept` may return `deny` or `corrupt`. */
+/** Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt` or `{ status }`. */
 async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
   const targets: string[] = []
   const server = createServer({ maxHeaderSize: LIMITS.httpHeadBytesMax }, async (request, response) => {
@@ -39,6 +39,7 @@ async function startProxy(t: TestContext, { url }: { readonly url: string }, int
     const body = await buffer(request)
     targets.push(target)
     const action = await intercept(target, body)
+    if (Object(action).status !== undefined) return response.writeHead(Object(action).status).end()
     if (action === 'deny')
       return response
         .writeHead(403, { 'Content-Type': 'application/problem+json' })
@@ -132,6 +133,16 @@ test('verification counts changed and deleted keys, but not additional ones', as
   const proxy = await startProxy(t, target, (url) => url === '/snapshots' && meddle())
   const ran = await run(['-e', proxy.url, 'restore', folder])
   assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different], [1, 2])
+})
+
+test('verification reads the keys back if a proxy fails the checksums, and retries those reads', async (t) => {
+  const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+  await flotilla(source, 'backup', folder)
+  const failures = [{ status: 500 }, { status: 429 }]
+  const proxy = await startProxy(t, target, (url) =>
+    url.includes('/checksum') ? { status: 504 } : url === '/batch' && failures.pop(),
+  )
+  assert.deepEqual([(await flotilla(proxy, 'restore', folder)).keys, failures], [604, []])
 })
 
 test('a chunk that is corrupted in transit fails a backup, and a file that vanishes fails a restore', async (t) => {

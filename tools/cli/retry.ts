@@ -34,6 +34,12 @@ export async function withRetries<Result>(
   }
 }
 
+/** Once an address has worked, a response that is not Flotilla's comes from a proxy during an outage. */
+export function asTransient(error: CliError): CliError {
+  if (error.code !== 'UNAVAILABLE' || error.exitCode !== EXIT.failed) return error
+  return new CliError(EXIT.unavailable, error.code, error.message, error.next)
+}
+
 function pauseMs(attempt: number): number {
   return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** attempt)
 }

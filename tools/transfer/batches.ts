@@ -2,7 +2,7 @@
 import { LIMITS } from '../../src/base/index.ts'
 import type { BulkResult, Operation } from '../../src/client/index.ts'
 import { CliError, callData, type DataOptions, EXIT, printable, type Session } from '../cli/index.ts'
-import { withRetries } from '../cli/retry.ts'
+import { asTransient, withRetries } from '../cli/retry.ts'
 
 export type Put = Operation<'put'>
 export type Write = Operation<'put' | 'delete' | 'touch'>
@@ -59,7 +59,9 @@ export async function missingOf(session: Session, puts: readonly Put[]): Promise
   for (const batch of splitBatches(puts)) {
     const gets = batch.map(({ key }) => ({ kind: 'get', key }) as const)
     const results = await withRetries(session, async (untilMs) => {
-      const read = await sendBatch(session, gets, { untilMs })
+      const read = await sendBatch(session, gets, { untilMs }).catch((error: unknown) => {
+        throw error instanceof CliError ? asTransient(error) : error
+      })
       // A failed read is not a missing key. A response is too large only if values differ from the expected ones.
       throwFirstFailure(read.filter((result) => result.ok || result.error.code !== 'BATCH_TOO_LARGE'))
       return read

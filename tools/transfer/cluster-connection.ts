@@ -4,7 +4,7 @@ import type { Key } from '../../shard-map/index.ts'
 import type { BulkResult } from '../../src/client/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, callData, EXIT, type Session, streamEvents } from '../cli/index.ts'
-import { withRetries } from '../cli/retry.ts'
+import { asTransient, withRetries } from '../cli/retry.ts'
 import { sendBatch, throwFirstFailure, type Write } from './batches.ts'
 import { ChangeStream, lacksChangeStream } from './change-stream.ts'
 import { boundsOf } from './keys.ts'
@@ -124,12 +124,6 @@ export class ClusterConnection {
 /** Converts the gateway's remaining TTL, which is in whole seconds, to an upper bound of the expiry time. */
 export function expiryTime(expiresIn: number | undefined, nowMs: number): number | undefined {
   return expiresIn === undefined ? undefined : nowMs + (expiresIn + 1) * 1000
-}
-
-/** The address was checked at startup, so a response that is not Flotilla's comes from a proxy during an outage. */
-export function asTransient(error: CliError): CliError {
-  if (error.code !== 'UNAVAILABLE' || error.exitCode !== EXIT.failed) return error
-  return new CliError(EXIT.unavailable, error.code, error.message, error.next)
 }
 
 /** Gateways before 0.2.0 reject the options that a transfer uses. They can be recognised only by the message. */

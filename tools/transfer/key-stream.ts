@@ -6,9 +6,9 @@ import type { Key } from '../../shard-map/index.ts'
 import type { WatchDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { CliError, EXIT, type StreamedEvent, streamEvents } from '../cli/index.ts'
-import { pause } from '../cli/retry.ts'
+import { asTransient, pause } from '../cli/retry.ts'
 import { ChangeStream, lacksChangeStream } from './change-stream.ts'
-import { asTransient, type ClusterConnection, explainOldGateway, watchPath } from './cluster-connection.ts'
+import { type ClusterConnection, explainOldGateway, watchPath } from './cluster-connection.ts'
 import { isUserKey, keyOf } from './keys.ts'
 
 export interface KeyChange {

@@ -236,7 +236,7 @@ export class StoreLiveness {
   // Support between stores
 
   /** When another store last answered a request for support. */
-  get answeredMs(): number {
+  get respondedMs(): number {
     return this.#respondedMs
   }
 

@@ -13,7 +13,7 @@ import { missingOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
-import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
+import { closeSnapshot, takeSnapshot } from '../../transfer/snapshot.ts'
 import { type Partition, without } from './partitions.ts'
 import type { Selection } from './selection.ts'
 
@@ -64,6 +64,18 @@ export async function verifyRestore(
   }
   const mustExist = ({ ttlSeconds }: Put): boolean =>
     ttlSeconds === undefined || session.context.clock.wallMs() + EXPIRY_MARGIN_MS < startedMs + ttlSeconds * 1000
+  let hasChecksums = true
+  const matches = async (client: HttpClient, { span, checksum }: RestoredChunk): Promise<boolean> => {
+    if (snapshot === undefined || !hasChecksums) return false
+    try {
+      return (await rangeChecksum(session, { client, snapshot: snapshot.id, span })) === checksum
+    } catch (error) {
+      // A proxy may time out or reject a URL with long keys. Reading the keys back reports any real outage.
+      if (!(error instanceof CliError)) throw error
+      if (error.exitCode === EXIT.unavailable) hasChecksums = false
+      return false
+    }
+  }
   /** The chunks to read back, and whether their checksum matched. */
   const suspects = new Map<RestoredChunk, boolean>()
   try {
@@ -71,7 +83,7 @@ export async function verifyRestore(
       for (const chunk of chunks) {
         lane.check()
         interrupted()
-        const isMatch = snapshot !== undefined && (await matches(session, lane.client, snapshot.id, chunk))
+        const isMatch = await matches(lane.client, chunk)
         if (isMatch && !chunk.hasTtl) await verified(chunk)
         else suspects.set(chunk, isMatch)
       }
@@ -94,15 +106,5 @@ export async function verifyRestore(
     return different
   } finally {
     await progress.clear()
-  }
-}
-
-async function matches(session: Session, client: HttpClient, snapshot: string, chunk: RestoredChunk): Promise<boolean> {
-  try {
-    return (await rangeChecksum(session, { client, snapshot, span: chunk.span })) === chunk.checksum
-  } catch (error) {
-    // A proxy may reject a URL with long keys, for example.
-    if (isSnapshotLost(error) || (error instanceof CliError && error.exitCode === EXIT.failed)) return false
-    throw error
   }
 }

@@ -6,10 +6,6 @@ import { formatJson } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { readValue } from './put.ts'
 
-interface Executed {
-  readonly result: unknown
-}
-
 export function addExecute(parent: Command, registry: Registry): void {
   parent
     .command('execute')
@@ -39,10 +35,11 @@ export function addExecute(parent: Command, registry: Registry): void {
         return withSession(registry, command, async (session) => {
           const json = text === '-' ? decodeInput(await readValue(registry.context.stdin)) : text
           const request = { ...instance, namespaceBytes: 0, prefixes: [], command: json }
-          const { raw, ...document } = await callData(session.client, (data, call) => data.execute(request, call), {
+          const { result, raw } = await callData(session.client, (data, call) => data.execute(request, call), {
             idempotencyKey,
           })
-          const columns = [{ name: 'result', value: ({ result }: Executed) => JSON.stringify(result) }]
+          const document = { result }
+          const columns = [{ name: 'result', value: () => JSON.stringify(result) }]
           await session.print({
             document,
             items: [document],
