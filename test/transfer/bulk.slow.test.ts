@@ -142,7 +142,9 @@ test('verification reads the keys back if a proxy fails the checksums, and retri
   const proxy = await startProxy(t, target, (url) =>
     url.includes('/checksum') ? { status: 504 } : url === '/batch' && failures.pop(),
   )
-  assert.deepEqual([(await flotilla(proxy, 'restore', folder)).keys, failures], [604, []])
+  const { exitCode, stdout, stderr } = await run(['-e', proxy.url, 'restore', folder])
+  assert.deepEqual([exitCode, JSON.parse(stdout).keys, failures], [0, 604, []])
+  assert.equal(stderr.match(/verifying key by key/g)?.length, 1)
 })
 
 test('a chunk that is corrupted in transit fails a backup, and a file that vanishes fails a restore', async (t) => {

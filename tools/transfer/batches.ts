@@ -8,7 +8,7 @@ export type Put = Operation<'put'>
 export type Write = Operation<'put' | 'delete' | 'touch'>
 
 export const BATCH_OPS_MAX = LIMITS.batchOpsMax / 2
-/** In base64, a batch stays below 1 MiB, which is nginx's default limit and does not fill a store's queues. */
+/** In base64, this stays below nginx's default limit of 1 MiB. A larger value is sent alone. */
 export const BATCH_BYTES_MAX = 700 * 1024
 
 /** Returns the number of keys written. With `ifAbsent`, existing keys are left unchanged. */

@@ -218,7 +218,7 @@ export class HttpBackend implements Backend {
   }
 
   /**
-   * A non-atomic batch for callers that retry by themselves. Failures are plain values, because a transfer can fail the
+   * A non-atomic batch for a channel that never repeats a write. Failures are plain values, because a transfer can fail the
    * condition of every key, and an `Error` costs more than the operation.
    */
   async bulk(operations: readonly KvOperation[], call: CallContext): Promise<BulkResult[]> {

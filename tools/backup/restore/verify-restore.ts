@@ -7,13 +7,13 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { latin1ToBytes } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, type HttpClient, type Session } from '../../cli/index.ts'
+import { CliError, EXIT, type HttpClient, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { missingOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
-import { closeSnapshot, takeSnapshot } from '../../transfer/snapshot.ts'
+import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { type Partition, without } from './partitions.ts'
 import type { Selection } from './selection.ts'
 
@@ -72,7 +72,10 @@ export async function verifyRestore(
     } catch (error) {
       // A proxy may time out or reject a URL with long keys. Reading the keys back reports any real outage.
       if (!(error instanceof CliError)) throw error
-      if (error.exitCode === EXIT.unavailable) hasChecksums = false
+      if (hasChecksums && (error.exitCode === EXIT.unavailable || isSnapshotLost(error))) {
+        hasChecksums = false
+        await write(session.context.stderr, `warning: verifying key by key, which is slower: ${error.message}\n`)
+      }
       return false
     }
   }
