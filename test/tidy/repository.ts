@@ -44,7 +44,7 @@ export function readRepository(root: string): Repository {
       const name = path.relative(root, path.join(inner.parentPath, inner.name)).replaceAll(path.sep, '/')
       if (inner.isFile() && (TEXTS.test(name) || name.startsWith('.ci/'))) add(name)
       // Images have no text, but pages link to them.
-      else if (name.endsWith('.png')) texts.set(name, '')
+      else if (name.endsWith('.png') || name.endsWith('.svg')) texts.set(name, '')
     }
   }
   return repositoryOf(Object.fromEntries(texts))

@@ -46,7 +46,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     id: 'accept any range checksum',
     area: 'bulk',
     file: 'tools/backup/restore/verify-restore.ts',
-    before: '=== chunk.checksum',
+    before: '=== checksum',
     after: '!== undefined',
     breaks: 'a restore reports keys that differ from the backup',
   },
