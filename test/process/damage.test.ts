@@ -51,6 +51,8 @@ for (const where of ['an old segment', 'the newest segment'] as const) {
     const config = { storage: { segmentBytes: '64KiB' } }
     const expectedErrors = [/corruption_detected/, /does not start/, /the log of a group is damaged/]
     await withCluster({ broker: ANY_BROKER, config, expectedErrors }, async (cluster) => {
+      // A repair ends the report, and can finish before the restarted store listens.
+      await cluster.pauseScheduler('repair')
       const shards = await cluster.dataShards()
       const [healthy, hit] = shards
       assert(healthy !== undefined && hit !== undefined)

@@ -76,9 +76,7 @@ function isReady(address: string): Promise<boolean> {
 
 /** Stops leader balancing, so that any later leader change indicates a disruption. */
 async function pauseBalance(cluster: ProcessCluster): Promise<void> {
-  const path = '/admin/schedulers/balance-leaders/pause'
-  const { status } = await cluster.http('s2', { method: 'POST', path, body: JSON.stringify({ seconds: 3_600 }) })
-  assert.equal(status, 200)
+  await cluster.pauseScheduler('balance-leaders')
   await poll('nothing is moved any more', 60_000, async () => {
     const { body } = await cluster.http('s2', { method: 'GET', path: '/admin/status' })
     return (JSON.parse(body.toString('utf8')) as { operators: { running: number } }).operators.running === 0

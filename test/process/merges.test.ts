@@ -31,7 +31,7 @@ test('split shards merge automatically after the cooldown, down to the bootstrap
     // A light load, so that no shard is too busy to merge on a fast machine.
     const load = cluster.load('merges', { keys: ['1', 'b', 'q', 'z'], clients: 4, thinkMsMax: 200 })
     // Its operators could conflict with the splits.
-    await admin(cluster, 'POST', 'schedulers/balance-leaders/pause', { seconds: 3_600 })
+    await cluster.pauseScheduler('balance-leaders')
     for (const key of ['y', 'p', 'a']) {
       const [first] = await cluster.dataShards()
       const split = await admin<Operator>(cluster, 'POST', `shards/${first?.id}/split?wait=30s`, { key })

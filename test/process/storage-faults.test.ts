@@ -75,6 +75,8 @@ describe('storage faults', { concurrency: true, skip: whyNoDiskStall() ?? false 
         await load.succeed(50)
         injector.resume()
 
+        // A repair ends the report, and can finish before the restarted store listens.
+        await cluster.pauseScheduler('repair')
         // A restart moves the engine's write-ahead log into a table.
         const hit = keys[45] ?? assert.fail()
         await poll('a table holds the value', WAIT_MS, async () => {
@@ -85,6 +87,7 @@ describe('storage faults', { concurrency: true, skip: whyNoDiskStall() ?? false 
           return copies > 0
         })
         await reported(cluster, victim, 'corrupt', 'replica-corrupt')
+        await cluster.resumeScheduler('repair')
         await poll('the replica is rebuilt', 2 * WAIT_MS, () => cluster.logged(victim, 'snapshot_installed').length > 0)
         await cluster.waitReady(victim)
         for (const key of keys) {

@@ -3,12 +3,15 @@
  * and fails the test if a store logged an unexpected error.
  */
 
+import assert from 'node:assert/strict'
+import type { SchedulerName } from '../../shard-map/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { type ClusterOptions, ProcessCluster as PlainCluster } from '../../tools/dev/cluster/process-cluster.ts'
 import { HttpTarget } from './http-target.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
 const FINDING_MS = 90_000
+const ADMIN_MS = 60_000
 
 export async function withCluster(
   options: ClusterOptions,
@@ -44,6 +47,24 @@ export class ProcessCluster extends PlainCluster {
 
   async untilCleared(code: string): Promise<void> {
     await poll(`${code} has cleared`, FINDING_MS, async () => !(await this.findings()).includes(code))
+  }
+
+  async pauseScheduler(name: SchedulerName): Promise<void> {
+    await this.#postIdempotent(`/admin/schedulers/${name}/pause`, { seconds: 3_600 })
+  }
+
+  async resumeScheduler(name: SchedulerName): Promise<void> {
+    await this.#postIdempotent(`/admin/schedulers/${name}/resume`, {})
+  }
+
+  /** Retries, because the placement group may be electing a leader. */
+  async #postIdempotent(path: string, body: object): Promise<void> {
+    const via = this.running[0] ?? assert.fail('no store is running')
+    await poll(`POST ${path} succeeds`, ADMIN_MS, async () => {
+      const response = await this.http(via, { method: 'POST', path, body: JSON.stringify(body) })
+      assert.equal(response.status, 200, response.body.toString())
+      return true
+    })
   }
 
   /** One target per store, for the final reads of a workload. */

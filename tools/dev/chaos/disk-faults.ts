@@ -12,6 +12,8 @@ import type { Fault } from './fault.ts'
 import { NO_SMALL_DISK } from './small-disk.ts'
 
 const FULL_MS_MAX = 20_000
+/** A log line can arrive after an HTTP response that was sent later. */
+const LOG_DELAY_MS = 500
 const LEFT_BYTES_MAX = 512 * 1024
 /** Batch headers, footers and records begin after this many bytes of a segment. */
 const SEGMENT_HEADER_BYTES = 64
@@ -105,15 +107,17 @@ function flipBit(chaos: ChaosCluster, id: string, random: SeededRandom): string 
  * final checks verify that no acknowledged write was lost and that replicas are equal.
  */
 async function learnDamage(chaos: ChaosCluster, id: string): Promise<void> {
-  await poll(`${id} answers after the damage`, 60_000, async () => {
-    const reasons = await chaos.reasonsOf(id)
-    const shards = reasons.flatMap(({ code, shard = 0 }) => (code === 'corrupt' ? [shard] : []))
-    chaos.damaged = { store: id, shards }
-    return true
-  })
-  const shards = chaos.damaged?.shards ?? []
-  const reported = chaos.cluster.logged(id, 'corruption_detected').length
-  if (shards.length !== reported) chaos.fail(`${id} names ${shards.length} damaged shards and logged ${reported}`)
+  const groupsOf = (event: string): number[] =>
+    chaos.cluster.logged(id, event).map((line) => (JSON.parse(line) as { group?: number }).group ?? 0)
+  const reasons = await poll(`${id} answers after the damage`, 60_000, () => chaos.reasonsOf(id))
+  const reported = reasons.flatMap(({ code, shard = 0 }) => (code === 'corrupt' ? [shard] : []))
+  await delay(LOG_DELAY_MS)
+  const shards = groupsOf('corruption_detected')
+  chaos.damaged = { store: id, shards }
+  // A repair ends the report, and can finish before the restarted store listens.
+  const explained = [...reported, ...groupsOf('replica_removed')]
+  if (reported.some((shard) => !shards.includes(shard)) || shards.some((shard) => !explained.includes(shard)))
+    chaos.fail(`${id} reports the corrupt shards [${reported.join()}] and logged [${shards.join()}]`)
   if (shards.length > 1) chaos.fail(`one flipped bit damaged the shards ${shards.join(', ')} of ${id}`)
   chaos.timeline.note(
     shards.length === 0 ? `${id} lost nothing` : `${id} stopped its replica of shard ${shards.join()}`,
