@@ -13,12 +13,14 @@ import {
 import type { IdleFigures } from './goals.ts'
 import { leadersStay, pause, sumOf } from './watching.ts'
 
-/** Allows JIT compilation and garbage collection to finish after start-up. */
+/** Allows elections and JIT compilation to finish after start-up. */
 const SETTLE_MS = 45_000
+/** V8 compacts the start-up garbage up to 100 s after its last full collection. That work is not an idle cost. */
+const HEAP_SETTLE_MS = 150_000
 const STILL_MS = 10_000
 const IDLE_MS = 30_000
 const FAILOVER_MS_MAX = 60_000
-/** Poll sparingly: a scrape of 10,000 shards takes 20 ms away from elections. */
+/** Poll sparingly, because scrapes compete with elections for processor time. */
 const POLL_MS = 250
 
 interface IdleUsage {
@@ -69,7 +71,7 @@ function newDirectory(parent: string, name: string): string {
 async function restOf(system: FlotillaSystem, directory: string, clock: Clock): Promise<IdleUsage> {
   const running = await system.start(directory)
   try {
-    await pause(clock, SETTLE_MS)
+    await pause(clock, HEAP_SETTLE_MS)
     await leadersStay(running, STILL_MS, clock)
     const meter = new ServerMeter(running.pids, [])
     const sent = await sumOf(running, 'transport_frames_sent_total')
