@@ -15,7 +15,13 @@ import {
   PlacementMachine,
   type PlacementResult,
 } from '../machine/index.ts'
-import type { OperateRequest, PlacementStatus, Reply, StoreHeartbeat } from '../protocol/index.ts'
+import {
+  mapTagOf,
+  type OperateRequest,
+  type PlacementStatus,
+  type Reply,
+  type StoreHeartbeat,
+} from '../protocol/index.ts'
 import {
   type Call,
   LocalCall,
@@ -118,9 +124,11 @@ export class PlacementService implements PlacementHandler {
         this.#heartbeat(call, request.heartbeat)
         return
       case 'placement-status':
-        whenConfirmed(store, call, (confirmed) =>
-          call.respond({ kind: 'placement-status', status: this.#status(confirmed) }),
-        )
+        whenConfirmed(store, call, (confirmed) => {
+          const status = this.#status(confirmed)
+          const map = mapTagOf(status.map) === request.cachedMap ? undefined : status.map
+          call.respond({ kind: 'placement-status', status: { ...status, map } })
+        })
         return
       case 'allocate-ids':
         this.#propose({ kind: 'allocate-ids', count: request.count }, (result) => {
@@ -332,7 +340,9 @@ export class PlacementService implements PlacementHandler {
   }
 
   #leaders(): Readonly<Record<ShardId, StoreId>> {
-    return { ...this.#liveness.leaders(), [PLACEMENT_SHARD]: this.#store?.id ?? '' }
+    const leaders = this.#liveness.leaders()
+    leaders[PLACEMENT_SHARD] = this.#store?.id ?? ''
+    return leaders
   }
 
   #replica(): Replica | undefined {

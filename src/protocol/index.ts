@@ -22,6 +22,7 @@ export type {
   StoreHeartbeatResponse,
   StoreTime,
 } from './cluster/reports.ts'
+export { mapTagOf } from './cluster/reports.ts'
 export {
   decodeAnnouncement,
   encodeAnnouncement,

@@ -10,10 +10,10 @@
  *           4 itemsMax, 4 bytesMax, 2 length of start, 2 length of end, start, end
  *
  *   map               [since, true if confirmed]       learn-settings  [version, [[name, value], ...]]
- *   describe          [[shard, ...]]                   upkeep          [group or null]
+ *   describe          [[shard, ...], leadersOnly]      upkeep          [group or null]
  *   describe-replica  [shard]                          store-leaves    [store, true if back]
  *   transfer-leader   [shard, store]                   store-room      [store, state, [shard, bytes, ...]]
- *   placement-status  []                               identify        [store]
+ *   placement-status  [cachedMap]                      identify        [store]
  *   allocate-ids      [count]                          recall          [index into DIAGNOSTICS_TOPICS, query]
  *   read-shard        [shard]                          find-middle     [shard, true if by load]
  *
@@ -186,7 +186,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'rollback-merge':
       return cold(request.kind, shardRequestToPlain(request))
     case 'describe':
-      return cold(request.kind, [request.shards])
+      return cold(request.kind, request.leadersOnly ? [request.shards, true] : [request.shards])
     case 'describe-replica':
     case 'read-shard':
       return cold(request.kind, [request.shard])
@@ -200,7 +200,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'store-heartbeat':
       return cold(request.kind, heartbeatToPlain(request.heartbeat))
     case 'placement-status':
-      return cold(request.kind, [])
+      return cold(request.kind, request.cachedMap === undefined ? [] : [request.cachedMap])
     case 'allocate-ids':
       return cold(request.kind, [request.count])
     case 'operate':
@@ -397,7 +397,7 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
     }
     case 'describe': {
       const shards = fields.flat(1, (ids) => ids.count())
-      return { kind, shards }
+      return fields.optional(() => fields.flag()) === true ? { kind, shards, leadersOnly: true } : { kind, shards }
     }
     case 'describe-replica':
     case 'read-shard':
@@ -420,7 +420,7 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return heartbeat === undefined ? undefined : { kind, heartbeat }
     }
     case 'placement-status':
-      return { kind }
+      return { kind, ...fields.optional(() => ({ cachedMap: fields.text() })) }
     case 'allocate-ids': {
       const count = fields.count()
       // An unbounded count in the log would exhaust the id space on all replicas at once.

@@ -10,7 +10,7 @@ import type { OperateRequest, OperateResponse } from './cluster/operate.ts'
 import type { RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 import type {
   FollowedShard,
-  PlacementStatus,
+  PlacementStatusReply,
   ShardDescription,
   StoreDescription,
   StoreHeartbeat,
@@ -213,8 +213,11 @@ export type Request =
    * placement driver responds linearizably; a version below `since` then means that the cluster was bootstrapped again.
    */
   | { readonly kind: 'map'; readonly since: number; readonly isConfirmed?: true }
-  /** Describes the store and the given shards that it leads, or all of them if `shards` is empty. */
-  | { readonly kind: 'describe'; readonly shards: readonly ShardId[] }
+  /**
+   * Describes the store and the given shards that it leads, or all of them if `shards` is empty. With `leadersOnly`, the
+   * reply has `terms` instead of `shards`. Older stores ignore that flag.
+   */
+  | { readonly kind: 'describe'; readonly shards: readonly ShardId[]; readonly leadersOnly?: true }
   /** Debug view of one replica on this store. */
   | { readonly kind: 'describe-replica'; readonly shard: ShardId }
   | { readonly kind: 'transfer-leader'; readonly shard: ShardId; readonly store: StoreId }
@@ -225,7 +228,8 @@ export type Request =
   | UsageRequest
   /** Sent to the placement leader. */
   | { readonly kind: 'store-heartbeat'; readonly heartbeat: StoreHeartbeat }
-  | { readonly kind: 'placement-status' }
+  /** `cachedMap` is the `mapTagOf` the caller's map. Older stores ignore it. */
+  | { readonly kind: 'placement-status'; readonly cachedMap?: string }
   | { readonly kind: 'allocate-ids'; readonly count: number }
   | { readonly kind: 'operate'; readonly request: OperateRequest }
   /** Pushes the cluster settings. An older version is ignored, but still identifies the placement leader. */
@@ -336,6 +340,8 @@ export type Reply =
       readonly shards: readonly ShardDescription[]
       /** The requested shards that this store follows. Omitted by older releases. */
       readonly followed?: readonly FollowedShard[]
+      /** The requested shards that this store leads, in reply to `leadersOnly`. */
+      readonly terms?: readonly { readonly shard: ShardId; readonly term: number }[]
     }
   | { readonly kind: 'describe-replica'; readonly replica: unknown }
   | { readonly kind: 'done' }
@@ -347,7 +353,7 @@ export type Reply =
   | { readonly kind: 'middle'; readonly key: Key | undefined }
   | UsageReply
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatResponse }
-  | { readonly kind: 'placement-status'; readonly status: PlacementStatus }
+  | { readonly kind: 'placement-status'; readonly status: PlacementStatusReply }
   | { readonly kind: 'allocate-ids'; readonly first: number }
   | { readonly kind: 'operate'; readonly answer: OperateResponse }
   /** Undefined if the store is unknown, or ran only releases that do not announce their instances. */

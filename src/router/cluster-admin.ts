@@ -10,6 +10,7 @@ import { assert, LIMITS, unreachable } from '../base/index.ts'
 import {
   type DiagnosticsTopic,
   FlotillaError,
+  mapTagOf,
   type OperateRequest,
   type PlacementStatus,
   type Reply,
@@ -21,7 +22,7 @@ import { Recovery } from './recovery/recovery.ts'
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 import { RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
-import type { AdminRouter, CallOptions } from './types.ts'
+import type { AdminRouter, CallOptions, ShardLeadership } from './types.ts'
 
 /** Cluster-wide admin queries and commands, sent to shard leaders and to the placement driver. */
 const DESCRIBE_TIMEOUT_MS = 2_000
@@ -78,24 +79,42 @@ export class ClusterAdmin implements AdminRouter {
 
   async placementStatus(options: CallOptions = {}): Promise<PlacementStatus> {
     await this.#whenKnown(options)
-    const reply = await this.#toPlacement({ kind: 'placement-status' }, options)
+    const { view } = this.#context
+    const cached = view.map
+    const reply = await this.#toPlacement({ kind: 'placement-status', cachedMap: mapTagOf(cached) }, options)
     assert(reply.kind === 'placement-status', `unexpected reply ${reply.kind} to placement-status`)
-    this.#context.view.learn(reply.status.map, reply.status.leaders)
-    return reply.status
+    view.learn(reply.status.map, reply.status.leaders)
+    return { ...reply.status, map: reply.status.map ?? cached }
   }
 
   async describeShards(shards: readonly Shard[], options: CallOptions = {}): Promise<ShardDescription[]> {
-    const described = new Map<ShardId, ShardDescription>()
+    const { leaders, followed } = await this.#queryLeaders(shards, {}, options)
+    return shards.map((shard) => atLeast(shard, leaders.get(shard.id)?.description, followed.get(shard.id)))
+  }
+
+  async findLeaders(shards: readonly Shard[], options: CallOptions = {}): Promise<ShardLeadership[]> {
+    const { leaders, followed } = await this.#queryLeaders(shards, { leadersOnly: true }, options)
+    return shards.map((shard) => {
+      const leader = leaders.get(shard.id)?.store
+      return { shard, leader, lastKnown: leader === undefined ? followed.get(shard.id) : undefined }
+    })
+  }
+
+  /** Collects, for each shard, the leader with the highest term and the follower with the highest applied index. */
+  async #queryLeaders(shards: readonly Shard[], flags: { readonly leadersOnly?: true }, options: CallOptions) {
+    const leaders = new Map<ShardId, { store: StoreId; term: number; description: ShardDescription | undefined }>()
     const followed = new Map<ShardId, NonNullable<ShardDescription['lastKnown']>>()
     const query = async (store: StoreId, ids: readonly ShardId[]): Promise<void> => {
-      const reply = await this.#query(store, { kind: 'describe', shards: ids }, options.timeoutMs).catch(
+      const reply = await this.#query(store, { kind: 'describe', shards: ids, ...flags }, options.timeoutMs).catch(
         () => undefined,
       )
       if (reply?.kind !== 'describe') return
-      for (const description of reply.shards) {
-        const known = described.get(description.shard.id)
-        if (known === undefined || known.term < description.term) described.set(description.shard.id, description)
+      const addLeader = (shard: ShardId, term: number, description?: ShardDescription): void => {
+        const known = leaders.get(shard)
+        if (known === undefined || known.term < term) leaders.set(shard, { store, term, description })
       }
+      for (const description of reply.shards) addLeader(description.shard.id, description.term, description)
+      for (const { shard, term } of reply.terms ?? []) addLeader(shard, term)
       for (const member of reply.followed ?? []) {
         const known = followed.get(member.shard)
         if (known === undefined || known.appliedIndex < member.appliedIndex)
@@ -120,10 +139,10 @@ export class ClusterAdmin implements AdminRouter {
     const likely = new Map(shards.map((shard) => [shard, this.#mayLead(shard)]))
     await queryAll(shards, (shard) => likely.get(shard) ?? [])
     // The cached leaders of these shards were deposed or have failed.
-    const missing = shards.filter((shard) => !described.has(shard.id))
+    const missing = shards.filter((shard) => !leaders.has(shard.id))
     const isNew = (store: StoreId, shard: Shard): boolean => likely.get(shard)?.includes(store) !== true
     await queryAll(missing, (shard) => this.#context.view.storesOf(shard).filter((store) => isNew(store, shard)))
-    return shards.map((shard) => atLeast(shard, described.get(shard.id), followed.get(shard.id)))
+    return { leaders, followed }
   }
 
   /** The cached leader or, if there is none, all stores with a replica. */

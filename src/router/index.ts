@@ -34,6 +34,7 @@ export type {
   ScanRequest,
   ScanResponse,
   Served,
+  ShardLeadership,
   Snapshot,
   SnapshotScan,
   StoreRouter,

@@ -191,6 +191,8 @@ export interface DeleteRangeResponse {
   readonly next?: Key
 }
 
+export type ShardLeadership = Pick<ShardDescription, 'shard' | 'leader' | 'lastKnown'>
+
 /** Cluster-wide views for status pages, tables and debugging. */
 export interface AdminRouter {
   /**
@@ -201,6 +203,8 @@ export interface AdminRouter {
   placementStatus(options?: CallOptions): Promise<PlacementStatus>
   /** Describes shards through their leaders. If a leader does not respond, the description comes from the map. */
   describeShards(shards: readonly Shard[], options?: CallOptions): Promise<ShardDescription[]>
+  /** Like `describeShards`, but much cheaper, because the leaders only confirm that they lead. */
+  findLeaders(shards: readonly Shard[], options?: CallOptions): Promise<ShardLeadership[]>
   describeStore(store: StoreId, options?: CallOptions): Promise<StoreDescription>
   describeReplica(store: StoreId, shard: ShardId, options?: CallOptions): Promise<unknown>
   /** Sends a JSON diagnostics query. Rejects with INVALID_ARGUMENT if the store does not support it. */

@@ -94,6 +94,7 @@ export class FakeRouter implements Router {
   readonly admin: Router['admin'] = {
     map: (options) => this.#call('map', options, () => this.#map()),
     placementStatus: (options) => this.#call('placementStatus', options, () => this.#placementStatus()),
+    findLeaders: (shards, options) => this.admin.describeShards(shards, options),
     describeShards: (shards, options) =>
       this.#call('describeShards', options, () => shards.map((s) => this.#describeShard(s))),
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),

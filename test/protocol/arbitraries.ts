@@ -329,6 +329,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   fc.record({ kind: fc.constant('map' as const), since: u53 }),
   fc.record({ kind: fc.constant('map' as const), since: u53, isConfirmed: fc.constant(true as const) }),
   fc.record({ kind: fc.constant('describe' as const), shards: fc.array(u48) }),
+  fc.record({ kind: fc.constant('describe' as const), shards: fc.array(u48), leadersOnly: fc.constant(true as const) }),
   fc.record({
     kind: fc.constantFrom('describe-replica' as const, 'read-shard' as const),
     shard: u48,
@@ -341,6 +342,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   shardRequest,
   fc.record({ kind: fc.constant('transfer-leader' as const), shard: u48, store: fc.string() }),
   fc.record({ kind: fc.constant('placement-status' as const) }),
+  fc.record({ kind: fc.constant('placement-status' as const), cachedMap: fc.string() }),
   fc.record({ kind: fc.constant('allocate-ids' as const), count: fc.nat(LIMITS.idsPerRequestMax) }),
   fc.record({ kind: fc.constant('operate' as const), request: operate }),
   fc.record({ kind: fc.constant('learn-settings' as const), config }),
@@ -617,6 +619,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
         leaderlessMs: measure,
       }),
     ),
+    terms: fc.array(fc.record({ shard: u48, term: u48 })),
   }),
   fc.record({ kind: fc.constant('shards' as const), shards }),
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
@@ -631,7 +634,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
     status: fc.record({
       term: u48,
       leader: fc.string(),
-      map,
+      map: fc.option(map, { nil: undefined }),
       leaders,
       stores: fc.array(
         fc.record({

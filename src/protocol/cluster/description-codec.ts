@@ -1,7 +1,7 @@
 /**
  * Encodes store, shard and placement status replies as MessagePack arrays.
  *
- *   describe          [store, [led, ...], [followed, ...]]
+ *   describe          [store, [led, ...], [followed, ...], [[shard id, term], ...] if requested]
  *   store             [store, replicas, leaders, bytes, load, [store id, lag, ...], uptimeSeconds,
  *                      [not-ready reason, ...], disk or null, isSized, [condition, ...] or null]
  *   condition         [code, detail, [shard id, ...]]
@@ -11,7 +11,8 @@
  *   replica           [store id, role, matchIndex or null, state or null]
  *   load              [readsPerSecond, writesPerSecond]
  *   disk              [capacityBytes, availableBytes, reserveBytes, state]; omitted by older stores
- *   placement-status  [term, leader, map, [shard id, leader, ...], [store status, ...], replication factor or null]
+ *   placement-status  [term, leader, map or null, [shard id, leader, ...], [store status, ...],
+ *                      replication factor or null]
  *   store status      [store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null]
  */
 import {
@@ -30,7 +31,7 @@ import type {
   Condition,
   FollowedShard,
   Load,
-  PlacementStatus,
+  PlacementStatusReply,
   ReplicaDescription,
   ShardDescription,
   StoreDescription,
@@ -67,6 +68,7 @@ export function descriptionToPlain(reply: Reply & { kind: 'describe' }): readonl
       size?.keys ?? null,
       leaderlessMs,
     ]),
+    ...(reply.terms === undefined ? [] : [reply.terms.map(({ shard, term }) => [shard, term])]),
   ]
 }
 
@@ -97,7 +99,8 @@ export function readDescription(fields: FieldReader): (Reply & { kind: 'describe
   const store = fields.nested(readStoreDescription)
   const shards = defined(fields.list(readShardDescription))
   const followed = fields.optional(() => fields.list(readFollowedShard)) ?? []
-  return store === undefined ? undefined : { kind: 'describe', store, shards, followed }
+  const terms = fields.optional(() => ({ terms: fields.list((led) => ({ shard: led.count(), term: led.count() })) }))
+  return store === undefined ? undefined : { kind: 'describe', store, shards, followed, ...terms }
 }
 
 function readFollowedShard(fields: FieldReader): FollowedShard {
@@ -156,11 +159,11 @@ function readShardDescription(fields: FieldReader): ShardDescription | undefined
   }
 }
 
-export function placementStatusToPlain(status: PlacementStatus): readonly unknown[] {
+export function placementStatusToPlain(status: PlacementStatusReply): readonly unknown[] {
   return [
     status.term,
     status.leader,
-    mapToPlain(status.map),
+    status.map === undefined ? null : mapToPlain(status.map),
     leadersToPlain(status.leaders),
     status.stores.map(({ id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk }) => [
       id,
@@ -176,12 +179,11 @@ export function placementStatusToPlain(status: PlacementStatus): readonly unknow
   ]
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readPlacementStatus(fields: FieldReader): (Reply & { kind: 'placement-status' }) | undefined {
+/** On invalid input, fails the reader. */
+export function readPlacementStatus(fields: FieldReader): Reply & { kind: 'placement-status' } {
   const term = fields.count()
   const leader = fields.text()
-  const map = fields.model(mapFromPlain)
-  if (map === undefined) return undefined
+  const map = fields.optional(() => fields.model(mapFromPlain))
   const leaders = readLeaders(fields)
   const stores = fields.list((store) => ({
     id: store.text(),

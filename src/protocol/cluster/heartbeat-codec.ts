@@ -184,7 +184,9 @@ export function readConfig(fields: FieldReader): ClusterConfig {
 }
 
 export function leadersToPlain(leaders: Readonly<Record<number, StoreId>>): readonly unknown[] {
-  return Object.entries(leaders).flatMap(([shard, store]) => [Number(shard), store])
+  const plain: unknown[] = []
+  for (const shard of Object.keys(leaders).map(Number)) plain.push(shard, leaders[shard])
+  return plain
 }
 
 export function readLeaders(fields: FieldReader): Record<number, StoreId> {

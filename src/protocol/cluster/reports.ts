@@ -200,3 +200,11 @@ export interface PlacementStatus {
     readonly disk?: DiskStats | undefined
   }[]
 }
+
+/** `map` is undefined if the caller's cached map is current. */
+export type PlacementStatusReply = Omit<PlacementStatus, 'map'> & { readonly map: ShardMap | undefined }
+
+/** Identifies a map, as an HTTP entity tag does. The version alone can repeat after a new bootstrap. */
+export function mapTagOf({ version, stores }: ShardMap): string {
+  return [version, ...stores.map(({ incarnation }) => incarnation)].join('/')
+}

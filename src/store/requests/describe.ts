@@ -1,8 +1,8 @@
-import type { ShardId } from '../../../shard-map/index.ts'
 import type {
   FollowedShard,
   ReplicaDescription,
   Reply,
+  Request,
   ShardDescription,
   StoreDescription,
 } from '../../protocol/index.ts'
@@ -12,16 +12,18 @@ import type { RequestContext } from './request-context.ts'
 /** Builds the store and replica descriptions for the admin and debug APIs. */
 
 /** Describes the store and its replicas of `shards`. An empty list selects all shards that it leads. */
-export function describeAll(store: RequestContext, shards: readonly ShardId[]): Reply {
+export function describeAll(store: RequestContext, { shards, leadersOnly }: Request & { kind: 'describe' }): Reply {
   const requested = new Set(shards)
   const replicas = [...store.replicas.values()].filter(({ group }) => requested.size === 0 || requested.has(group))
   const followed =
     requested.size === 0 ? [] : replicas.filter(({ isLeader, isInitialised }) => !isLeader && isInitialised)
+  const led = replicas.filter(({ isLeader }) => isLeader)
   const nowMs = store.options.clock.nowMs()
   return {
     kind: 'describe',
     store: describeStore(store),
-    shards: replicas.filter(({ isLeader }) => isLeader).map(describeShard),
+    shards: leadersOnly ? [] : led.map(describeShard),
+    ...(leadersOnly && { terms: led.map(({ group, raft }) => ({ shard: group, term: raft.term })) }),
     followed: followed.map((replica) => describeFollowed(replica, nowMs)),
   }
 }

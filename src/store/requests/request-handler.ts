@@ -120,7 +120,7 @@ export class RequestHandler {
         this.#store.bulk.admit(call, request.bytes)
         return
       case 'describe':
-        call.respond(describeAll(this.#store, request.shards))
+        call.respond(describeAll(this.#store, request))
         return
       case 'describe-replica':
         this.#describeReplica(call, request.shard)

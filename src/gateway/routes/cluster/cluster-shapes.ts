@@ -4,6 +4,7 @@
  */
 import { PLACEMENT_SHARD, type ShardMap, type StoreId, type StoreInfo } from '../../../../shard-map/index.ts'
 import type { PlacementStatus, ShardDescription, StoreDescription } from '../../../protocol/index.ts'
+import type { ShardLeadership } from '../../../router/index.ts'
 import type { ShardDocument, StatusDocument, StoreDocument } from '../../documents/index.ts'
 import { percentEncode } from '../../encoding/percent.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
@@ -115,7 +116,7 @@ export function statusShape(
   version: string,
   state: ClusterState,
   stores: readonly StoreDocument[],
-  shards: readonly ShardDescription[],
+  shards: readonly ShardLeadership[],
   placement: PlacementStatus | undefined,
   operatorsRunning: number | undefined,
 ): StatusDocument {
@@ -142,7 +143,7 @@ export function isExpected({ state }: StoreDocument): boolean {
 
 function leadersPerStore(
   stores: readonly StoreDocument[],
-  shards: readonly ShardDescription[],
+  shards: readonly ShardLeadership[],
 ): Record<StoreId, number> {
   const counts = new Map<StoreId, number>(stores.map((store) => [store.id, 0]))
   for (const { leader } of shards) if (leader !== undefined) counts.set(leader, (counts.get(leader) ?? 0) + 1)

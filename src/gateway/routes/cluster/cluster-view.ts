@@ -5,7 +5,7 @@
 
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
-import type { CallOptions } from '../../../router/index.ts'
+import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
 import type { StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
@@ -67,7 +67,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
   const view = await viewCluster(exchange)
   const [queried, shards, operators, backups = []] = await Promise.all([
     Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
-    describeSettled(exchange, allShards(view.map), timeoutOf(view.placement)),
+    findSettledLeaders(exchange, allShards(view.map), timeoutOf(view.placement)),
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
@@ -111,17 +111,17 @@ async function viewNetwork(
 }
 
 /** Retries shards that have only just lost their leader, so that a leadership transfer is not reported as an outage. */
-async function describeSettled(
+async function findSettledLeaders(
   exchange: Inquiry,
   shards: readonly Shard[],
   timeoutMs: number,
-): Promise<readonly ShardDescription[]> {
+): Promise<readonly ShardLeadership[]> {
   const { router, clock } = exchange.services
-  const found = new Map<number, ShardDescription>()
+  const found = new Map<number, ShardLeadership>()
   let open = shards
   for (let attempt = 0; attempt < ATTEMPTS_MAX && open.length > 0; attempt++) {
     if (attempt > 0) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
-    const described = await router.admin.describeShards(open, partOptions(exchange, timeoutMs))
+    const described = await router.admin.findLeaders(open, partOptions(exchange, timeoutMs))
     for (const each of described) found.set(each.shard.id, each)
     open = described.flatMap(({ leader, lastKnown, shard }) =>
       leader === undefined && lastKnown !== undefined && lastKnown.leaderlessMs < MOMENT_MS ? [shard] : [],
