@@ -214,8 +214,8 @@ export type Request =
    */
   | { readonly kind: 'map'; readonly since: number; readonly isConfirmed?: true }
   /**
-   * Describes the store and the given shards that it leads, or all of them if `shards` is empty. With `leadersOnly`, the
-   * reply has `terms` instead of `shards`. Older stores ignore that flag.
+   * Describes the store and the given shards that it leads, or all of them if `shards` is empty. With `leadersOnly`,
+   * the reply has `terms` instead of `shards`. Older stores ignore that flag.
    */
   | { readonly kind: 'describe'; readonly shards: readonly ShardId[]; readonly leadersOnly?: true }
   /** Debug view of one replica on this store. */

@@ -1,5 +1,6 @@
 import {
   compareEpochs,
+  EMPTY_MAP,
   PLACEMENT_SHARD,
   type Shard,
   type ShardId,
@@ -35,6 +36,8 @@ const ABSENT_WAIT_MS = 250
 
 export class ClusterAdmin implements AdminRouter {
   readonly #context: RoutingContext
+  /** The map of the last placement status. The routing cache cannot replace it, because patches keep its version. */
+  #statusMap = EMPTY_MAP
 
   constructor(context: RoutingContext) {
     this.#context = context
@@ -79,12 +82,13 @@ export class ClusterAdmin implements AdminRouter {
 
   async placementStatus(options: CallOptions = {}): Promise<PlacementStatus> {
     await this.#whenKnown(options)
-    const { view } = this.#context
-    const cached = view.map
+    const cached = this.#statusMap
     const reply = await this.#toPlacement({ kind: 'placement-status', cachedMap: mapTagOf(cached) }, options)
     assert(reply.kind === 'placement-status', `unexpected reply ${reply.kind} to placement-status`)
-    view.learn(reply.status.map, reply.status.leaders)
-    return { ...reply.status, map: reply.status.map ?? cached }
+    const { map = cached, leaders } = reply.status
+    this.#statusMap = map
+    this.#context.view.learn(map, leaders)
+    return { ...reply.status, map }
   }
 
   async describeShards(shards: readonly Shard[], options: CallOptions = {}): Promise<ShardDescription[]> {

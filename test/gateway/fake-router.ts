@@ -94,7 +94,8 @@ export class FakeRouter implements Router {
   readonly admin: Router['admin'] = {
     map: (options) => this.#call('map', options, () => this.#map()),
     placementStatus: (options) => this.#call('placementStatus', options, () => this.#placementStatus()),
-    findLeaders: (shards, options) => this.admin.describeShards(shards, options),
+    findLeaders: (shards, options) =>
+      this.#call('findLeaders', options, () => shards.map((s) => this.#describeShard(s))),
     describeShards: (shards, options) =>
       this.#call('describeShards', options, () => shards.map((s) => this.#describeShard(s))),
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),

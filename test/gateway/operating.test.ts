@@ -37,11 +37,11 @@ test('GET /admin/status summarises the cluster', async (t) => {
 test('a leader change during a status query is not reported as an outage', async (t) => {
   const h = await startHarness(t)
   const isLeaderless = (looks: number, leaderlessMs: number): void => {
-    const { describeShards } = h.router.admin
-    h.router.admin.describeShards = async (shards, options) => {
+    const { findLeaders } = h.router.admin
+    h.router.admin.findLeaders = async (shards, options) => {
       const isOver = looks-- <= 0
-      if (isOver) h.router.admin.describeShards = describeShards
-      const described = await describeShards(shards, options)
+      if (isOver) h.router.admin.findLeaders = findLeaders
+      const described = await findLeaders(shards, options)
       const lastKnown = {
         store: 's2',
         shard: 3,

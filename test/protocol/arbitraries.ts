@@ -571,56 +571,58 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
       timeMs: fc.option(u53, { nil: undefined }),
     }),
   }),
-  fc.record({
-    kind: fc.constant('describe' as const),
-    store: fc.record({
-      info: storeInfo,
-      replicas: fc.nat(),
-      leaders: fc.nat(),
-      bytes: measure,
-      load,
-      lag: fc.dictionary(fc.string(), fc.nat()),
-      uptimeSeconds: measure,
-      notReady: fc.array(fc.string()),
-      disk,
-      isSized: fc.boolean(),
-    }),
-    shards: fc
-      .tuple(
-        shards,
+  fc
+    .record({
+      kind: fc.constant('describe' as const),
+      store: fc.record({
+        info: storeInfo,
+        replicas: fc.nat(),
+        leaders: fc.nat(),
+        bytes: measure,
+        load,
+        lag: fc.dictionary(fc.string(), fc.nat()),
+        uptimeSeconds: measure,
+        notReady: fc.array(fc.string()),
+        disk,
+        isSized: fc.boolean(),
+      }),
+      shards: fc
+        .tuple(
+          shards,
+          fc.record({
+            leader: fc.option(fc.string(), { nil: undefined }),
+            term: u48,
+            commitIndex: u48,
+            appliedIndex: u48,
+            replicas: fc.array(
+              fc.record({
+                store: fc.string(),
+                role: fc.constantFrom('voter' as const, 'learner' as const),
+                matchIndex: fc.option(u48),
+                state: fc.constantFrom('probe' as const, 'replicate' as const, 'snapshot' as const, null),
+              }),
+            ),
+            bytes: measure,
+            keys: measure,
+            load,
+            absorbed: fc.array(u48),
+            isSized: fc.boolean(),
+          }),
+        )
+        .map(([shards, rest]) => shards.map((shard, i) => ({ shard, ...rest, merging: shards[i + 1] }))),
+      followed: fc.array(
         fc.record({
-          leader: fc.option(fc.string(), { nil: undefined }),
+          shard: u48,
           term: u48,
           commitIndex: u48,
           appliedIndex: u48,
-          replicas: fc.array(
-            fc.record({
-              store: fc.string(),
-              role: fc.constantFrom('voter' as const, 'learner' as const),
-              matchIndex: fc.option(u48),
-              state: fc.constantFrom('probe' as const, 'replicate' as const, 'snapshot' as const, null),
-            }),
-          ),
-          bytes: measure,
-          keys: measure,
-          load,
-          absorbed: fc.array(u48),
-          isSized: fc.boolean(),
+          size: fc.option(fc.record({ bytes: measure, keys: measure }), { nil: undefined }),
+          leaderlessMs: measure,
         }),
-      )
-      .map(([shards, rest]) => shards.map((shard, i) => ({ shard, ...rest, merging: shards[i + 1] }))),
-    followed: fc.array(
-      fc.record({
-        shard: u48,
-        term: u48,
-        commitIndex: u48,
-        appliedIndex: u48,
-        size: fc.option(fc.record({ bytes: measure, keys: measure }), { nil: undefined }),
-        leaderlessMs: measure,
-      }),
-    ),
-    terms: fc.array(fc.record({ shard: u48, term: u48 })),
-  }),
+      ),
+      terms: fc.array(fc.record({ shard: u48, term: u48 })),
+    })
+    .chain(({ terms, ...reply }) => fc.constantFrom<Reply>(reply, { ...reply, terms })),
   fc.record({ kind: fc.constant('shards' as const), shards }),
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
   fc.record({

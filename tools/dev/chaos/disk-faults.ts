@@ -2,6 +2,7 @@
  * Disk faults: no space, and corruption. Corruption is permanent, so it affects at most one store per run, which the
  * cluster must tolerate.
  */
+import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -12,8 +13,6 @@ import type { Fault } from './fault.ts'
 import { NO_SMALL_DISK } from './small-disk.ts'
 
 const FULL_MS_MAX = 20_000
-/** A log line can arrive after an HTTP response that was sent later. */
-const LOG_DELAY_MS = 500
 const LEFT_BYTES_MAX = 512 * 1024
 /** Batch headers, footers and records begin after this many bytes of a segment. */
 const SEGMENT_HEADER_BYTES = 64
@@ -107,17 +106,19 @@ function flipBit(chaos: ChaosCluster, id: string, random: SeededRandom): string 
  * final checks verify that no acknowledged write was lost and that replicas are equal.
  */
 async function learnDamage(chaos: ChaosCluster, id: string): Promise<void> {
-  const groupsOf = (event: string): number[] =>
-    chaos.cluster.logged(id, event).map((line) => (JSON.parse(line) as { group?: number }).group ?? 0)
+  const logged = (event: string) =>
+    chaos.cluster.logged(id, event).map((line) => JSON.parse(line) as { group?: number; data: { reason: string } })
   const reasons = await poll(`${id} answers after the damage`, 60_000, () => chaos.reasonsOf(id))
   const reported = reasons.flatMap(({ code, shard = 0 }) => (code === 'corrupt' ? [shard] : []))
-  await delay(LOG_DELAY_MS)
-  const shards = groupsOf('corruption_detected')
-  chaos.damaged = { store: id, shards }
-  // A repair ends the report, and can finish before the restarted store listens.
-  const explained = [...reported, ...groupsOf('replica_removed')]
-  if (reported.some((shard) => !shards.includes(shard)) || shards.some((shard) => !explained.includes(shard)))
-    chaos.fail(`${id} reports the corrupt shards [${reported.join()}] and logged [${shards.join()}]`)
+  chaos.damaged = { store: id, shards: reported }
+  // A log line can arrive after an HTTP response that was sent later.
+  const shards = await poll(`the log of ${id} agrees with its corrupt shards [${reported.join()}]`, 10_000, () => {
+    const detected = logged('corruption_detected').map(({ group = 0 }) => group)
+    // A repair ends the report, and can finish before the restarted store listens.
+    const repairs = logged('replica_removed').filter(({ data }) => data.reason === 'it was damaged')
+    assert.deepEqual(new Set(detected), new Set([...reported, ...repairs.map(({ group }) => group)]))
+    return detected
+  })
   if (shards.length > 1) chaos.fail(`one flipped bit damaged the shards ${shards.join(', ')} of ${id}`)
   chaos.timeline.note(
     shards.length === 0 ? `${id} lost nothing` : `${id} stopped its replica of shard ${shards.join()}`,

@@ -1,0 +1,70 @@
+/** The router's status queries, against scripted stores. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Shard, ShardMap } from '../../shard-map/index.ts'
+import { mapTagOf, type Reply, type Request } from '../../src/protocol/index.ts'
+import { answer, makeRouter, mapOf } from './answering.ts'
+
+const LOAD = { readsPerSecond: 0, writesPerSecond: 0 }
+const MAP = mapOf(2)
+const FIRST = MAP.shards[0] ?? assert.fail()
+const INFO = MAP.stores[0] ?? assert.fail()
+const SHARD: Shard = {
+  ...FIRST,
+  replicas: ['s1', 's2', 's3'].map((store, i) => ({ id: 10 + i, store, role: 'voter' })),
+}
+
+/** The reply of a store that leads `SHARD`. Older releases ignore `leadersOnly`. */
+function leaderReply(leader: string, term: number, isOlder: boolean): Reply {
+  const usage = { bytes: 0, load: LOAD, isSized: true }
+  const store = { ...usage, info: INFO, replicas: 1, leaders: 1, lag: {}, uptimeSeconds: 1, notReady: [] }
+  if (!isOlder) return { kind: 'describe', store, shards: [], terms: [{ shard: SHARD.id, term }] }
+  const state = { commitIndex: 1, appliedIndex: 1, replicas: [], keys: 0, absorbed: [], merging: undefined }
+  return { kind: 'describe', store, shards: [{ ...usage, ...state, shard: SHARD, leader, term }] }
+}
+
+function statusReply(request: Request, map: ShardMap, leaders = {}): Reply {
+  assert(request.kind === 'placement-status')
+  const sent = request.cachedMap === mapTagOf(map) ? undefined : map
+  return { kind: 'placement-status', status: { term: 1, leader: 's1', map: sent, leaders, stores: [] } }
+}
+
+for (const older of ['s1', 's2']) {
+  test(`the leader with the highest term is reported when ${older} runs an older release`, async () => {
+    const requests: Request[] = []
+    const { router, clock } = makeRouter((request, to) => {
+      requests.push(request)
+      return leaderReply(to, to === 's2' ? 8 : 7, to === older)
+    })
+    const [found] = await answer(clock, router.admin.findLeaders([SHARD]))
+    assert.equal(found?.leader, 's2')
+    assert.deepEqual(requests, Array(3).fill({ kind: 'describe', shards: [SHARD.id], leadersOnly: true }))
+  })
+}
+
+test('a placement status without a map still updates the cached leaders', async () => {
+  let leader = 's2'
+  const queried: string[] = []
+  const { router, clock } = makeRouter((request, to) => {
+    if (request.kind !== 'describe') return statusReply(request, MAP, { [SHARD.id]: leader })
+    queried.push(to)
+    return leaderReply(to, 1, false)
+  })
+  await answer(clock, router.admin.placementStatus())
+  leader = 's3'
+  await answer(clock, router.admin.placementStatus())
+  await answer(clock, router.admin.findLeaders([SHARD]))
+  assert.deepEqual(queried, ['s3'])
+})
+
+test("the placement status has the driver's map, even if the routing cache differs at the same version", async () => {
+  let map = MAP
+  const { router, clock } = makeRouter(
+    (request) => statusReply(request, map),
+    () => mapOf(3),
+  )
+  const shardCount = async () => (await answer(clock, router.admin.placementStatus())).map.shards.length
+  assert.deepEqual([await shardCount(), await shardCount()], [2, 2])
+  map = { ...mapOf(4), stores: [{ ...INFO, incarnation: 'after a new bootstrap' }] }
+  assert.deepEqual([await shardCount(), await shardCount()], [4, 4])
+})
