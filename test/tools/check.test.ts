@@ -6,6 +6,8 @@ import { differencesOf } from '../../tools/commands/check/check-consistency.ts'
 import { finding } from '../../tools/commands/check/check-finding.ts'
 import { evaluatePerformance } from '../../tools/commands/check/check-perf.ts'
 import { coverageProblems } from '../../tools/commands/check/check-ranges.ts'
+import { sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
+import { run } from './run.ts'
 
 function shard(id: number, start: string, end: string | null): Parameters<typeof coverageProblems>[0][number] {
   return {
@@ -36,6 +38,30 @@ test('ranges: reports gaps, overlaps and uncovered ends', () => {
   assert.deepEqual(coverageProblems([shard(2, '', 'b'), shard(3, 'b', 'b'), shard(4, 'b', null)]), [
     'shard 3 is empty: from b to b',
   ])
+})
+
+test('ranges: a store that times out is reported without further attempts', async (t) => {
+  const [gateway, hung] = [await startFakeGateway(), await startFakeGateway()]
+  t.after(() => Promise.all([gateway.close(), hung.close()]))
+  let nowMs = 0
+  let attempts = 0
+  gateway.misbehaviour = ({ url }, response) => {
+    if (url !== '/admin/stores') return false
+    attempts++
+    sendJson(response, 200, { stores: [{ id: 's2', address: new URL(hung.endpoint).host, state: 'up' }] })
+    return true
+  }
+  hung.misbehaviour = (_, response) => {
+    nowMs += 10_000
+    sendProblem(response, 504, 'TIMEOUT', 'no response')
+    return true
+  }
+  const { exitCode, stdout } = await run(['-e', gateway.endpoint, 'check', 'ranges'], {
+    isTerminal: true,
+    nowMs: () => nowMs,
+  })
+  assert.deepEqual([exitCode, attempts], [1, 1])
+  assert.match(stdout, /^FAILED +agreement +s2: /m)
 })
 
 test('consistency: reports differing values, differing revisions and missing keys', () => {

@@ -8,23 +8,31 @@ import { type Finding, finding } from './check-finding.ts'
 
 const ATTEMPTS_MAX = 10
 const PAUSE_MS = 300
+const UNREACHABLE_RETRY_MS = 3_000
 
-/** Shards can change during the check, so a problem is reported only if every attempt fails. */
+/**
+ * Shards can change during the check, so a problem is reported only if every attempt fails. A store that does not
+ * respond ends the retries early, because each attempt would wait for its timeout.
+ */
 export async function checkRanges(session: Session): Promise<readonly Finding[]> {
+  const { clock } = session.context
+  const startMs = clock.nowMs()
   for (let attempt = 1; ; attempt++) {
-    const findings = await checkOnce(session)
+    const { findings, hasUnreachable } = await checkOnce(session)
     if (attempt === ATTEMPTS_MAX || findings.every(({ ok }) => ok)) return findings
-    await new Promise<void>((resolve) => void session.context.clock.after(PAUSE_MS, resolve))
+    if (hasUnreachable && clock.nowMs() - startMs >= UNREACHABLE_RETRY_MS) return findings
+    await new Promise<void>((resolve) => void clock.after(PAUSE_MS, resolve))
   }
 }
 
-async function checkOnce(session: Session): Promise<readonly Finding[]> {
+async function checkOnce(session: Session): Promise<{ findings: readonly Finding[]; hasUnreachable: boolean }> {
   const members = await clusterMembers(session)
   const all = await allShards(session.client)
   const data = all.filter(({ start }) => start !== undefined)
   const stores = new Set(members.map(({ store }) => store))
   const disagreeing: string[] = []
   const expected = mapText(all)
+  let hasUnreachable = false
   for (const { store, endpoint } of members) {
     try {
       if (endpoint === undefined) disagreeing.push(unreachableMember(store))
@@ -32,10 +40,11 @@ async function checkOnce(session: Session): Promise<readonly Finding[]> {
         disagreeing.push(`${store} has a different shard map`)
     } catch (error) {
       if (!(error instanceof CliError)) throw error
+      hasUnreachable = true
       disagreeing.push(`${store}: ${error.message}`)
     }
   }
-  return [
+  const findings = [
     finding('coverage', coverageProblems(data), `${data.length} shards cover every key once`),
     finding(
       'leaders',
@@ -46,6 +55,7 @@ async function checkOnce(session: Session): Promise<readonly Finding[]> {
     finding('agreement', disagreeing, `${members.length} stores have the same map`),
     ...(await healthFindings(session)),
   ]
+  return { findings, hasUnreachable }
 }
 
 /** The findings of the health model. An older gateway reports none. */
