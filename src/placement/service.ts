@@ -140,7 +140,9 @@ export class PlacementService implements PlacementHandler {
         whenConfirmed(store, call, (confirmed) => {
           const map = this.#map(confirmed)
           // Compare for equality: a caller with a higher version has the map of an earlier cluster with the same name.
-          call.respond({ kind: 'map', map: map.version === request.since ? undefined : map, leaders: this.#leaders() })
+          const { since, cachedMap } = request
+          const isCached = cachedMap === undefined ? map.version === since : mapTagOf(map) === cachedMap
+          call.respond({ kind: 'map', map: isCached ? undefined : map, leaders: this.#leaders() })
         })
         return
       case 'operate':

@@ -9,7 +9,7 @@
  *   scan    6 shard, 4 range epoch, 1 consistency, 1 flags (1 has an end, 2 reverse, 4 keys only),
  *           4 itemsMax, 4 bytesMax, 2 length of start, 2 length of end, start, end
  *
- *   map               [since, true if confirmed]       learn-settings  [version, [[name, value], ...]]
+ *   map               [since, isConfirmed, cachedMap]  learn-settings  [version, [[name, value], ...]]
  *   describe          [[shard, ...], leadersOnly]      upkeep          [group or null]
  *   describe-replica  [shard]                          store-leaves    [store, true if back]
  *   transfer-leader   [shard, store]                   store-room      [store, state, [shard, bytes, ...]]
@@ -177,7 +177,10 @@ function encodePlain(request: Request): Uint8Array {
       return encodeScan(request)
     case 'map':
       // Older stores ignore the flag and respond from their cache.
-      return cold(request.kind, request.isConfirmed === true ? [request.since, true] : [request.since])
+      return cold(
+        request.kind,
+        request.isConfirmed ? [request.since, true, request.cachedMap ?? null] : [request.since],
+      )
     case 'change-membership':
     case 'split':
     case 'prepare-merge':
@@ -393,7 +396,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
   switch (kind) {
     case 'map': {
       const since = fields.count()
-      return fields.optional(() => fields.flag()) === true ? { kind, since, isConfirmed: true } : { kind, since }
+      if (fields.optional(() => fields.flag()) !== true) return { kind, since }
+      return { kind, since, isConfirmed: true, ...fields.optional(() => ({ cachedMap: fields.text() })) }
     }
     case 'describe': {
       const shards = fields.flat(1, (ids) => ids.count())

@@ -210,9 +210,9 @@ export type Request =
     }
   /**
    * Returns the shard map if it is newer than `since`. Any store responds from its cache. With `isConfirmed`, the
-   * placement driver responds linearizably; a version below `since` then means that the cluster was bootstrapped again.
+   * placement driver responds linearizably, with any map that differs from `since` or from the tag `cachedMap`.
    */
-  | { readonly kind: 'map'; readonly since: number; readonly isConfirmed?: true }
+  | { readonly kind: 'map'; readonly since: number; readonly isConfirmed?: true; readonly cachedMap?: string }
   /**
    * Describes the store and the given shards that it leads, or all of them if `shards` is empty. With `leadersOnly`,
    * the reply has `terms` instead of `shards`. Older stores ignore that flag.

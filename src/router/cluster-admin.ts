@@ -52,15 +52,15 @@ export class ClusterAdmin implements AdminRouter {
     const deadlineMs = clock.nowMs() + (options.timeoutMs ?? LIMITS.requestTimeoutMsDefault)
     const leftMs = (): number => Math.max(1, deadlineMs - clock.nowMs())
     await this.#whenKnown(options)
-    const request = { kind: 'map', since: view.map.version, isConfirmed: true } as const
+    const request = { kind: 'map', since: view.map.version, isConfirmed: true, cachedMap: mapTagOf(view.map) } as const
     const timeoutMs = Math.min(DRIVER_WAIT_MS, leftMs())
     // Any failure here is a routing failure and leads to the same fallback.
     const driverReply =
       options.allowsCached === true ? undefined : this.#toPlacement(request, { ...options, timeoutMs })
     const reply = await driverReply?.catch(() => undefined)
     if (reply?.kind === 'map') {
-      // Map versions never decrease, so a lower one means that the cluster was bootstrapped again under the same name.
-      if (reply.map !== undefined && reply.map.version < request.since) view.forget()
+      // Every change raises the version, so a different map that is not newer belongs to a new bootstrap.
+      if (reply.map !== undefined && reply.map.version <= request.since) view.forget()
       view.learn(reply.map, reply.leaders)
     } else await this.#fetchCachedMap(leftMs())
     return view.map

@@ -2,6 +2,7 @@
  * Polls the placement driver every second for the shard map and cluster settings, on behalf of a standalone gateway.
  * Stores receive both in heartbeat responses. The gateway's readiness depends on whether any store responds.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { StoreId } from '../../shard-map/index.ts'
 import { type Clock, present, type Timer } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
@@ -137,8 +138,9 @@ export class ClusterContact {
       const document = await admin.operate({ what: 'show-settings' }, { timeoutMs: REQUEST_TIMEOUT_MS })
       const stored = document as { readonly version: number; readonly settings: Readonly<Record<string, JsonValue>> }
       const config = { version: stored.version, settings: new Map(Object.entries(stored.settings)) }
-      // A version below the one known before the request means that the cluster was bootstrapped again.
-      if (config.version < known) settings.begin(config)
+      // After a new bootstrap, the version can be lower than before the request, or equal with different settings.
+      const isReplaced = config.version === settings.config.version && !isDeepStrictEqual(config, settings.config)
+      if (config.version < known || isReplaced) settings.begin(config)
       else settings.learn(config)
     } catch (error) {
       // Settings cannot change while the placement group has no leader.

@@ -29,6 +29,23 @@ test('the placement status reuses the cached map until the map changes', async (
   })
 })
 
+test('the driver sends its map to a caller that has the same version from an earlier bootstrap', async () => {
+  await TestCluster.with(NO_SCHEDULERS, async (cluster) => {
+    await onlyShard(cluster)
+    await poll('only the matching tag omits the map', WAIT_MS, async () => {
+      const { map, leader } = await cluster.router.admin.placementStatus()
+      const versions = []
+      for (const cachedMap of [`${map.version}/earlier`, mapTagOf(map)]) {
+        const reply = await cluster.ask(leader, { kind: 'map', since: map.version, isConfirmed: true, cachedMap })
+        assert(reply.kind === 'map')
+        versions.push(reply.map?.version)
+      }
+      assert.deepEqual(versions, [map.version, undefined])
+      return true
+    })
+  })
+})
+
 test('leaders are found without descriptions, and a shard without a quorum has none', async () => {
   await TestCluster.with(NO_SCHEDULERS, async (cluster) => {
     const shard = await onlyShard(cluster)

@@ -328,6 +328,12 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   ),
   fc.record({ kind: fc.constant('map' as const), since: u53 }),
   fc.record({ kind: fc.constant('map' as const), since: u53, isConfirmed: fc.constant(true as const) }),
+  fc.record({
+    kind: fc.constant('map' as const),
+    since: u53,
+    isConfirmed: fc.constant(true as const),
+    cachedMap: fc.string(),
+  }),
   fc.record({ kind: fc.constant('describe' as const), shards: fc.array(u48) }),
   fc.record({ kind: fc.constant('describe' as const), shards: fc.array(u48), leadersOnly: fc.constant(true as const) }),
   fc.record({

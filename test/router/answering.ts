@@ -30,7 +30,7 @@ export function mapOf(shards: number): ShardMap {
 export function makeRouter(
   store: (request: Request, to: string) => Reply | Uint8Array | RequestFailure | undefined,
   /** Whether the nth map request, counted from 1, gets a response. */
-  tellsMap: (question: number) => boolean | ShardMap = () => true,
+  tellsMap: (question: number, request: Request & { kind: 'map' }) => boolean | ShardMap = () => true,
   /** A store that was found silent; it answers nothing. */
   absent?: string,
 ): {
@@ -41,8 +41,8 @@ export function makeRouter(
   const clock = new VirtualClock()
   const map = twoShards()
   let questions = 0
-  const mapReply = (): Reply | undefined => {
-    const told = tellsMap(++questions)
+  const mapReply = (request: Request & { kind: 'map' }): Reply | undefined => {
+    const told = tellsMap(++questions, request)
     return told === false ? undefined : { kind: 'map', map: told === true ? map : told, leaders: {} }
   }
   const transport = {
@@ -53,7 +53,7 @@ export function makeRouter(
       const decoded = decodeRequest(body)
       assert(decoded.ok)
       const request = decoded.value
-      const reply = to === absent ? undefined : request.kind === 'map' ? mapReply() : store(request, to)
+      const reply = to === absent ? undefined : request.kind === 'map' ? mapReply(request) : store(request, to)
       if (reply === undefined) clock.after(timeoutMs, () => done('no-answer'))
       else
         clock.after(1, () =>

@@ -68,3 +68,12 @@ test("the placement status has the driver's map, even if the routing cache diffe
   map = { ...mapOf(4), stores: [{ ...INFO, incarnation: 'after a new bootstrap' }] }
   assert.deepEqual([await shardCount(), await shardCount()], [4, 4])
 })
+
+test('the routing cache adopts the map of a new bootstrap that has the same version', async () => {
+  const next = { ...mapOf(4), stores: [{ ...INFO, incarnation: 'after a new bootstrap' }] }
+  const { router, clock } = makeRouter(
+    () => undefined,
+    (_, { cachedMap }) => (cachedMap === mapTagOf(MAP) ? next : MAP),
+  )
+  assert.equal((await answer(clock, router.admin.map())).shards.length, 4)
+})

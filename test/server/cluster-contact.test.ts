@@ -1,0 +1,44 @@
+/** How a storeless gateway follows the cluster settings. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import type { AdminRouter } from '../../src/router/index.ts'
+import { ClusterContact } from '../../src/server/cluster-contact.ts'
+import { SettingsCache } from '../../src/store/index.ts'
+import type { DiscoveredCluster, Transport } from '../../src/transport/index.ts'
+import { VirtualClock } from '../transport/clocks.ts'
+
+test('settings of a new bootstrap are adopted once, whether their version is equal or lower', async () => {
+  const polls = [
+    [2, 'first'],
+    [2, 'first'],
+    [2, 'second'],
+    [2, 'second'],
+    [1, 'third'],
+  ]
+  const admin = {
+    map: async () => {},
+    operate: async () => {
+      const [version, name] = polls.shift() ?? []
+      return { version, settings: { name: [name] } }
+    },
+  }
+  const clock = new VirtualClock()
+  const contact = new ClusterContact({
+    clock,
+    transport: { state: 'open', stats: () => ({ framesReceived: 0 }) } as unknown as Transport,
+    discover: async () => ({ stores: ['s1'] }) as unknown as DiscoveredCluster,
+    likely: [],
+  })
+  const cache = new SettingsCache()
+  const adopted: unknown[] = []
+  cache.follow(({ settings }) => adopted.push(settings.get('name')))
+  contact.start(admin as unknown as AdminRouter, cache)
+  await setImmediate()
+  for (let left = polls.length; left > 0; left--) {
+    clock.advance(1_000)
+    await setImmediate()
+  }
+  contact.stop()
+  assert.deepEqual(adopted, [['first'], ['second'], ['third']])
+})
