@@ -77,3 +77,14 @@ test('the routing cache adopts the map of a new bootstrap that has the same vers
   )
   assert.equal((await answer(clock, router.admin.map())).shards.length, 4)
 })
+
+test('a late reply does not roll back the routing cache', async () => {
+  const versions = [1, 1, 3, 2]
+  const { router, clock } = makeRouter(
+    () => undefined,
+    () => ({ ...MAP, version: versions.shift() ?? assert.fail() }),
+  )
+  await answer(clock, router.admin.map())
+  const maps = await answer(clock, Promise.all([router.admin.map(), router.admin.map()]))
+  assert.deepEqual([versions, maps.map(({ version }) => version)], [[], [3, 3]])
+})

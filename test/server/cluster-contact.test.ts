@@ -8,18 +8,20 @@ import { SettingsCache } from '../../src/store/index.ts'
 import type { DiscoveredCluster, Transport } from '../../src/transport/index.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
-test('settings of a new bootstrap are adopted once, whether their version is equal or lower', async () => {
+test('settings of a new bootstrap are adopted once, and a late reply does not undo a change', async () => {
   const polls = [
     [2, 'first'],
     [2, 'first'],
     [2, 'second'],
     [2, 'second'],
     [1, 'third'],
+    [1, 'third'],
   ]
   const admin = {
     map: async () => {},
     operate: async () => {
       const [version, name] = polls.shift() ?? []
+      if (polls.length === 0) cache.learn({ version: 2, settings: new Map([['name', ['changed meanwhile']]]) })
       return { version, settings: { name: [name] } }
     },
   }
@@ -40,5 +42,5 @@ test('settings of a new bootstrap are adopted once, whether their version is equ
     await setImmediate()
   }
   contact.stop()
-  assert.deepEqual(adopted, [['first'], ['second'], ['third']])
+  assert.deepEqual(adopted, [['first'], ['second'], ['third'], ['changed meanwhile']])
 })

@@ -1,6 +1,6 @@
 /** The failures that `flotilla check` detects. The process tests run it against healthy clusters. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { latenciesOf } from '../../tools/cli/percentiles.ts'
 import { differencesOf } from '../../tools/commands/check/check-consistency.ts'
 import { finding } from '../../tools/commands/check/check-finding.ts'
@@ -40,28 +40,38 @@ test('ranges: reports gaps, overlaps and uncovered ends', () => {
   ])
 })
 
-test('ranges: a store that times out is reported without further attempts', async (t) => {
-  const [gateway, hung] = [await startFakeGateway(), await startFakeGateway()]
-  t.after(() => Promise.all([gateway.close(), hung.close()]))
+/** Runs `check ranges`. In the first attempt only, s2 fails after `failsAfterMs`, and s3 has another map if `differs`. */
+async function checkWithFault(t: TestContext, failsAfterMs: number, differs: boolean) {
+  const [s1, s2, s3] = [await startFakeGateway(), await startFakeGateway(), await startFakeGateway()]
+  t.after(() => Promise.all([s1.close(), s2.close(), s3.close()]))
+  const stores = Object.entries({ s1, s2, s3 }).map(([id, { endpoint }]) => ({ id, address: new URL(endpoint).host }))
   let nowMs = 0
   let attempts = 0
-  gateway.misbehaviour = ({ url }, response) => {
+  s1.misbehaviour = ({ url }, response) => {
     if (url !== '/admin/stores') return false
     attempts++
-    sendJson(response, 200, { stores: [{ id: 's2', address: new URL(hung.endpoint).host, state: 'up' }] })
+    sendJson(response, 200, { stores })
     return true
   }
-  hung.misbehaviour = (_, response) => {
-    nowMs += 10_000
+  s2.misbehaviour = (_, response) => {
+    if (attempts > 1) return false
+    nowMs += failsAfterMs
     sendProblem(response, 504, 'TIMEOUT', 'no response')
     return true
   }
-  const { exitCode, stdout } = await run(['-e', gateway.endpoint, 'check', 'ranges'], {
-    isTerminal: true,
-    nowMs: () => nowMs,
-  })
-  assert.deepEqual([exitCode, attempts], [1, 1])
-  assert.match(stdout, /^FAILED +agreement +s2: /m)
+  s3.misbehaviour = (_, response) => {
+    if (attempts > 1 || !differs) return false
+    sendJson(response, 200, { shards: [] })
+    return true
+  }
+  const { stdout } = await run(['-e', s1.endpoint, 'check', 'ranges', '-o', 'csv'], { nowMs: () => nowMs })
+  return [attempts, stdout.split('\n').find((row) => row.includes(',agreement,'))]
+}
+
+test('ranges: retries a quick failure and a changed map, but not a timeout', async (t) => {
+  assert.equal((await checkWithFault(t, 10, false))[1], 'true,agreement,3 stores have the same map')
+  assert.deepEqual(await checkWithFault(t, 10_000, false), [1, 'false,agreement,s2: no response'])
+  assert.deepEqual(await checkWithFault(t, 10_000, true), [2, 'false,agreement,s2: no response'])
 })
 
 test('consistency: reports differing values, differing revisions and missing keys', () => {

@@ -12,36 +12,44 @@ const UNREACHABLE_RETRY_MS = 3_000
 
 /**
  * Shards can change during the check, so a problem is reported only if every attempt fails. A store that does not
- * respond ends the retries early, because each attempt would wait for its timeout.
+ * respond is retried only briefly, because each attempt would wait for its timeout.
  */
 export async function checkRanges(session: Session): Promise<readonly Finding[]> {
   const { clock } = session.context
   const startMs = clock.nowMs()
+  const unreachable = new Map<string, string>()
   for (let attempt = 1; ; attempt++) {
-    const { findings, hasUnreachable } = await checkOnce(session)
+    const { findings, mapsDiffer } = await checkOnce(session, unreachable)
     if (attempt === ATTEMPTS_MAX || findings.every(({ ok }) => ok)) return findings
-    if (hasUnreachable && clock.nowMs() - startMs >= UNREACHABLE_RETRY_MS) return findings
+    if (clock.nowMs() - startMs < UNREACHABLE_RETRY_MS) unreachable.clear()
+    if (unreachable.size > 0 && !mapsDiffer) return findings
     await new Promise<void>((resolve) => void clock.after(PAUSE_MS, resolve))
   }
 }
 
-async function checkOnce(session: Session): Promise<{ findings: readonly Finding[]; hasUnreachable: boolean }> {
+/** Skips the stores in `unreachable`, and adds those that fail to it, with their error messages. */
+async function checkOnce(
+  session: Session,
+  unreachable: Map<string, string>,
+): Promise<{ findings: readonly Finding[]; mapsDiffer: boolean }> {
   const members = await clusterMembers(session)
   const all = await allShards(session.client)
   const data = all.filter(({ start }) => start !== undefined)
   const stores = new Set(members.map(({ store }) => store))
   const disagreeing: string[] = []
   const expected = mapText(all)
-  let hasUnreachable = false
+  let mapsDiffer = false
   for (const { store, endpoint } of members) {
+    if (unreachable.has(store)) continue
     try {
       if (endpoint === undefined) disagreeing.push(unreachableMember(store))
-      else if (mapText(await allShards(session.clientAt(endpoint))) !== expected)
+      else if (mapText(await allShards(session.clientAt(endpoint))) !== expected) {
+        mapsDiffer = true
         disagreeing.push(`${store} has a different shard map`)
+      }
     } catch (error) {
       if (!(error instanceof CliError)) throw error
-      hasUnreachable = true
-      disagreeing.push(`${store}: ${error.message}`)
+      unreachable.set(store, `${store}: ${error.message}`)
     }
   }
   const findings = [
@@ -52,10 +60,10 @@ async function checkOnce(session: Session): Promise<{ findings: readonly Finding
       `all ${all.length} shards have a leader`,
     ),
     finding('replicas', replicaProblems(all, stores), 'the replicas of each shard are on distinct, known stores'),
-    finding('agreement', disagreeing, `${members.length} stores have the same map`),
+    finding('agreement', [...unreachable.values(), ...disagreeing], `${members.length} stores have the same map`),
     ...(await healthFindings(session)),
   ]
-  return { findings, hasUnreachable }
+  return { findings, mapsDiffer }
 }
 
 /** The findings of the health model. An older gateway reports none. */
