@@ -2,7 +2,8 @@
  * Mock gateway responses for views whose real data would take minutes to accumulate: a moving hot range, an election
  * and settings of every type.
  */
-import type { Call, Heatmap, Operator, Setting } from '../../src/console/api/shapes.ts'
+import type { Page } from 'playwright-core'
+import type { Call, EventRow, Heatmap, Operator, Setting } from '../../src/console/api/shapes.ts'
 
 const STEPS = 120
 const BUCKETS = 48
@@ -50,6 +51,21 @@ export function electionCalls(group: number, term: number, atMs: number, [from, 
     call('PreVote', position, to, position === 0 ? null : 'timed out'),
     call('RequestVote', 4 + position, to, null),
   ])
+}
+
+/**
+ * Mocks the election of shard 2 in term 3. The diagram starts at the term's first record, so real events of that term
+ * would hide the mocked calls.
+ */
+export async function mockElection(page: Page, stores: readonly string[]): Promise<void> {
+  const [group, term, atMs] = [2, 3, Date.now() - 60_000]
+  const calls = electionCalls(group, term, atMs, stores)
+  const events = ['election_started', 'election_won'].map((type, position): EventRow => {
+    const ts = new Date(atMs + 10 * (position + 1)).toISOString()
+    return { id: type, ts, level: 'info', type, store: stores[0] ?? '', group, term, data: {} }
+  })
+  await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls } }))
+  await page.route(/\/events\?group=2&type=.*election_won/, (route) => route.fulfill({ json: { events } }))
 }
 
 /** A waiting, a cancelled and a failed operator, preceded by many short ones. */

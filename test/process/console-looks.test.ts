@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Page } from 'playwright-core'
-import { electionCalls, heatmapAnswer, operatorsAnswer } from '../console/answers.ts'
+import { heatmapAnswer, mockElection, operatorsAnswer } from '../console/answers.ts'
 import { consoleStory } from '../console/story.ts'
 import { assertFits, CHROMIUM_ABSENT, findChromium, openViewer, picture, type Viewer } from '../support/browser.ts'
 import { contrast, faintTexts, parseColour } from '../support/contrast.ts'
@@ -91,8 +91,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       const operators = operatorsAnswer(Date.now())
       await page.route('**/admin/operators', (route) => route.fulfill({ json: operators }))
       await page.route('**/admin/operators/60', (route) => route.fulfill({ json: operators.operators[0] }))
-      const calls = electionCalls(2, 3, Date.now() - 60_000, story.cluster().ids)
-      await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls } }))
+      await mockElection(page, story.cluster().ids)
       for (const route of PAGES) {
         await story.visit(viewer, route)
         await waitUntilShown(viewer, route)

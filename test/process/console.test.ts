@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { appendCalls, electionCalls, heatmapAnswer, settingsAnswer } from '../console/answers.ts'
+import { appendCalls, heatmapAnswer, mockElection, settingsAnswer } from '../console/answers.ts'
 import { dataSteps } from '../console/data-steps.ts'
 import { outageSteps } from '../console/outage-steps.ts'
 import { consoleStory } from '../console/story.ts'
@@ -267,13 +267,14 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.getByRole('button', { name: 'Previous' }).click()
     await page.getByText('26 to 50 of 60, updates paused').waitFor()
     await page.getByRole('button', { name: 'Previous' }).click()
-    const calls = electionCalls(2, 3, Date.now() - 60_000, story.cluster().ids)
-    await page.route('**/rpc-log?*', (route) => route.fulfill({ json: { calls } }))
+    await mockElection(page, story.cluster().ids)
     await visit(story.viewer(), 'rpc')
     await page.getByRole('table', { name: 'Calls' }).getByText('RequestVote').first().waitFor()
     await picture(story.viewer(), 'rpc-log')
     await visit(story.viewer(), 'election/2?term=3')
-    await page.getByRole('group', { name: 'Sequence of the election' }).getByText('lost').first().waitFor()
+    const diagram = page.getByRole('group', { name: 'Sequence of the election' })
+    await diagram.getByText('PreVote, term 3, lost').waitFor()
+    assert.deepEqual(await diagram.locator('.mark').allTextContents(), ['election started', 'election won'])
     await picture(story.viewer(), 'election-calls')
   })
 
