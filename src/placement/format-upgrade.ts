@@ -30,6 +30,16 @@ interface Blocker {
   readonly isMark: boolean
 }
 
+/** How far the placement leader has applied its log. */
+interface LeaderProgress {
+  /** It has applied the entries of all earlier terms. */
+  readonly isCaughtUp: boolean
+  /** It has applied its whole log, and no registration is in progress. */
+  readonly isSettled: boolean
+}
+
+const STORES_UNKNOWN: Blocker = { text: 'the placement driver is starting', isMark: false }
+
 /** Assumed for releases whose heartbeats have no format information. */
 const LEGACY_FORMATS: StoreFormats = { reads: FORMAT_FIRST, marked: FORMAT_FIRST, wanted: undefined }
 
@@ -64,14 +74,11 @@ export class FormatUpgrade {
     this.#sinceMs = this.#options.clock.nowMs()
   }
 
-  /**
-   * Processes a heartbeat and advances the upgrade. `mayRaise` must be true only if this leader has applied its whole
-   * log and no registration is in progress. `raised` is called when a new version has committed.
-   */
+  /** Processes a heartbeat and advances the upgrade. `raised` is called when a new version has committed. */
   onHeartbeat(
-    { info, formats = LEGACY_FORMATS }: StoreHeartbeat,
+    { info, formats = LEGACY_FORMATS }: Pick<StoreHeartbeat, 'info' | 'formats'>,
     machine: PlacementMachine,
-    mayRaise: boolean,
+    { isCaughtUp, isSettled }: LeaderProgress,
     raised: () => void,
   ): FormatsResponse {
     const ms = this.#options.clock.nowMs()
@@ -80,11 +87,13 @@ export class FormatUpgrade {
     else this.#requesters.add(info.id)
     const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
+    // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store on an older release.
+    const knowsStores = isCaughtUp && machine.map.shards.length > 0
     let blockedReason: string | undefined
     for (const format of this.#wantedAbove(inUse, ms)) {
-      const found = this.#findBlocker(machine.map, format, ms)
+      const found = knowsStores ? this.#findBlocker(machine.map, format, ms) : STORES_UNKNOWN
       if (found?.isMark !== false) this.#markFormat = Math.max(this.#markFormat, format)
-      if (found === undefined && mayRaise) this.#raise(machine, format, raised)
+      if (found === undefined && isSettled) this.#raise(machine, format, raised)
       if (format === formats.wanted) blockedReason = found?.text
     }
     return { mark: this.#needed, blockedReason }

@@ -270,7 +270,7 @@ export class PlacementService implements PlacementHandler {
     const isCaughtUp = replica.appliedTerm === replica.raft.term
     // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
-    const formats = this.#formats.onHeartbeat(heartbeat, machine, isCaughtUp && isSettled, () =>
+    const formats = this.#formats.onHeartbeat(heartbeat, machine, { isCaughtUp, isSettled }, () =>
       this.#driver.spread(machine, () => {}),
     )
     const isRemoved = (shard: Shard): boolean => isMergedAway(shard, map)

@@ -10,9 +10,15 @@ import {
   FORMAT_READ,
   FORMAT_TTL,
   FORMAT_WATCH,
+  silentEvents,
+  silentLogger,
 } from '../../src/base/index.ts'
+import { encodePlacementCommand, PlacementMachine } from '../../src/machine/index.ts'
+import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { bootstrapped } from '../shard-map/arbitraries.ts'
 import { TestCluster } from '../store/cluster.ts'
+import { VirtualClock } from '../transport/clocks.ts'
 
 const WAIT_MS = 20_000
 const LATER_MS = 1_500
@@ -98,6 +104,47 @@ test('during a rolling upgrade, the format waits for the last store on the older
     await usedEverywhere(cluster)
     await load.verify()
   })
+})
+
+for (const older of ['s1', 's2', 's3']) {
+  test(`a bootstrap marks no directory with a format that the founder ${older} cannot read`, async () => {
+    const formatRead = (id: string): number => (id === older ? FORMAT_FIRST : FORMAT_TTL)
+    await TestCluster.with({ formatRead, startsWithNewestFormat: true }, async (cluster) => {
+      await insist(cluster, older === 's1' ? 's2' : 's1', new RegExp(`store ${older} runs release 0`))
+      for (const id of ['s1', 's2', 's3']) assert.equal(cluster.markOf(id), FORMAT_FIRST, id)
+      await poll('the heartbeats slow down', WAIT_MS, () =>
+        cluster.runningStores().every(({ formats }) => !formats.needsEagerHeartbeat),
+      )
+    })
+  })
+}
+
+test('a new cluster adopts the newest format without waiting for the regular heartbeat interval', async () => {
+  await TestCluster.with({ formatRead: () => FORMAT_TTL, startsWithNewestFormat: true }, async (cluster) => {
+    // The cluster runs in virtual time.
+    await new Promise((resolve) => setTimeout(resolve, 400))
+    for (const { formats } of cluster.runningStores())
+      assert.deepEqual([formats.inUse, formats.needsEagerHeartbeat], [FORMAT_TTL, false])
+  })
+})
+
+test('a new placement leader requests no marks until it has applied the entries of earlier terms', () => {
+  const machine = new PlacementMachine()
+  const { placement, shards, stores } = bootstrapped(3, 3)
+  assert.ok(placement)
+  machine.apply(encodePlacementCommand({ kind: 'change', change: { kind: 'bootstrap', placement, shards, stores } }))
+  const unexpected = () => assert.fail('no directory is marked yet')
+  const upgrade = new FormatUpgrade(
+    { clock: new VirtualClock(), logger: silentLogger, events: silentEvents },
+    unexpected,
+  )
+  const formats = { reads: FORMAT_TTL, marked: FORMAT_FIRST, wanted: FORMAT_TTL }
+  const marks = (isCaughtUp: boolean): number[] =>
+    stores.map(
+      (info) => upgrade.onHeartbeat({ info, formats }, machine, { isCaughtUp, isSettled: false }, unexpected).mark,
+    )
+  assert.deepEqual(marks(false), [FORMAT_FIRST, FORMAT_FIRST, FORMAT_FIRST])
+  assert.deepEqual(marks(true), [FORMAT_TTL, FORMAT_TTL, FORMAT_TTL])
 })
 
 test('an unsupported format does not block the upgrade to a lower one', async () => {

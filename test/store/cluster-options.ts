@@ -25,6 +25,8 @@ export interface TestClusterOptions {
   readonly diskSpace?: (store: string) => DiskSpace
   /** The newest format that each store can read, to simulate older releases. */
   readonly formatRead?: (store: string) => number
+  /** Founders request their newest format at bootstrap, as `flotilla start` does. */
+  readonly startsWithNewestFormat?: boolean
   /** Receives the events of all stores. */
   readonly events?: EventSink
   /** By default only leaders are balanced, because most tests change shards themselves. */

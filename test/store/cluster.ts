@@ -239,7 +239,9 @@ export class TestCluster {
       machines: toMachineTable(this.#options.machines?.(id)),
     })
     store.unfinished.lockResolver = this.router.locks
-    await store.start(placement, isNew && this.#founders.includes(id))
+    const isFounding = isNew && this.#founders.includes(id)
+    await store.start(placement, isFounding)
+    if (isFounding && this.#options.startsWithNewestFormat) store.formats.requestNewest()
     machine.running = {
       store,
       clock,

@@ -18,7 +18,7 @@ import { isSignificant, isUnchanged, sampleBusiest, statisticsOf } from './shard
  * one. An idle store sends a few dozen bytes.
  */
 const INTERVAL_MS = 1_000
-/** Used after a failed heartbeat, and while the store is unregistered or has unreported changes. */
+/** Used after a failed heartbeat, and while the store is unregistered, has unreported changes or awaits its first format. */
 const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
@@ -144,7 +144,12 @@ export class HeartbeatSender {
         this.#target = isNewHint ? error?.leader : undefined
       }
       const isKnown = isRegistered(this.#store.map.map, this.#store.options.info)
-      const eager = reply?.kind !== 'store-heartbeat' || this.#full || this.#changed.size > 0 || !isKnown
+      const eager =
+        reply?.kind !== 'store-heartbeat' ||
+        this.#full ||
+        this.#changed.size > 0 ||
+        !isKnown ||
+        this.#store.formats.needsEagerHeartbeat
       this.#arm(this.#isExpedited ? 0 : eager ? EAGER_INTERVAL_MS : alignedDelayMs(clock, INTERVAL_MS))
     }
     if (target === this.#store.id) {

@@ -15,6 +15,22 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     breaks: 'nothing is stored that a registered store cannot read',
   },
   {
+    id: 'mark directories before the bootstrap',
+    area: 'formats and time',
+    file: RAISE,
+    before: 'isCaughtUp && machine.map.shards.length > 0',
+    after: 'isCaughtUp',
+    breaks: 'a downgrade remains possible until every store supports the format',
+  },
+  {
+    id: 'mark directories according to a stale map',
+    area: 'formats and time',
+    file: RAISE,
+    before: 'isCaughtUp && machine.map.shards.length > 0',
+    after: '(isCaughtUp || !isSettled) && machine.map.shards.length > 0',
+    breaks: 'a downgrade remains possible until every store supports the format',
+  },
+  {
     id: 'do not wait for a store that is away',
     area: 'formats and time',
     file: RAISE,
