@@ -52,6 +52,8 @@ export class FormatUpgrade {
   /** Stores that have requested a newer format. */
   readonly #requesters = new Set<StoreId>()
   readonly #refused = new Set<StoreId>()
+  /** Admitted stores whose registration may still commit, with the newest format that each can read. */
+  readonly #joining = new Map<StoreId, number>()
   /** The format with which directories must currently be marked. */
   #markFormat = FORMAT_FIRST
   /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
@@ -68,6 +70,7 @@ export class FormatUpgrade {
     this.#reports.clear()
     this.#requesters.clear()
     this.#refused.clear()
+    this.#joining.clear()
     this.#markFormat = FORMAT_FIRST
     this.#proposed = FORMAT_FIRST
     this.#isProposing = false
@@ -85,6 +88,7 @@ export class FormatUpgrade {
     this.#reports.set(info.id, { ms, info, formats })
     if (formats.wanted === undefined) this.#requesters.delete(info.id)
     else this.#requesters.add(info.id)
+    if (isSettled) this.#joining.clear()
     const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
     // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store on an older release.
@@ -103,7 +107,10 @@ export class FormatUpgrade {
   admits(id: StoreId): boolean {
     const { formats, info } = this.#reports.get(id) ?? {}
     if (formats === undefined || info === undefined) return false
-    if (formats.marked >= this.#needed) return true
+    if (formats.marked >= this.#needed) {
+      this.#joining.set(id, formats.reads)
+      return true
+    }
     if (formats.reads < this.#needed && !this.#refused.has(id)) {
       this.#refused.add(id)
       const reason = `its release ${info.version} reads formats up to ${formats.reads}, and the cluster uses ${this.#needed}`
@@ -148,6 +155,10 @@ export class FormatUpgrade {
         return { text, isMark: false }
       }
       if (report.formats.marked < format) unmarked ??= { text: `store ${id} is preparing the upgrade`, isMark: true }
+    }
+    for (const [id, reads] of this.#joining) {
+      if (reads < format)
+        return { text: `store ${id} is joining with an older release; upgrade that store`, isMark: false }
     }
     return unmarked
   }

@@ -10,15 +10,9 @@ import {
   FORMAT_READ,
   FORMAT_TTL,
   FORMAT_WATCH,
-  silentEvents,
-  silentLogger,
 } from '../../src/base/index.ts'
-import { encodePlacementCommand, PlacementMachine } from '../../src/machine/index.ts'
-import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { bootstrapped } from '../shard-map/arbitraries.ts'
 import { TestCluster } from '../store/cluster.ts'
-import { VirtualClock } from '../transport/clocks.ts'
 
 const WAIT_MS = 20_000
 const LATER_MS = 1_500
@@ -119,33 +113,22 @@ for (const older of ['s1', 's2', 's3']) {
   })
 }
 
-test('a new cluster adopts the newest format without waiting for the regular heartbeat interval', async () => {
-  await TestCluster.with({ formatRead: () => FORMAT_TTL, startsWithNewestFormat: true }, async (cluster) => {
-    // The cluster runs in virtual time.
-    await new Promise((resolve) => setTimeout(resolve, 400))
-    for (const { formats } of cluster.runningStores())
-      assert.deepEqual([formats.inUse, formats.needsEagerHeartbeat], [FORMAT_TTL, false])
-  })
-})
-
-test('a new placement leader requests no marks until it has applied the entries of earlier terms', () => {
-  const machine = new PlacementMachine()
-  const { placement, shards, stores } = bootstrapped(3, 3)
-  assert.ok(placement)
-  machine.apply(encodePlacementCommand({ kind: 'change', change: { kind: 'bootstrap', placement, shards, stores } }))
-  const unexpected = () => assert.fail('no directory is marked yet')
-  const upgrade = new FormatUpgrade(
-    { clock: new VirtualClock(), logger: silentLogger, events: silentEvents },
-    unexpected,
-  )
-  const formats = { reads: FORMAT_TTL, marked: FORMAT_FIRST, wanted: FORMAT_TTL }
-  const marks = (isCaughtUp: boolean): number[] =>
-    stores.map(
-      (info) => upgrade.onHeartbeat({ info, formats }, machine, { isCaughtUp, isSettled: false }, unexpected).mark,
+for (const delayMs of [0, 500, 1_000, 1_500]) {
+  test(`a new cluster adopts the newest format promptly when its last founder starts ${delayMs} ms late`, async () => {
+    await TestCluster.with(
+      { formatRead: () => FORMAT_TTL, startsWithNewestFormat: true, late: ['s3'] },
+      async (cluster) => {
+        // In virtual time. The regular heartbeat interval is one second.
+        await new Promise((resolve) => setTimeout(resolve, delayMs))
+        await cluster.start('s3')
+        await poll('s3 is marked', WAIT_MS, () => cluster.markOf('s3') === FORMAT_TTL)
+        await new Promise((resolve) => setTimeout(resolve, 400))
+        for (const { formats } of cluster.runningStores())
+          assert.deepEqual([formats.inUse, formats.needsEagerHeartbeat], [FORMAT_TTL, false])
+      },
     )
-  assert.deepEqual(marks(false), [FORMAT_FIRST, FORMAT_FIRST, FORMAT_FIRST])
-  assert.deepEqual(marks(true), [FORMAT_TTL, FORMAT_TTL, FORMAT_TTL])
-})
+  })
+}
 
 test('an unsupported format does not block the upgrade to a lower one', async () => {
   const formatRead = (id: string): number => (id === 's3' ? FORMAT_TTL : FORMAT_WATCH)

@@ -18,7 +18,7 @@ import { isSignificant, isUnchanged, sampleBusiest, statisticsOf } from './shard
  * one. An idle store sends a few dozen bytes.
  */
 const INTERVAL_MS = 1_000
-/** Used after a failed heartbeat, and while the store is unregistered, has unreported changes or awaits its first format. */
+/** Used after a failure, and while the store is unregistered, has unreported changes or awaits its first format. */
 const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 

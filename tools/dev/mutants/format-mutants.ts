@@ -31,6 +31,22 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     breaks: 'a downgrade remains possible until every store supports the format',
   },
   {
+    id: 'mark directories while an older store joins',
+    area: 'formats and time',
+    file: RAISE,
+    before: 'if (isSettled) this.#joining.clear()',
+    after: 'this.#joining.clear()',
+    breaks: 'a downgrade remains possible until every store supports the format',
+  },
+  {
+    id: 'raise the format while a registration is pending',
+    area: 'formats and time',
+    file: RAISE,
+    before: 'found === undefined && isSettled',
+    after: 'found === undefined',
+    breaks: 'nothing is stored that a registered store cannot read',
+  },
+  {
     id: 'do not wait for a store that is away',
     area: 'formats and time',
     file: RAISE,
@@ -50,8 +66,8 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     id: 'register a store that has not marked its directory',
     area: 'formats and time',
     file: RAISE,
-    before: '    if (formats.marked >= this.#needed) return true\n',
-    after: '    if (formats.marked >= 0) return true\n',
+    before: 'if (formats.marked >= this.#needed) {',
+    after: 'if (formats.marked >= 0) {',
     breaks: 'an older release refuses a directory that may hold what it does not know',
   },
   {
