@@ -1,4 +1,4 @@
-import { type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../../shard-map/index.ts'
+import { isBootstrapped, type ShardMap, type StoreId, type StoreInfo, shardsOnStore } from '../../shard-map/index.ts'
 import { FORMAT_FIRST } from '../base/index.ts'
 import type { PlacementResult } from '../machine/index.ts'
 import { formatInUse, type PlacementCommand, type PlacementMachine, raiseFormat } from '../machine/index.ts'
@@ -92,7 +92,7 @@ export class FormatUpgrade {
     const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
     // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store on an older release.
-    const knowsStores = isCaughtUp && machine.map.shards.length > 0
+    const knowsStores = isCaughtUp && isBootstrapped(machine.map)
     let blockedReason: string | undefined
     for (const format of this.#wantedAbove(inUse, ms)) {
       const found = knowsStores ? this.#findBlocker(machine.map, format, ms) : STORES_UNKNOWN
