@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { connect } from '../../src/index.ts'
 import { picture, type Viewer } from '../support/browser.ts'
-import type { Story } from './story.ts'
+import { closeOutcome, type Story } from './story.ts'
 
 export function dataSteps({ cluster, viewer, step, visit }: Story): void {
   step('shows a value as text, JSON and bytes, and saves edits conditionally', async ({ page }) => {
@@ -32,20 +32,20 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     await page.getByRole('button', { name: 'Save' }).click()
     await dialog.getByRole('button', { name: 'Save', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await page.getByLabel('Value').getByText('figs').waitFor()
     const answer = await cluster().http('s3', { method: 'GET', path: '/kv/fruit/7' })
     assert.equal(answer.body.toString('utf8'), 'figs')
     await page.getByRole('button', { name: 'Delete' }).click()
     await dialog.getByRole('button', { name: 'Delete', exact: true }).click()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await page.getByText('The key does not exist.').waitFor()
     await page.getByRole('button', { name: 'New key' }).click()
     await dialog.getByLabel('Key').fill('fruit/7')
     await dialog.getByLabel('Value').fill('again')
     await dialog.getByText('if the key does not exist').waitFor()
     await dialog.getByRole('button', { name: 'Create' }).click()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
   })
 
   step('browses prefixes with counts and previews, and lists open snapshots', async ({ page }) => {
@@ -125,7 +125,7 @@ export function dataSteps({ cluster, viewer, step, visit }: Story): void {
     const save = async (): Promise<void> => {
       await dialog.getByRole('button', { name: 'Save', exact: true }).click()
       await dialog.getByText('Done.').waitFor()
-      await dialog.getByRole('button', { name: 'Close' }).last().click()
+      await closeOutcome(dialog)
     }
     expectAbsenceAndConflict(viewer(), 'files/photo.png')
     await visit(viewer(), 'data?prefix=files%2F&key=files%2Fphoto.png')

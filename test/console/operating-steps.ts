@@ -6,15 +6,14 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Locator } from 'playwright-core'
+import type { SchedulerName } from '../../shard-map/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { ShardView } from '../../tools/dev/cluster/process-cluster.ts'
 import { picture, type Viewer } from '../support/browser.ts'
 import { FLOTILLA } from '../support/places.ts'
-import type { Story } from './story.ts'
+import { carryOut, closeOutcome, type Story } from './story.ts'
 
 const SEEN_MS = 20_000
-/** Only the test may change the cluster. */
-const PAUSE_SECONDS = 3600
 
 export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
   const shard = async (id: number): Promise<ShardView> =>
@@ -40,11 +39,14 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
   }
 
   step('pauses the schedulers', async () => {
-    const { schedulers } = (await cluster().json('s1', '/admin/schedulers')) as { schedulers: { name: string }[] }
+    const { schedulers } = (await cluster().json('s1', '/admin/schedulers')) as {
+      schedulers: { name: SchedulerName }[]
+    }
     for (const { name } of schedulers) {
       // Stores must still be evacuated.
-      if (name !== 'drain') await post(`/admin/schedulers/${name}/pause`, { seconds: PAUSE_SECONDS })
+      if (name !== 'drain') await cluster().pauseScheduler(name)
     }
+    await cluster().waitForOperators()
   })
 
   step('moves a replica to a store that has none', async ({ page }) => {
@@ -127,7 +129,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
   step('cancels a waiting operator', async ({ page }) => {
     const { follower } = await choose()
     // The store is not evacuated while that scheduler is paused.
-    await post('/admin/schedulers/drain/pause', { seconds: PAUSE_SECONDS })
+    await cluster().pauseScheduler('drain')
     const operator = JSON.parse(await post(`/admin/stores/${follower}/decommission`, {})) as { id: string }
     await visit(viewer(), 'operators?as=table')
     await page.getByRole('table', { name: 'Operators' }).getByRole('link', { name: operator.id, exact: true }).click()
@@ -139,12 +141,12 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     assert.equal((await store(follower)).state, 'decommissioning')
     await dialog.getByRole('button', { name: 'Cancel operator', exact: true }).click()
     await dialog.getByText('cancelled', { exact: true }).waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     const ended = (await cluster().json('s1', `/admin/operators/${operator.id}`)) as { state: string }
     assert.equal(ended.state, 'cancelled')
     assert.equal((await store(follower)).state, 'up')
     await picture(viewer(), 'operator')
-    await post('/admin/schedulers/drain/resume', {})
+    await cluster().resumeScheduler('drain')
   })
 
   step('labels a store', async ({ page }) => {
@@ -159,7 +161,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await picture(viewer(), 'labels')
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     assert.deepEqual((await store('s2')).labels, { zone: 'z1', host: 'a' })
     await page.locator('main').getByText('zone=z1').waitFor()
 
@@ -168,7 +170,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await assertPlanned(dialog, 'flotilla store label s2 host=')
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     assert.deepEqual((await store('s2')).labels, { zone: 'z1' })
   })
 
@@ -207,7 +209,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     assert.equal(await downAfter('s2'), 300_000)
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await row.getByText('cluster').waitFor()
     await row.getByText('10m', { exact: true }).waitFor()
     await poll('s2 goes by it', SEEN_MS, async () => (await downAfter('s2')) === 600_000)
@@ -217,7 +219,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     await assertPlanned(dialog, 'flotilla config set placement.downAfter null')
     await dialog.getByRole('button', { name: 'Change', exact: true }).click()
     await dialog.getByText('Done.').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await poll('s2 goes by the default', SEEN_MS, async () => (await downAfter('s2')) === 300_000)
     await picture(viewer(), 'settings-real')
   })
@@ -246,7 +248,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     const { stores } = (await cluster().json('s1', '/admin/stores')) as { stores: { id: string }[] }
     assert.deepEqual(stores.map(({ id }) => id).sort(), ['s1', 's2', 's3'])
     await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's3' }).waitFor()
-    assert.equal(await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's4' }).count(), 0)
+    await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's4' }).waitFor({ state: 'detached' })
     await picture(viewer(), 'forgotten')
     forgive(viewer())
   })
@@ -266,25 +268,6 @@ async function assertPlanned(dialog: Locator, command: string): Promise<void> {
   await dialog.locator('footer button[type=submit]:enabled').waitFor()
   assert.ok(((await dialog.locator('.would').textContent()) ?? '').length > 'Preview'.length)
   await runShown((await line.textContent()) ?? '')
-}
-
-/** Retries if a change of placement driver leader left the outcome unknown. */
-async function carryOut(dialog: Locator, verb: string): Promise<void> {
-  const finished = dialog.getByText('finished')
-  const problem = dialog.getByRole('alert')
-  for (let isRepeated = false; ; isRepeated = true) {
-    await dialog.getByRole('button', { name: verb, exact: true }).click()
-    await finished.or(problem).first().waitFor()
-    if (await finished.isVisible()) break
-    const text = (await problem.textContent()) ?? ''
-    if (isRepeated && text.includes('already')) {
-      // The first attempt succeeded; the caller verifies the result.
-      await dialog.getByRole('button', { name: 'Cancel' }).click()
-      return
-    }
-    assert.match(text, /lost leadership/)
-  }
-  await dialog.getByRole('button', { name: 'Close' }).last().click()
 }
 
 /** Runs the line through a shell, as if pasted. Exit code 2 is a usage error. */

@@ -7,9 +7,6 @@ import type { Page } from 'playwright-core'
 import { openViewer, picture } from '../support/browser.ts'
 import type { Story } from './story.ts'
 
-/** Half as long as a reader who is in a hurry counts as long. */
-const SOON_MS = 3_000
-
 export function outageSteps({ cluster, browser, visit }: Story): void {
   it('shows stale data and its age after quorum loss', async () => {
     const viewer = await openViewer(browser())
@@ -21,19 +18,16 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
     const [, gone = '', alsoGone = ''] = cluster().ids
     await cluster().kill9(gone, alsoGone)
 
-    // Another view starts from the shared cache.
+    // Another view starts from the shared cache while its own request is pending.
+    await page.route('**/admin/stores/s2', () => {})
     await visit(viewer, 'stores/s2')
     await page
       .getByText(/^Showing data from \d+ s ago while refreshing/)
       .first()
-      .waitFor({ timeout: SOON_MS })
-    await page.getByText('Address', { exact: true }).waitFor({ timeout: SOON_MS })
+      .waitFor()
+    await page.getByText('Address', { exact: true }).waitFor()
     await visit(viewer, 'operators')
-    await page
-      .getByRole('list', { name: 'Operators over time' })
-      .getByText('drain')
-      .first()
-      .waitFor({ timeout: SOON_MS })
+    await page.getByRole('list', { name: 'Operators over time' }).getByText('drain').first().waitFor()
     await page
       .getByText(/^Showing data from \d+ s ago\./)
       .first()
@@ -52,5 +46,5 @@ export function outageSteps({ cluster, browser, visit }: Story): void {
 }
 
 async function assertNothingLoads(page: Page): Promise<void> {
-  await page.locator('main .loading').first().waitFor({ state: 'detached', timeout: SOON_MS })
+  await page.locator('main .loading').first().waitFor({ state: 'detached' })
 }

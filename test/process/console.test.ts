@@ -6,7 +6,7 @@ import { describe, it } from 'node:test'
 import { appendCalls, heatmapAnswer, mockElection, settingsAnswer } from '../console/answers.ts'
 import { dataSteps } from '../console/data-steps.ts'
 import { outageSteps } from '../console/outage-steps.ts'
-import { consoleStory } from '../console/story.ts'
+import { carryOut, closeOutcome, consoleStory } from '../console/story.ts'
 import { assertFits, CHROMIUM_ABSENT, findChromium, openViewer, picture } from '../support/browser.ts'
 
 const CHROMIUM = findChromium()
@@ -76,6 +76,9 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
   })
 
   step('previews and splits a shard', async ({ page }) => {
+    // The split unbalances the leaders, and the next step needs them to stay in place.
+    await story.cluster().pauseScheduler('balance-leaders')
+    await story.cluster().waitForOperators()
     const { shard } = (await story.cluster().json('s1', '/admin/shards/lookup?key=fruit%2F7')) as {
       shard: { id: number }
     }
@@ -94,9 +97,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await dialog
       .getByText(`flotilla shard split ${shard.id} fruit/15 -e http://${story.cluster().address('s1')}`)
       .waitFor()
-    await dialog.getByRole('button', { name: 'Split', exact: true }).click()
-    await dialog.getByText('finished').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await carryOut(dialog, 'Split')
     await visit(story.viewer(), 'shards')
     await page.getByRole('heading', { name: '5 shards' }).waitFor()
   })
@@ -113,11 +114,10 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     const target = await dialog.getByLabel('Next leader').inputValue()
     assert.notEqual(target, last.leader)
     await dialog.getByText(`leadership of shard ${last.id} to ${target}`).waitFor()
-    await dialog.getByRole('button', { name: 'Transfer', exact: true }).click()
-    await dialog.getByText('finished').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await carryOut(dialog, 'Transfer')
     await page.getByRole('row', { name: `${target} voter, leader` }).waitFor()
     await picture(story.viewer(), 'shard')
+    await story.cluster().resumeScheduler('balance-leaders')
   })
 
   step('drains a store and returns it to service', async ({ page }) => {
@@ -126,13 +126,11 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await page.getByRole('button', { name: 'Drain' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByText('move all leaders off store s2').waitFor()
-    await dialog.getByRole('button', { name: 'Drain', exact: true }).click()
-    await dialog.getByText('finished').waitFor()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await carryOut(dialog, 'Drain')
     await page.getByRole('button', { name: 'Recommission' }).click()
     await dialog.getByText('flotilla store recommission s2').waitFor()
     await dialog.getByRole('button', { name: 'Recommission', exact: true }).click()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await page.locator('main').getByText('up', { exact: true }).waitFor()
     await picture(story.viewer(), 'store')
   })
@@ -183,12 +181,12 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     const dialog = page.getByRole('dialog')
     await dialog.getByText('will be paused until').waitFor()
     await dialog.getByRole('button', { name: 'Pause', exact: true }).click()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await row.getByText('paused').waitFor()
     await picture(story.viewer(), 'operators')
     await row.getByRole('button', { name: 'Resume' }).click()
     await dialog.getByRole('button', { name: 'Resume', exact: true }).click()
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await row.getByText('on', { exact: true }).waitFor()
     await page.getByRole('button', { name: 'Rebalance now' }).click()
     await dialog.getByText('flotilla rebalance run').waitFor()
@@ -299,7 +297,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await dialog.getByText('Done.').waitFor()
     assert.deepEqual(asked.at(-1), ['', { placement: { downAfter: '10m' } }])
     assert.deepEqual(asked.at(-2), ['?dry_run=true', { placement: { downAfter: '10m' } }])
-    await dialog.getByRole('button', { name: 'Close' }).last().click()
+    await closeOutcome(dialog)
     await picture(story.viewer(), 'settings')
   })
 
@@ -361,6 +359,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
       await picture(phone, `phone-${route === '' ? 'overview' : route.replace('/', '-')}`)
     }
     assert.deepEqual(phone.complaints, [])
+    await phone.page.context().close()
   })
 
   it('shows a not-found page for an unknown shard or store', async () => {
@@ -376,6 +375,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     }
     await visit(viewer, 'election')
     await viewer.page.locator('main').getByRole('link', { name: 'election event' }).waitFor()
+    await viewer.page.context().close()
   })
 
   outageSteps(story)

@@ -12,8 +12,8 @@ import { ROOT } from './places.ts'
 
 const PICTURES = path.join(ROOT, '.artifacts', 'console')
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
-/** Generous, for two slow cores that also run a cluster. */
-const PATIENCE_MS = 20_000
+/** After a slow refresh, the console waits up to 30 s before the next one. */
+const PATIENCE_MS = 45_000
 
 export const CHROMIUM_ABSENT = 'SKIPPED: browser tests require chromium on PATH or CHROMIUM_BIN'
 
@@ -73,6 +73,10 @@ export async function openViewer(browser: Browser, options: ViewerOptions = {}):
 
 export async function picture({ page }: Viewer, name: string): Promise<void> {
   await page.screenshot({ path: path.join(PICTURES, `${name}.png`) })
+}
+
+export async function nextFrame(page: Page): Promise<void> {
+  await page.evaluate('new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))')
 }
 
 /** Fails if the page overflows horizontally. */

@@ -53,6 +53,15 @@ export class ProcessCluster extends PlainCluster {
     await this.#postIdempotent(`/admin/schedulers/${name}/pause`, { seconds: 3_600 })
   }
 
+  /** Pausing a scheduler does not stop the operators that it has started. */
+  async waitForOperators(): Promise<void> {
+    const via = this.running[0] ?? assert.fail('no store is running')
+    await poll('no operator is running', ADMIN_MS, async () => {
+      const { operators } = (await this.json(via, '/admin/operators')) as { operators: { endedAt: string | null }[] }
+      return operators.every(({ endedAt }) => endedAt !== null)
+    })
+  }
+
   async resumeScheduler(name: SchedulerName): Promise<void> {
     await this.#postIdempotent(`/admin/schedulers/${name}/resume`, {})
   }
