@@ -1,9 +1,11 @@
-/** The placement driver's format decisions while its map may omit a store. */
+/** Format decisions while the map may omit a store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FORMAT_FIRST, FORMAT_TTL, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { encodePlacementCommand, type PlacementCommand, PlacementMachine } from '../../src/machine/index.ts'
 import { FormatUpgrade } from '../../src/placement/format-upgrade.ts'
+import { MemoryFormatMark } from '../../src/storage/index.ts'
+import { Formats } from '../../src/store/upkeep/formats.ts'
 import { bootstrapped } from '../shard-map/arbitraries.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 
@@ -11,16 +13,18 @@ const BEHIND = { isCaughtUp: false, isSettled: false }
 const BUSY = { isCaughtUp: true, isSettled: false }
 const SETTLED = { isCaughtUp: true, isSettled: true }
 
-function newDriver() {
+function newDriver({ isBootstrapped = true } = {}) {
   const machine = new PlacementMachine()
   const { placement, shards, stores } = bootstrapped(3, 3)
   assert.ok(placement)
-  machine.apply(encodePlacementCommand({ kind: 'change', change: { kind: 'bootstrap', placement, shards, stores } }))
+  if (isBootstrapped)
+    machine.apply(encodePlacementCommand({ kind: 'change', change: { kind: 'bootstrap', placement, shards, stores } }))
   const proposals: PlacementCommand[] = []
   const options = { clock: new VirtualClock(), logger: silentLogger, events: silentEvents }
   const upgrade = new FormatUpgrade(options, (command) => proposals.push(command))
   return {
     proposals,
+    map: machine.map,
     /** Every store requests the TTL format. Returns the highest mark in the responses. */
     request: (progress: typeof BUSY, marked = FORMAT_FIRST): number => {
       const formats = { reads: FORMAT_TTL, marked, wanted: FORMAT_TTL }
@@ -34,6 +38,27 @@ function newDriver() {
     },
   }
 }
+
+test('the driver requests no marks and proposes no format before the bootstrap', () => {
+  const { request, proposals } = newDriver({ isBootstrapped: false })
+  assert.equal(request(SETTLED), FORMAT_FIRST)
+  assert.equal(proposals.length, 0)
+})
+
+test('a founder requests no format before the bootstrap', () => {
+  const cache = { map: newDriver({ isBootstrapped: false }).map }
+  const options = {
+    clock: new VirtualClock(),
+    logger: silentLogger,
+    formatMark: new MemoryFormatMark(),
+    formatRead: FORMAT_TTL,
+  }
+  const formats = new Formats({ options, map: cache, settings: { follow: () => () => {} } }, () => {})
+  formats.requestNewest()
+  assert.equal(formats.report.wanted, undefined)
+  cache.map = newDriver().map
+  assert.equal(formats.report.wanted, FORMAT_TTL)
+})
 
 test('a new placement leader requests no marks until it has applied the entries of earlier terms', () => {
   const { request } = newDriver()

@@ -1,4 +1,4 @@
-import type { StoreId } from '../../../shard-map/index.ts'
+import { isBootstrapped, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
 import { FORMAT_FIRST, FORMAT_READ, type FormatsInUse } from '../../base/index.ts'
 import { formatInUse } from '../../machine/index.ts'
 import type { FormatsResponse, StoreFormats } from '../../protocol/index.ts'
@@ -22,6 +22,7 @@ const PREPARING = 'its stores are preparing for it'
 
 interface Host {
   readonly options: Pick<StoreOptions, 'clock' | 'logger' | 'formatMark' | 'formatRead'>
+  readonly map: { readonly map: ShardMap }
   readonly settings: Pick<SettingsCache, 'follow'>
 }
 
@@ -85,6 +86,8 @@ export class Formats implements FormatsInUse {
       if (untilMs <= nowMs || format <= this.#inUse) this.#wanted.delete(format)
       else wanted = Math.min(format, wanted ?? format)
     }
+    // Before the bootstrap, a driver of release 0.3.0 or earlier would request marks without checking any store.
+    if (!isBootstrapped(this.#host.map.map)) wanted = undefined
     return { reads: formatRead, marked: formatMark.format, wanted }
   }
 

@@ -47,6 +47,14 @@ export const FORMAT_MUTANTS: readonly Mutant[] = [
     breaks: 'nothing is stored that a registered store cannot read',
   },
   {
+    id: 'request a format before the bootstrap',
+    area: 'formats and time',
+    file: 'src/store/upkeep/formats.ts',
+    before: 'if (!isBootstrapped(this.#host.map.map)) wanted',
+    after: 'if (!isBootstrapped(this.#host.map.map) && nowMs < 0) wanted',
+    breaks: 'a downgrade remains possible until every store supports the format',
+  },
+  {
     id: 'do not wait for a store that is away',
     area: 'formats and time',
     file: RAISE,
