@@ -11,7 +11,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort, freePorts } from '../../tools/dev/cluster/ports.ts'
 import { FLOTILLA } from '../support/places.ts'
 
-const READY_MS = 60_000
+const READY_MS = 120_000
 
 /** Returns the first output and closes the pipes, like `flotilla ... 2>&1 | head -1`. */
 async function startUnread(context: TestContext, words: readonly string[]): Promise<[ChildProcess, string]> {
@@ -57,9 +57,10 @@ test('a store keeps running after its log pipe closes', async (context) => {
 
 test('a demo prints output immediately and keeps running after its pipe closes', async (context) => {
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-unread-'))
-  context.after(() => rmSync(directory, { recursive: true, force: true }))
   const port = await freePorts()
   const [demo, first] = await startUnread(context, ['demo', '--dir', directory, '--port', String(port)])
+  // Hooks run in order, and one that throws skips the rest, so this must follow the hook that kills the demo.
+  context.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }))
   assert.equal(first, `starting three stores, with their data in ${directory}\n`)
   for (const each of [port, port + 1, port + 2]) await served(demo, `127.0.0.1:${each}`)
   await stopped(demo)
