@@ -108,6 +108,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   coordination: ['test/recipes/leader-locks.test.ts', 'test/recipes/queue.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
+    'test/placement/format-upgrade.test.ts',
     'test/placement/formats.test.ts',
     'test/placement/time.test.ts',
     'test/store/cluster-time.test.ts',
