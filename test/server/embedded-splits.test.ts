@@ -1,39 +1,40 @@
-/** An embedded store splits busy shards unless splitting is disabled. */
+/** An embedded store splits busy shards unless splitting is disabled. Virtual time makes the request rate exact. */
+// Runs in a process of its own: virtual time would affect the timers of other embedded stores.
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import { test } from 'node:test'
-import { createEvents, openStore } from '../../src/server/index.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
+import { createCluster, createEvents } from '../../src/server/index.ts'
+import { withVirtualTime } from '../store/virtual-time.ts'
+import { TEST_SEED } from '../support/seed.ts'
 
-const SPLIT_MS_MAX = 60_000
 const KEYS = Array.from({ length: 1_000 }, (_, i) => `key ${i}`)
+/** Twice the default split threshold, for 15 seconds. */
+const ROUND_MS = 250
+const ROUNDS = 60
+
+async function splitsUnderLoad(options: { splits?: boolean }): Promise<boolean> {
+  let hasSplit = false
+  const write = (): void => {
+    hasSplit = true
+  }
+  await withVirtualTime(TEST_SEED, async () => {
+    const events = createEvents({
+      source: 'test',
+      outputs: [{ output: { name: 'seen', write }, types: ['split_applied'] }],
+    })
+    const db = await createCluster({ stores: 1, shards: 1, events, ...options })
+    try {
+      for (let round = 0; round < ROUNDS && !hasSplit; round++) {
+        await Promise.all([...KEYS.map((key) => db.get(key)), new Promise((resolve) => setTimeout(resolve, ROUND_MS))])
+      }
+    } finally {
+      await db.close()
+      await events.close()
+    }
+  })
+  return hasSplit
+}
 
 test('`splits: false` prevents a load-based split', async () => {
-  const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-splits-'))
-  const split = new Set<string>()
-  const events = (source: string) =>
-    createEvents({
-      source,
-      outputs: [{ output: { name: 'seen', write: () => void split.add(source) }, types: ['split_applied'] }],
-    })
-  const buses = { free: events('free'), kept: events('kept') }
-  const free = await openStore(path.join(directory, 'free'), { events: buses.free })
-  const kept = await openStore(path.join(directory, 'kept'), { events: buses.kept, splits: false })
-  try {
-    await poll('a split of the other', SPLIT_MS_MAX, async () => {
-      await Promise.all(KEYS.flatMap((key) => [free.get(key), kept.get(key)]))
-      return split.has('free')
-    })
-    assert.deepEqual([...split], ['free'])
-    await kept.batch(
-      [KEYS[0], KEYS[999]].map((key = '') => ({ op: 'put', key, value: 'x' })),
-      { atomic: true },
-    )
-  } finally {
-    await Promise.all([free.close(), kept.close()])
-    await Promise.all([buses.free.close(), buses.kept.close()])
-    rmSync(directory, { recursive: true, force: true })
-  }
+  assert.equal(await splitsUnderLoad({}), true)
+  assert.equal(await splitsUnderLoad({ splits: false }), false)
 })
