@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import {
   catchesInResults,
   evidenceOf,
-  fails,
   formatVerdict,
   killWithTests,
   MUTANTS,
@@ -17,6 +16,7 @@ import {
   repeatKill,
   resultsTable,
   runChild,
+  runTests,
   type SearchLimits,
   summary,
   VerdictCache,
@@ -40,7 +40,7 @@ const LIMITS: SearchLimits = { seeds: 1, ticks: 100, simulationMs: 60_000, tests
 
 /** A setup in which all baseline checks pass, or all fail. */
 function workspaceIn({ directory }: WorkingCopy, passes = true): Workspace {
-  const baseline = { passesFile: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
+  const baseline = { passesTests: () => Promise.resolve(passes), passesSeed: () => Promise.resolve(passes) }
   return { directory, baseline, costs: new Map<string, number>() }
 }
 
@@ -53,25 +53,54 @@ test('a mutant is applied and killed in a copy, leaving the sources unchanged', 
   const file = 'test/machine/placement-machine.test.ts'
   const workshop = new WorkingCopy(ROOT)
   try {
-    assert.equal((await fails(workshop.directory, file)).isFailing, false, 'it fails without the bug')
     const sources = workshop.fingerprint()
     const workspace = workspaceIn(workshop)
     await workshop.with(mutant, async () => {
       assert.notEqual(workshop.fingerprint(), sources, 'other sources have the same name')
       assert.equal(sourceOf(mutant), before)
-      assert.equal(await killWithTests(workspace, [file], LIMITS), file)
-      const known = { simulation: undefined, tests: file }
+      const known = await killWithTests(workspace, [file], LIMITS)
+      assert.equal(known.tests, file)
+      assert.notEqual(known.testName, undefined)
       assert.deepEqual(await repeatKill(workspace, known, LIMITS), known)
+      assert.deepEqual(await repeatKill(workspace, { ...known, testName: 'a renamed test' }, LIMITS), known)
       const accused = await killWithTests(workspaceIn(workshop, false), [file], LIMITS)
-      assert.equal(accused, undefined, 'what fails without the bug too has noticed nothing')
+      assert.equal(accused.tests, undefined, 'what fails without the bug too has noticed nothing')
     })
-    assert.equal(await killWithTests(workspace, [], LIMITS), undefined)
+    assert.equal((await runTests(workshop.directory, file)).kind, 'passed', 'it fails without the bug')
     assert.equal(workshop.fingerprint(), sources)
     assert.equal(readFileSync(path.join(workshop.directory, mutant.file), 'utf8'), before, 'the bug is taken out again')
   } finally {
     workshop.close()
   }
   assert(!existsSync(workshop.directory))
+})
+
+test('a test is named only if it fails alone, a single failure is no kill, and programs run the copy', async (t) => {
+  const copy = new WorkingCopy(ROOT)
+  t.after(() => copy.close())
+  const file = 'test/machine/placement-machine.test.ts'
+  const imports = `
+    import assert from 'node:assert'
+    import { spawnSync } from 'node:child_process'
+    import { mkdirSync } from 'node:fs'
+    import { describe, test } from 'node:test'
+    import { storeCommand } from '../../tools/dev/cluster/programs.ts'
+  `
+  const check = async (body: string, expected: readonly (string | undefined)[]): Promise<void> => {
+    const kill = () => killWithTests(workspaceIn(copy), [file], LIMITS)
+    const { tests, testName } = await copy.edit(file, () => imports + body, kill)
+    assert.deepEqual([tests, testName], expected, body)
+  }
+  await check("describe('suite', () => { test('a (b) + c', () => assert.fail()) })", [file, 'a (b) + c'])
+  await check("let n = 0; test('first', () => { n++ }); test('second', () => assert(n === 0))", [file, undefined])
+  await check("test('crash', () => process.exit(1))", [file, undefined])
+  await check("test('once', () => assert(!mkdirSync('marker', { recursive: true })))", [undefined, undefined])
+  const store = "test('store', () => assert(spawnSync(process.execPath, storeCommand('').slice(1)).status !== 42))"
+  await copy.edit(
+    'tools/flotilla.ts',
+    () => 'process.exit(42)',
+    () => check(store, [file, 'store']),
+  )
 })
 
 test('a cached kill lasts until the mutant, its source or its test changes; survivors rerun after any change', async () => {
@@ -140,7 +169,7 @@ test('the report lists the test that killed each mutant, and the survivors', () 
   const verdicts = parseVerdicts(
     formatVerdict({ id: first.id, simulation: 'seed 3: two leaders', tests: undefined }) +
       formatVerdict({ id: second.id, simulation: undefined, tests: undefined }) +
-      formatVerdict({ id: third.id, simulation: undefined, tests: 'test/raft/x.test.ts' }),
+      formatVerdict({ id: third.id, simulation: undefined, tests: 'test/raft/x.test.ts', testName: 'a | b' }),
   )
   assert.match(
     summary(MUTANTS, verdicts),
@@ -154,9 +183,9 @@ test('the report lists the test that killed each mutant, and the survivors', () 
   assert.deepEqual(
     [first, second, third].map(({ id }) => read.get(id)),
     [
-      { simulation: 'seed 3', tests: undefined },
-      { simulation: undefined, tests: undefined },
-      { simulation: undefined, tests: 'test/raft/x.test.ts' },
+      { simulation: 'seed 3', tests: undefined, testName: undefined },
+      { simulation: undefined, tests: undefined, testName: undefined },
+      { simulation: undefined, tests: 'test/raft/x.test.ts', testName: 'a | b' },
     ],
   )
 })
@@ -172,6 +201,6 @@ test('the report separates earlier results and counts untested mutants', () => {
     table,
     /^1 of 1 mutants .* Of the other 3 in the list, 1 have the row of an earlier run, and 2 have none\.\n/,
   )
-  assert(table.includes(`| ${first.breaks} | - | test/raft/x.test.ts | last |`), table)
-  assert(table.includes(`| ${second.breaks} | seed 3 | - | earlier |`), table)
+  assert(table.includes(`| ${first.breaks} | - | test/raft/x.test.ts | - | last |`), table)
+  assert(table.includes(`| ${second.breaks} | seed 3 | - | - | earlier |`), table)
 })

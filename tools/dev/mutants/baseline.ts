@@ -2,7 +2,7 @@
  * A copy of the sources without any bug. A check that noticed a bug is asked here too: what fails without the bug has
  * noticed nothing. Each check is asked once, and only when it is accused.
  */
-import { type BaselineSources, fails, type SearchLimits, simulate } from './kill.ts'
+import { type BaselineSources, runTests, type SearchLimits, simulate } from './kill.ts'
 import type { WorkingCopy } from './working-copy.ts'
 
 export class Baseline implements BaselineSources {
@@ -15,8 +15,11 @@ export class Baseline implements BaselineSources {
     this.#limits = limits
   }
 
-  passesFile(file: string): Promise<boolean> {
-    return this.#once(file, async () => !(await fails(this.#copy.directory, file)).isFailing)
+  passesTests(file: string, testName?: string): Promise<boolean> {
+    return this.#once(testName === undefined ? file : `${file} (${testName})`, async () => {
+      const { kind } = await runTests(this.#copy.directory, file, testName)
+      return kind === 'passed'
+    })
   }
 
   passesSeed(seed: number): Promise<boolean> {

@@ -3,6 +3,9 @@
  * pauses. Exceeding it kills the process group.
  */
 import { spawn } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 import { groupProcessorMs } from './processor-time.ts'
 
 export interface ChildResult {
@@ -20,11 +23,23 @@ const LOOK_EVERY_MS = 500
 const STOPPED_AFTER_MS = 15_000
 /** The elapsed-time limit as a multiple of the CPU limit. It allows for shared cores and catches idle hangs. */
 const AWAKE_PER_PROCESSOR_TIME = 6
+const ENVIRONMENT = {
+  // A kill counts only if the gate reproduces it, so use the default seed and scale of `run-tests.mjs`.
+  TEST_SEED: '605647',
+  TEST_SCALE: '1',
+  // Another build would not contain the mutant.
+  FLOTILLA_TEST_PROGRAM: undefined,
+  // Loading extra certificate authorities triples Node's start time.
+  NODE_EXTRA_CA_CERTS: undefined,
+  // The child must not report to the parent's test runner.
+  NODE_TEST_CONTEXT: undefined,
+}
 
 export function runChild(words: readonly string[], directory: string, processorMsMax: number): Promise<ChildResult> {
   return new Promise((resolve, reject) => {
-    // Use a separate process group, and hide the parent's test runner context.
-    const env = { ...process.env, NODE_TEST_CONTEXT: undefined }
+    // A program that ends early does not remove its temporary files.
+    const temporary = mkdtempSync(path.join(tmpdir(), 'flotilla-'))
+    const env = { ...process.env, ...ENVIRONMENT, TMPDIR: temporary }
     const child = spawn(process.execPath, words, {
       cwd: directory,
       env,
@@ -55,14 +70,19 @@ export function runChild(words: readonly string[], directory: string, processorM
       endGroup(child.pid)
     }
     const timer = setInterval(look, LOOK_EVERY_MS)
-    const end = (): void => endGroup(child.pid)
+    const end = (): void => {
+      endGroup(child.pid)
+      rmSync(temporary, { recursive: true, force: true, maxRetries: 5 })
+    }
     process.once('exit', end)
     child.on('error', reject)
+    // Surviving members of the group would keep the pipes open.
+    child.on('exit', () => endGroup(child.pid))
     child.on('close', (code) => {
       clearInterval(timer)
       process.off('exit', end)
       const passedMs = Date.now() - lookedMs
-      endGroup(child.pid)
+      end()
       resolve({
         kind: hung ? 'hung' : code === 0 ? 'passed' : 'failed',
         output,

@@ -1,10 +1,11 @@
 /**
- * Tries to kill a mutant with the simulator and the tests of its area. A test file counts only if it fails twice with
- * the mutant and passes without it.
+ * Tries to kill a mutant with the simulator and the tests of its area. A test counts only if it fails twice with the
+ * mutant and passes without it.
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { type ChildResult, runChild } from './child.ts'
+import { compiled } from './working-copy.ts'
 
 /** Limits per working copy, in CPU time if available. */
 export interface SearchLimits {
@@ -22,7 +23,10 @@ export type Catch = string | undefined
 
 export interface Catches {
   readonly simulation: Catch
+  /** The killing test file. */
   readonly tests: Catch
+  /** The test of that file that kills the mutant on its own, if there is one. */
+  readonly testName?: string | undefined
   /** The budget ran out before all checks ran, so survival is inconclusive. */
   readonly isCutShort?: boolean | undefined
 }
@@ -36,7 +40,7 @@ export interface Workspace {
 }
 
 export interface BaselineSources {
-  passesFile(file: string): Promise<boolean>
+  passesTests(file: string, testName?: string): Promise<boolean>
   passesSeed(seed: number): Promise<boolean>
 }
 
@@ -53,8 +57,9 @@ const QUICK_MS_MAX = 15_000
 /** A high estimate for an unmeasured file. */
 const UNKNOWN_MS = 2_000
 const SIMULATOR = 'tools/dev/sim/main.ts'
-/** No test file has such a name. */
-const TIME_IS_OVER = 'time is over'
+const SEEDER = 'test/support/seed.ts'
+const REPORTER = 'tools/dev/mutants/first-failure.ts'
+const SURVIVED: Catches = { simulation: undefined, tests: undefined }
 
 /** Runs both the simulator and the tests. */
 export async function killWithBoth(
@@ -63,8 +68,7 @@ export async function killWithBoth(
   limits: SearchLimits,
 ): Promise<Catches> {
   const simulation = await killWithSimulation(workspace, limits)
-  const tests = await killWithTests(workspace, byCost(files, workspace.costs), limits)
-  return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
+  return { ...(await killWithTests(workspace, byCost(files, workspace.costs), limits)), simulation }
 }
 
 /**
@@ -84,12 +88,11 @@ export async function killLikeliestFirst(
   const quick = ordered.filter((file) => !near.includes(file) && costOf(file, workspace.costs) <= QUICK_MS_MAX)
   const first = [...near, ...quick]
   const early = await killWithTests(workspace, first, limits)
-  if (early !== undefined && early !== TIME_IS_OVER) return { simulation: undefined, tests: early }
+  if (early.tests !== undefined) return early
   const simulation = await killWithSimulation(workspace, limits)
   if (simulation !== undefined) return { simulation, tests: undefined }
   const others = ordered.filter((file) => !first.includes(file))
-  const tests = await killWithTests(workspace, others, limits)
-  return tests === TIME_IS_OVER ? { simulation, tests: undefined, isCutShort: true } : { simulation, tests }
+  return killWithTests(workspace, others, limits)
 }
 
 /** Reruns only the checks that killed it before. Undefined if there were none or they no longer do. */
@@ -98,11 +101,15 @@ export async function repeatKill(
   known: Catches,
   limits: SearchLimits,
 ): Promise<Catches | undefined> {
-  const { directory } = workspace
-  if (known.tests !== undefined) {
-    const files = testFiles(directory, known.tests)
-    const tests = await killWithTests(workspace, files, limits)
-    return tests === undefined || tests === TIME_IS_OVER ? undefined : { simulation: undefined, tests }
+  const { tests: file, testName } = known
+  if (file !== undefined) {
+    if (!existsSync(path.join(workspace.directory, file))) return undefined
+    if (testName !== undefined) {
+      const { kind } = await runTests(workspace.directory, file, testName)
+      if (kind !== 'passed' && (await confirm(workspace, file, testName))) return { ...SURVIVED, tests: file, testName }
+    }
+    const catches = await killWithTests(workspace, [file], limits)
+    return catches.tests === undefined ? undefined : catches
   }
   const seed = /^seed (\d+)/.exec(known.simulation ?? '')?.[1]
   if (seed === undefined) return undefined
@@ -127,41 +134,56 @@ async function runSeeds(workspace: Workspace, first: number, count: number, limi
 /** A seed is deterministic, so one failure suffices. */
 export function simulate(directory: string, first: number, count: number, limits: SearchLimits): Promise<ChildResult> {
   const many = ['--from', `${first}`, '--count', `${count}`, '--ticks', `${limits.ticks}`, '--jobs', '1', '--first']
-  const words = ['--import', 'tsx', SIMULATOR, ...many, '--seed-seconds', `${SEED_SECONDS_MAX}`]
+  const words = [compiled(SIMULATOR), ...many, '--seed-seconds', `${SEED_SECONDS_MAX}`]
   return runChild(words, directory, limits.simulationMs)
 }
 
-/** Returns the first file that kills the mutant, or `TIME_IS_OVER`. */
+/** Returns the first file that kills the mutant. */
 export async function killWithTests(
   workspace: Workspace,
   files: readonly string[],
   limits: SearchLimits,
-): Promise<Catch> {
+): Promise<Catches> {
   let leftMs = limits.testsMs
   for (const file of files) {
-    if (leftMs <= 0) return TIME_IS_OVER
-    const { isFailing, spentMs } = await fails(workspace.directory, file)
+    if (leftMs <= 0) return { ...SURVIVED, isCutShort: true }
+    const { kind, output, spentMs } = await runTests(workspace.directory, file)
     leftMs -= spentMs
-    if (!isFailing) workspace.costs.set(file, spentMs)
-    else if (await workspace.baseline.passesFile(file)) return file
+    if (kind === 'passed') {
+      workspace.costs.set(file, spentMs)
+      continue
+    }
+    const testName = /^failed test: (.+)$/m.exec(output)?.[1]
+    if (testName !== undefined && (await confirm(workspace, file, testName)))
+      return { ...SURVIVED, tests: file, testName }
+    // The process crashed, or the test depends on others. Exceeding the time limit needs no second run.
+    const isKilled = await (kind === 'hung' ? workspace.baseline.passesTests(file) : confirm(workspace, file))
+    if (isKilled) return { ...SURVIVED, tests: file }
   }
-  return undefined
+  return SURVIVED
 }
 
-/** Whether a test file fails reproducibly, and not because of a pause. */
-export async function fails(directory: string, file: string): Promise<{ isFailing: boolean; spentMs: number }> {
-  let spentMs = 0
-  let failures = 0
-  while (failures < 2) {
-    // A test that fails may leave a store open, which would keep its process alive until the limit.
-    const result = await runChild(['--import', 'tsx', '--test', '--test-force-exit', file], directory, FILE_MS_MAX)
-    spentMs += result.spentMs
-    if (result.kind === 'passed') return { isFailing: false, spentMs: result.spentMs }
-    // Exceeding the CPU limit needs no confirmation.
-    if (result.kind === 'hung') failures++
-    if (!result.wasStopped) failures++
+/** Whether a failed file or test fails again with the mutant, and passes without it. */
+async function confirm({ directory, baseline }: Workspace, file: string, testName?: string): Promise<boolean> {
+  const { kind } = await runTests(directory, file, testName)
+  return kind !== 'passed' && (await baseline.passesTests(file, testName))
+}
+
+/** Runs a file, or its tests of one name, until the first failure. A run that fails after a pause is repeated. */
+export async function runTests(directory: string, file: string, testName?: string): Promise<ChildResult> {
+  const pattern = testName?.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  const words = [
+    `--import=${compiled(SEEDER)}`,
+    `--test-reporter=${compiled(REPORTER)}`,
+    // An open handle would keep the process alive until the limit, which counts as a kill.
+    '--test-force-exit',
+    ...(pattern === undefined ? [] : [`--test-name-pattern=^${pattern}$`]),
+    compiled(file),
+  ]
+  for (;;) {
+    const result = await runChild(words, directory, FILE_MS_MAX)
+    if (result.kind === 'passed' || !result.wasStopped) return result
   }
-  return { isFailing: true, spentMs }
 }
 
 /** The test files that `test` names: itself, or all directly in the folder. */

@@ -133,19 +133,20 @@ async function testQueue(queue: Mutant[], { cache, published, baseline, limits, 
       const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
       const last = cache.verdict(id) ?? published.get(id)
       const known = last !== undefined && countsFor(mutant, last) ? last : undefined
+      const startedMs = Date.now()
       const catches = await copy.with(mutant, async (): Promise<Catches> => {
         if (!isFast) return killWithBoth(workspace, files, limits)
         const again = known === undefined ? undefined : await repeatKill(workspace, known, limits)
         return again ?? killLikeliestFirst(workspace, mutant.file, files, limits)
       })
-      const { simulation, tests, isCutShort } = catches
+      const { simulation, tests, testName, isCutShort } = catches
       if (isCutShort === true && simulation === undefined) {
         console.log(`TIME IS OVER  ${area}: ${id}`)
         continue
       }
-      const verdict = { id, simulation, tests, evidence: evidenceOf(mutant, catches, copy) }
+      const verdict = { id, simulation, tests, testName, evidence: evidenceOf(mutant, catches, copy) }
       cache.keep(verdict)
-      console.log(describeVerdict(mutant, verdict))
+      console.log(describeVerdict(mutant, verdict, Date.now() - startedMs))
     }
   } finally {
     copy.close()

@@ -3,11 +3,15 @@ import type { Catch, Catches } from './kill.ts'
 import type { Mutant } from './mutant.ts'
 import type { Verdict } from './verdict-cache.ts'
 
-const COLUMNS = ['area', 'mutant', 'breaks', 'simulator', 'tests', 'run']
+const COLUMNS = ['area', 'mutant', 'breaks', 'simulator', 'tests', 'test name', 'run']
 
-export function describeVerdict(mutant: Mutant, { simulation, tests }: Verdict): string {
+export function describeVerdict(mutant: Mutant, { simulation, tests, testName }: Verdict, elapsedMs: number): string {
   const isCaught = simulation !== undefined || tests !== undefined
-  return `${isCaught ? 'caught  ' : 'SURVIVED'}  ${mutant.area}: ${mutant.id}\n            simulation: ${simulation ?? '-'}\n            tests: ${tests ?? '-'}`
+  return [
+    `${isCaught ? 'caught  ' : 'SURVIVED'}  ${mutant.area}: ${mutant.id} (${Math.round(elapsedMs / 1000)} s)`,
+    `simulation: ${simulation ?? '-'}`,
+    `tests: ${tests ?? '-'}${testName === undefined ? '' : ` (${testName})`}`,
+  ].join('\n            ')
 }
 
 export function summary(mutants: readonly Mutant[], verdicts: ReadonlyMap<string, Verdict>): string {
@@ -36,7 +40,8 @@ export function resultsTable(
     const verdict = verdicts.get(mutant.id) ?? earlier.get(mutant.id)
     if (verdict === undefined) return undefined
     const run = verdicts.has(mutant.id) ? 'last' : 'earlier'
-    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(verdict.simulation), verdict.tests ?? '-', run]
+    const { simulation, tests = '-', testName = '-' } = verdict
+    const cells = [mutant.area, mutant.id, mutant.breaks, seedOf(simulation), tests, testName, run]
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
   })
   const survivors = mutants.filter(({ id }) => {
@@ -63,9 +68,10 @@ export function catchesInResults(text: string): ReadonlyMap<string, Catches> {
   return new Map(
     rows
       .filter((cells) => cells.length === COLUMNS.length)
-      .map(([, id = '', , simulation, tests]) => [
-        id.replaceAll('\\|', '|'),
-        { simulation: caught(simulation), tests: caught(tests) },
+      .map((cells) => cells.map((cell) => cell.replaceAll('\\|', '|')))
+      .map(([, id = '', , simulation, tests, testName]) => [
+        id,
+        { simulation: caught(simulation), tests: caught(tests), testName: caught(testName) },
       ]),
   )
 }

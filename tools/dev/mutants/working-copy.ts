@@ -1,17 +1,33 @@
 /**
  * A temporary copy of the sources to which one mutant at a time is applied. It links to the repository's packages and
- * is removed on close or exit.
+ * is removed on close or exit. Checks run its transpiled modules, because `tsx` costs more than most tests.
  */
 import { createHash } from 'node:crypto'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { buildSync } from 'esbuild'
 import type { Mutant } from './mutant.ts'
 
 const COPIED = ['src', 'shard-map', 'test', 'tools', 'bench', 'package.json', 'tsconfig.json', 'README.md', 'docs']
+const COMPILED = 'dist-test'
+/** Matches esbuild's output, which has double quotes. The imports of inline programs keep their single quotes. */
+const RELATIVE_IMPORT = /((?:from |import |import\(\s*)"\.[^"]*)\.ts"/g
 
 export class WorkingCopy {
   readonly directory: string
+  /** Every source file, in order, by its path from the root. */
+  readonly #files: readonly string[]
   readonly #close = (): void => rmSync(this.directory, { recursive: true, force: true })
 
   constructor(root: string) {
@@ -19,18 +35,37 @@ export class WorkingCopy {
     process.once('exit', this.#close)
     for (const name of COPIED) cpSync(path.join(root, name), path.join(this.directory, name), { recursive: true })
     symlinkSync(path.join(root, 'node_modules'), path.join(this.directory, 'node_modules'))
+    this.#files = this.#listFiles()
+    this.#transpile(this.#files)
+    // Compiled tests start stores and the CLI from `dist`, which must contain the mutant too.
+    symlinkSync(COMPILED, path.join(this.directory, 'dist'))
+  }
+
+  #transpile(files: readonly string[]): void {
+    const { outputFiles } = buildSync({
+      absWorkingDir: this.directory,
+      entryPoints: files.filter((file) => file.endsWith('.ts')),
+      outbase: '.',
+      outdir: COMPILED,
+      target: 'es2022',
+      logLevel: 'silent',
+      write: false,
+    })
+    for (const { path: file, text } of outputFiles) {
+      mkdirSync(path.dirname(file), { recursive: true })
+      writeFileSync(file, text.replace(RELATIVE_IMPORT, '$1.js"'))
+    }
   }
 
   /** Hashes all sources, or the selected ones. */
   fingerprint(isAsked: (file: string) => boolean = () => true): string {
     const hash = createHash('sha256')
-    for (const file of this.#files())
+    for (const file of this.#files)
       if (isAsked(file)) hash.update(file).update(readFileSync(path.join(this.directory, file)))
     return hash.digest('hex').slice(0, 16)
   }
 
-  /** Every file, in order, by its path from the root. */
-  #files(): string[] {
+  #listFiles(): string[] {
     const listed = COPIED.flatMap((name) => {
       const full = path.join(this.directory, name)
       if (!statSync(full).isDirectory()) return [name]
@@ -50,9 +85,11 @@ export class WorkingCopy {
     const original = readFileSync(full, 'utf8')
     writeFileSync(full, change(original))
     try {
+      this.#transpile([file])
       return await work()
     } finally {
       writeFileSync(full, original)
+      this.#transpile([file])
     }
   }
 
@@ -60,6 +97,11 @@ export class WorkingCopy {
     process.off('exit', this.#close)
     this.#close()
   }
+}
+
+/** The transpiled module of a source file, relative to the directory of a working copy. */
+export function compiled(file: string): string {
+  return `./${COMPILED}/${file.replace(/\.ts$/, '.js')}`
 }
 
 /** Counts the occurrences of a mutant's anchor, which must be 1. */
