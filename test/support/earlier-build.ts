@@ -7,8 +7,8 @@ import { pathToFileURL } from 'node:url'
 import { compileCopy } from './compiled-copy.ts'
 import { ROOT } from './places.ts'
 
-/** The commit of each release. */
-export const RELEASES = { '0.1.0': 'a81b38f', '0.2.0': '302e617', '0.3.0': '25dfee3' } as const
+/** The commit of each release, oldest first. */
+export const RELEASES = { '0.1.0': 'a81b38f', '0.2.0': '302e617', '0.3.0': '25dfee3', '0.4.0': '4180102' } as const
 
 /** Uses the CLI, because the paths of development scripts differ between commits. */
 const STARTER = path.join('tools', 'flotilla.js')

@@ -125,7 +125,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:0.4.0
+          image: flotilla:0.5.0
           imagePullPolicy: IfNotPresent
           args: [start, -c, /etc/flotilla/flotilla.yaml]
           env:

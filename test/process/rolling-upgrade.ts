@@ -1,19 +1,16 @@
 /**
- * A rolling upgrade from each release. Stores are replaced one at a time under load, while the mixed cluster splits
- * shards and moves leaders. The history must be linearizable. FLOTILLA_PREVIOUS selects another commit.
+ * A rolling upgrade from a release. Stores are replaced one at a time under load, while the mixed cluster splits
+ * shards and moves leaders. The history must be linearizable.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { EarlierBuild, RELEASES, reasonToSkip } from '../support/earlier-build.ts'
+import { EarlierBuild } from '../support/earlier-build.ts'
 import type { ProcessCluster } from '../support/process-cluster.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-const COMMITS = process.env.FLOTILLA_PREVIOUS ? [process.env.FLOTILLA_PREVIOUS] : Object.values(RELEASES)
-
 async function operate(cluster: ProcessCluster, via: string, route: string, body: object): Promise<void> {
-  // A scheduler's operator or a lagging replica can delay the request, but it must succeed eventually.
+  // A lagging replica can delay the request, but it must succeed eventually.
   await poll(`${route} at ${via}`, 90_000, async () => {
     const response = await cluster.http(via, { method: 'POST', path: `${route}?wait=20s`, body: JSON.stringify(body) })
     assert.equal(JSON.parse(String(response.body)).state, 'finished', String(response.body))
@@ -21,12 +18,7 @@ async function operate(cluster: ProcessCluster, via: string, route: string, body
   })
 }
 
-for (const commit of COMMITS)
-  test(`stores of ${commit} are replaced one at a time under load`, { skip: reasonToSkip(commit) }, () =>
-    upgradeFrom(commit),
-  )
-
-async function upgradeFrom(commit: string): Promise<void> {
+export async function upgradeFrom(commit: string): Promise<void> {
   const previous = new EarlierBuild(commit)
   const upgraded = new Set<string>()
   try {
