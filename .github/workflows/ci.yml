@@ -5,7 +5,7 @@ on:
   pull_request:
   workflow_call:
     inputs:
-      seed:
+      command:
         type: string
         default: ""
 permissions:
@@ -13,8 +13,8 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    # .ci/run installs Debian packages, and the disk and network faults require privileges.
+    timeout-minutes: ${{ inputs.command && 180 || 45 }}
+    # The scripts install Debian packages, and the disk and network faults require privileges.
     container:
       image: node:20-bookworm
       options: --privileged --init
@@ -25,6 +25,5 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
-        env:
-          TEST_SEED: ${{ inputs.seed }}
+        if: inputs.command
+      - run: ${{ inputs.command || '.ci/run' }}

@@ -9,7 +9,8 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
     with:
-      seed: ${{ github.run_number }}
+      command: .ci/nightly
+  # The remaining jobs search for longer than .ci/nightly does.
   search:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,6 +1,5 @@
 /** Checks that dashboards and alerts use only metrics that a running store exports, and cover the whole catalogue. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import path from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
@@ -14,8 +13,6 @@ import { ROOT } from '../support/places.ts'
 import { OPTIONAL_METRICS, startObservedStore } from './running-store.ts'
 
 const FOLDER = path.join(ROOT, 'tools/deploy/observability')
-const PROMTOOL = process.env.PROMTOOL_BIN ?? 'promtool'
-const hasPromtool = spawnSync(PROMTOOL, ['--version']).error === undefined
 /** Files that are not generated, because users edit them. */
 const WRITTEN = ['tools/deploy/observability/alertmanager.yaml']
 /** Series that Prometheus adds for each target. */
@@ -150,18 +147,4 @@ test('the compose file mounts only existing files', () => {
       const isMade = [...files.keys()].some((name) => name === made || name.startsWith(`${made}/`))
       assert.ok(isMade || WRITTEN.includes(made), volume)
     }
-})
-
-test('promtool accepts the rules and the configuration', (t) => {
-  if (!hasPromtool) {
-    t.diagnostic('promtool is not here; rules and configuration were not given to it')
-    return
-  }
-  for (const [kind, file] of [
-    ['rules', 'alerts.yaml'],
-    ['config', 'prometheus.yaml'],
-  ] as const) {
-    const checked = spawnSync(PROMTOOL, ['check', kind, path.join(FOLDER, file)], { encoding: 'utf8' })
-    assert.equal(checked.status, 0, `${checked.stdout}${checked.stderr}`)
-  }
 })

@@ -18,7 +18,7 @@ export function manifestTargets({ texts }: Repository): string[] {
   return named.flatMap((target) => {
     const source = target
       .replace(/^\.\//, '')
-      .replace(/^dist\/(?:types\/)?/, '')
+      .replace(/^dist(?:-test)?\/(?:types\/)?/, '')
       .replace(/\.d\.ts$/, '.ts')
     const candidates = [source, source.replace(/\.js$/, '.ts')]
     return candidates.some((name) => texts.has(name)) ? [] : [`package.json: names ${target}, which does not exist`]

@@ -188,6 +188,11 @@ test('amtool accepts the configuration with each receiver', { skip: skipWithout(
     inFile(text, (file) => assertTaken(AMTOOL, 'check-config', file))
 })
 
+test('promtool accepts the rules and the configuration', { skip: skipWithout(PROMTOOL) }, () => {
+  assertTaken(PROMTOOL, 'check', 'rules', path.join(ROOT, FOLDER, 'alerts.yaml'))
+  assertTaken(PROMTOOL, 'check', 'config', path.join(ROOT, FOLDER, 'prometheus.yaml'))
+})
+
 test('promtool accepts the Kubernetes scrape job', { skip: skipWithout(PROMTOOL) }, () => {
   const document: Document = parse(read(`${FOLDER}/prometheus-kubernetes.yaml`))
   const [job] = document.scrape_configs

@@ -1,6 +1,4 @@
-/**
- * Loaded first in a process that runs several test files. It names the hung test shortly before the runner's timeout.
- */
+/** Loaded first in a process that runs several test files. It names the hung test shortly before the timeout. */
 import { beforeEach } from 'node:test'
 
 const SHARE_OF_TIME = 0.95

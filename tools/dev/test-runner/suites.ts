@@ -1,0 +1,84 @@
+/** Assigns each test file to exactly one suite. `.ci/run` runs `fast` and `core`, and `.ci/nightly` runs the others. */
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+
+/** Path prefixes under `test/`. The first match wins. */
+export const LISTED = {
+  core: [
+    // Slow tests that kill a mutant.
+    'backup/log.slow.',
+    'backup/restore.slow.',
+    'process/backup-bulk.',
+    'raft/random-network.slow.',
+    'server/feed-delivery.slow.',
+    'sim/leases.slow.',
+    'sim/scenarios.slow.',
+    'storage/data-store/corrupt-reads.slow.',
+    'storage/data-store/level-damage.slow.',
+    'storage/data-store/rocks-sync.slow.',
+    'storage/data-store/snapshot.slow.',
+    'store/data-corruption.slow.',
+    'store/id-fence.slow.',
+    'transfer/bulk.slow.',
+    'transfer/conformance.slow.',
+    'transfer/restore.slow.',
+    'transport/nats-server-conformance.slow.',
+    // One test on real processes for each main guarantee.
+    'docs/documents.',
+    'process/backup.',
+    'process/gateway-access.',
+    'process/leader-loss.',
+    'process/memory.',
+    'process/recovery.',
+    'process/rocksdb.',
+    'process/upgrade.',
+  ],
+  browsers: [
+    'console/token.slow.',
+    'gateway/openapi.slow.',
+    'process/console',
+    'process/deno.',
+    'process/frameworks.',
+    'process/openapi-live.',
+    'process/outage.',
+    'process/runtimes.',
+    'process/shop-example.',
+    'process/web-client.',
+  ],
+  'third-party': [
+    'adapters/keyv-suite.slow.',
+    'backup/log-s3.slow.',
+    'backup/storage.slow.',
+    'gateway/proxies.slow.',
+    'level/packages.slow.',
+    'process/continuous-backup.',
+    'tools/alerts.slow.',
+    'transfer/conformance-sources.slow.',
+    'transfer/sources.slow.',
+  ],
+  releases: [
+    'process/formats.',
+    'process/upgrade-older.',
+    'recipes/earlier-release.slow.',
+    'transfer/previous-release.slow.',
+  ],
+  bench: ['bench/', 'tools/bench.slow.'],
+  chaos: ['chaos/'],
+  process: ['process/', 'docs/'],
+} as const
+
+export const GATE_SUITES: readonly string[] = ['fast', 'core']
+export const SUITES: readonly string[] = ['fast', ...Object.keys(LISTED), 'slow']
+
+export function suiteOf(file: string): string {
+  const listed = Object.entries(LISTED).find(([, prefixes]) => prefixes.some((each) => file.startsWith(`test/${each}`)))
+  return listed?.[0] ?? (file.endsWith('.slow.test.ts') ? 'slow' : 'fast')
+}
+
+/** Returns paths relative to the repository, with forward slashes. */
+export function findTestFiles(root: string): string[] {
+  return readdirSync(path.join(root, 'test'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.test.ts'))
+    .map((file) => `test/${file.replaceAll(path.sep, '/')}`)
+    .sort()
+}
