@@ -9,6 +9,7 @@ import { encodeLock } from '../../src/protocol/coordination/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startStore } from '../server/running-store.ts'
+import { scaled } from '../support/scale.ts'
 import { countRequests } from './count-requests.ts'
 
 const LONG = { ttl: 3600, wait: 120_000 }
@@ -31,7 +32,7 @@ test('waiters are served in arrival order with ascending tokens, and store nothi
       turns.push(i)
       assert.deepEqual([await db.count(), token], [1, lock.token])
     }
-    await Promise.all(Array.from({ length: 50 }, run))
+    await Promise.all(Array.from({ length: scaled(5) }, run))
     assert.deepEqual(turns, [...turns.keys()])
   }
 })
@@ -134,7 +135,7 @@ test('a client-side waiter gets its turn among busy callers, and does not distur
   await using db = await connect((await startStore(t)).base)
   const first = await db.lock('k', LONG)
   let isServed = false
-  const older = countRequests(db).client.lock('k', LONG)
+  const older = countRequests(db, 'client-side').client.lock('k', LONG)
   await poll('the ticket is stored', 30_000, async () => (await db.count()) === 2)
   const keys: string[] = []
   for await (const { key } of db.json().scan()) keys.push(key)

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../src/base/index.ts'
 import type { Lock, LockOptions } from '../../src/client/index.ts'
 import { Locks } from '../../src/client/locking/locks.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
+import { scaled } from '../support/scale.ts'
 import { LockMachine, LockWorld } from './lock-world.ts'
 
 const TTL = 10
@@ -137,8 +138,19 @@ test('deleting the key revokes the lock', async () => {
   assert.match(String(lock.signal.reason), /no longer exists/)
 })
 
+test('a revoked holder does not release the lock of its successor', async () => {
+  const world = new LockWorld(new SeededRandom(7))
+  const [one, other] = holders(world, 1, 1) as [Holder, Holder]
+  const revoked = await take(world, one)
+  world.keys.clear()
+  const successor = await take(world, other, { wait: 0 })
+  assert.equal(revoked.isHeld, true, 'the holder has not detected the revocation yet')
+  await Promise.all([revoked.release(), world.advance(1_000)])
+  assert.equal(world.find('key')?.revision, successor.token)
+})
+
 test('mutual exclusion holds under random faults', async () => {
-  for (let seed = 1; seed <= 25; seed++) {
+  for (let seed = 1; seed <= scaled(5); seed++) {
     const random = new SeededRandom(seed)
     const world = new LockWorld(random)
     world.lossPerMille = random.below(400)

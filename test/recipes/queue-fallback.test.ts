@@ -8,7 +8,7 @@ import { Layout } from '../../src/recipes/queue/layout.ts'
 import { RetryPolicy } from '../../src/recipes/queue/retry-policy.ts'
 
 test('a job keeps its id when it is promoted, returned, delayed and dead-lettered', async () => {
-  await using db = await createCluster()
+  await using db = await createCluster({ stores: 1, shards: 1 })
   const queue = new Queue(db, 'q')
   const fallback = new ClientSideQueue(db, new Layout('q'), new RetryPolicy({ maxAttempts: 3 }))
   await queue.push('A', { id: 'a', delay: 1 })
@@ -25,7 +25,7 @@ test('a job keeps its id when it is promoted, returned, delayed and dead-lettere
 })
 
 test('an attempt is not counted against a job that has replaced the one read', async (t) => {
-  await using db = await createCluster()
+  await using db = await createCluster({ stores: 1, shards: 1 })
   const fallback = new ClientSideQueue(db, new Layout('q'), new RetryPolicy({ maxAttempts: 1 }))
   await fallback.push(Buffer.from('A'), 0, {})
   const batch = db.batch.bind(db)

@@ -6,6 +6,7 @@ import { clientScopeOf } from '../../src/client/index.ts'
 import { type Cluster, createCluster, defineMachine } from '../../src/index.ts'
 import { padded } from '../../src/protocol/coordination/index.ts'
 import { Counter, campaign, type DeadLetter, type Item, Queue, Semaphore } from '../../src/recipes/index.ts'
+import { scaled } from '../support/scale.ts'
 import { countRequests } from './count-requests.ts'
 
 const TAKE = { ttl: 600 }
@@ -33,14 +34,16 @@ async function drain(queue: Queue): Promise<unknown[]> {
   return values
 }
 
-test('1,200 jobs are each delivered once, can all be in progress, and leave one key', async () => {
+test('many jobs are each delivered once, can all be in progress, and leave one key', async () => {
+  // More than the leader handles in one round, or scans in one page.
+  const jobs = 220 + scaled(100)
   const queue = new Queue(db, 'wide')
   await queue.take(TAKE)
-  await Promise.all(range(1200).map((value) => queue.push(value)))
-  const items = await Promise.all(range(1200).map(() => take(queue)))
-  assert.deepEqual(items.map(text).sort(), range(1200))
+  await Promise.all(range(jobs).map((value) => queue.push(value)))
+  const items = await Promise.all(range(jobs).map(() => take(queue)))
+  assert.deepEqual(items.map(text).sort(), range(jobs))
   assert.equal(await queue.take(TAKE), undefined)
-  assert.deepEqual(await queue.counts(), { ...EMPTY, active: 1200 })
+  assert.deepEqual(await queue.counts(), { ...EMPTY, active: jobs })
   await Promise.all(items.map((item) => item.done()))
   assert.equal(await db.count({ prefix: 'wide/' }), 1)
 })
@@ -109,9 +112,9 @@ test('an id deduplicates and cancels a job in every state', async () => {
       assert.deepEqual([await queue.cancel(id), await queue.cancel(id)], [true, false])
       assert.equal(await db.count({ prefix: 'ids/' }), 1)
     }
-  const pushes = await Promise.all(range(50).map((value) => queue.push(value, { id: 'one' })))
+  const pushes = await Promise.all(range(scaled(5)).map((value) => queue.push(value, { id: 'one' })))
   assert.equal(pushes.filter(({ added }) => added).length, 1)
-  assert.equal((await drain(new Queue(countRequests(db).client, 'ids'))).length, 1)
+  assert.equal((await drain(new Queue(countRequests(db, 'client-side').client, 'ids'))).length, 1)
   assert.equal((await queue.push('again', { id: 'one' })).added, true)
 })
 
@@ -159,7 +162,7 @@ test('a take that is abandoned or repeated returns its job and its attempt', asy
   assert.deepEqual(await leader.call('queues/done', 'undo', { receipt: lost?.receipt ?? '' }, {}), { ok: false })
   for (const request of ['r', 'early']) await leader.call('queues/abandon', 'undo', { request }, {})
   assert.deepEqual(await poll('early', 0), { retry: true })
-  for (let i = 0; i < 20; i++) {
+  for (let i = 0; i < scaled(4); i++) {
     const stop = new AbortController()
     const taking = queue.take({ ...TAKE, signal: stop.signal })
     stop.abort()
@@ -216,20 +219,23 @@ test('doneIn applies the effects of a job exactly once', async () => {
 
 test('jobs of the maximum size pass through every state', async () => {
   const queue = new Queue(db, 'large', { maxAttempts: 1 })
-  const values = range(8).map((_, i) => new Uint8Array(1 << 20).fill(i))
+  // More bytes than fit in one round.
+  const values = range(2 + scaled(1)).map((_, i) => new Uint8Array(1 << 20).fill(i))
   await Promise.all(values.map((value, i) => queue.push(value, { delay: i % 2 })))
   const items = await Promise.all(values.map(() => take(queue, HOUR_MS)))
-  assert.equal(new Set(items.map(({ value }) => value[(1 << 20) - 1])).size, 8)
+  assert.equal(new Set(items.map(({ value }) => value[(1 << 20) - 1])).size, values.length)
   await Promise.all(items.map((item) => item.giveBack()))
-  assert.equal(await queue.purge({ state: 'dead' }), 8)
+  assert.equal(await queue.purge({ state: 'dead' }), values.length)
 })
 
 test('purge deletes the selected jobs and frees their ids', async () => {
   const queue = new Queue(db, 'purge')
-  await Promise.all(range(1000).map((id, i) => queue.push('', { id, delay: i < 600 ? 0 : HOUR_MS })))
+  // A purge deletes at most 200 jobs per step.
+  const [ready, delayed] = [200 + scaled(40), scaled(40)]
+  await Promise.all(range(ready + delayed).map((id, i) => queue.push('', { id, delay: i < ready ? 0 : HOUR_MS })))
   const active = await take(queue)
   await assert.rejects(queue.purge({ state: 'failed' as never }), INVALID)
-  assert.deepEqual([await queue.purge({ state: 'waiting' }), await queue.purge()], [599, 401])
+  assert.deepEqual([await queue.purge({ state: 'waiting' }), await queue.purge()], [ready - 1, delayed + 1])
   assert.deepEqual([await active.done(), await db.count({ prefix: 'purge/' })], [false, 1])
 })
 

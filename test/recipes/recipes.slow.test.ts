@@ -153,12 +153,12 @@ test('an item is released immediately if reading, counting or deleting it fails'
   const silent = async (): Promise<never> => {
     throw new FlotillaError({ code: 'TIMEOUT', message: 'nobody answers', outcome: 'unknown', retryable: true })
   }
-  const without = (name: 'batch' | 'txn'): Client => ({ ...countRequests(db).client, [name]: silent })
+  const without = (name: 'batch' | 'txn'): Client => ({ ...countRequests(db, 'client-side').client, [name]: silent })
   const queue = new Queue(db, 'letters')
   await queue.push('letter')
   for (const name of ['batch', 'txn'] as const)
     await assert.rejects(new Queue(without(name), 'letters').take({ ttl: 600 }), { code: 'TIMEOUT' })
-  const client = { ...countRequests(db).client }
+  const client = { ...countRequests(db, 'client-side').client }
   const item = (await new Queue(client, 'letters').take({ ttl: 600 })) ?? assert.fail('nobody can take it')
   client.txn = silent
   await assert.rejects(item.done(), { code: 'TIMEOUT' })
