@@ -31,7 +31,7 @@ test('steady growth is a leak, but a warm-up and a sawtooth are not', () => {
 
 const skip = process.platform === 'linux' ? !hasOpenssl() && OPENSSL_ABSENT : 'requires /proc'
 
-test('every feature keeps its invariant through a minute of faults', { skip }, async () => {
+test('every feature makes progress and keeps its invariant through a minute of faults', { skip }, async () => {
   const failures = await runChaos({
     seed: TEST_SEED,
     seconds: 60,

@@ -14,14 +14,15 @@ import type { Client } from '../../../../src/client/index.ts'
 import { connect } from '../../../../src/server/index.ts'
 import { Authority } from '../../cluster/certificate-authority.ts'
 import { ManagedProcess } from '../../cluster/managed-process.ts'
-import { poll } from '../../cluster/poll.ts'
+import { Deadline, delay, poll } from '../../cluster/poll.ts'
 import { freePort } from '../../cluster/ports.ts'
 import { cliCommand } from '../../cluster/programs.ts'
 import { TEST_TOKENS, TOKEN } from '../../cluster/test-token.ts'
 import type { ChaosCluster } from '../chaos-cluster.ts'
 import { SURVIVOR } from './faults.ts'
+import { Progress } from './progress.ts'
 import { anonymousMib, descriptors, directoryMib, type Series, trendOf } from './trends.ts'
-import { assertBalanced, BANK, featureWorkloads, repeat, reshaping, type Workload } from './workloads.ts'
+import { assertBalanced, BANK, featureWorkloads, IDLE, repeat, reshaping, type Workload } from './workloads.ts'
 
 const WAIT_MS = 120_000
 const SAMPLE_MS = 2_000
@@ -40,6 +41,7 @@ export class Soak {
   readonly #stop = new AbortController()
   readonly #cleanUps: (() => unknown)[] = []
   readonly #series: Series[] = []
+  readonly #progress: { readonly name: string; readonly progress: Progress }[] = []
   #environment: NodeJS.ProcessEnv = {}
   #workloads: readonly Workload[] = []
   #running: Promise<unknown> | undefined
@@ -91,14 +93,21 @@ export class Soak {
       },
     ]
     setMaxListeners(this.#workloads.length, this.#stop.signal)
-    this.#running = this.#forEach((workload) =>
-      repeat(workload, this.#stop.signal, (outcome) => recorder.count(`soak ${workload.name}`, outcome)),
-    )
+    this.#running = this.#forEach((workload) => {
+      const { name } = workload
+      const progress = new Progress(recorder.nowMs())
+      this.#progress.push({ name, progress })
+      return repeat(workload, this.#stop.signal, (outcome) => {
+        recorder.count(`soak ${name}`, outcome)
+        if (outcome === 'ok') progress.record(recorder.nowMs())
+      })
+    })
   }
 
   /** The cluster must be healed. */
   async finish(): Promise<void> {
     const chaos = this.#chaos
+    await this.#checkProgress()
     this.#stop.abort()
     await this.#running
     const isLongEnough = chaos.recorder.nowMs() >= TREND_MS_MIN
@@ -123,6 +132,18 @@ export class Soak {
     )
   }
 
+  /** All workloads must still be running, because some depend on the writes of others. */
+  async #checkProgress(): Promise<void> {
+    const healedMs = this.#chaos.recorder.nowMs()
+    const deadline = new Deadline(WAIT_MS)
+    const haveAllAdvanced = () => this.#progress.every(({ progress }) => progress.hasAdvancedSince(healedMs))
+    while (!haveAllAdvanced() && !deadline.isOver()) await delay(100)
+    for (const { name, progress } of this.#progress) {
+      const failure = progress.failure(healedMs)
+      if (failure !== undefined) this.#chaos.fail(`${name}: ${failure}`)
+    }
+  }
+
   /** A point after the last transfer must restore exactly the live accounts. */
   async #checkBackup(db: Client, backup: ManagedProcess): Promise<void> {
     const sinceMs = Date.now()
@@ -143,12 +164,13 @@ export class Soak {
   #sampler(name: string, unit: Series['unit'], measure: () => number | Promise<number>): Workload {
     const samples: number[] = []
     this.#series.push({ name, unit, samples })
-    const step = async (): Promise<void> => {
+    const step = async (): Promise<unknown> => {
       try {
-        samples.push(await measure())
+        return samples.push(await measure())
       } catch (error) {
         // A directory can disappear while it is listed. Other checks report a process that has exited.
         if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+        return IDLE
       }
     }
     return { name: 'sample', pauseMs: SAMPLE_MS, step }

@@ -10,10 +10,13 @@ import { poll } from '../../cluster/poll.ts'
 import { keyOfBound } from '../keys.ts'
 import { sequence } from './machine.ts'
 
+/** The result of a step that violated no invariant but completed no work, such as a wait for a lock that timed out. */
+export const IDLE = Symbol('idle')
+
 export interface Workload {
   readonly name: string
   readonly pauseMs: number
-  /** Is repeated after an outage. */
+  /** Is repeated after an outage. Any result other than `IDLE` counts as progress. */
   step(): Promise<unknown>
   /** Runs on the healed cluster, after the last step of every workload. */
   check?(): Promise<unknown>
@@ -78,9 +81,10 @@ function bank(db: Client, random: SeededRandom): Workload[] {
         tx.put(key, ((await tx.get(key)) ?? 0) + delta)
       }
     })
-  const audit = async (): Promise<void> => {
+  const audit = async (): Promise<unknown> => {
     const snapshot = await db.snapshot({ prefix: BANK })
-    await assertBalanced(snapshot.scan())
+    return await assertBalanced(snapshot.scan())
+      .then((accounts) => (accounts === 0 ? IDLE : accounts))
       .catch(ignoring('SNAPSHOT_LOST'))
       .finally(() => snapshot.close())
   }
@@ -98,17 +102,17 @@ function jobs(db: Client): Workload[] {
     await queue.push(String(pushed + 1), { idempotencyKey: `job-${pushed}`, delay: pushed % 10 === 0 ? 500 : 0 })
     pushed++
   }
-  const work = async (): Promise<void> => {
+  const work = async (): Promise<unknown> => {
     const job = await queue.take({ ttl: 10, wait: 1_000 })
-    if (job === undefined) return
+    if (job === undefined) return IDLE
     try {
-      await db.transact(async (tx) => {
+      return await db.transact(async (tx) => {
         tx.increment('soak/sum', Number(Buffer.from(job.value).toString()))
         await job.doneIn(tx)
       })
     } catch (error) {
       await job.giveBack()
-      ignoring('PRECONDITION_FAILED')(error)
+      return ignoring('PRECONDITION_FAILED')(error)
     }
   }
   const check = async (): Promise<void> => {
@@ -142,6 +146,8 @@ function locks(db: Client): Workload[] {
 function machine(db: Client): Workload[] {
   let executed = 0
   let seen: number | undefined
+  /** Excludes the initial value, which is also delivered after each restart. */
+  let changes = 0
   let from: string | undefined
   const execute = async (): Promise<void> => {
     const idempotencyKey = `command-${executed}`
@@ -156,11 +162,18 @@ function machine(db: Client): Workload[] {
       from = event.token
       if (event.type === 'restart') seen = undefined
       if (event.type !== 'put') continue
-      if (seen !== undefined) assert.equal(event.value, seen + 1, `the watch delivered ${event.value} after ${seen}`)
+      if (seen !== undefined) {
+        assert.equal(event.value, seen + 1, `the watch delivered ${event.value} after ${seen}`)
+        changes++
+      }
       seen = event.value
     }
   }
-  const step = () => watch().catch(ignoring('ABORTED'))
+  const step = async (): Promise<unknown> => {
+    const before = changes
+    await watch().catch(ignoring('ABORTED'))
+    return changes === before ? IDLE : changes
+  }
   const check = async (): Promise<void> => {
     for (let attempts = 0; attempts < 10 && seen !== executed; attempts++) await step()
     assert.equal(seen, executed)
@@ -212,8 +225,7 @@ export function reshaping({ admin }: Client): Workload {
 export async function repeat(workload: Workload, signal: AbortSignal, count: (outcome: string) => void): Promise<void> {
   for (let lateFailures = 0; ; ) {
     try {
-      await workload.step()
-      count('ok')
+      count((await workload.step()) === IDLE ? 'idle' : 'ok')
       await delay(workload.pauseMs, undefined, { signal }).catch(() => {})
       if (signal.aborted) return
     } catch (error) {
@@ -224,8 +236,9 @@ export async function repeat(workload: Workload, signal: AbortSignal, count: (ou
   }
 }
 
-function ignoring(code: FlotillaError['code']): (error: unknown) => void {
+function ignoring(code: FlotillaError['code']): (error: unknown) => typeof IDLE {
   return (error) => {
     if (!(error instanceof FlotillaError) || error.code !== code) throw error
+    return IDLE
   }
 }
