@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import net, { type AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { type Client, HttpClient } from '../../src/client/index.ts'
 import { connect } from '../../src/index.ts'
+import { withVirtualTime } from '../store/virtual-time.ts'
 import { scriptedWire } from '../support/scripted-gateway.ts'
+import { TEST_SEED } from '../support/seed.ts'
 import { type Harness, startHarness } from './harness.ts'
 
 /** Starts a server that accepts requests and never responds. */
@@ -25,6 +28,15 @@ async function startSilent(t: TestContext): Promise<{ readonly url: string; read
     server.close()
   })
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, received: () => received }
+}
+
+/** A scripted request that gets no response. */
+const never = ({ signal }: RequestInit): Promise<never> =>
+  new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)))
+
+/** For tests whose result depends on which timer fires first. They must use a scripted wire instead of sockets. */
+function testInVirtualTime(name: string, body: () => Promise<void>): void {
+  test(name, () => withVirtualTime(TEST_SEED, body))
 }
 
 const urlOf = ({ gateway }: Harness): string => `http://${gateway.address}`
@@ -51,7 +63,7 @@ test('reads and writes skip a hung gateway', async (t) => {
   assert.match(silent.received(), /^GET \/readyz /)
 })
 
-test('a write skips a recently used gateway that now refuses connections', async () => {
+testInVirtualTime('a write skips a recently used gateway that now refuses connections', async () => {
   const asked: string[] = []
   let isGone = false
   const wire = {
@@ -72,31 +84,37 @@ test('a write skips a recently used gateway that now refuses connections', async
   assert.deepEqual(asked, ['PUT http://one/kv', ...search, 'PUT http://two/kv', 'PUT http://two/kv'])
 })
 
-test('a write that times out has an unknown outcome and is not resent', async (t) => {
-  const [one, other] = [await startHarness(t), await startHarness(t)]
-  const client = await clientOf(t, urlOf(one), urlOf(other))
-  await client.put('k', 'v')
-  one.router.before = () => new Promise(() => {})
-  await assert.rejects(client.put('k', 'w', { timeout: 50 }), { code: 'TIMEOUT', outcome: 'unknown' })
-  assert.equal(other.router.records.size, 0)
+testInVirtualTime('a write that times out has an unknown outcome and is not resent', async () => {
+  const writes: string[] = []
+  const wire = scriptedWire(async (url, init) => {
+    if (init.method !== 'PUT') return new Response(null)
+    writes.push(new URL(url).host)
+    return await never(init)
+  })
+  const client = new HttpClient(['http://one', 'http://two'], { wire })
+  // The longer timeout leaves time for a failover.
+  for (const timeout of [50, 10_000]) {
+    await assert.rejects(client.put('k', 'v', { timeout }), { code: 'TIMEOUT', outcome: 'unknown' })
+    await delay(60_000)
+    assert.equal(writes.splice(0).length, 1)
+  }
 })
 
-test('an idempotent write is retried, and only a key conflict settles a lost attempt as failed', async () => {
-  const said: (number | string)[] = []
-  const keys = new Set<string | null>()
-  const wire = {
-    fetch: async (_: string, { headers }: RequestInit): Promise<Response> => {
-      keys.add(new Headers(headers).get('idempotency-key'))
-      const next = said.shift() ?? 204
-      if (typeof next === 'string') throw new TypeError('fetch failed', { cause: { code: next } })
-      const body = next < 400 ? null : JSON.stringify({ code: 'IDEMPOTENCY_KEY_REUSED', outcome: 'none' })
-      return new Response(body, { status: next, headers: { 'flotilla-revision': '7' } })
-    },
-  }
-  const client = new HttpClient('http://one', { wire: scriptedWire(wire.fetch), newKey: () => 'made' })
-  // Keeps the process alive, since the fake wire has no sockets.
-  const alive = setInterval(() => {}, 1_000)
-  try {
+testInVirtualTime(
+  'an idempotent write is retried, and only a key conflict settles a lost attempt as failed',
+  async () => {
+    const said: (number | string)[] = []
+    const keys = new Set<string | null>()
+    const wire = {
+      fetch: async (_: string, { headers }: RequestInit): Promise<Response> => {
+        keys.add(new Headers(headers).get('idempotency-key'))
+        const next = said.shift() ?? 204
+        if (typeof next === 'string') throw new TypeError('fetch failed', { cause: { code: next } })
+        const body = next < 400 ? null : JSON.stringify({ code: 'IDEMPOTENCY_KEY_REUSED', outcome: 'none' })
+        return new Response(body, { status: next, headers: { 'flotilla-revision': '7' } })
+      },
+    }
+    const client = new HttpClient('http://one', { wire: scriptedWire(wire.fetch), newKey: () => 'made' })
     said.push('ECONNRESET', 'ECONNREFUSED', 503)
     assert.deepEqual(await client.put('k', 'v', { idempotencyKey: 'mine' }), { revision: 7 })
     assert.deepEqual([...keys], ['mine'])
@@ -108,12 +126,10 @@ test('an idempotent write is retried, and only a key conflict settles a lost att
     said.push('ECONNREFUSED')
     await assert.rejects(client.put('k', 'v'), { code: 'UNAVAILABLE', outcome: 'none' })
     assert.deepEqual(said, [])
-  } finally {
-    clearInterval(alive)
-  }
-})
+  },
+)
 
-test('an idempotent write is retried after an unknown outcome from a gateway or proxy', async () => {
+testInVirtualTime('an idempotent write is retried after an unknown outcome from a gateway or proxy', async () => {
   const problem = (code: string, outcome: string): string => JSON.stringify({ code, outcome, detail: code })
   const said: [number, string][] = []
   const wire = {
@@ -124,39 +140,32 @@ test('an idempotent write is retried after an unknown outcome from a gateway or 
   }
   const client = new HttpClient('http://one', { wire: scriptedWire(wire.fetch) })
   const named = { idempotencyKey: 'k' }
-  const alive = setInterval(() => {}, 1_000)
-  try {
-    // A draining gateway, and a proxy that has lost its upstream.
-    for (const first of [problem('DRAINING', 'unknown'), '<h1>Bad gateway</h1>']) {
-      said.push([503, first])
-      assert.deepEqual(await client.put('k', 'v', named), { revision: 7 })
-      said.push([502, first], [412, problem('PRECONDITION_FAILED', 'none')])
-      await assert.rejects(client.put('k', 'v', { ...named, ifAbsent: true }), { outcome: 'unknown' })
-    }
-    // These rejections concern only the retry. The first attempt may have been accepted.
-    for (const [status, code] of [
-      [400, 'INVALID_ARGUMENT'],
-      [401, 'UNAUTHENTICATED'],
-      [403, 'PERMISSION_DENIED'],
-    ] as const) {
-      said.push([503, problem('DRAINING', 'unknown')], [status, problem(code, 'none')])
-      await assert.rejects(client.put('k', 'v', named), { outcome: 'unknown' }, code)
-    }
-    said.push([503, problem('DRAINING', 'unknown')])
-    await assert.rejects(client.put('k', 'v'), { code: 'DRAINING', outcome: 'unknown' })
-    said.push([503, problem('NO_LEADER', 'none')])
-    await assert.rejects(client.put('k', 'v', named), { code: 'NO_LEADER', outcome: 'none' })
-    assert.deepEqual(said, [])
-  } finally {
-    clearInterval(alive)
+  // A draining gateway, and a proxy that has lost its upstream.
+  for (const first of [problem('DRAINING', 'unknown'), '<h1>Bad gateway</h1>']) {
+    said.push([503, first])
+    assert.deepEqual(await client.put('k', 'v', named), { revision: 7 })
+    said.push([502, first], [412, problem('PRECONDITION_FAILED', 'none')])
+    await assert.rejects(client.put('k', 'v', { ...named, ifAbsent: true }), { outcome: 'unknown' })
   }
+  // These rejections concern only the retry. The first attempt may have been accepted.
+  for (const [status, code] of [
+    [400, 'INVALID_ARGUMENT'],
+    [401, 'UNAUTHENTICATED'],
+    [403, 'PERMISSION_DENIED'],
+  ] as const) {
+    said.push([503, problem('DRAINING', 'unknown')], [status, problem(code, 'none')])
+    await assert.rejects(client.put('k', 'v', named), { outcome: 'unknown' }, code)
+  }
+  said.push([503, problem('DRAINING', 'unknown')])
+  await assert.rejects(client.put('k', 'v'), { code: 'DRAINING', outcome: 'unknown' })
+  said.push([503, problem('NO_LEADER', 'none')])
+  await assert.rejects(client.put('k', 'v', named), { code: 'NO_LEADER', outcome: 'none' })
+  assert.deepEqual(said, [])
 })
 
-test('an idempotent write leaves an unresponsive gateway, but waits for a slow one', async () => {
+testInVirtualTime('an idempotent write leaves an unresponsive gateway, but waits for a slow one', async () => {
   const asked: string[] = []
   let isSilent = false
-  const never = ({ signal }: RequestInit): Promise<never> =>
-    new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)))
   const wire = {
     fetch: async (url: string, init: RequestInit): Promise<Response> => {
       const isWrite = init.method === 'PUT'
@@ -169,29 +178,24 @@ test('an idempotent write leaves an unresponsive gateway, but waits for a slow o
   }
   const client = new HttpClient(['http://one', 'http://two'], { wire: scriptedWire(wire.fetch) })
   const options = { idempotencyKey: 'k', timeout: 4_000 }
-  const alive = setInterval(() => {}, 1_000)
-  try {
-    await client.put('k', 'v', options)
-    await client.put('k', 'v', options)
-    assert.deepEqual(asked.splice(0), ['one', 'one'])
-    isSilent = true
-    assert.deepEqual(await client.put('k', 'v', options), { revision: 7 })
-    assert.deepEqual(asked.splice(0), ['one', 'two'])
-  } finally {
-    clearInterval(alive)
-  }
+  await client.put('k', 'v', options)
+  await client.put('k', 'v', options)
+  assert.deepEqual(asked.splice(0), ['one', 'one'])
+  isSilent = true
+  assert.deepEqual(await client.put('k', 'v', options), { revision: 7 })
+  assert.deepEqual(asked.splice(0), ['one', 'two'])
 })
 
-test('if no gateway responds, the outcome is none and the error names them all', async (t) => {
-  const [one, other] = [await startSilent(t), await startSilent(t)]
-  const client = await clientOf(t, one.url, other.url)
+testInVirtualTime('if no gateway responds, the outcome is none and the error names them all', async () => {
+  const client = new HttpClient(['http://one', 'http://two'], { wire: scriptedWire((_, init) => never(init)) })
   const failure = { code: 'TIMEOUT', outcome: 'none', retryable: true }
   // The attempts time out in any order.
-  const message = new RegExp(`(?=.*${one.url})(?=.*${other.url})`)
+  const message = /(?=.*http:\/\/one)(?=.*http:\/\/two)/
   await assert.rejects(client.put('k', 'v', { timeout: 400 }), { ...failure, message })
   await assert.rejects(client.get('k', { timeout: 400 }), { ...failure, message })
-  const signal = AbortSignal.timeout(50)
-  await assert.rejects(client.get('k', { signal }), { code: 'ABORTED' })
+  const stop = new AbortController()
+  setTimeout(() => stop.abort(), 50)
+  await assert.rejects(client.get('k', { signal: stop.signal }), { code: 'ABORTED' })
 })
 
 test('reads skip a gateway that reports a lost quorum', async (t) => {

@@ -1,6 +1,6 @@
 /**
- * The HTTP API, CLI, metrics and console report store outages promptly, correctly and consistently. Screenshots go to
- * `.artifacts/console`.
+ * The HTTP API, CLI, metrics and console report store outages correctly and consistently. Screenshots go to
+ * `.artifacts/console`. `test/gateway/outage-deadlines.test.ts` checks the response times.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -57,8 +57,6 @@ const SHARDS = 4
 const ALL = Array.from({ length: SHARDS + 1 }, (_, i) => i + 1)
 /** Allows for elections and size estimates on a busy machine. */
 const PATIENCE_MS = 60_000
-/** An idle machine needs a quarter of this. */
-const ANSWER_MS_MAX = 8_000
 
 let cluster: ProcessCluster
 /** The total over all shards before the outage. */
@@ -86,17 +84,8 @@ after(async () => {
 })
 
 async function figures<Item>(what: 'shards' | 'stores'): Promise<readonly Item[]> {
-  const answer = (await timed(`/admin/${what}`)) as { readonly [Name in typeof what]: readonly Item[] }
+  const answer = (await cluster.json('s1', `/admin/${what}`)) as { readonly [Name in typeof what]: readonly Item[] }
   return answer[what]
-}
-
-/** Status requests must get a response in any cluster state. */
-async function timed(path: string): Promise<unknown> {
-  const startedMs = performance.now()
-  const document = await cluster.json('s1', path)
-  const tookMs = performance.now() - startedMs
-  assert(tookMs < ANSWER_MS_MAX, `${path} took ${tookMs} ms`)
-  return document
 }
 
 function sum<Item>(items: readonly Item[], value: (item: Item) => number | null | undefined): number {
@@ -130,7 +119,7 @@ test('a store that has just died is shown as down and without load', async () =>
   // The placement driver considers it live for a few more seconds.
   await assertSilent(['s3'])
   const status = await poll('every shard has a leader again', PATIENCE_MS, async () => {
-    const now = (await timed('/admin/status')) as Status
+    const now = (await cluster.json('s1', '/admin/status')) as Status
     assert.deepEqual(now.shards.leaderless, [])
     return now
   })
@@ -158,7 +147,7 @@ test('the console shows one dead store', async (t) => {
 test('with two of three stores down, all views agree and unknown values are not shown as 0', async () => {
   await cluster.kill9('s2')
   const status = await poll('no shard has a leader', PATIENCE_MS, async () => {
-    const now = (await timed('/admin/status')) as Status
+    const now = (await cluster.json('s1', '/admin/status')) as Status
     assert.deepEqual(now.shards.leaderless, ALL)
     return now
   })
@@ -189,12 +178,9 @@ test('with two of three stores down, all views agree and unknown values are not 
     sum(rows.slice(1), (row) => Number(row.split(',').at(column))),
     whole.bytes,
   )
-  // Long-running commands retry through elections, but respect an explicit timeout.
-  const startedMs = performance.now()
   const exported = await flotilla('export --timeout 3s')
   assert.deepEqual([exported.exitCode, exported.stdout], [5, ''])
   assert.match(exported.stderr, /^error: (QUORUM_LOST|NO_LEADER|TIMEOUT): .*\w\n/)
-  assert(performance.now() - startedMs < 3_000 + ANSWER_MS_MAX)
 
   const health = await poll('the store knows that it is alone', PATIENCE_MS, async () => {
     const answer = await cluster.http('s1', { method: 'GET', path: '/health' })

@@ -1,4 +1,7 @@
-/** Without a quorum every request fails in time and says why; when the quorum is back, so is the service. */
+/**
+ * Without a quorum every request fails and says why; when the quorum is back, so is the service.
+ * `test/gateway/outage-deadlines.test.ts` checks the response times.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -6,40 +9,31 @@ import { http, problem, type RawResponse } from '../../tools/dev/cluster/http.ts
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
-/** The allowed lateness on a busy machine. An idle one needs a few hundred milliseconds. */
-const LATE_MS_MAX = 4_000
-
-async function timed(address: string, method: string, key: string, timeoutMs: number) {
-  const startedMs = performance.now()
+function send(address: string, method: string, key: string, timeoutMs: number): Promise<RawResponse> {
   const headers = { 'Flotilla-Timeout-Ms': String(timeoutMs) }
   const body = method === 'PUT' ? { body: 'v' } : {}
-  const answer: RawResponse = await http(address, { method, path: `/kv/${key}`, headers, ...body })
-  return { answer, tookMs: performance.now() - startedMs }
+  return http(address, { method, path: `/kv/${key}`, headers, ...body })
 }
 
-test('with two of three stores down requests fail in time, and one restart restores service', async () => {
+test('with two of three stores down requests fail, and one restart restores service', async () => {
   await withCluster({ broker: ANY_BROKER }, async (cluster) => {
     const keys = await cluster.keysPerShard(4)
     const load = cluster.load('quorum', { keys, clients: 6, timeoutMs: 3_000 })
     await load.succeed(200)
     await cluster.kill9('s2', 's3')
     const address = cluster.address('s1')
-    let slowestMs = 0
     for (const method of ['PUT', 'GET', 'DELETE', 'PUT', 'GET']) {
-      const answers = await Promise.all(keys.map((key) => timed(address, method, `${key}.probe`, 1_000)))
-      for (const { answer, tookMs } of answers) {
+      const answers = await Promise.all(keys.map((key) => send(address, method, `${key}.probe`, 1_000)))
+      for (const answer of answers) {
         const trouble = problem(answer)
         assert(trouble !== undefined, `${method} was answered with ${answer.status}`)
         assert(['QUORUM_LOST', 'NO_LEADER', 'TIMEOUT'].includes(trouble.code), JSON.stringify(trouble))
         if (method === 'GET') assert.equal(trouble.outcome, 'none')
-        slowestMs = Math.max(slowestMs, tookMs)
       }
     }
-    console.log(`with a deadline of 1000 ms the slowest answer took ${Math.round(slowestMs)} ms (goal: 1500)`)
-    assert(slowestMs < 1_000 + LATE_MS_MAX, `a request with a deadline of 1 s took ${slowestMs} ms`)
     await poll('every shard says that its quorum is lost', 30_000, async () => {
       for (const key of keys) {
-        const { answer } = await timed(address, 'PUT', `${key}.probe`, 10_000)
+        const answer = await send(address, 'PUT', `${key}.probe`, 10_000)
         const { code, outcome } = problem(answer) ?? {}
         if (code !== 'QUORUM_LOST' || outcome !== 'none') throw new Error(`${answer.status} ${code} ${outcome}`)
         assert.equal(answer.status, 503)

@@ -15,6 +15,7 @@ import {
 } from '../../src/protocol/index.ts'
 import { ChangeBuffer, type ChangeQuery } from '../../src/store/changes/change-buffer.ts'
 import { ChangeHistory } from '../../src/store/changes/change-history.ts'
+import { scaled } from '../support/scale.ts'
 
 const ALL: KeySpan = { start: '', end: undefined }
 const EVERYTHING = { spans: [ALL], bytesMax: 1 << 20, withPrevious: false }
@@ -109,20 +110,26 @@ test('the oldest block is not evicted while it receives new changes', () => {
   assert.equal(history.bytes, 0)
 })
 
-test('the cost of an up-to-date read does not depend on the history length', () => {
-  const buffer = new ChangeBuffer(new ChangeHistory(64 << 20), ALL, 0)
-  const read = (revision: number): number => {
-    const question = { ...EVERYTHING, after: [{ start: '', revision }] }
-    const startedMs = performance.now()
-    for (let i = 0; i < 20_000; i++) buffer.read(question, revision)
-    return performance.now() - startedMs
+test('the cost of an up-to-date read does not depend on the history length', (t) => {
+  const history = new ChangeHistory(64 << 20)
+  const open = history.open.bind(history)
+  let accesses = 0
+  const get = (block: object, name: string | symbol): unknown => {
+    accesses++
+    const value = Reflect.get(block, name)
+    return typeof value === 'function' ? value.bind(block) : value
   }
-  buffer.add(changeOf('a', 1), true)
-  read(1)
-  const shortMs = read(1)
-  for (let revision = 2; revision <= 30_000; revision++) buffer.add(changeOf('a', revision, 1_000), true)
-  const longMs = read(30_000)
-  assert.ok(longMs < 10 * shortMs + 50, `${shortMs} ms with one change before, ${longMs} ms with 30,000`)
+  const openCounted: typeof open = (...sizes) => new Proxy<ReturnType<typeof open>>(open(...sizes), { get })
+  const opened = t.mock.method(history, 'open', openCounted).mock
+  const buffer = new ChangeBuffer(history, ALL, 0)
+  const accessesOfRead = (blocks: number): number => {
+    while (opened.callCount() < blocks) buffer.add(changeOf('a', buffer.revision + 1, 1_000), true)
+    const { revision } = buffer
+    accesses = 0
+    buffer.read({ ...EVERYTHING, after: [{ start: '', revision }] }, revision)
+    return accesses
+  }
+  assert.deepEqual([1, 20].map(accessesOfRead), [1, 1])
 })
 
 /** A model shard with its buffer, range and revision counter. */
@@ -209,7 +216,7 @@ test('across splits and merges, a reader sees each change exactly once or is tol
         assert.equal(history.bytes, 0)
       },
     ),
-    { numRuns: 300 },
+    { numRuns: scaled(100) },
   )
   assert.ok(served > 100 && refused > 10, `${served} queries were served, ${refused} rejected`)
 })
