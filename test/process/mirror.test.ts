@@ -4,6 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { connect } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { MirrorLine } from '../../tools/transfer/mirror/mirror-report.ts'
@@ -12,6 +13,7 @@ import { ProcessCluster } from '../support/process-cluster.ts'
 import { type Ran, run } from '../tools/run.ts'
 
 const KEYS = 2_000
+const TTL_EVERY = 100
 const WAIT_MS = 30_000
 
 let first: ProcessCluster
@@ -28,6 +30,10 @@ after(async () => {
   for (const child of children) child.kill('SIGKILL')
   await Promise.all([first.cleanUp(), second.cleanUp()])
 })
+
+function binaryKey(index: number): Buffer {
+  return Buffer.of(255, index >> 8, index & 255)
+}
 
 function gatewaysOf(cluster: ProcessCluster): string {
   return cluster.ids.map((id) => `http://${cluster.address(id)}`).join(',')
@@ -99,11 +105,9 @@ class Running {
 test('a standby cluster keeps replicating through crashes, and takes over', async () => {
   const lines = Array.from({ length: KEYS }, (_, i) =>
     JSON.stringify({
-      ...(i % 10 === 0
-        ? { key: Buffer.of(255, i >> 8, i & 255).toString('base64'), keyEncoding: 'base64' }
-        : { key: `k/${i}` }),
+      ...(i % 10 === 0 ? { key: binaryKey(i).toString('base64'), keyEncoding: 'base64' } : { key: `k/${i}` }),
       ...(i % 7 === 0 ? { value: '/wA=', encoding: 'base64' } : { value: 'x'.repeat(i % 500) }),
-      ...(i % 100 === 0 ? { expiresIn: 100_000 } : {}),
+      ...(i % TTL_EVERY === 0 ? { expiresIn: 100_000 } : {}),
     }),
   )
   const imported = await run(['-e', gatewaysOf(first), 'import', '-'], { stdin: lines.join('\n') })
@@ -148,12 +152,15 @@ test('a standby cluster keeps replicating through crashes, and takes over', asyn
   const refused = await mirror(second, first, '--until-caught-up')
   assert.equal(refused.exitCode, 4, refused.stderr)
   assert.match(refused.stderr, /PRECONDITION_FAILED[\s\S]*--replace/)
+  // Copying rounds a TTL up, so timing decides whether it differs afterwards. A renewed TTL always differs.
+  await using standby = await connect(gatewaysOf(second))
+  const renewed = Array.from({ length: KEYS / TTL_EVERY }, (_, i) => binaryKey(i * TTL_EVERY))
+  for (const key of renewed) assert.equal(await standby.touch(key, { ttl: 200_000 }), true)
   const back = await mirror(second, first, '--until-caught-up', '--replace')
   assert.equal(back.exitCode, 0, back.stderr)
   const { copied, differed } = JSON.parse(back.stdout.trimEnd().split('\n').at(-1) ?? '') as MirrorLine
   assert.equal(copied, expected.size - 1)
-  // Copying rounds TTLs up, so the reverse mirror may also extend the keys that have one.
-  assert.ok(differed >= 2 && differed <= 2 + KEYS / 100, `${differed} keys differed`)
+  assert.equal(differed, 2 + renewed.length, 'one put, one delete and the renewals')
   assert.deepEqual(await contentsOf(first), await contentsOf(second))
 })
 

@@ -1,7 +1,7 @@
 /** Checks that the files in tools/deploy are valid, and use only existing settings, flags, paths and commands. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -287,7 +287,7 @@ test('the final image installs libatomic for RocksDB', () => {
   )
 })
 
-test('the README lists every file', () => {
-  const names = ['flotilla.yaml', 'flotilla.service', 'Containerfile', 'kubernetes.yaml', 'kubernetes-backup.yaml']
-  for (const name of [...names, 'nats.conf']) assert(read('README.md').includes(`](${name})`), name)
+test('the README links to every file and folder beside it', () => {
+  const linked = Array.from(read('README.md').matchAll(/\]\((\w[\w.-]*)[/)]/g), ([, name]) => name)
+  assert.deepEqual(new Set(['README.md', ...linked]), new Set(readdirSync(DEPLOY)))
 })
