@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Locator } from 'playwright-core'
-import type { SchedulerName } from '../../shard-map/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import type { ShardView } from '../../tools/dev/cluster/process-cluster.ts'
 import { picture, type Viewer } from '../support/browser.ts'
@@ -37,17 +36,6 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
     assert.ok(without !== undefined && follower !== undefined)
     return { id: first.id, without, follower }
   }
-
-  step('pauses the schedulers', async () => {
-    const { schedulers } = (await cluster().json('s1', '/admin/schedulers')) as {
-      schedulers: { name: SchedulerName }[]
-    }
-    for (const { name } of schedulers) {
-      // Stores must still be evacuated.
-      if (name !== 'drain') await cluster().pauseScheduler(name)
-    }
-    await cluster().waitForOperators()
-  })
 
   step('moves a replica to a store that has none', async ({ page }) => {
     const { id, without, follower } = await choose()
@@ -128,8 +116,7 @@ export function operatingSteps({ cluster, viewer, step, visit }: Story): void {
 
   step('cancels a waiting operator', async ({ page }) => {
     const { follower } = await choose()
-    // The store is not evacuated while that scheduler is paused.
-    await cluster().pauseScheduler('drain')
+    // The store is not evacuated while the `drain` scheduler is paused.
     const operator = JSON.parse(await post(`/admin/stores/${follower}/decommission`, {})) as { id: string }
     await visit(viewer(), 'operators?as=table')
     await page.getByRole('table', { name: 'Operators' }).getByRole('link', { name: operator.id, exact: true }).click()

@@ -184,7 +184,6 @@ async function remainsOf(cluster: ProcessCluster, store: string, shards: readonl
 
 test('a commit over three shards survives a fault after each of its steps', async (t) => {
   await withCluster({ broker: ANY_BROKER, shards: 1 }, async (cluster) => {
-    await cluster.pauseScheduler('balance-leaders')
     let rounds = 0
     for (const [victim, store] of Object.entries(VICTIMS))
       for (const isKilled of [true, false])

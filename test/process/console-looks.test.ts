@@ -85,6 +85,8 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
 
   for (const { name, options } of WAYS) {
     it(`everything can be read: ${name}`, async () => {
+      // Only a running scheduler has a pause dialog. This one has nothing to do.
+      await story.cluster().resumeScheduler('drain')
       const viewer = await openViewer(story.browser(), options)
       const { page } = viewer
       await page.route('**/admin/heatmap', (route) => route.fulfill({ json: heatmapAnswer(Date.now()) }))

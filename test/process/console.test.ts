@@ -15,8 +15,7 @@ if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
 const PAGE_BYTES_MAX = 150 * 1024
 
 describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
-  // Prevents automatic merges during the test.
-  const story = consoleStory({ shards: 4, config: { placement: { merge: { bytes: 0 } } } })
+  const story = consoleStory({ shards: 4 })
   const { step, visit } = story
 
   step('loads within its size budget and without external resources', async ({ page }) => {
@@ -76,9 +75,6 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
   })
 
   step('previews and splits a shard', async ({ page }) => {
-    // The split unbalances the leaders, and the next step needs them to stay in place.
-    await story.cluster().pauseScheduler('balance-leaders')
-    await story.cluster().waitForOperators()
     const { shard } = (await story.cluster().json('s1', '/admin/shards/lookup?key=fruit%2F7')) as {
       shard: { id: number }
     }
@@ -117,10 +113,10 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await carryOut(dialog, 'Transfer')
     await page.getByRole('row', { name: `${target} voter, leader` }).waitFor()
     await picture(story.viewer(), 'shard')
-    await story.cluster().resumeScheduler('balance-leaders')
   })
 
   step('drains a store and returns it to service', async ({ page }) => {
+    await story.cluster().resumeScheduler('drain')
     await visit(story.viewer(), 'stores')
     await page.getByRole('table', { name: 'Stores' }).getByRole('link', { name: 's2' }).click()
     await page.getByRole('button', { name: 'Drain' }).click()
@@ -166,6 +162,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
   })
 
   step('shows operator results, and pauses and resumes a scheduler', async ({ page }) => {
+    await story.cluster().resumeScheduler('isolation')
     await visit(story.viewer(), 'operators')
     const drain = page
       .getByRole('list', { name: 'Operators over time' })
@@ -176,7 +173,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
     await drain.first().getByText('move all leaders').waitFor()
     await page.getByRole('button', { name: 'Table' }).click()
     await page.getByRole('table', { name: 'Operators' }).getByText('drain').first().waitFor()
-    const row = page.getByRole('row', { name: 'balance-leaders' })
+    const row = page.getByRole('row', { name: 'isolation' })
     await row.getByRole('button', { name: 'Pause' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByText('will be paused until').waitFor()

@@ -13,6 +13,7 @@ const WAIT_MS = 120_000
 test('single voters and failing Raft snapshots are reported until the replicas exist', async () => {
   const config = { cluster: { id: 'health', bootstrap: { stores: ['s1'], replicas: 1, shards: 1 } } }
   await withCluster({ broker: ANY_BROKER, config, expectedErrors: [/joins an existing cluster/] }, async (cluster) => {
+    await cluster.resumeScheduler('repair')
     const cli = (...words: string[]) => run([...words, '-e', `http://${cluster.address('s1')}`])
     const load = cluster.load('health', { keys: ['a', 'b'], clients: 2, thinkMsMax: 50 })
     // A file in place of the staging folder fails every incoming snapshot.

@@ -87,11 +87,11 @@ function coordinationPairs(): Record<string, Pair> {
 }
 
 export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Record<string, Pair>>> {
+  await cluster.resumeScheduler('drain')
   for (const key of ['a', 'b', 'm']) {
     await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: `value of ${key}` })
   }
   let shards: { id: number; kind: string; leader: string | null; start?: string; replicas: { store: string }[] }[] = []
-  // A new cluster is still balancing its leaders.
   await poll('every shard has a leader', 60_000, async () => {
     shards = ((await cluster.json('s1', '/admin/shards')) as { shards: typeof shards }).shards
     return shards.every(({ leader }) => leader !== null)

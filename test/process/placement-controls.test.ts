@@ -19,6 +19,7 @@ test('an operator promotes a learner, prefers its zone, and attaches to a decomm
     const spare = cluster.ids.find((id) => before.every(({ store }) => store !== id))
     await poll('a learner', 60_000, () => cli(`shard add-replica 2 ${spare} --learner --wait`))
     await cli(`shard promote 2 ${spare} --wait`)
+    await cluster.resumeScheduler('repair')
     await poll(
       'three voters',
       60_000,
@@ -26,8 +27,9 @@ test('an operator promotes a learner, prefers its zone, and attaches to a decomm
     )
     await cli(`store label ${spare} zone=eu-1`)
     await cli('config set placement.leaderZone eu-1')
+    await cluster.resumeScheduler('balance-leaders')
     await poll('the leader to move', 120_000, async () => (await cluster.dataShards())[0]?.leader === spare)
-    await cli('scheduler pause drain 600')
+    // The decommission keeps running, because the `drain` scheduler is paused.
     const { id } = await cli(`store decommission ${spare} -y`)
     assert.equal((await cli(`store decommission ${spare} -y`)).id, id)
   })

@@ -40,8 +40,7 @@ function corrupt(directory: string, value: string): number {
   return copies
 }
 
-// Most of the time is spent waiting for timeouts.
-describe('storage faults', { concurrency: true, skip: whyNoDiskStall() ?? false }, () => {
+describe('storage faults', { skip: whyNoDiskStall() ?? false }, () => {
   for (const engine of ['classic-level', 'rocksdb'] as const) {
     test(`${engine}: hung disks and a corrupt table`, async (t) => {
       const injector = new DiskStallInjector()
@@ -75,8 +74,6 @@ describe('storage faults', { concurrency: true, skip: whyNoDiskStall() ?? false 
         await load.succeed(50)
         injector.resume()
 
-        // A repair ends the report, and can finish before the restarted store listens.
-        await cluster.pauseScheduler('repair')
         // A restart moves the engine's write-ahead log into a table.
         const hit = keys[45] ?? assert.fail()
         await poll('a table holds the value', WAIT_MS, async () => {

@@ -63,9 +63,7 @@ class Reader {
   }
 }
 
-/**
- * Retries until the operator finishes. `plan` is evaluated each time, because the placement driver also moves replicas.
- */
+/** Retries until the operator finishes. `plan` is evaluated each time, because an election can change the leader. */
 async function change(cluster: ProcessCluster, path: string, plan: () => object | Promise<object>): Promise<void> {
   await poll(path, WAIT_MS, async () => {
     const question = { method: 'POST', path: `/admin/${path}?wait=30s`, body: JSON.stringify(await plan()) }

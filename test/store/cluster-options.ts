@@ -29,6 +29,6 @@ export interface TestClusterOptions {
   readonly startsWithNewestFormat?: boolean
   /** Receives the events of all stores. */
   readonly events?: EventSink
-  /** By default only leaders are balanced, because most tests change shards themselves. */
+  /** Most tests change shards themselves, so by default only leaders are balanced, and only in virtual time. */
   readonly placement?: Pick<PlacementOptions, 'schedulers' | 'defaults'>
 }

@@ -66,7 +66,7 @@ export class TestCluster {
     this.#shards = shards
     this.#options = options
     this.#raft = { ...RAFT_SETTINGS_DEFAULT, ...options.raft }
-    this.#placement = options.placement ?? { schedulers: ['balance-leaders'] }
+    this.#placement = options.placement ?? { schedulers: options.realTime === true ? [] : ['balance-leaders'] }
     const ids = Array.from({ length: stores }, (_, position) => `s${position + 1}`)
     this.#founders = ids.slice(0, founders)
     for (const id of ids) {

@@ -102,9 +102,11 @@ export class ProcessCluster {
 
   // Store lifecycle
 
+  /** Starts the stores that are not running, and waits until they are ready. */
   async startAll(): Promise<void> {
-    for (const id of this.ids) this.start(id)
-    await Promise.all(this.ids.map((id) => this.waitReady(id)))
+    const stopped = this.ids.filter((id) => !this.#launcher.isRunning(id))
+    for (const id of stopped) this.start(id)
+    await Promise.all(stopped.map((id) => this.waitReady(id)))
   }
 
   /** Starts a store and does not wait for it. */
@@ -259,10 +261,12 @@ export class ProcessCluster {
     return replica
   }
 
-  /** `count` keys in every data shard, percent-encoded for a path. */
-  async keysPerShard(count: number): Promise<string[]> {
+  /** `count` keys in every data shard, percent-encoded for a path. Workloads on one cluster need distinct suffixes. */
+  async keysPerShard(count: number, suffix = ''): Promise<string[]> {
     const shards = await this.dataShards()
-    return shards.flatMap(({ start = '' }) => Array.from({ length: count }, (_, number) => `${start}!${number}`))
+    return shards.flatMap(({ start = '' }) =>
+      Array.from({ length: count }, (_, number) => `${start}!${number}${suffix}`),
+    )
   }
 
   /** The gateway addresses of the running stores. */
