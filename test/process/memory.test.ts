@@ -7,9 +7,12 @@ import { test } from 'node:test'
 import { connect, FlotillaError } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { withCluster } from '../support/process-cluster.ts'
+import { scaled } from '../support/scale.ts'
 
 const MiB = 1024 * 1024
 const PATIENT = { timeout: 60_000 }
+/** Even the smaller number of responses exceeds the limit, if a store holds them all. */
+const GETS = Math.min(3000, scaled(1200))
 const SCAN = 'GET /kv?prefix=big/ HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n'
 /** The default for a process that is limited to 1 GiB. */
 const config = { store: { memoryBytes: '256MiB' } }
@@ -24,11 +27,11 @@ test('touches, gets and unread scans of large values', { skip: process.platform 
     const client = await connect(url.origin)
     t.after(() => client.close())
     const value = randomBytes(MiB)
-    for (let i = 0; i < 64; i++) await client.put(`big/${i}`, value, PATIENT)
+    for (let i = 0; i < 64; i++) await client.put(`big/${i}`, value, { ...PATIENT, idempotencyKey: `put-${i}` })
     const load = cluster.load('memory', { keys: await cluster.keysPerShard(3), clients: 3, thinkMsMax: 100 })
 
     const touches = Array.from({ length: 3000 }, (_, i) => ({ op: 'touch', key: 'big/0', ttl: 3600 + i }) as const)
-    await client.batch(touches, { ...PATIENT, atomic: true })
+    await client.batch(touches, { ...PATIENT, atomic: true, idempotencyKey: 'touches' })
     await cluster.kill9('s2')
     await cluster.start('s2')
     await cluster.waitReady('s2')
@@ -42,7 +45,7 @@ test('touches, gets and unread scans of large values', { skip: process.platform 
         await get(key)
       }
     }
-    await Promise.all([load.succeed(50), ...Array.from({ length: 3000 }, (_, i) => get(`big/${i % 64}`))])
+    await Promise.all([load.succeed(50), ...Array.from({ length: GETS }, (_, i) => get(`big/${i % 64}`))])
 
     const sockets = Array.from({ length: 500 }, () => net.connect(Number(url.port), url.hostname).pause())
     try {

@@ -7,45 +7,11 @@ import { cpSync, renameSync } from 'node:fs'
 import { test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
-import { type Ran, run } from '../tools/run.ts'
+import { withCluster } from '../support/process-cluster.ts'
+import { fill, flotilla, left } from './recovery-steps.ts'
 
 const WAIT_MS = 60_000
 const GIVEN_UP = /store s\d .*permanently fenced/
-
-/** The store that survives in every scenario. */
-function survivorOf({ ids }: ProcessCluster): string {
-  return ids.length === 3 ? 's1' : 's5'
-}
-
-function flotilla(cluster: ProcessCluster, ...words: readonly string[]): Promise<Ran> {
-  return run(['-e', `http://${cluster.address(survivorOf(cluster))}`, ...words])
-}
-
-async function put(cluster: ProcessCluster, key: string, value: string): Promise<number> {
-  return (await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: value })).status
-}
-
-async function fill(cluster: ProcessCluster): Promise<Map<string, string>> {
-  const values = new Map((await cluster.keysPerShard(25)).map((key) => [key, `value of ${key}`]))
-  await Promise.all([...values].map(async ([key, value]) => assert.equal(await put(cluster, key, value), 204)))
-  return values
-}
-
-/** Reads the survivor's local data without a quorum, with a short timeout for the lost ranges. */
-async function left(cluster: ProcessCluster): Promise<Map<string, string>> {
-  const { stdout } = await flotilla(cluster, 'export', '--stale', '--timeout', '3s')
-  const items = stdout
-    .split('\n')
-    .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as { readonly key: string; readonly value: string })
-  return new Map(items.map(({ key, value }) => [key, value]))
-}
-
-async function lose(cluster: ProcessCluster, ...ids: readonly string[]): Promise<void> {
-  await cluster.kill9(...ids)
-  for (const id of ids) cluster.wipe(id)
-}
 
 test('after losing two of three stores, the survivor keeps its data and a lost store is fenced', async () => {
   await withCluster({ broker: ANY_BROKER, expectedErrors: [GIVEN_UP] }, async (cluster) => {
@@ -78,7 +44,7 @@ test('after losing two of three stores, the survivor keeps its data and a lost s
     for (const [key, value] of values) {
       const { body } = await cluster.http('s1', { method: 'GET', path: `/kv/${key}` })
       assert.equal(body.toString('utf8'), value)
-      assert.equal(await put(cluster, key, 'after'), 204)
+      await cluster.put(key, 'after')
     }
     const { reports } = (await cluster.json('s1', '/admin/recovery')) as { reports: { lost: string[] }[] }
     assert.deepEqual(reports.at(-1)?.lost, ['s2', 's3'])
@@ -99,34 +65,5 @@ test('after losing two of three stores, the survivor keeps its data and a lost s
     assert.equal(late.code, 1)
     for (const key of values.keys())
       assert.equal((await cluster.http('s1', { method: 'GET', path: `/kv/${key}` })).body.toString('utf8'), 'after')
-  })
-})
-
-test('after losing three of five stores and the placement group, surviving shards serve and lost ones can restart empty', async () => {
-  await withCluster({ broker: ANY_BROKER, stores: 5, shards: 8 }, async (cluster) => {
-    const values = await fill(cluster)
-    await lose(cluster, 's1', 's2', 's3')
-    const had = await poll('what is left can be read', WAIT_MS, async () => {
-      const found = await left(cluster)
-      return found.size > 0 ? found : undefined
-    })
-    const lost = ['--lost', 's1,s2,s3', '-y'] as const
-    const applied = await flotilla(cluster, 'recover', 'apply', ...lost)
-    assert([0, 5].includes(applied.exitCode), applied.stderr)
-    for (const [key, value] of had) {
-      const { body } = await cluster.http('s5', { method: 'GET', path: `/kv/${key}` })
-      assert.equal(body.toString('utf8'), value)
-    }
-    const begun = await flotilla(cluster, 'recover', 'apply', ...lost, '--begin-empty')
-    assert.equal(begun.exitCode, 0, `${begun.stdout}${begun.stderr}`)
-    for (const key of values.keys()) {
-      await poll(`${key} can be written`, WAIT_MS, async () => {
-        const answer = await cluster.http('s5', { method: 'PUT', path: `/kv/${key}`, body: 'after' })
-        if (answer.status !== 204) throw new Error(answer.body.toString('utf8'))
-        return true
-      })
-    }
-    for (const key of values.keys())
-      assert.equal((await cluster.http('s4', { method: 'GET', path: `/kv/${key}` })).body.toString('utf8'), 'after')
   })
 })
