@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { encode } from '@msgpack/msgpack'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { type HttpRequest, NoResponse, problem, type RawResponse } from '../../tools/dev/cluster/http.ts'
-import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
+import { type ProcessCluster, shareCluster } from '../support/process-cluster.ts'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -159,8 +159,69 @@ async function raw(address: string, bytes: Uint8Array | string, ends: boolean): 
   return answer
 }
 
+const withSharedCluster = shareCluster({ broker: ANY_BROKER })
+
+test('every store rejects invalid requests with the documented problem and keeps running', async () => {
+  await withSharedCluster(async (cluster) => {
+    await cluster.leaders()
+    for (const [position, { what, request, status, code }] of REFUSED.entries()) {
+      const id = cluster.ids[position % 3] ?? 's1'
+      let answer: RawResponse
+      try {
+        answer = await cluster.http(id, request)
+      } catch (error) {
+        // The server may stop reading a rejected body, which can lose the response. It must not hang.
+        assert(
+          error instanceof NoResponse && error.kind === 'lost' && request.body !== undefined,
+          `${what}: ${String(error)}`,
+        )
+        continue
+      }
+      const trouble = problem(answer)
+      assert(
+        trouble !== undefined,
+        `${what}: ${answer.status} is no problem document: ${answer.body.toString('utf8').slice(0, 300)}`,
+      )
+      assert.deepEqual(
+        [answer.status, trouble.code, trouble.status],
+        [status, code, status],
+        `${what}: ${JSON.stringify(trouble)}`,
+      )
+      assert.equal(trouble.outcome, 'none', `${what} did nothing`)
+      assert.match(String(answer.headers['request-id']), /^[A-Za-z0-9._-]+$/)
+    }
+    const empty = await cluster.http('s1', { method: 'GET', path: '/kv?limit=10' })
+    assert.deepEqual((JSON.parse(empty.body.toString('utf8')) as { items: unknown[] }).items, [], 'nothing was written')
+
+    const garbage = [
+      '\r\n\r\n\r\n',
+      'GET\r\n\r\n',
+      'PUT /kv/a HTTP/9.9\r\n\r\n',
+      '\x16\x03\x01\x02\x00\x01',
+      'PING\r\n',
+      randomBytes(4096),
+    ]
+    for (const bytes of garbage) {
+      const answer = await raw(cluster.address('s1'), bytes, true)
+      assert(answer === '' || /^HTTP\/1\.1 (400|505) /.test(answer), `${JSON.stringify(answer.slice(0, 200))}`)
+      assert(!answer.includes('<html') && !answer.includes('    at '), answer)
+    }
+    // Send an incomplete body and an incomplete header concurrently, to wait only once.
+    const address = cluster.address('s2')
+    const [body, head] = await Promise.all([
+      raw(address, 'PUT /kv/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nabc', false),
+      raw(address, 'PUT /kv/slow HTTP/1.1\r\nHost:', false),
+    ])
+    for (const answer of [body, head]) {
+      assert.match(answer, /^HTTP\/1\.1 408 /)
+      assert.match(answer, /REQUEST_TIMEOUT/)
+    }
+    await isHealthy(cluster)
+  })
+})
+
 test('binary keys and maximum sizes round-trip', async () => {
-  await withCluster({ broker: ANY_BROKER }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     const keys = [
       ...Array.from({ length: 256 }, (_, byte) => Uint8Array.of(byte)),
       ...[
@@ -227,65 +288,6 @@ test('binary keys and maximum sizes round-trip', async () => {
     })
     const batched = await cluster.http('s2', { method: 'POST', path: '/batch', headers: MSGPACK_TYPE, body })
     assert.equal(batched.status, 200)
-    await isHealthy(cluster)
-  })
-})
-
-test('every store rejects invalid requests with the documented problem and keeps running', async () => {
-  await withCluster({ broker: ANY_BROKER }, async (cluster) => {
-    await cluster.leaders()
-    for (const [position, { what, request, status, code }] of REFUSED.entries()) {
-      const id = cluster.ids[position % 3] ?? 's1'
-      let answer: RawResponse
-      try {
-        answer = await cluster.http(id, request)
-      } catch (error) {
-        // The server may stop reading a rejected body, which can lose the response. It must not hang.
-        assert(
-          error instanceof NoResponse && error.kind === 'lost' && request.body !== undefined,
-          `${what}: ${String(error)}`,
-        )
-        continue
-      }
-      const trouble = problem(answer)
-      assert(
-        trouble !== undefined,
-        `${what}: ${answer.status} is no problem document: ${answer.body.toString('utf8').slice(0, 300)}`,
-      )
-      assert.deepEqual(
-        [answer.status, trouble.code, trouble.status],
-        [status, code, status],
-        `${what}: ${JSON.stringify(trouble)}`,
-      )
-      assert.equal(trouble.outcome, 'none', `${what} did nothing`)
-      assert.match(String(answer.headers['request-id']), /^[A-Za-z0-9._-]+$/)
-    }
-    const empty = await cluster.http('s1', { method: 'GET', path: '/kv?limit=10' })
-    assert.deepEqual((JSON.parse(empty.body.toString('utf8')) as { items: unknown[] }).items, [], 'nothing was written')
-
-    const garbage = [
-      '\r\n\r\n\r\n',
-      'GET\r\n\r\n',
-      'PUT /kv/a HTTP/9.9\r\n\r\n',
-      '\x16\x03\x01\x02\x00\x01',
-      'PING\r\n',
-      randomBytes(4096),
-    ]
-    for (const bytes of garbage) {
-      const answer = await raw(cluster.address('s1'), bytes, true)
-      assert(answer === '' || /^HTTP\/1\.1 (400|505) /.test(answer), `${JSON.stringify(answer.slice(0, 200))}`)
-      assert(!answer.includes('<html') && !answer.includes('    at '), answer)
-    }
-    // Send an incomplete body and an incomplete header concurrently, to wait only once.
-    const address = cluster.address('s2')
-    const [body, head] = await Promise.all([
-      raw(address, 'PUT /kv/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nabc', false),
-      raw(address, 'PUT /kv/slow HTTP/1.1\r\nHost:', false),
-    ])
-    for (const answer of [body, head]) {
-      assert.match(answer, /^HTTP\/1\.1 408 /)
-      assert.match(answer, /REQUEST_TIMEOUT/)
-    }
     await isHealthy(cluster)
   })
 })

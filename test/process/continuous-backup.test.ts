@@ -16,8 +16,13 @@ import { assertExit } from '../transfer/target.ts'
 const ACCOUNTS = Array.from({ length: 10 }, (_, number) => `bank/${number}`)
 const WAIT_MS = 90_000
 
-async function setUp(t: TestContext, location: string, variables: Readonly<Record<string, string>> = {}) {
-  const cluster = await ProcessCluster.create({ broker: ANY_BROKER, shards: 1 })
+async function setUp(
+  t: TestContext,
+  stores: number,
+  location: string,
+  variables: Readonly<Record<string, string>> = {},
+) {
+  const cluster = await ProcessCluster.create({ broker: ANY_BROKER, stores, shards: 1 })
   t.after(() => cluster.cleanUp())
   await cluster.startAll()
   const endpoints = cluster.addresses.map((address) => `http://${address}`)
@@ -87,7 +92,7 @@ test('every restore point of a bank is consistent, and a deleted prefix is resto
   timeout: 400_000,
 }, async (t) => {
   const s3 = await startS3(t)
-  const { cluster, db, cli, startBackup, nextPoint } = await setUp(t, s3.url, s3.env)
+  const { cluster, db, cli, startBackup, nextPoint } = await setUp(t, 3, s3.url, s3.env)
   const splitLast = async (at: string) =>
     cli('shard', 'split', `${(await cluster.dataShards()).at(-1)?.id}`, at, '--wait')
   for (const key of ACCOUNTS) await db.put(key, '100')
@@ -145,7 +150,7 @@ test('every restore point of a bank is consistent, and a deleted prefix is resto
 
 test('a lost history leaves a gap, and a stopped backup is reported', { timeout: 300_000 }, async (t) => {
   const folder = temporaryFolder(t)
-  const { cluster, db, env, cli, startBackup, nextPoint } = await setUp(t, folder)
+  const { cluster, db, env, cli, startBackup, nextPoint } = await setUp(t, 1, folder)
   const first = startBackup()
   await nextPoint()
   await first.kill()

@@ -22,7 +22,7 @@ await db.close()
 `
 
 test('a Deno program reads and writes over NATS, and exits after closing its client', { skip }, async () => {
-  await withCluster({ broker: ANY_BROKER, shards: 2 }, async (cluster) => {
+  await withCluster({ broker: ANY_BROKER, stores: 1, shards: 2 }, async (cluster) => {
     const { stdout } = await promisify(execFile)(
       DENO,
       ['eval', '--no-lock', '--cached-only', PROGRAM, cluster.broker.url],

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { http, json } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import type { GatewayProcess } from '../../tools/dev/cluster/process-cluster.ts'
 import { HttpTarget } from '../support/http-target.ts'
-import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
+import { type ProcessCluster, shareCluster } from '../support/process-cluster.ts'
 import { Workload } from '../support/workload.ts'
 
 const WAIT_MS = 60_000
@@ -22,14 +22,13 @@ async function whenReady(address: string, ready: boolean): Promise<string> {
   })
 }
 
-/** Retries while automatic operators conflict. `plan` builds each request from the current shard. */
+/** Retries while the shard map lags behind the last operator. `plan` builds each request from the current shard. */
 async function operate(cluster: ProcessCluster, address: string, shard: number, plan: Plan): Promise<void> {
   const ended = await poll(`an operator on shard ${shard}`, WAIT_MS, async () => {
     const now = (await cluster.dataShards('s1')).find(({ id }) => id === shard)
     const [what, body] = plan(now?.replicas.map(({ store }) => store) ?? [])
     const path = `/admin/shards/${shard}/${what}?wait=40s`
     const answer = await http(address, { method: 'POST', path, body: JSON.stringify(body), hangMs: WAIT_MS })
-    // 400 means that the placement driver has moved a replica since it was read.
     if (answer.status === 409 || answer.status === 400) throw new Error(`${answer.status} ${answer.body}`)
     return answer
   })
@@ -38,10 +37,17 @@ async function operate(cluster: ProcessCluster, address: string, shard: number, 
 
 type Plan = (stores: readonly string[]) => readonly [what: string, body: object]
 
-test('gateways and stores see each other’s writes, and a gateway is not listed as a store', async () => {
-  await withCluster({ broker: ANY_BROKER }, async (cluster) => {
-    const first = await cluster.startGateway('g1')
-    const second = await cluster.startGateway('g2')
+async function startGateways(t: TestContext, cluster: ProcessCluster): Promise<[GatewayProcess, GatewayProcess]> {
+  const gateways = await Promise.all([cluster.startGateway('g1'), cluster.startGateway('g2')])
+  t.after(() => Promise.all(gateways.map((gateway) => gateway.process.kill())))
+  return gateways
+}
+
+const withSharedCluster = shareCluster({ broker: ANY_BROKER, stores: 4 })
+
+test('gateways and stores see each other’s writes, and a gateway is not listed as a store', async (t) => {
+  await withSharedCluster(async (cluster) => {
+    const [first, second] = await startGateways(t, cluster)
     const faces = [first.address, second.address, cluster.address('s1'), cluster.address('s3')]
     for (const [turn, key] of (await cluster.keysPerShard(8)).entries()) {
       const writer = faces[turn % faces.length] ?? ''
@@ -54,7 +60,7 @@ test('gateways and stores see each other’s writes, and a gateway is not listed
     }
     for (const face of faces) {
       const status = json(await http(face, { method: 'GET', path: '/admin/status' })) as Record<string, unknown>
-      assert.deepEqual([status.ok, status.stores], [true, { total: 3, up: 3, missing: [] }], JSON.stringify(status))
+      assert.deepEqual([status.ok, status.stores], [true, { total: 4, up: 4, missing: [] }], JSON.stringify(status))
     }
   })
 })
@@ -69,12 +75,12 @@ async function change(cluster: ProcessCluster, address: string): Promise<void> {
   await operate(cluster, address, shard.id, (stores) => ['move', { from: stores[0], to: free(stores) }])
 }
 
-test('gateways survive leader crashes, splits, merges, moves, and store and broker restarts', async () => {
-  await withCluster({ broker: ANY_BROKER, stores: 4 }, async (cluster) => {
-    const gateways = [await cluster.startGateway('g1'), await cluster.startGateway('g2')]
-    const [{ address }] = gateways as [(typeof gateways)[0]]
+test('gateways survive leader crashes, splits, merges, moves, and store and broker restarts', async (t) => {
+  await withSharedCluster(async (cluster) => {
+    const gateways = await startGateways(t, cluster)
+    const [{ address }] = gateways
     const target = new HttpTarget(() => gateways.map((each) => each.address), 10)
-    const keys = await cluster.keysPerShard(4)
+    const keys = await cluster.keysPerShard(4, '.faults')
     const load = new Workload('gateways', target, { keys, clients: 10 }).start()
     try {
       await load.succeed(200)
@@ -111,10 +117,10 @@ test('gateways survive leader crashes, splits, merges, moves, and store and brok
   })
 })
 
-test('a gateway reloads tokens on SIGHUP and drains on SIGTERM without failing a request', async () => {
-  await withCluster({ broker: ANY_BROKER }, async (cluster) => {
-    const gateways = [await cluster.startGateway('g1'), await cluster.startGateway('g2')]
-    const [leaving] = gateways as [GatewayProcess]
+test('a gateway reloads tokens on SIGHUP and drains on SIGTERM without failing a request', async (t) => {
+  await withSharedCluster(async (cluster) => {
+    const gateways = await startGateways(t, cluster)
+    const [leaving] = gateways
     const guarded = await cluster.startGateway('g3', { gateway: guard(`127.0.0.1:${await freePort()}`, 'old') })
     const statusWith = async (token: string): Promise<number> => {
       const headers = { authorization: `Bearer ${token}` }
@@ -128,7 +134,10 @@ test('a gateway reloads tokens on SIGHUP and drains on SIGTERM without failing a
     assert.equal(await statusWith('old'), 401)
 
     const target = new HttpTarget(() => gateways.map((each) => each.address), 8)
-    const load = new Workload('drained', target, { keys: await cluster.keysPerShard(3), clients: 8 }).start()
+    const load = new Workload('drained', target, {
+      keys: await cluster.keysPerShard(3, '.drained'),
+      clients: 8,
+    }).start()
     try {
       await load.succeed(200)
       leaving.process.signal('SIGTERM')

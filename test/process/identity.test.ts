@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { cpSync, renameSync, rmSync } from 'node:fs'
-import { test } from 'node:test'
+import { describe, test } from 'node:test'
 import { readGenerations } from '../../src/server/identity/generation-record.ts'
 import { FileRecord } from '../../src/storage/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
@@ -12,7 +12,7 @@ import { http } from '../../tools/dev/cluster/http.ts'
 import type { ManagedProcess } from '../../tools/dev/cluster/managed-process.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
-import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
+import { type ProcessCluster, shareCluster, withCluster } from '../support/process-cluster.ts'
 
 const RUNS_ALREADY = /store s1 of cluster \S+ runs already: process \d+ on \S+, since \S+, with the data in/
 const PREVAILED = /two processes ran as store s1 of cluster .*process \d+ on/
@@ -74,33 +74,58 @@ function isReady(address: string): Promise<boolean> {
   )
 }
 
-/** Stops leader balancing, so that any later leader change indicates a disruption. */
-async function pauseBalance(cluster: ProcessCluster): Promise<void> {
-  await cluster.pauseScheduler('balance-leaders')
-  await poll('nothing is moved any more', 60_000, async () => {
-    const { body } = await cluster.http('s2', { method: 'GET', path: '/admin/status' })
-    return (JSON.parse(body.toString('utf8')) as { operators: { running: number } }).operators.running === 0
-  })
-}
+describe('three stores', () => {
+  const expectedErrors = [...ENDINGS, /corruption_detected/, /does not start/]
+  const withSharedCluster = shareCluster({ broker: ANY_BROKER, expectedErrors })
 
-test('repeated starts with the id of a running store are rejected without disruption', async () => {
-  await withCluster({ broker: ANY_BROKER, expectedErrors: ENDINGS }, async (cluster) => {
-    const load = cluster.load('beside a twin', { keys: await cluster.keysPerShard(2), clients: 6 })
-    await load.succeed(100)
-    await pauseBalance(cluster)
-    const before = await cluster.shards()
-    for (let turn = 0; turn < 3; turn++) {
-      await expectRefused(cluster, await startTwin(cluster), RUNS_ALREADY)
+  test('repeated starts with the id of a running store are rejected without disruption', async () => {
+    await withSharedCluster(async (cluster) => {
+      const load = cluster.load('beside a twin', { keys: await cluster.keysPerShard(2), clients: 6 })
       await load.succeed(100)
-    }
-    const after = await cluster.shards()
-    assert.deepEqual(
-      after.map(({ id, term }) => [id, term]),
-      before.map(({ id, term }) => [id, term]),
-      'there was an election',
-    )
-    await load.verify(cluster.readers())
-    assert.equal(load.counts.unknown, 0, 'a request was lost')
+      const before = await cluster.shards()
+      for (let turn = 0; turn < 3; turn++) {
+        await expectRefused(cluster, await startTwin(cluster), RUNS_ALREADY)
+        await load.succeed(100)
+      }
+      const after = await cluster.shards()
+      assert.deepEqual(
+        after.map(({ id, term }) => [id, term]),
+        before.map(({ id, term }) => [id, term]),
+        'there was an election',
+      )
+      await load.verify(cluster.readers())
+      assert.deepEqual(cluster.complaints(ENDINGS), [])
+      assert.equal(load.counts.unknown, 0, 'a request was lost')
+    })
+  })
+
+  test('replicas in a rolled-back directory do not participate and are rebuilt from peers', async () => {
+    await withSharedCluster(async (cluster) => {
+      const load = cluster.load('put back', { keys: await cluster.keysPerShard(2, '.rollback'), clients: 4 })
+      await load.succeed(50)
+      const copy = copyOf(cluster)
+      await goOn(cluster, copy)
+      await load.succeed(50)
+      await cluster.kill9('s1')
+      rmSync(cluster.directory('s1'), { recursive: true })
+      renameSync(copy, cluster.directory('s1'))
+      cluster.start('s1')
+      const groups = (await cluster.shards('s2')).map(({ id }) => id)
+      await poll('each replica is found to be from before', 60_000, () => {
+        const told = cluster.logged('s1', 'corruption_detected').map((line) => JSON.parse(line) as Corruption)
+        for (const { data } of told) assert.match(data.reason, OLDER_COPY)
+        return groups.every((id) => told.some(({ group }) => group === id))
+      })
+      await load.succeed(50)
+      await cluster.resumeScheduler('repair')
+      await poll('s1 has deleted them', 120_000, () => isReady(cluster.address('s1')))
+      // The rebuilt replicas are kept, despite the earlier rollback.
+      await cluster.kill9('s1')
+      await cluster.restart('s1')
+      assert.deepEqual(cluster.logged('s1', 'corruption_detected'), [])
+      await load.succeed(50)
+      await load.verify(cluster.readers())
+    })
   })
 })
 
@@ -159,35 +184,6 @@ async function goOn(cluster: ProcessCluster, copy: string): Promise<void> {
     return stampOf(cluster.directory('s1')) > stampOf(copy) + 2
   })
 }
-
-test('replicas in a rolled-back directory do not participate and are rebuilt from peers', async () => {
-  const expectedErrors = [...ENDINGS, /corruption_detected/, /does not start/]
-  await withCluster({ broker: ANY_BROKER, expectedErrors }, async (cluster) => {
-    const load = cluster.load('put back', { keys: await cluster.keysPerShard(2), clients: 4 })
-    await load.succeed(50)
-    const copy = copyOf(cluster)
-    await goOn(cluster, copy)
-    await load.succeed(50)
-    await cluster.kill9('s1')
-    rmSync(cluster.directory('s1'), { recursive: true })
-    renameSync(copy, cluster.directory('s1'))
-    cluster.start('s1')
-    const groups = (await cluster.shards('s2')).map(({ id }) => id)
-    await poll('each replica is found to be from before', 60_000, () => {
-      const told = cluster.logged('s1', 'corruption_detected').map((line) => JSON.parse(line) as Corruption)
-      for (const { data } of told) assert.match(data.reason, OLDER_COPY)
-      return groups.every((id) => told.some(({ group }) => group === id))
-    })
-    await load.succeed(50)
-    await poll('s1 has deleted them', 120_000, () => isReady(cluster.address('s1')))
-    // The rebuilt replicas are kept, despite the earlier rollback.
-    await cluster.kill9('s1')
-    await cluster.restart('s1')
-    assert.deepEqual(cluster.logged('s1', 'corruption_detected'), [])
-    await load.succeed(50)
-    await load.verify(cluster.readers())
-  })
-})
 
 test('without a broker, a store waits to claim its id and reports why', async () => {
   await withCluster({ broker: ANY_BROKER, stores: 1, expectedErrors: [...ENDINGS, /.*/] }, async (cluster) => {

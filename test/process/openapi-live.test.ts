@@ -9,7 +9,7 @@ import { http, json, type RawResponse } from '../../tools/dev/cluster/http.ts'
 import { buildConsole } from '../support/browser.ts'
 import { SchemaChecker } from '../support/json-schema.ts'
 import { ROOT } from '../support/places.ts'
-import { type ProcessCluster, withCluster } from '../support/process-cluster.ts'
+import { type ProcessCluster, shareCluster } from '../support/process-cluster.ts'
 import { type Attempt, attemptsOf } from './openapi-attempts.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -40,11 +40,13 @@ const FACES = [
 ]
 
 describe('the OpenAPI document', () => {
+  const config = { machines: [`${ROOT}/dist/bench/primitives/tally-machine.js`] }
+  const withSharedCluster = shareCluster({ stores: 4, shards: 3, broker: ANY_BROKER, config })
+
   for (const { name, addressIn, untold } of FACES) {
     it(`matches every route of ${name} in a live cluster`, async () => {
       buildConsole()
-      const config = { machines: [`${ROOT}/dist/bench/primitives/tally-machine.js`] }
-      await withCluster({ stores: 4, shards: 3, broker: ANY_BROKER, config }, async (cluster) => {
+      await withSharedCluster(async (cluster) => {
         assert.deepEqual(await faultsAt(cluster, await addressIn(cluster), untold), [])
       })
     })

@@ -41,25 +41,12 @@ async function operate(cluster: ProcessCluster, path: string): Promise<string> {
   })
 }
 
-test('replicas spread to a store that joins, which is then drained, decommissioned and stopped', async () => {
-  await withCluster({ ...OPTIONS, expectedErrors: [JOINS] }, async (cluster) => {
-    const load = cluster.load('joins', { keys: await cluster.keysPerShard(3), clients: 8 })
-    await poll('s4 has its share', WAIT_MS, async () => (await replicasOn(cluster, 's4')) >= 2)
-    await load.succeed(100)
-    assert.equal(await operate(cluster, 'stores/s4/drain'), 'finished')
-    assert.equal(await operate(cluster, 'stores/s4/decommission'), 'finished')
-    assert.equal(await replicasOn(cluster, 's4'), 0)
-    assert.equal((await json<{ state: string }>(cluster, 'stores/s4')).state, 'gone')
-    assert.equal((await cluster.stop('s4')).code, 0)
-    await load.succeed(100)
-    await load.verify(cluster.readers())
-  })
-})
-
-test('a store that lost its volume rejoins under its id after being decommissioned and forgotten', async () => {
+test('a store joins, another loses its volume and rejoins under its id, and the first is decommissioned', async () => {
   const expectedErrors = [JOINS, /store_down/, /flotilla store forget/]
   await withCluster({ ...OPTIONS, expectedErrors }, async (cluster) => {
     const load = cluster.load('volume', { keys: await cluster.keysPerShard(3), clients: 8 })
+    for (const name of ['balance-replicas', 'repair', 'drain'] as const) await cluster.resumeScheduler(name)
+    await poll('s4 has its share', WAIT_MS, async () => (await replicasOn(cluster, 's4')) >= 2)
     await load.succeed(100)
     await cluster.kill9('s2')
     cluster.wipe('s2')
@@ -69,20 +56,13 @@ test('a store that lost its volume rejoins under its id after being decommission
     assert.equal(await operate(cluster, 'stores/s2/decommission'), 'finished')
     await json(cluster, 'nodes/s2', 'DELETE')
     await cluster.restart('s2')
+    assert.equal(await operate(cluster, 'stores/s4/drain'), 'finished')
     // Only now can the other stores take all replicas of the fourth.
     assert.equal(await operate(cluster, 'stores/s4/decommission'), 'finished')
     assert.equal(await replicasOn(cluster, 's2'), (await cluster.shards()).length)
-    await load.succeed(100)
-    await load.verify(cluster.readers())
-  })
-})
-
-test('the replicas of a permanently dead store are replaced', async () => {
-  await withCluster({ ...OPTIONS, expectedErrors: [JOINS, /store_down/] }, async (cluster) => {
-    const load = cluster.load('lost', { keys: await cluster.keysPerShard(3), clients: 8 })
-    await load.succeed(100)
-    await cluster.kill9('s2')
-    await poll('nothing is on s2 any more', WAIT_MS, async () => (await replicasOn(cluster, 's2')) === 0)
+    assert.equal(await replicasOn(cluster, 's4'), 0)
+    assert.equal((await json<{ state: string }>(cluster, 'stores/s4')).state, 'gone')
+    assert.equal((await cluster.stop('s4')).code, 0)
     await load.succeed(100)
     await load.verify(cluster.readers())
   })

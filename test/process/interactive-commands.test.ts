@@ -1,15 +1,44 @@
-/** Destructive commands ask on a terminal, and leave audit events. */
+/** Shell aliases, and the confirmations and audit events of destructive commands, against a live cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { StoreStats } from '../../src/index.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { withCluster } from '../support/process-cluster.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { shareCluster } from '../support/process-cluster.ts'
 import { type RunOptions, run } from '../tools/run.ts'
 import { temporaryFolder } from '../transfer/databases.ts'
 
 const NO: RunOptions = { isTerminal: true, isInteractive: true, stdin: 'n\n' }
 
+const withSharedCluster = shareCluster({ broker: ANY_BROKER, shards: 1 })
+
+test('the shells show events, RPCs and log entries, and the store reports its work', () =>
+  withSharedCluster(async (cluster) => {
+    let leader = ''
+    for (let i = 0; i < 10; i++)
+      leader = String(
+        (await cluster.http('s1', { method: 'PUT', path: '/kv/d', body: 'v' })).headers['flotilla-leader'],
+      )
+    const { throughput, latencyMs, commitsPerSecond, batchSize } = (await cluster.json(leader, '/stats')) as StoreStats
+    for (const figure of [throughput.writesPerSecond, latencyMs.write.p99, commitsPerSecond, batchSize])
+      assert(Number(figure) > 0)
+    const type = async (stdin: string, shell = 'manager') => {
+      const { stdout, stderr } = await run([shell, '-e', `http://${cluster.address(leader)}`], { stdin })
+      assert.equal(stderr, '')
+      return JSON.parse(stdout)
+    }
+    for (const line of ['events list 5', 'log 5']) assert.equal((await type(line)).events.length, 5)
+    for (const rpc of ['AppendEntries', 'RequestVote'])
+      await poll(`${rpc} is logged`, 30_000, async () => (await type(`events filter ${rpc}`)).calls[0]?.type === rpc)
+    const { types, rpcs } = await type('events stats')
+    assert(types.length > 0 && rpcs.calls > 0)
+    assert.equal((await type('node register s9 127.0.0.1:7009 127.0.0.1:8009 --dry-run')).address, '127.0.0.1:8009')
+    const [one, all] = [(await type('log 2', 'shell')).logs, (await type('log 5', 'shell')).logs]
+    assert.deepEqual([one.length, one[0].shard, all.length, all.at(-1).logTail.length], [1, 2, 2, 5])
+  }))
+
 test('range deletes and fewer replicas are confirmed, and deletes and restores are audited', (t) =>
-  withCluster({ broker: ANY_BROKER, shards: 1 }, async (cluster) => {
+  withSharedCluster(async (cluster) => {
     const env = { FLOTILLA_ENDPOINT: `http://${cluster.address('s1')}`, XDG_STATE_HOME: temporaryFolder(t) }
     const flotilla = async (line: string, options: RunOptions = {}, exitCode = 0) => {
       const ran = await run(line.split(' '), { env, ...options })
