@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { Command } from 'commander'
 import type { Change } from '../../tools/backup/log/changes.ts'
-import { timeOf } from '../../tools/backup/log/log.ts'
+import { Log, timeOf } from '../../tools/backup/log/log.ts'
 import { LogWriter } from '../../tools/backup/log/log-writer.ts'
 import { openStorage } from '../../tools/backup/storage/open-storage.ts'
 import { type Context, Session } from '../../tools/cli/index.ts'
@@ -58,4 +58,23 @@ export async function startLog(t: TestContext, s3?: { readonly url: string; read
     return await store.contents()
   }
   return { store, storage, open, publish, attempt, flotilla, revert, nowMs: () => nowMs }
+}
+
+/** Prunes a log with two bases, and checks that the retained points still restore. */
+export async function checkPruning(t: TestContext, s3?: Parameters<typeof startLog>[1]): Promise<void> {
+  const { store, storage, open, publish, revert, flotilla } = await startLog(t, s3)
+  const writer = await open()
+  await writer.takeBase(COPY)
+  await store.put('t/a', '1')
+  await publish(writer, put('t/a', '1'))
+  assert.deepEqual([writer.needsBase, await writer.prune(1), writer.needsBase], [false, 0, true])
+  await writer.takeBase(COPY)
+  const times: string[] = []
+  for (const key of ['t/b', 't/c', 't/d']) times.push(await publish(writer, put(key, '1')))
+  const resumed = await open()
+  assert.equal(await resumed.prune(STEP_MS / 2), 2)
+  const { backups, points } = await flotilla('backup-list')
+  assert.deepEqual([backups.length, points.length, (await new Log(storage).segments.list()).length], [1, 2, 3])
+  assert.deepEqual(await revert(times[1] ?? ''), { 't/a': '1', 't/b': '1', 't/c': '1' })
+  assert.equal((await flotilla('backup-verify')).points, 2)
 }

@@ -1,11 +1,10 @@
 /** Restore points: their contents, gaps, pruning, competing writers and damage. */
 // Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { Log } from '../../tools/backup/log/log.ts'
-import { S3_SKIP, startS3 } from '../support/s3-server.ts'
 import { assertExit } from '../transfer/target.ts'
-import { COPY, put, STEP_MS, startLog } from './log-fixture.ts'
+import { COPY, checkPruning, put, STEP_MS, startLog } from './log-fixture.ts'
 
 function shifted(time: string, byMs: number): string {
   return new Date(Date.parse(time) + byMs).toISOString()
@@ -54,31 +53,7 @@ test('a time in a gap or before the first point is refused, and the error names 
   assert.deepEqual([await revert(from), await revert(to)], [{ 't/a': '1' }, { 't/b': '2' }])
 })
 
-async function pruning(t: TestContext, s3?: Parameters<typeof startLog>[1]): Promise<void> {
-  const { store, storage, open, publish, revert, flotilla } = await startLog(t, s3)
-  const writer = await open()
-  await writer.takeBase(COPY)
-  await store.put('t/a', '1')
-  await publish(writer, put('t/a', '1'))
-  assert.deepEqual([writer.needsBase, await writer.prune(1), writer.needsBase], [false, 0, true])
-  await writer.takeBase(COPY)
-  const times: string[] = []
-  for (const key of ['t/b', 't/c', 't/d']) times.push(await publish(writer, put(key, '1')))
-  const resumed = await open()
-  assert.equal(await resumed.prune(STEP_MS / 2), 2)
-  const { backups, points } = await flotilla('backup-list')
-  assert.deepEqual([backups.length, points.length, (await new Log(storage).segments.list()).length], [1, 2, 3])
-  assert.deepEqual(await revert(times[1] ?? ''), { 't/a': '1', 't/b': '1', 't/c': '1' })
-  assert.equal((await flotilla('backup-verify')).points, 2)
-}
-
-test('pruning keeps what the retained points need, in a folder', (t) => pruning(t))
-
-test('pruning keeps what the retained points need, in S3', { skip: S3_SKIP }, async (t) => {
-  const s3 = await startS3(t)
-  // The writers of the subtest close before the server stops.
-  await t.test('with the server running', (t) => pruning(t, s3))
-})
+test('pruning keeps what the retained points need, in a folder', (t) => checkPruning(t))
 
 test('a second writer resumes the log, and a late point of the first does not enter its history', async (t) => {
   const { store, storage, open, publish, revert, attempt } = await startLog(t)

@@ -68,7 +68,7 @@ async function startFeed(t: TestContext, broker: string, settings: Record<string
   return { ...store, send, untilError }
 }
 
-describe('a feed', { skip: SKIP.jetstream }, () => {
+describe('a feed', { skip: SKIP.nats }, () => {
   it("delivers every change across kill -9 of the stream's leader", async (t) => {
     const servers = await startNatsCluster(
       t,

@@ -193,7 +193,8 @@ test('a replica without a log is created only if its id is above the fence', asy
 
 test('split children with ids above the fence start, and older replicas do not', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: ['repair'] } }, async (cluster) => {
-    const load = cluster.load('fence', ['alpha', 'delta', 'kilo', 'november', 'tango'])
+    // The repair takes long in virtual time, so the request rate determines the cost of the test.
+    const load = cluster.load('fence', ['alpha', 'delta', 'kilo', 'november', 'tango'], 8, 100)
     await load.succeed(200)
     const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
     const leader = await cluster.leaderStore(shard)

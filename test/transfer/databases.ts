@@ -35,6 +35,8 @@ function versionOf(program: string | undefined): string {
 export const SKIP = {
   etcd: versionOf(ETCD) === '' && 'requires etcd on PATH or in ETCD_BIN',
   redis: versionOf(REDIS) === '' && 'requires redis-server on PATH or in REDIS_SERVER_BIN',
+  nats: findNatsServer() === undefined && 'requires nats-server on PATH or in NATS_SERVER_BIN',
+  /** For tests that use per-key TTLs. */
   jetstream:
     !/v(2\.(1[1-9]|[2-9]\d)|[3-9])\./.test(versionOf(findNatsServer())) &&
     'requires nats-server 2.11 or later on PATH or in NATS_SERVER_BIN',

@@ -1,0 +1,13 @@
+/** The transfer conformance suite with every source. */
+// Runs in a process of its own: it takes long enough to delay other files.
+import { describeCopying, describeSafety } from './conformance.ts'
+import { SKIP, startEtcd, startFlotilla, startJetStream, startRedis, startRedisCluster } from './databases.ts'
+
+for (const describePart of [describeCopying, describeSafety]) {
+  describePart('etcd', startEtcd, SKIP.etcd)
+  describePart('Redis', startRedis, SKIP.redis)
+  describePart('Redis Cluster', startRedisCluster, SKIP.redis)
+  describePart('Flotilla', startFlotilla, false)
+}
+// Its safety part is in `conformance.slow.test.ts`.
+describeCopying('JetStream KV', startJetStream, SKIP.jetstream)
