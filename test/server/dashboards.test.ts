@@ -1,6 +1,5 @@
 /** Checks that dashboards and alerts use only metrics that a running store exports, and cover the whole catalogue. */
 import assert from 'node:assert/strict'
-import path from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { METRICS } from '../../src/observe/index.ts'
@@ -9,10 +8,8 @@ import { DASHBOARDS } from '../../tools/dev/reference/observability/dashboards.t
 import { observabilityFiles } from '../../tools/dev/reference/observability/files.ts'
 import { grafanaDocument } from '../../tools/dev/reference/observability/grafana.ts'
 import { type Family, parseExposition } from '../observe/exposition.ts'
-import { ROOT } from '../support/places.ts'
 import { OPTIONAL_METRICS, startObservedStore } from './running-store.ts'
 
-const FOLDER = path.join(ROOT, 'tools/deploy/observability')
 /** Files that are not generated, because users edit them. */
 const WRITTEN = ['tools/deploy/observability/alertmanager.yaml']
 /** Series that Prometheus adds for each target. */
