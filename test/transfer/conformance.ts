@@ -1,7 +1,8 @@
 /** The behaviour that the transfer engine must have with every source, tested on the real servers. */
 import assert from 'node:assert/strict'
 import { describe, it, type TestContext } from 'node:test'
-import type { Database } from './databases.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { type Database, WAIT_MS } from './databases.ts'
 import { assertExit, resultOf, startTarget } from './target.ts'
 
 const KEYS = 1_500
@@ -145,7 +146,7 @@ export function describeSafety(name: string, start: Start, skip: string | false)
       await running.copied()
       await source.wipe()
       await source.put('a', 'reset')
-      assertExit(await running.exited, 4)
+      assertExit(await poll('the transfer stops', WAIT_MS, () => Promise.race([running.exited, undefined])), 4)
       assertExit(await target.copy(source, ...(isMirror ? [] : ['--resume'])), 4)
       assert.deepEqual(await target.contents(), { a: '1', b: '1', c: '1' })
       assertExit(await target.copy(source, ...(isMirror ? ['--replace'] : ['--resume', '--allow-mass-delete'])), 0)
