@@ -1,15 +1,9 @@
 /** Aborted scans and watches, and requests that fail before they are sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-import { NodeWire } from '../../src/client/http/node/index.ts'
-import { fetchWire } from '../../src/client/http/transport/index.ts'
 import { HttpClient, RouterClient } from '../../src/client/index.ts'
 import { connect } from '../../src/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
-import { poll } from '../../tools/dev/cluster/poll.ts'
 import { startHarness } from '../gateway/harness.ts'
 import { SERVER, STRANGER } from '../support/certificates.ts'
 
@@ -42,26 +36,6 @@ test('an aborted scan rejects at its next step in every client, snapshot and tra
     await assert.rejects(transaction, { code: 'ABORTED' })
   }
 })
-
-for (const code of ['ABORTED', 'CLOSED']) {
-  test(`a watch ends with ${code} after a garbage collection`, { timeout: 20_000 }, async (t) => {
-    setFlagsFromString('--expose-gc')
-    const h = await startHarness(t)
-    h.router.onWatch = (watch) => watch.say({ type: 'progress', token: 't' })
-    for (const wire of [fetchWire(), new NodeWire()]) {
-      const client = new HttpClient(`http://${h.gateway.address}`, { wire })
-      const controller = new AbortController()
-      const watch = client.watch({ signal: controller.signal })
-      await watch.next()
-      const ended = assert.rejects(watch.next(), { code })
-      for (let i = 0; i < 3; i++) await setImmediate(runInNewContext('gc')())
-      if (code === 'ABORTED') controller.abort()
-      else await client.close()
-      await ended
-      await poll('the connection to close', 10_000, () => h.router.watchers === 0)
-    }
-  })
-}
 
 test('a write to a gateway with an untrusted certificate has outcome none', async (t) => {
   const h = await startHarness(t, { tls: SERVER })

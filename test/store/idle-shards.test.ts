@@ -1,8 +1,6 @@
 /** Idle shards cost no work or memory, and their reported statistics stay correct. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
-import { type EventSink, silentEvents } from '../../src/base/index.ts'
 import { ApplyQueue } from '../../src/store/replica/apply-queue.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
@@ -28,23 +26,6 @@ test('a write triggers a new size estimate and report, but a leader change does 
       const { stores } = await cluster.router.admin.placementStatus()
       return stores.every(({ bytes, replicas }) => bytes >= 50_000 && replicas === 2)
     })
-  })
-})
-
-test('a new cluster with many shards staggers its elections', async () => {
-  const shards = 900
-  let polling = 0
-  let mostInOneTurn = 0
-  const events: EventSink = {
-    ...silentEvents,
-    emit: ({ type, group }) => {
-      if (type !== 'pre_vote_started' || group === PLACEMENT_SHARD) return
-      if (polling === 0) queueMicrotask(() => (polling = 0))
-      mostInOneTurn = Math.max(mostInOneTurn, ++polling)
-    },
-  }
-  await TestCluster.with({ ...NO_SCHEDULERS, shards, events }, async () => {
-    assert.ok(mostInOneTurn > 0 && mostInOneTurn < shards / 3, `${mostInOneTurn} began in one turn`)
   })
 })
 

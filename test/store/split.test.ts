@@ -3,14 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
-
-const KEYS = ['1one', '5five', 'alpha', 'delta', 'kilo', 'november', 'tango', 'zulu']
-
-async function onlyShard(cluster: TestCluster): Promise<number> {
-  const [shard] = cluster.store('s1').map.map.shards
-  assert(shard !== undefined && cluster.store('s1').map.map.shards.length === 1)
-  return shard.id
-}
+import { KEYS, onlyShard } from './split-fixture.ts'
 
 test('consecutive single-key and multi-key splits under load reject no requests', async () => {
   await TestCluster.with({}, async (cluster) => {
@@ -64,30 +57,6 @@ test('a split is idempotent, and a request with a stale epoch receives the curre
       assert(refused.kind === 'error' && refused.error.code === 'INVALID_ARGUMENT', bad)
     }
   })
-})
-
-test('a store partitioned before a split catches up by log and by snapshot', async () => {
-  for (const compactEntries of [10_000, 20]) {
-    await TestCluster.with({ raft: { compactEntries } }, async (cluster) => {
-      const id = await onlyShard(cluster)
-      const load = cluster.load(`behind-${compactEntries}`, KEYS)
-      await load.succeed(200)
-      const away = (await cluster.leaderStore(id)) === 's3' ? 's2' : 's3'
-      const others = ['s1', 's2', 's3'].filter((store) => store !== away)
-      cluster.hub.partition([away], others)
-      await load.succeed(100)
-      const [, right] = await cluster.split(id, 'k')
-      assert(right !== undefined)
-      await cluster.split(right.id, 'n')
-      await load.succeed(1_000)
-      for (const store of others) await cluster.store(store).options.data.flush()
-      await load.succeed(500)
-      cluster.hub.heal()
-      await load.succeed(200)
-      await load.verify()
-      await cluster.settle(3)
-    })
-  }
 })
 
 test('a split survives a crash of a follower, the leader or all stores', async () => {
