@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS } from '../../src/base/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TEST_SEED } from '../support/seed.ts'
 import { FakeRouter } from './fake-router.ts'
 import { type Harness, startHarness } from './harness.ts'
@@ -70,17 +71,17 @@ test('requests queued behind Connection: close do not run', async (t) => {
 })
 
 test('a disconnect drops queued requests immediately', async (t) => {
-  const h = await startHarness(t)
-  h.router.before = () => sleep(200)
+  // No deadline expires during the test, so only the disconnect can end the queued requests.
+  const h = await startHarness(t, { limits: { requestTimeoutMs: LIMITS.requestTimeoutMsMax } })
+  let release = (): void => {}
+  h.router.before = () => new Promise<void>((resolve) => (release = resolve))
   const socket = await h.connect()
   socket.write(put('a', '1') + put('b', '2').repeat(20))
   while (h.gateway.inflight < 21) await sleep(5)
   socket.destroy()
   // The first one goes on: it may have been written.
-  const startedMs = performance.now()
-  while (h.gateway.inflight > 1 && performance.now() - startedMs < LIMITS.requestTimeoutMsDefault) await sleep(5)
-  while (h.gateway.inflight > 0) await sleep(5)
-  assert.ok(performance.now() - startedMs < LIMITS.requestTimeoutMsDefault / 2, 'it took until the deadline')
+  await poll('the queued requests to end', 10_000, () => h.gateway.inflight <= 1).finally(() => release())
+  await poll('the first request to end', 10_000, () => h.gateway.inflight === 0)
   assert.deepEqual([...h.router.records.keys()], ['a'])
 })
 

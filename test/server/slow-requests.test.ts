@@ -164,9 +164,14 @@ test('attributes a slow write to the right disk through any gateway', async (t) 
   assert.deepEqual(all.missing, [])
   assert.deepEqual((await askSlow(other, `?shard=${shard.id + 100}`)).requests, [])
   await close(follower)
-  const startedMs = performance.now()
+  const query = t.mock.method(other.node.router.admin, 'queryDiagnostics')
   const without = await askSlow(other)
-  assert.ok(performance.now() - startedMs < 1_500, 'nobody waits long for a store that is gone')
+  const toStopped = query.mock.calls.filter((call) => call.arguments[0] === follower.id)
+  assert.deepEqual(
+    toStopped.map((call) => call.arguments[3]),
+    [{ timeoutMs: 1_000 }],
+    'a stopped store gets one short attempt',
+  )
   assert.deepEqual(
     [without.requests.map(({ store }) => store), without.missing.map(({ store }) => store)],
     [[leader.id, leader.id, leader.id], [follower.id]],
