@@ -11,6 +11,7 @@ import { replay } from '../../tools/backup/restore/replay.ts'
 import { restoreTimeOf } from '../../tools/backup/restore/restore-time.ts'
 import { SortedChanges } from '../../tools/backup/restore/sorted-changes.ts'
 import { withTarget } from '../../tools/cli/suggestion.ts'
+import { scaled } from '../support/scale.ts'
 import { run } from '../tools/run.ts'
 
 const KEYS = ['\0', 'a', 'a\0', 'b', 'c', '\xff']
@@ -51,7 +52,7 @@ test('replaying a log equals applying it in order, however often the sort spills
       )
     },
   )
-  await fc.assert(property, { numRuns: 50 })
+  await fc.assert(property, { numRuns: scaled(5) })
 })
 
 test('--at takes an age, or an existing time with a zone', () => {

@@ -7,6 +7,7 @@ import fc from 'fast-check'
 import { connect } from 'nats'
 import type { Clock } from '../../src/base/index.ts'
 import { type Broker, BrokerListenError, startBroker } from '../../src/broker/index.ts'
+import { scaled } from '../support/scale.ts'
 import { RawClient } from './raw-client.ts'
 
 const QUIET = 'CONNECT {"verbose":false,"pedantic":false}\r\n'
@@ -327,7 +328,7 @@ describe('hostile bytes', () => {
         assert.ok(witness.said.slice(from).includes('MSG witness 1 2\r\nok\r\n'))
         if (!client.socket.closed) await once(client.socket, 'close')
       }),
-      { numRuns: 150 },
+      { numRuns: scaled(15) },
     )
     while (broker.stats().connections > 1) await new Promise((resolve) => setImmediate(resolve))
     assert.equal(broker.stats().subscriptions, 1, 'nothing is left behind')

@@ -9,6 +9,7 @@ import { type Client, connect, type FlotillaError } from '../../src/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { failure } from '../gateway/fake-router.ts'
 import { type Harness, realClock, stall, startHarness } from '../gateway/harness.ts'
+import { scaled } from '../support/scale.ts'
 
 const PATIENT = { timeout: 60_000 }
 const outcomeOf = (call: Promise<unknown>): Promise<string> =>
@@ -23,7 +24,7 @@ async function narrowClient(t: TestContext, h: Harness, options: object = {}): P
   return client
 }
 
-test('20,000 concurrent calls get their own results from few requests', async (t) => {
+test('thousands of concurrent calls get their own results from few requests', async (t) => {
   const h = await startHarness(t)
   let requests = 0
   const wire = fetchWire((url, init) => {
@@ -31,7 +32,7 @@ test('20,000 concurrent calls get their own results from few requests', async (t
     return fetch(url, init)
   })
   const client = new HttpClient(`http://${h.gateway.address}`, { wire })
-  const keys = Array.from({ length: 20_000 }, (_, i) => `k${i}`)
+  const keys = Array.from({ length: scaled(2_000) }, (_, i) => `k${i}`)
   const options = { timeout: 60_000, signal: new AbortController().signal }
   const written = await Promise.all(keys.map((key) => client.put(key, key, options)))
   assert.deepEqual(
@@ -43,7 +44,7 @@ test('20,000 concurrent calls get their own results from few requests', async (t
     values.map((value) => new TextDecoder().decode(value)),
     keys,
   )
-  assert(requests < 1000, `${requests} requests`)
+  assert(requests < scaled(100), `${requests} requests`)
 })
 
 test('a failed condition or a denied key fails only its own operation', async (t) => {

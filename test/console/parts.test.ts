@@ -17,6 +17,7 @@ import { fileNameOf, VALUE_BYTES_MAX } from '../../src/console/parts/kv/file-nam
 import * as keys from '../../src/console/parts/kv/keys.ts'
 import { quantity } from '../../src/console/parts/quantity.ts'
 import { percentDecode, percentEncode } from '../../src/gateway/encoding/percent.ts'
+import { codePoint } from '../support/code-point.ts'
 
 const bytes = fc.uint8Array({ maxLength: 64 })
 
@@ -238,7 +239,7 @@ test('downloads are named after the key and are never executable', () => {
   ]
   for (const [key, name] of cases) assert.equal(fileNameOf(key), name)
   fc.assert(
-    fc.property(fc.string({ unit: 'binary' }), (key) => {
+    fc.property(fc.string({ unit: codePoint }), (key) => {
       const name = fileNameOf(keys.keyText(keys.utf8Bytes(key)))
       assert.match(name, /^[\p{L}\p{N}][\p{L}\p{N}._-]*\.\w+$/u)
       assert.ok(name.length <= 104)

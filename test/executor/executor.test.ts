@@ -14,11 +14,11 @@ const SHARD = 2
 const REJECTED = { code: 'COMMAND_REJECTED', outcome: 'none' }
 
 /** Starts a cluster whose machine runs functions of the test, identified by their position in a list. */
-function scripted(name: string, body: (run: Run, cluster: TestCluster) => Promise<void>): void {
+function scripted(name: string, body: (run: Run, cluster: TestCluster) => Promise<void>, stores = 3): void {
   const scripts: Script[] = [add]
   const machine = defineMachine({ name: 'script', apply: (tx, _key, position: number) => scripts[position]?.(tx) })
   test(name, () =>
-    TestCluster.with({ machines: () => [machine] }, async (cluster) => {
+    TestCluster.with({ stores, machines: () => [machine] }, async (cluster) => {
       const run: Run = async (script, idempotencyKey, prefixes = []) => {
         if (!scripts.includes(script)) scripts.push(script)
         const command = {
@@ -183,25 +183,29 @@ scripted(
   },
 )
 
-scripted('receipts expire, and an attempt that is older than they are has no effect', async (run, cluster) => {
-  const once = { key: 'delayed', fingerprint: 1, askedMs: Math.floor(cluster.store('s1').time.high() ?? 0) }
-  const command = { machine: 'script', key: 'a', command: '0', namespaceBytes: 0, prefixes: [] }
-  const send = async (): Promise<string> => {
-    const reply = await cluster.ask('s1', {
-      kind: 'execute',
-      shard: ANY_STORE,
-      rangeEpoch: 0,
-      timeoutMs: 5000,
-      once,
-      ...command,
-    })
-    return reply.kind === 'execute' ? reply.outcome.kind : reply.kind
-  }
-  assert.equal(await send(), 'result')
-  await delay(12 * 60_000)
-  assert.equal(await send(), 'late')
-  assert.equal(await run(add, 'delayed'), 2)
-})
+scripted(
+  'receipts expire, and an attempt that is older than they are has no effect',
+  async (run, cluster) => {
+    const once = { key: 'delayed', fingerprint: 1, askedMs: Math.floor(cluster.store('s1').time.high() ?? 0) }
+    const command = { machine: 'script', key: 'a', command: '0', namespaceBytes: 0, prefixes: [] }
+    const send = async (): Promise<string> => {
+      const reply = await cluster.ask('s1', {
+        kind: 'execute',
+        shard: ANY_STORE,
+        rangeEpoch: 0,
+        timeoutMs: 5000,
+        once,
+        ...command,
+      })
+      return reply.kind === 'execute' ? reply.outcome.kind : reply.kind
+    }
+    assert.equal(await send(), 'result')
+    await delay(12 * 60_000)
+    assert.equal(await send(), 'late')
+    assert.equal(await run(add, 'delayed'), 2)
+  },
+  1,
+)
 
 scripted("a token's prefixes apply to every access, even if the machine catches the error", async (run, { client }) => {
   const accesses: Script[] = [

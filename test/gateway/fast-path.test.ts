@@ -12,6 +12,7 @@ import { type CancelSignal, MemoryPool, SeededRandom } from '../../src/base/inde
 import { HeadRecogniser } from '../../src/gateway/fast-path/request-head.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { CA, SERVER } from '../support/certificates.ts'
+import { scaled } from '../support/scale.ts'
 import { TEST_SEED } from '../support/seed.ts'
 import { type Harness, realClock, startHarness } from './harness.ts'
 
@@ -227,7 +228,7 @@ test(`whatever is recognised, Node's parser reads in the same way (seed ${TEST_S
     read.push({ method, url, headers: { ...headers }, bodyBytes, isLast: !shouldKeepAlive })
   }).on('clientError', (error) => read.push(error))
   let recognised = 0
-  for (let round = 0; round < 10_000; round++) {
+  for (let round = 0; round < scaled(1_000); round++) {
     const text = random.pick(ORDINARY) ?? ''
     const at = random.chance(300) ? text.indexOf('Host') : random.below(text.indexOf('\r\n\r\n') + 4)
     const bytes = Buffer.from(text.slice(0, at) + random.pick(PIECES) + text.slice(at + random.below(2)), 'latin1')
@@ -243,5 +244,5 @@ test(`whatever is recognised, Node's parser reads in the same way (seed ${TEST_S
     assert.deepEqual(read.splice(0), [{ method, url, headers, bodyBytes, isLast }], JSON.stringify(String(bytes)))
     socket.destroy()
   }
-  assert.ok(recognised > 500 && recognised < 5_000, `${recognised} were recognised`)
+  assert.ok(recognised > scaled(50) && recognised < scaled(500), `${recognised} were recognised`)
 })

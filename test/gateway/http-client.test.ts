@@ -13,6 +13,7 @@ import {
 } from '../../src/client/index.ts'
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
+import { scaled } from '../support/scale.ts'
 import { startHarness } from './harness.ts'
 
 const KEYS = ['a', 'a/b', 'b', 'é', '\0', 'zz']
@@ -118,7 +119,7 @@ test('both clients return the same results for random calls', async (context) =>
         assert.deepEqual(await settled(() => each(overHttp)), await settled(() => each(overRouter)))
       closing.push(one.gateway.close(), other.gateway.close())
     }),
-    { numRuns: 40, includeErrorInReport: true },
+    { numRuns: scaled(4), includeErrorInReport: true },
   )
   await Promise.all(closing)
 })

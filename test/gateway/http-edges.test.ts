@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { scaled } from '../support/scale.ts'
 import { failure } from './fake-router.ts'
 import { checkProblem, type Harness, startHarness } from './harness.ts'
 import { rawProblem } from './raw-problem.ts'
@@ -27,7 +28,7 @@ test('bytes that are not HTTP get a 400 problem and a closed connection', async 
       const answer = await h.raw(Buffer.concat([bytes, Buffer.from('\r\n\r\n \0\r\n\r\n')]))
       rawProblem(answer, 400, 'INVALID_ARGUMENT')
     }),
-    { numRuns: 50 },
+    { numRuns: scaled(5) },
   )
   await assertAlive(h)
 })
@@ -347,9 +348,9 @@ test('a body is the same however it is chunked', async (t) => {
         assert.deepEqual((await h.ask('/kv/a')).body, whole)
       }
     }),
-    { numRuns: 30 },
+    { numRuns: scaled(3) },
   )
-  const crumbs = Array.from({ length: 100_000 }, (_, i) => Buffer.from([i & 0xff]))
+  const crumbs = Array.from({ length: scaled(10_000) }, (_, i) => Buffer.from([i & 0xff]))
   assert.match(
     await h.raw(Buffer.concat([Buffer.from(`${head}Transfer-Encoding: chunked\r\n\r\n`), chunked(crumbs)])),
     /^HTTP\/1.1 204 /,

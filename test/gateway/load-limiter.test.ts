@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LoadLimiter } from '../../src/gateway/middleware/load-limiter.ts'
+import { scaled } from '../support/scale.ts'
 import { checkProblem, realClock, startHarness } from './harness.ts'
 
 const LIMITS = { inflightMax: 2000, inflightMin: 64, queueDelayMs: 50 }
@@ -135,23 +136,22 @@ test('invalid requests and fast reads do not hide a write queue, and streams do 
   assert.equal(limiter.limit, LIMITS.inflightMax)
 })
 
-test('the gateway sheds excess load quickly and reports it in its stats', async (t) => {
+test('the gateway sheds excess load and reports it in its stats', async (t) => {
   const h = await startHarness(t, { limits: { queueDelayMs: 5, inflightMin: 4, inflightMax: 30 } })
   h.router.before = () => new Promise((resolve) => setTimeout(resolve, 60))
-  const refusals: number[] = []
+  let refusals = 0
   const ask = async (client: number): Promise<void> => {
-    for (let turn = 0; turn < 25; turn++) {
-      const askedMs = performance.now()
+    for (let turn = 0; turn < scaled(3); turn++) {
       const answer = await h.ask(`/kv/${client}`, { method: 'PUT', body: 'x' })
       if (answer.status === 204) continue
       assert.equal(checkProblem(answer, 429, 'OVERLOADED').outcome, 'none')
-      refusals.push(performance.now() - askedMs)
+      refusals++
     }
   }
   await Promise.all(Array.from({ length: 40 }, (_, client) => ask(client)))
-  assert(refusals.length > 0)
+  assert(refusals > 0)
   const { gateway } = (await h.ask('/stats')).json()
-  assert.equal(gateway.refused, refusals.length)
+  assert.equal(gateway.refused, refusals)
   assert(gateway.inflightLimit <= 30)
 })
 

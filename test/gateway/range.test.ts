@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { scaled } from '../support/scale.ts'
 import { FakeRouter, failure } from './fake-router.ts'
 import { type Harness, realClock, startHarness } from './harness.ts'
 
@@ -157,7 +158,7 @@ test('concatenated pages equal the range, in both directions and for any limit',
         assert.deepEqual(found, reverse ? sorted.reverse() : sorted)
       },
     ),
-    { numRuns: 60 },
+    { numRuns: scaled(6) },
   )
 })
 

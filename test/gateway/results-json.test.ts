@@ -5,9 +5,10 @@ import fc from 'fast-check'
 import { resultOf } from '../../src/gateway/routes/kv/operations.ts'
 import { listJson, resultJson } from '../../src/gateway/routes/kv/results.ts'
 import type { KvOperationResult } from '../../src/machine/index.ts'
+import { codePoint } from '../support/code-point.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
-const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary-ascii' }), fc.constant('"},\\\n'))
+const text = fc.oneof(fc.string({ unit: codePoint }), fc.string({ unit: 'binary-ascii' }), fc.constant('"},\\\n'))
 const bytes = fc.oneof(
   fc.uint8Array(),
   text.map((each) => Buffer.from(each)),

@@ -7,6 +7,7 @@ import { type Client, HttpClient, RouterClient } from '../../src/client/index.ts
 import type { WriteCallOptions } from '../../src/router/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { TestCluster } from '../store/cluster.ts'
+import { scaled } from '../support/scale.ts'
 import { FakeRouter } from './fake-router.ts'
 import { checkProblem, type Harness, startHarness } from './harness.ts'
 
@@ -331,8 +332,9 @@ test('HTTP and router clients increment the same counters on real stores', async
       world: newClientWorld(),
       newKey: () => `k${Math.random()}`,
     })
+    const rounds = 1 + scaled(1)
     const add = async (client: Client): Promise<void> => {
-      for (let i = 0; i < 10; i++)
+      for (let i = 0; i < rounds; i++)
         await client.transact(
           async (tx) => {
             let sum = 0
@@ -344,10 +346,10 @@ test('HTTP and router clients increment the same counters on real stores', async
         )
     }
     await Promise.all([add(client), add(overHttp), add(client), add(overHttp)])
-    assert.equal(text(await overHttp.get('total')), '40')
+    assert.equal(text(await overHttp.get('total')), String(4 * rounds))
     const keys: string[] = []
     for await (const { key } of client.scan({ prefix: 'n/' })) keys.push(text(key) ?? '')
-    assert.deepEqual(keys.sort(), Array.from({ length: 40 }, (_, i) => `n/${i}`).sort())
+    assert.deepEqual(keys.sort(), Array.from({ length: 4 * rounds }, (_, i) => `n/${i}`).sort())
     await overHttp.close()
   })
 })

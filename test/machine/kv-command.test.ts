@@ -12,6 +12,7 @@ import {
   KvMachine,
   recordRevision,
 } from '../../src/machine/index.ts'
+import { scaled } from '../support/scale.ts'
 import { command, withoutLeaderFlags } from './arbitraries.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -49,7 +50,7 @@ test('every command round-trips', () => {
       frame.set(bytes, 7)
       assert.deepEqual(plain(decodeKvCommand(frame.subarray(7, 7 + bytes.length)) as KvCommand), plain(original))
     }),
-    { numRuns: 500 },
+    { numRuns: scaled(50) },
   )
 })
 
@@ -112,11 +113,11 @@ test('every byte cut off or added makes a command malformed', () => {
       }
       assert.equal(decodeKvCommand(Buffer.concat([bytes, Buffer.of(0)])).kind, 'malformed')
     }),
-    { numRuns: 100 },
+    { numRuns: scaled(10) },
   )
 })
 
-test('40,000 damaged or random inputs give a command or a reason, never an exception', () => {
+test('damaged or random inputs give a command or a reason, never an exception', () => {
   fc.assert(
     fc.property(command, fc.nat(), fc.integer({ min: 0, max: 255 }), (original, at, byte) => {
       const bytes = Buffer.from(encodeKvCommand(original))
@@ -125,7 +126,7 @@ test('40,000 damaged or random inputs give a command or a reason, never an excep
       // Every accepted input must be canonical.
       if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutLeaderFlags(bytes)))
     }),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(0, 1, 2, 3, 4), (bytes, format) => {
@@ -133,7 +134,7 @@ test('40,000 damaged or random inputs give a command or a reason, never an excep
       const decoded = decodeKvCommand(bytes)
       if (decoded.kind !== 'malformed') assert.equal(hex(encodeKvCommand(decoded)), hex(withoutLeaderFlags(bytes)))
     }),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
 })
 

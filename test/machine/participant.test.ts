@@ -23,6 +23,7 @@ import {
   type PreparedParticipant,
 } from '../../src/machine/index.ts'
 import { decodeTransactionRecord, transactionRecordRow } from '../../src/machine/kv/txn/transaction-record.ts'
+import { scaled } from '../support/scale.ts'
 import { checkNamedOnce, foundIn, headOf } from './found-in.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
@@ -438,9 +439,9 @@ test('property: every transaction applies atomically or not at all', () => {
       story.end()
       committed += story.committed
     }),
-    { numRuns: 1_500 },
+    { numRuns: 200 + scaled(150) },
   )
-  assert.ok(committed > 500, `${committed} transactions were committed`)
+  assert.ok(committed > scaled(50), `${committed} transactions were committed`)
 })
 
 const ATTEMPT: KvAttempt = { id: 'sixteen letters!', home: 'a', deadlineMs: LASTS_MS }

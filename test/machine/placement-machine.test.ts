@@ -11,6 +11,7 @@ import {
   pack,
   unpack,
 } from '../../src/machine/index.ts'
+import { scaled } from '../support/scale.ts'
 
 const stores = ['s1', 's2', 's3'].map(
   (id): StoreInfo => ({ id, address: '', labels: {}, incarnation: `i-${id}`, version: '1', state: 'up' }),
@@ -194,7 +195,7 @@ function steadyBytesOf(machine: PlacementMachine): Uint8Array {
   return saved
 }
 
-test('30,000 damaged commands and states give a reason or a working machine, never an exception', () => {
+test('damaged commands and states give a reason or a working machine, never an exception', () => {
   const commands = [
     encodePlacementCommand({ kind: 'change', change: bootstrap }),
     encodePlacementCommand({ kind: 'allocate-ids', count: 5 }),
@@ -212,7 +213,7 @@ test('30,000 damaged commands and states give a reason or a working machine, nev
       machine.apply(damaged(bytes, changes))
       assert.ok(PlacementMachine.restore(machine.save()) instanceof PlacementMachine)
     }),
-    { numRuns: 15_000 },
+    { numRuns: scaled(1_500) },
   )
   const saved = founded().save()
   fc.assert(
@@ -221,7 +222,7 @@ test('30,000 damaged commands and states give a reason or a working machine, nev
       if (restored instanceof PlacementMachine) restored.apply(commands[1] as Uint8Array)
       else assert.ok(restored.reason.length > 0)
     }),
-    { numRuns: 15_000 },
+    { numRuns: scaled(1_500) },
   )
 })
 

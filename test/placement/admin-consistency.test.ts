@@ -7,6 +7,7 @@ import { FlotillaError } from '../../src/protocol/index.ts'
 import { createRouter, type Router } from '../../src/router/index.ts'
 import { RouterPort } from '../../src/store/index.ts'
 import { TestCluster } from '../store/cluster.ts'
+import { scaled } from '../support/scale.ts'
 import { ask, ended, onlyShard, start } from './admin.ts'
 
 const STORES = ['s1', 's2', 's3'] as const
@@ -15,7 +16,7 @@ test('a transfer reported as finished has taken effect, even during rapid leader
   await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
     let wrong = 0
-    for (let turn = 0; turn < 60; turn++) {
+    for (let turn = 0; turn < scaled(6); turn++) {
       const to = STORES[turn % 3] ?? 's1'
       const back = STORES[(turn + 2) % 3] ?? 's1'
       for (const store of [to, back]) {
@@ -59,7 +60,7 @@ test('a finished split or merge is visible through every gateway', async () => {
       })
       await Promise.all(looks)
     }
-    for (let turn = 0; turn < 25; turn++) {
+    for (let turn = 0; turn < scaled(3); turn++) {
       const split = await start(cluster, { kind: 'split', shard: left, key: 'm' })
       assert.equal((await ended(cluster, split.id)).state, 'finished')
       await look(`split ${turn}`, 2)

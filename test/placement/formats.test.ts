@@ -13,6 +13,7 @@ import {
 } from '../../src/base/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster } from '../store/cluster.ts'
+import { scaled } from '../support/scale.ts'
 
 const WAIT_MS = 20_000
 const LATER_MS = 1_500
@@ -82,7 +83,7 @@ test('during a rolling upgrade, the format waits for the last store on the older
   const upgraded = new Set<string>()
   const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_FIRST)
   await TestCluster.with({ formatRead }, async (cluster) => {
-    const load = cluster.load('upgrade', ['a', 'k', 'q'])
+    const load = cluster.load('upgrade', ['a', 'k', 'q'], 1 + scaled(1), 20)
     for (const id of ['s1', 's2', 's3']) {
       await cluster.stop(id)
       upgraded.add(id)

@@ -7,6 +7,7 @@ import { HeatHistory } from '../../src/placement/heat/heat-history.ts'
 import { HotKeyEvents } from '../../src/placement/heat/hot-key-events.ts'
 import { type LeaderReport, Liveness } from '../../src/placement/liveness.ts'
 import type { LedShard, StoreHeartbeat } from '../../src/protocol/index.ts'
+import { scaled } from '../support/scale.ts'
 
 const STEP_MS = 15_000
 
@@ -168,7 +169,7 @@ test('setting the wall clock back drops steps that are now in the future', () =>
 })
 
 test('the heat map has a bounded size and preserves total load', () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= scaled(2); seed++) {
     const random = new SeededRandom(seed)
     const heat = new HeatHistory()
     const shards = Array.from({ length: 3_000 }, (_, i) => shard(i + 2, i === 0 ? '' : String(i).padStart(5, '0'), 'x'))

@@ -6,6 +6,7 @@ import { FlotillaError, type OperateRequest } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { bootstrapped } from '../shard-map/arbitraries.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
+import { scaled } from '../support/scale.ts'
 import { ask, ended, onlyShard } from './admin.ts'
 
 type Upkeep = Extract<OperateRequest, { readonly what: 'snapshot' | 'compact' }>
@@ -33,7 +34,7 @@ function appliedByAll(cluster: TestCluster, shard: number, index: number): Promi
 test('compaction truncates each log up to the replicated index without losing data', async () => {
   await TestCluster.with({ stores: 3, placement: { schedulers: [] } }, async (cluster) => {
     const shard = await onlyShard(cluster)
-    const load = cluster.load('compact', ['a', 'b', 'c'])
+    const load = cluster.load('compact', ['a', 'b', 'c'], 1 + scaled(1))
     await put(cluster, 60)
     const { raft } = await cluster.leader(shard)
     const { commitIndex } = raft

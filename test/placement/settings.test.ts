@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { FlotillaError, type OperateRequest } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
+import { scaled } from '../support/scale.ts'
 import { ask } from './admin.ts'
 
 type Settings = Extract<OperateRequest, { readonly what: 'configure' }>['settings']
@@ -27,7 +28,7 @@ const heard = (cluster: TestCluster) =>
 
 test('an acknowledged change is in effect on all live stores and reaches the others later', async () => {
   await withCluster(5, async (cluster) => {
-    const load = cluster.load('settings', ['a', 'b'])
+    const load = cluster.load('settings', ['a', 'b'], scaled(1), 40)
     const told: number[] = []
     cluster.store('s4').settings.follow(({ version }) => told.push(version))
     const first = await configure(cluster, [['placement.downAfter', 60_000]])

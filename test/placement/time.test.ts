@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { CLOCK_RATE_RATIO_MAX, type Clock, SeededRandom } from '../../src/base/index.ts'
 import { TimeKeeper } from '../../src/placement/time-keeper.ts'
 import { ClusterClock, FRESH_MS } from '../../src/store/upkeep/cluster-clock.ts'
+import { scaled } from '../support/scale.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -271,7 +272,7 @@ test('a reading just after a clock jump is never checkpointed', () => {
 const MARGIN_MS = 1_000
 
 test('property: nothing expires early under any clock and driver faults', () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= scaled(6); seed++) {
     const random = new SeededRandom(seed)
     const world = new World(random.between(1, 5))
     for (const machine of world.machines) machine.rate = 1 + (random.below(101) - 50) / 1_000

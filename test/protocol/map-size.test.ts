@@ -15,6 +15,7 @@ import {
 } from '../../shard-map/index.ts'
 import { LIMITS } from '../../src/base/index.ts'
 import { encodeReply, type Reply } from '../../src/protocol/index.ts'
+import { scaled } from '../support/scale.ts'
 
 /** Lists say how long they are in up to five bytes each: those of the shards and of the leaders. */
 const HEADERS_MAX = 10
@@ -63,7 +64,7 @@ test('property: the size of all shards is what writing them takes, after any his
       const excess = written(second) - written([]) - index.mapBytes
       assert.ok(excess >= 0 && excess <= HEADERS_MAX, `${index.mapBytes} bytes, ${excess} more were written`)
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(30) },
   )
 })
 

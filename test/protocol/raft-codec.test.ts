@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { decodeMembership, decodeRaftMessage, encodeMembership, encodeRaftMessage } from '../../src/protocol/index.ts'
 import type { Entry, Message } from '../../src/raft/index.ts'
+import { scaled } from '../support/scale.ts'
 import { membership, message, u48 } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
@@ -19,7 +20,7 @@ test('every message round-trips, also from the middle of a frame', () => {
         assert.deepEqual(plain(decoded.value), plain({ group, message: original }))
       }
     }),
-    { numRuns: 1000 },
+    { numRuns: scaled(100) },
   )
 })
 
@@ -84,11 +85,11 @@ test('every message cut short or made longer is refused', () => {
         assert.equal(decodeRaftMessage(bytes.subarray(0, length)).ok, false)
       assert.equal(decodeRaftMessage(Buffer.concat([bytes, Buffer.of(0)])).ok, false)
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(20) },
   )
 })
 
-test('60,000 corrupt or random inputs give a canonical message or an error', () => {
+test('corrupt or random inputs give a canonical message or an error', () => {
   const check = (bytes: Uint8Array): void => {
     const decoded = decodeRaftMessage(bytes)
     if (decoded.ok) assert.equal(hex(encodeRaftMessage(decoded.value.group, decoded.value.message)), hex(bytes))
@@ -99,7 +100,7 @@ test('60,000 corrupt or random inputs give a canonical message or an error', () 
       bytes[at % bytes.length] = byte
       check(bytes)
     }),
-    { numRuns: 30_000 },
+    { numRuns: scaled(3_000) },
   )
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), fc.integer({ min: 0, max: 15 }), (bytes, type) => {
@@ -107,7 +108,7 @@ test('60,000 corrupt or random inputs give a canonical message or an error', () 
       if (bytes.length > 1) bytes[1] = type
       check(bytes)
     }),
-    { numRuns: 30_000 },
+    { numRuns: scaled(3_000) },
   )
 })
 

@@ -15,6 +15,7 @@ import {
   type Request,
   withTrace,
 } from '../../src/protocol/index.ts'
+import { scaled } from '../support/scale.ts'
 import { bareRequest, coldReply, coldRequest, hotReply, hotRequest } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
@@ -25,7 +26,7 @@ test('every request round-trips', () => {
       assert.ok(decoded.ok, decoded.ok ? '' : decoded.error.message)
       assert.deepEqual(plain(decoded.value), plain(original))
     }),
-    { numRuns: 1000 },
+    { numRuns: scaled(100) },
   )
 })
 
@@ -36,7 +37,7 @@ test('every reply round-trips', () => {
       assert.ok(decoded.ok, decoded.ok ? '' : decoded.error.message)
       assert.deepEqual(plain(decoded.value), plain(original))
     }),
-    { numRuns: 1000 },
+    { numRuns: scaled(100) },
   )
 })
 
@@ -166,11 +167,11 @@ test('truncated or extended hot-path messages are rejected', () => {
         assert.equal(decodeReply(Buffer.concat([replyBytes, Buffer.of(0)])).ok, false)
       },
     ),
-    { numRuns: 100 },
+    { numRuns: scaled(10) },
   )
 })
 
-test('80,000 damaged or random inputs give a value that can be sent again, or an error', () => {
+test('damaged or random inputs give a value that can be sent again, or an error', () => {
   const checkRequest = (bytes: Uint8Array): void => {
     const decoded = decodeRequest(bytes)
     if (decoded.ok) assert.deepEqual(plain(decodeRequest(encodeRequest(decoded.value))), plain(decoded))
@@ -193,11 +194,11 @@ test('80,000 damaged or random inputs give a value that can be sent again, or an
     fc.property(fc.constantFrom(...samples.requests), damage, (bytes, changes) =>
       checkRequest(damaged(bytes, changes)),
     ),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
   fc.assert(
     fc.property(fc.constantFrom(...samples.replies), damage, (bytes, changes) => checkReply(damaged(bytes, changes))),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 2, maxLength: 60 }), fc.nat(10), (bytes, kind) => {
@@ -206,7 +207,7 @@ test('80,000 damaged or random inputs give a value that can be sent again, or an
       checkRequest(bytes)
       checkReply(bytes)
     }),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
 })
 
@@ -297,7 +298,7 @@ test('a request round-trips with its trace context', () => {
       assert.ok(decoded.ok)
       assert.deepEqual(plain(decoded.value), plain(traced))
     }),
-    { numRuns: 500 },
+    { numRuns: scaled(50) },
   )
   const untraced = { kind: 'map', since: 3 } as const
   assert.equal(withTrace(untraced, TRACE), untraced)
@@ -342,7 +343,7 @@ test('extensions of later versions are left out, those that must be understood a
         assert.ok(!decodeRequest(extended(bytes, before, essential)).ok)
       },
     ),
-    { numRuns: 500 },
+    { numRuns: scaled(50) },
   )
 })
 

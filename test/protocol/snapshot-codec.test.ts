@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from '../../src/protocol/index.ts'
+import { scaled } from '../support/scale.ts'
 import { u48 } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
@@ -31,7 +32,7 @@ test('every item round-trips', () => {
     fc.property(item, (original) => {
       assert.deepEqual(plain(decodeSnapshotItem(encodeSnapshotItem(original))), plain(original))
     }),
-    { numRuns: 500 },
+    { numRuns: scaled(50) },
   )
 })
 
@@ -43,7 +44,7 @@ test('the encoding matches the golden bytes', () => {
   assert.equal(hex(encodeSnapshotItem({ kind: 'aborted', transfer: 3, reason: 'no' })), '930503a26e6f')
 })
 
-test('20,000 damaged or random inputs give an item or undefined', () => {
+test('damaged or random inputs give an item or undefined', () => {
   const check = (bytes: Uint8Array): void => {
     const decoded = decodeSnapshotItem(bytes)
     if (decoded !== undefined) {
@@ -56,10 +57,10 @@ test('20,000 damaged or random inputs give an item or undefined', () => {
       bytes[at % bytes.length] = byte
       check(bytes)
     }),
-    { numRuns: 10_000 },
+    { numRuns: scaled(1_000) },
   )
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => check(bytes)),
-    { numRuns: 10_000 },
+    { numRuns: scaled(1_000) },
   )
 })

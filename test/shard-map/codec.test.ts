@@ -23,6 +23,7 @@ import {
   mapToPlain,
   type ShardMap,
 } from '../../shard-map/index.ts'
+import { scaled } from '../support/scale.ts'
 import { bootstrapped, history, key, store } from './arbitraries.ts'
 
 const json = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
@@ -69,7 +70,7 @@ test('the plain encoding matches its golden value', () => {
   ])
 })
 
-test('decoding 20,000 corrupted maps and deltas returns an error or a valid value, and never throws', () => {
+test('decoding corrupted maps and deltas returns an error or a valid value, and never throws', () => {
   const original = mapToPlain(bootstrapped(3, 3))
   const delta = deltaToPlain(deltaBetween(bootstrapped(3, 2), bootstrapped(3, 3)))
   fc.assert(
@@ -86,7 +87,7 @@ test('decoding 20,000 corrupted maps and deltas returns an error or a valid valu
       if (!isUnreadable(map)) assert.deepEqual(mapFromPlain(mapToPlain(map)), map)
       deltaFromPlain(damaged[1])
     }),
-    { numRuns: 20_000 },
+    { numRuns: scaled(2_000) },
   )
 })
 
@@ -115,7 +116,7 @@ test('every kind of change round-trips, and corrupt input returns an error', () 
       const change = changeFromPlain(damaged)
       if (!isUnreadable(change)) assert.deepEqual(changeFromPlain(json(changeToPlain(change))), change)
     }),
-    { numRuns: 5000 },
+    { numRuns: scaled(500) },
   )
   // `String` throws for this value.
   const unspeakable = { toString: '' }

@@ -14,6 +14,7 @@ import {
   type StoreStatistics,
 } from '../../shard-map/index.ts'
 import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
+import { scaled } from '../support/scale.ts'
 import { cluster, MiB, settle, stores } from './plan-clusters.ts'
 
 const storeWords = fc.array(
@@ -126,7 +127,7 @@ test('planning converges, preserves all invariants and completes all feasible wo
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(30) },
   )
 })
 
@@ -195,7 +196,7 @@ test('identical stores end within the tolerance for replicas and leaders, with f
         assert.ok(again.length <= 1, again.join())
       },
     ),
-    { numRuns: 150 },
+    { numRuns: scaled(15) },
   )
 })
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { applyChange, type Shard, type ShardMap, splitShard, updateShards, violations } from '../../shard-map/index.ts'
+import { scaled } from '../support/scale.ts'
 import { bootstrapped, history, store } from './arbitraries.ts'
 
 const last = (maps: readonly ShardMap[]) => maps.at(-1) as ShardMap
@@ -33,6 +34,7 @@ test('retried reports in any order bring a stale map up to date', () => {
       assert.deepEqual(map.shards, now.shards)
       assert.deepEqual(updateShards(map, now.shards), { ok: true, map, rejected: [] })
     }),
+    { numRuns: scaled(10) },
   )
 })
 

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FAULT_FAMILIES, simulate } from '../../src/testing/index.ts'
+import { scaled } from '../support/scale.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
 const TICKS = 600
@@ -31,7 +32,7 @@ test('a cluster with every fault there is', async () => {
   await playBusy(2, { faults: FAULT_FAMILIES })
 })
 
-for (let seed = 100; seed < 112; seed++) test(`seed ${seed}`, () => playBusy(seed))
+for (let seed = 100; seed < 100 + Math.ceil(scaled(1.2)); seed++) test(`seed ${seed}`, () => playBusy(seed))
 
 for (const seed of [TEST_SEED, TEST_SEED + 1]) {
   test(`seed ${seed} of this run`, async () => {

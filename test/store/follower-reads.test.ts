@@ -7,6 +7,7 @@ import { createRouter } from '../../src/router/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { RouterPort } from '../../src/store/index.ts'
 import { LoadMeter } from '../../src/store/replica/load-meter.ts'
+import { scaled } from '../support/scale.ts'
 import { TestCluster } from './cluster.ts'
 
 /** Returns a follower of the only shard, and a client that routes through its store. */
@@ -34,13 +35,14 @@ test('a follower serves most local reads, and each sees all acknowledged writes'
   await TestCluster.with({}, async (cluster) => {
     const { shard, store, router, client } = await atFollower(cluster)
     const servedBefore = store.loop.stats.readsServed
-    for (let i = 0; i < 300; i++) {
+    const writes = scaled(40)
+    for (let i = 0; i < writes; i++) {
       await cluster.client.put('counter', String(i))
       const [one, other] = await Promise.all([client.get('counter'), client.getMany(['counter'])])
       assert.deepEqual([text(one), text(other[0])], [String(i), String(i)])
     }
     const served = store.loop.stats.readsServed - servedBefore
-    assert.ok(served > 300, `${served} of 600 reads were answered by the follower`)
+    assert.ok(served > writes, `${served} of ${2 * writes} reads were answered by the follower`)
     // Responses still name the leader.
     for (let tries = 0; ; tries++) {
       // Leadership may have moved in the meantime.

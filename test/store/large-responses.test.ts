@@ -9,7 +9,7 @@ const VALUE = new Uint8Array(LIMITS.valueBytesMax).fill(7)
 const PARTS = 20
 
 test('values that exceed one response are fetched in several', async () => {
-  await TestCluster.with({ shards: 2 }, async ({ client }) => {
+  await TestCluster.with({ stores: 1, shards: 2 }, async ({ client }) => {
     const keys = Array.from({ length: PARTS }, (_, i) => `${String.fromCharCode(97 + i)}-large`)
     for (const key of keys) await client.put(key, VALUE)
     const before = performance.now()
@@ -25,7 +25,7 @@ test('values that exceed one response are fetched in several', async () => {
 })
 
 test('reading one large value 1,000 times is rejected, and accompanying writes are reported as applied', async () => {
-  await TestCluster.with({}, async ({ client }) => {
+  await TestCluster.with({ stores: 1 }, async ({ client }) => {
     await client.put('large', VALUE)
     const thousand = Array.from({ length: LIMITS.batchOpsMax }, () => 'large')
     await assert.rejects(client.getMany(thousand), { code: 'BATCH_TOO_LARGE', outcome: 'none', retryable: false })

@@ -8,6 +8,7 @@ import type { Shard } from '../../shard-map/index.ts'
 import type { EventSink } from '../../src/base/index.ts'
 import { encodeShardCommand, type ShardCommand } from '../../src/store/replica/shard-command.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { scaled } from '../support/scale.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 import type { TestClusterOptions } from './cluster-options.ts'
 
@@ -238,7 +239,7 @@ test('a store that missed consecutive merges catches up with one snapshot', asyn
   await withTwo({ placement: { schedulers: [] } }, async (cluster, left, right) => {
     const [, last] = await cluster.split(right, 't')
     assert(last !== undefined)
-    const load = cluster.load('chain', KEYS)
+    const load = cluster.load('chain', KEYS, 1 + scaled(1))
     await load.succeed(200)
     const leaders = await Promise.all([left, right, last.id].map((shard) => cluster.leaderStore(shard)))
     const away = STORES.find((store) => !leaders.includes(store)) ?? 's3'

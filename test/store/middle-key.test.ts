@@ -7,6 +7,7 @@ import fc from 'fast-check'
 import { type DataStore, MemoryDisk } from '../../src/storage/index.ts'
 import { findMiddleKey } from '../../src/store/lifecycle/middle-key.ts'
 import { engines, openStore } from '../storage/data-store/support.ts'
+import { scaled } from '../support/scale.ts'
 
 const RANGE = { start: 'b', end: 'y' }
 const BIG_VALUES = 300
@@ -91,6 +92,6 @@ test('a small range is halved to within its largest record', async () => {
         }
       },
     ),
-    { numRuns: 60 },
+    { numRuns: scaled(6) },
   )
 })

@@ -17,7 +17,7 @@ async function fill({ router }: TestCluster, keys: readonly string[]): Promise<v
 }
 
 test('a key rewritten during a range delete is not deleted again', async () => {
-  await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
+  await TestCluster.with({ stores: 1, placement: { schedulers: [] } }, async (cluster) => {
     const keys = Array.from(
       { length: SLICES * LIMITS.extendedRangeDeleteKeysMax },
       (_, i) => `k${String(i).padStart(5, '0')}`,

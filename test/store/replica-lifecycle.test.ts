@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeRaftMessage, type Reply } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { scaled } from '../support/scale.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
 const KEYS = ['1one', '5five', 'alpha', 'delta', 'kilo', 'november', 'tango', 'zulu']
@@ -48,7 +49,7 @@ test('a move survives crashes of both stores, and the destroyed replica is not r
     const [shard] = cluster.store('s1').map.map.shards
     assert(shard !== undefined)
     const first = shard.replicas.find(({ store }) => store === 's1')?.id ?? 0
-    const load = cluster.load('crashes', KEYS)
+    const load = cluster.load('crashes', KEYS, 1 + scaled(1), 10)
     await load.succeed(100)
     const replica = await cluster.nextId()
     await cluster.member(shard.id, { kind: 'add-learner', store: 's4', replica })

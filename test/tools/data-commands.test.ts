@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
 import fc from 'fast-check'
+import { codePoint } from '../support/code-point.ts'
+import { scaled } from '../support/scale.ts'
 import { type FakeGateway, startFakeGateway } from './fake-gateway.ts'
 import { type Ran, type RunOptions, run } from './run.ts'
 
@@ -200,7 +202,7 @@ test('flags override the endpoint and token from the environment', async () => {
 })
 
 test('property: all keys and values round-trip as text and as base64', async () => {
-  const text = fc.string({ minLength: 1, maxLength: 30, unit: 'binary' }).filter((word) => !word.includes('\0'))
+  const text = fc.string({ minLength: 1, maxLength: 30, unit: codePoint }).filter((word) => !word.includes('\0'))
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 30 })
   await fc.assert(
     fc.asyncProperty(text, bytes, bytes, async (word, key, value) => {
@@ -212,6 +214,6 @@ test('property: all keys and values round-trip as text and as base64', async () 
       const url = Buffer.from(key).toString('base64url')
       assert.deepEqual((await flotilla(['get', '--key-base64', '--', url])).bytes, Buffer.from(value))
     }),
-    { numRuns: 40 },
+    { numRuns: scaled(4) },
   )
 })

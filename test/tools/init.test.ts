@@ -16,6 +16,7 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { loadConfig } from '../../src/server/config/index.ts'
+import { scaled } from '../support/scale.ts'
 import { run } from './run.ts'
 
 const HASH = `sha256:${'5f'.repeat(32)}`
@@ -180,6 +181,6 @@ test('arbitrary names round-trip through the generated file', async (t) => {
         [store, { a: label }, password, port],
       )
     }),
-    { numRuns: 100 },
+    { numRuns: scaled(10) },
   )
 })

@@ -18,6 +18,7 @@ import { blocksOf } from '../../tools/backup/record-file.ts'
 import { RemainingTime } from '../../tools/cli/remaining-time.ts'
 import { planScatter } from '../../tools/transfer/bulk/scatter-plan.ts'
 import { KeySample } from '../../tools/transfer/import/key-sample.ts'
+import { codePoint } from '../support/code-point.ts'
 
 function pack(...items: readonly Item[]): Buffer {
   const packer = new RecordPacker(1)
@@ -28,7 +29,7 @@ function pack(...items: readonly Item[]): Buffer {
 const item = (key: string, value: string | Buffer): Item => ({ key, value: Buffer.from(value), revision: 1 })
 
 test('both formats reproduce the lines of an export exactly', async () => {
-  const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: 'binary' }), fc.string()).map((each) => Buffer.from(each))
+  const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit: codePoint }), fc.string()).map((each) => Buffer.from(each))
   const key = bytes.filter(({ length }) => length > 0).map((each) => each.toString('latin1'))
   const record = fc.record(
     { key, value: bytes, revision: fc.maxSafeNat(), expiresInSeconds: fc.nat(1e9) },

@@ -7,6 +7,7 @@ import { silentLogger } from '../../src/base/index.ts'
 import { toConnectionOptions } from '../../src/transport/nats/nats-options.ts'
 import { NatsWire } from '../../src/transport/nats/nats-wire.ts'
 import { greeting, MockBroker } from '../support/mock-broker.ts'
+import { scaled } from '../support/scale.ts'
 import { realClock } from './clocks.ts'
 import { until } from './support.ts'
 
@@ -89,7 +90,7 @@ test('messages arrive whole, once and in order for any chunking', async (t) => {
     fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 12 }),
     run,
   )
-  await fc.assert(property, { numRuns: 200 })
+  await fc.assert(property, { numRuns: scaled(20) })
 })
 
 test('the wire reconnects after a protocol error', async (t) => {

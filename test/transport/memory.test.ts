@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import { LIMITS, SeededRandom } from '../../src/base/index.ts'
 import type { RequestFailure, Transport } from '../../src/transport/index.ts'
+import { scaled } from '../support/scale.ts'
 import { askNow, world } from './memory-world.ts'
 import { assertSameBytes, echo, number32, pattern, Recorder, readNumber32 } from './support.ts'
 
@@ -128,8 +129,9 @@ describe('memory transport', () => {
     open('b', atB)
     // Send a hundred windows and drop every frame except probes.
     hub.policy = ({ bytes }) => (bytes.length > 1000 ? [] : undefined)
+    const item = pattern(200_000)
     for (let i = 0; i < 2000; i++) {
-      a.send('b', 'raft', pattern(200_000, i))
+      a.send('b', 'raft', item)
       if (i % 10 === 9) clock.advance(300)
     }
     clock.advance(20_000)
@@ -340,7 +342,7 @@ describe('memory transport', () => {
         }),
         (faults) => assert.equal(faultyRun(faults), faultyRun(faults)),
       ),
-      { numRuns: 25 },
+      { numRuns: scaled(3) },
     )
   })
 })

@@ -21,6 +21,8 @@ import { Outbox } from '../../src/transport/outbox.ts'
 import { PendingRequests } from '../../src/transport/pending-requests.ts'
 import { checkId, subjectOf } from '../../src/transport/subject.ts'
 import { TimerWheel } from '../../src/transport/timer-wheel.ts'
+import { codePoint } from '../support/code-point.ts'
+import { scaled } from '../support/scale.ts'
 import { pattern } from './support.ts'
 
 const identity = { address: 'store-1', incarnation: 'abc123', session: 2 ** 51 + 7 }
@@ -63,7 +65,7 @@ describe('frame', () => {
         )
         assert.deepEqual(entriesOf(reader), normal(entries.filter(([kind]) => kind !== PROBE)))
       }),
-      { numRuns: 200 },
+      { numRuns: scaled(20) },
     )
   })
 
@@ -294,7 +296,7 @@ describe('subjects', () => {
   it('are one token per id', () => {
     assert.equal(subjectOf('dev', RAFT, 's1'), 'flotilla.dev.r.s1')
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 10 }), (id) => {
+      fc.property(fc.string({ unit: codePoint, maxLength: 10 }), (id) => {
         let isGood = true
         try {
           checkId('address', id)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { formatConfig, formatSettings, REDACTED, redactConfig } from '../../../src/server/config/index.ts'
+import { scaled } from '../../support/scale.ts'
 import { configOf, errorsOf, load, loadGood } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -260,7 +261,7 @@ test('property: a formatted configuration round-trips', () => {
       const config = configOf({ text: formatSettings(values, 'Made by a test.') })
       assert.deepEqual(configOf({ text: formatConfig(config) }), config)
     }),
-    { numRuns: 60 },
+    { numRuns: scaled(6) },
   )
 })
 
@@ -289,6 +290,6 @@ test('property: no text makes the loader throw', () => {
       })
       assert.ok(result.ok || result.errors.length > 0)
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(20) },
   )
 })

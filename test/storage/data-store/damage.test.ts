@@ -7,6 +7,7 @@ import fc from 'fast-check'
 import { expiryRowKey, expiryRowsFrom } from '../../../src/storage/data-keys.ts'
 import { type DataStore, DataStoreError, MemoryDisk } from '../../../src/storage/index.ts'
 import { ENGINE_KEY, encodeFormatVersion, engineKey, FORMAT_KEY, stateKey } from '../../../src/storage/layout.ts'
+import { scaled } from '../../support/scale.ts'
 import { bytes, openStore, text, withCode } from './support.ts'
 
 const ALL = { start: '', end: undefined }
@@ -276,7 +277,7 @@ test('after any lost batch, a group is consistent or reported as corrupt', async
       },
     ),
     {
-      numRuns: 500,
+      numRuns: 30 + scaled(50),
       examples: [
         // The first writes of a group, and several later ones stand.
         [
@@ -293,7 +294,7 @@ test('after any lost batch, a group is consistent or reported as corrupt', async
       ],
     },
   )
-  assert.ok(named > 100, `${named} groups were named`)
+  assert.ok(named > scaled(10), `${named} groups were named`)
 })
 
 /** Group 1 writes a record, which a split or a merge then hands to group 2. */

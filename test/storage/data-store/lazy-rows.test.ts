@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { EXPIRY_INDEX, metadataRowsOf } from '../../../src/storage/data-keys.ts'
 import { type DataStore, type KeyRange, type LazyPut, MemoryDisk, openDataStore } from '../../../src/storage/index.ts'
+import { scaled } from '../../support/scale.ts'
 import { testClock } from './clock.ts'
 import { bytes, text } from './support.ts'
 
@@ -131,7 +132,7 @@ test('lazy rows are read, flushed and lost in a crash exactly like plain ones', 
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60, size: 'max' }), async (steps) => {
       assert.deepEqual(await play(true, steps), await play(false, steps))
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(30) },
   )
 })
 

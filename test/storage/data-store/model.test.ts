@@ -9,6 +9,7 @@ import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { belongsTo, metadataRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'
 import { OverlayKeys } from '../../../src/storage/overlay/overlay-keys.ts'
+import { scaled } from '../../support/scale.ts'
 import { testClock } from './clock.ts'
 import { bytes, text } from './support.ts'
 
@@ -230,7 +231,7 @@ test('every read agrees with a sorted map, across flushes, crashes and destructi
         modelScan(pair.durable.data, everything).items,
       )
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(30) },
   )
 })
 
@@ -259,7 +260,7 @@ test('the lazily sorted keys of the overlay are sorted, complete, and few runs',
         }
       },
     ),
-    { numRuns: 50 },
+    { numRuns: scaled(5) },
   )
 })
 

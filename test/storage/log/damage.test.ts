@@ -8,6 +8,7 @@ import {
   openSegmentLog,
   UNKNOWN_GROUP,
 } from '../../../src/storage/index.ts'
+import { scaled } from '../../support/scale.ts'
 import {
   damagedGroups,
   describeEntry,
@@ -176,7 +177,8 @@ test('a flipped bit in the last batch is told from an interrupted write', async 
   const { offset, end } = at(batches, -1)
   const whole = JSON.parse(at(states, -1)) as Record<string, unknown>
   for (let flip = offset; flip < end; flip++) {
-    for (let bit = 0; bit < 8; bit++) {
+    for (let turn = 0; turn < Math.min(8, scaled(1)); turn++) {
+      const bit = (flip + turn) % 8
       const { state, damaged } = reopened(files, (copy) => copy.flipBit(onlyFile(copy), flip, bit))
       const found = JSON.parse(state) as Record<string, unknown>
       for (const [group, picture] of Object.entries(whole)) {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { MemoryFiles } from '../../../src/storage/index.ts'
+import { scaled } from '../../support/scale.ts'
 import { entriesOf, hardState, ManualClock, memoryFiles, openLog, pictures, segmentFiles, sync } from './support.ts'
 
 /** Old segments go once nothing in them is live, and what is live never goes. */
@@ -144,7 +145,7 @@ test('nothing is collected while damage waits for a decision', async () => {
 
 test('segments from before the first record of a damaged log go, and what recovery finds stays the same', async () => {
   let gone = 0
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= 10 + scaled(3); seed++) {
     const random = new SeededRandom(seed)
     const files = memoryFiles(seed)
     const first = openLog(files, 4096, 0)
@@ -196,7 +197,7 @@ test('segments from before the first record of a damaged log go, and what recove
     const again = openLog(files.copy(), 4096, 0)
     assert.deepEqual([again.damaged(), pictures(again)], [[], pictures(log)], `seed ${seed}`)
   }
-  assert(gone > 20, `only ${gone} segments went while a log was damaged: the test proves nothing`)
+  assert(gone > scaled(2), `only ${gone} segments went while a log was damaged: the test proves nothing`)
 })
 
 test('segments that prove a log corrupt are retained', async () => {

@@ -3,6 +3,7 @@ import test from 'node:test'
 import fc from 'fast-check'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { type LogStore, MemoryFiles } from '../../../src/storage/index.ts'
+import { scaled } from '../../support/scale.ts'
 import { describeEntry, entriesOf, hardState, type LogPicture, ManualClock, openLog, pictures } from './support.ts'
 
 /**
@@ -267,6 +268,6 @@ test('random work, crashes and restarts agree with the model', async () => {
       for (const step of work) await harness.run(step)
       await harness.finish()
     }),
-    { numRuns: 300, includeErrorInReport: true },
+    { numRuns: 100 + scaled(20), includeErrorInReport: true },
   )
 })
