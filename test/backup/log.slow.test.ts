@@ -1,5 +1,4 @@
 /** Restore points: their contents, gaps, pruning, competing writers and damage. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Log } from '../../tools/backup/log/log.ts'

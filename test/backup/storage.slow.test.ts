@@ -1,5 +1,4 @@
 /** The conformance suite of the storage port, on a folder and on a real S3 server, and the failures of that server. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'

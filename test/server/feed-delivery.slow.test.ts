@@ -1,5 +1,4 @@
 /** At-least-once delivery of feeds on a real nats-server: stream failover, permissions, and lost change history. */
-// Runs in a process of its own: it takes long enough to delay other files.
 
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

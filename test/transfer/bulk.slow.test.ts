@@ -1,5 +1,4 @@
 /** Chunked backup, ingestion and verification against a real store, with a proxy that observes and disturbs them. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'

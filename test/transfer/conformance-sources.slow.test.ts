@@ -1,5 +1,4 @@
 /** The transfer conformance suite with every source. */
-// Runs in a process of its own: it takes long enough to delay other files.
 import { describeCopying, describeSafety } from './conformance.ts'
 import { SKIP, startEtcd, startFlotilla, startJetStream, startRedis, startRedisCluster } from './databases.ts'
 

@@ -1,5 +1,4 @@
 /** Mirror checkpoints and backups are interchangeable with those of release 0.2.0. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

@@ -1,5 +1,4 @@
 /** Backup, restore and import across clusters that are bootstrapped again, restored twice, or run feeds. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'

@@ -1,5 +1,4 @@
 /** Behaviour that is specific to one source of a transfer, tested on the real servers. */
-// Runs in a process of its own: it takes long enough to delay other files.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'

@@ -1,5 +1,4 @@
 /** Corrupts the tables of a closed store. No read may be wrong, even before the scrubber has run. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import path from 'node:path'

@@ -1,5 +1,4 @@
 /** Scans that skip many tombstones lead to a compaction, which removes them from the engine's files. */
-// Runs in a process of its own: it takes much of the time limit of a process.
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import path from 'node:path'

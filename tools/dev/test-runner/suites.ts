@@ -57,6 +57,7 @@ export const LISTED = {
     'transfer/sources.slow.',
   ],
   releases: [
+    'process/bulk-operations.',
     'process/formats.',
     'process/upgrade-older.',
     'recipes/earlier-release.slow.',
