@@ -20,6 +20,8 @@ export async function startFakeServer(handle: Handler): Promise<FakeServer> {
       handle(request, Buffer.concat(parts), response, fake)
     })
   })
+  // Closing an idle connection would race the next request.
+  http.keepAliveTimeout = 0
   await new Promise<void>((resolve) => http.listen(0, '127.0.0.1', resolve))
   const fake: FakeServer = {
     port: (http.address() as AddressInfo).port,

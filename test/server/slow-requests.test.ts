@@ -12,6 +12,8 @@ import { MemoryDisk, MemoryFormatMark, MemoryLog } from '../../src/storage/index
 import { RAFT_SETTINGS_DEFAULT } from '../../src/store/index.ts'
 import { createMemoryHub, openMemoryTransport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { withVirtualTime } from '../store/virtual-time.ts'
+import { TEST_SEED } from '../support/seed.ts'
 
 const AFTER_MS = 100
 const STORES = ['s1', 's2', 's3']
@@ -65,7 +67,8 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
   node.store.loop.slow.afterMs = AFTER_MS / 4
   recollection.add('slow', slow.query)
   const gateway = await startGateway({
-    listen: { port: 0 },
+    listen: undefined,
+    allowAnonymous: true,
     router: node.router,
     storeId: id,
     version: '0',
@@ -78,24 +81,22 @@ async function openMember(id: string, hub: ReturnType<typeof createMemoryHub>): 
   return { id, node, log, gateway, slow }
 }
 
-async function openCluster(t: TestContext): Promise<{ members: Member[]; close: (member: Member) => Promise<void> }> {
-  const alive = setInterval(() => {}, 1_000)
-  const hub = createMemoryHub({ clock: systemClock })
-  const members = await Promise.all(STORES.map((id) => openMember(id, hub)))
-  const closed = new Set<Member>()
-  const close = async (member: Member): Promise<void> => {
-    if (closed.has(member)) return
-    closed.add(member)
-    await member.gateway.close()
-    await member.slow.close()
-    await member.node.close()
-  }
-  t.after(async () => {
-    await Promise.all(members.map(close))
-    clearInterval(alive)
-  })
-  await poll('the cluster is ready', 10_000, () => members.every(({ node }) => node.notReady().length === 0))
-  return { members, close }
+async function close({ gateway, slow, node }: Member): Promise<void> {
+  await gateway.close()
+  await slow.close()
+  await node.close()
+}
+
+/** Runs in virtual time, so that the reported durations contain only the injected latency. */
+function testCluster(name: string, body: (members: Member[], t: TestContext) => Promise<void>): void {
+  test(name, (t) =>
+    withVirtualTime(TEST_SEED, async () => {
+      const hub = createMemoryHub({ clock: systemClock })
+      const members = await Promise.all(STORES.map((id) => openMember(id, hub)))
+      await poll('the cluster is ready', 10_000, () => members.every(({ node }) => node.notReady().length === 0))
+      await body(members, t)
+    }),
+  )
 }
 
 interface Answer {
@@ -104,23 +105,22 @@ interface Answer {
 }
 
 async function askSlow({ gateway }: Member, query = ''): Promise<Answer> {
-  const answer = await fetch(`http://${gateway.address}/admin/slow${query}`)
+  const answer = await gateway.fetch(new Request(`http://localhost/admin/slow${query}`))
   assert.equal(answer.status, 200)
   return (await answer.json()) as Answer
 }
 
 async function put({ gateway }: Member, key: string): Promise<void> {
-  const answer = await fetch(`http://${gateway.address}/kv/${key}`, { method: 'PUT', body: 'x' })
+  const answer = await gateway.fetch(new Request(`http://localhost/kv/${key}`, { method: 'PUT', body: 'x' }))
   assert.equal(answer.status, 204)
 }
 
-test('attributes a slow write to the right disk through any gateway', async (t) => {
-  const { members, close } = await openCluster(t)
+testCluster('attributes a slow write to the right disk through any gateway', async (members, t) => {
   const [shard] = (await (members[0] as Member).node.router.admin.map()).shards
   assert.ok(shard !== undefined)
   const leader = members.find(({ node }) => node.store.replicas.get(shard.id)?.isLeader) as Member
   const [follower, other] = members.filter((member) => member !== leader) as [Member, Member]
-  // The first writes stay below this threshold even on a busy machine.
+  // The first writes may wait for an election.
   for (const { slow } of members) slow.afterMs = 30_000
   await put(leader, 'fast')
   await put(follower, 'fast')
@@ -178,8 +178,7 @@ test('attributes a slow write to the right disk through any gateway', async (t) 
   )
 })
 
-test('samples a burst of slow requests and counts the rest', async (t) => {
-  const { members } = await openCluster(t)
+testCluster('samples a burst of slow requests and counts the rest', async (members) => {
   const [member] = members as [Member]
   for (const { log } of members) log.delayMs = 150
   await Promise.all(Array.from({ length: 60 }, (_, i) => put(member, `k${i}`)))
