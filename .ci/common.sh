@@ -12,7 +12,6 @@ PROGRAMS=(
   'python3 PYTHON_BIN python3'
   'curl CURL_BIN curl'
   'strace STRACE_BIN strace'
-  'gcc GCC_BIN build-essential'
 )
 
 scratch="$(mktemp -d)"

@@ -7,8 +7,12 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+  nightly:
+    uses: ./.github/workflows/ci.yml
+    with:
+      command: .ci/nightly
   build:
-    needs: test
+    needs: [test, nightly]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -18,11 +18,13 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
+import { SCHEDULERS } from '../../shard-map/index.ts'
 import { type Broker, startBroker } from '../../src/broker/index.ts'
 import { connect } from '../../src/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { type RunningNode, startNode } from '../../src/server/index.ts'
+import { http } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import { ROOT } from '../support/places.ts'
@@ -70,6 +72,12 @@ before(async () => {
   )
   nodes.push(...(await Promise.all(configs.map((config) => startNode(config)))))
   await poll('every store can serve', READY_MS_MAX, () => nodes.every((node) => node.notReady().length === 0))
+  // A leader transfer could interrupt an example.
+  for (const name of SCHEDULERS)
+    await poll(`${name} is paused`, READY_MS_MAX, async () => {
+      const request = { method: 'POST', path: `/admin/schedulers/${name}/pause`, body: '{"seconds":3600}' }
+      return (await http(`127.0.0.1:${ports[0]}`, request)).status === 200
+    })
   addresses = {
     '127.0.0.1:8080': `127.0.0.1:${ports[0]}`,
     '127.0.0.1:8081': `127.0.0.1:${ports[1]}`,

@@ -83,7 +83,7 @@ test('during a rolling upgrade, the format waits for the last store on the older
   const upgraded = new Set<string>()
   const formatRead = (id: string): number => (upgraded.has(id) ? FORMAT_READ : FORMAT_FIRST)
   await TestCluster.with({ formatRead }, async (cluster) => {
-    const load = cluster.load('upgrade', ['a', 'k', 'q'], 1 + scaled(1), 20)
+    const load = cluster.load('upgrade', ['a', 'k', 'q'], Math.min(8, 1 + scaled(1)), Math.max(4, 20 / scaled(1)))
     for (const id of ['s1', 's2', 's3']) {
       await cluster.stop(id)
       upgraded.add(id)

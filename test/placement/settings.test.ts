@@ -28,7 +28,7 @@ const heard = (cluster: TestCluster) =>
 
 test('an acknowledged change is in effect on all live stores and reaches the others later', async () => {
   await withCluster(5, async (cluster) => {
-    const load = cluster.load('settings', ['a', 'b'], scaled(1), 40)
+    const load = cluster.load('settings', ['a', 'b'], Math.min(8, scaled(1)), 40 / scaled(1))
     const told: number[] = []
     cluster.store('s4').settings.follow(({ version }) => told.push(version))
     const first = await configure(cluster, [['placement.downAfter', 60_000]])

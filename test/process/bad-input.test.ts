@@ -159,6 +159,7 @@ async function raw(address: string, bytes: Uint8Array | string, ends: boolean): 
   return answer
 }
 
+/** The first test requires an empty store. */
 const withSharedCluster = shareCluster({ broker: ANY_BROKER })
 
 test('every store rejects invalid requests with the documented problem and keeps running', async () => {

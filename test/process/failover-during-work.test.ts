@@ -13,6 +13,7 @@ const ATTEMPTS_MAX = 100
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const keyAt = (i: number): string => `k/${String(i).padStart(6, '0')}`
 
+/** Each test requires that `k/` is empty when it begins. */
 const withSharedCluster = shareCluster({ broker: ANY_BROKER, shards: 1 })
 
 /** Connects to a follower's gateway, and adopts the cluster format that large commands need. */

@@ -44,7 +44,7 @@ test('after losing two of three stores, the survivor keeps its data and a lost s
     for (const [key, value] of values) {
       const { body } = await cluster.http('s1', { method: 'GET', path: `/kv/${key}` })
       assert.equal(body.toString('utf8'), value)
-      await cluster.put(key, 'after')
+      assert.equal((await cluster.http('s1', { method: 'PUT', path: `/kv/${key}`, body: 'after' })).status, 204)
     }
     const { reports } = (await cluster.json('s1', '/admin/recovery')) as { reports: { lost: string[] }[] }
     assert.deepEqual(reports.at(-1)?.lost, ['s2', 's3'])

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Encoder } from '@msgpack/msgpack'
 import { connect, type NatsConnection } from 'nats'
-import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
+import { BROKER_KINDS } from '../../tools/dev/cluster/broker-process.ts'
 import { withCluster } from '../support/process-cluster.ts'
 
 const ROUNDS = 40
@@ -59,40 +59,42 @@ function listen(stranger: NatsConnection): Map<string, Uint8Array> {
   return seen
 }
 
-test("garbage on the cluster's subjects has no effect", async () => {
-  await withCluster({ broker: ANY_BROKER }, async (cluster) => {
-    const below = generator(20_260_131)
-    const keys = await cluster.keysPerShard(3)
-    const load = cluster.load('strangers', { keys, clients: 4 })
-    const stranger = await connect({ servers: cluster.broker.url })
-    try {
-      const seen = listen(stranger)
-      await load.succeed(50)
-      assert.ok(seen.size >= 6, `${seen.size} subjects`)
-      for (let round = 0; round < ROUNDS; round++) {
-        const known = [...seen]
-        for (let i = 0; i < FRAMES_PER_ROUND; i++) {
-          const [subject, genuine] = known[below(known.length)] ?? ['flotilla.hello', new Uint8Array(1)]
-          const bytes = [
-            () => randomBytes(below, 2000),
-            () => damaged(below, genuine),
-            () => foreignFrame(below, genuine),
-          ][below(3)]?.()
-          stranger.publish(below(10) === 0 ? 'flotilla.hello' : subject, bytes)
+for (const { kind, skip } of BROKER_KINDS) {
+  test(`garbage on the cluster's subjects has no effect (${kind})`, { skip }, async () => {
+    await withCluster({ broker: kind }, async (cluster) => {
+      const below = generator(20_260_131)
+      const keys = await cluster.keysPerShard(3)
+      const load = cluster.load('strangers', { keys, clients: 4 })
+      const stranger = await connect({ servers: cluster.broker.url })
+      try {
+        const seen = listen(stranger)
+        await load.succeed(50)
+        assert.ok(seen.size >= 6, `${seen.size} subjects`)
+        for (let round = 0; round < ROUNDS; round++) {
+          const known = [...seen]
+          for (let i = 0; i < FRAMES_PER_ROUND; i++) {
+            const [subject, genuine] = known[below(known.length)] ?? ['flotilla.hello', new Uint8Array(1)]
+            const bytes = [
+              () => randomBytes(below, 2000),
+              () => damaged(below, genuine),
+              () => foreignFrame(below, genuine),
+            ][below(3)]?.()
+            stranger.publish(below(10) === 0 ? 'flotilla.hello' : subject, bytes)
+          }
+          await stranger.flush()
+          await load.succeed(5)
         }
-        await stranger.flush()
-        await load.succeed(5)
+        await load.succeed(100)
+      } finally {
+        await stranger.close()
       }
-      await load.succeed(100)
-    } finally {
-      await stranger.close()
-    }
-    for (const id of cluster.ids) {
-      const page = await cluster.http(id, { method: 'GET', path: '/metrics' })
-      const refused = /^transport_malformed_frames_total(?:\{[^}]*\})? (\d+)/m.exec(page.body.toString('utf8'))
-      assert.ok(Number(refused?.[1]) > 0, `${id} refused no frame`)
-    }
-    await load.verify(cluster.readers())
-    assert.deepEqual([...cluster.running].sort(), [...cluster.ids].sort(), 'a store ended')
+      for (const id of cluster.ids) {
+        const page = await cluster.http(id, { method: 'GET', path: '/metrics' })
+        const refused = /^transport_malformed_frames_total(?:\{[^}]*\})? (\d+)/m.exec(page.body.toString('utf8'))
+        assert.ok(Number(refused?.[1]) > 0, `${id} refused no frame`)
+      }
+      await load.verify(cluster.readers())
+      assert.deepEqual([...cluster.running].sort(), [...cluster.ids].sort(), 'a store ended')
+    })
   })
-})
+}

@@ -21,7 +21,8 @@ const order = defineMachine({ name: 'order', apply: (tx, key) => Queue.pushIn(tx
 let db: Cluster
 
 before(async () => {
-  db = await createCluster({ stores: 3, shards: 1, machines: [order] })
+  // The gate uses one store, so that machine load cannot cause an election.
+  db = await createCluster({ stores: Math.min(3, scaled(1)), shards: 1, machines: [order] })
 })
 after(() => db.close())
 

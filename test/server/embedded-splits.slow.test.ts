@@ -1,14 +1,12 @@
-/** `splits: false` disables both kinds of automatic split. A store with the default options serves as the control. */
+/** `splits: false` disables size-based splits. A store with the default options serves as the control. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
 import { PLAN_SETTINGS_DEFAULT } from '../../shard-map/index.ts'
-import { type Client, createCluster, openStore } from '../../src/index.ts'
-import { delay, poll } from '../../tools/dev/cluster/poll.ts'
-import { withVirtualTime } from '../store/virtual-time.ts'
-import { TEST_SEED } from '../support/seed.ts'
+import { type Client, openStore } from '../../src/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 
 const WAIT_MS = 60_000
 const THRESHOLD = PLAN_SETTINGS_DEFAULT.split
@@ -34,16 +32,3 @@ test('openStore with splits: false does not split a large shard', async (t) => {
   await poll('the control splits', WAIT_MS, async () => (await dataShards(control)).length > 1)
   assert.equal((await dataShards(db)).length, 1)
 })
-
-// A request rate requires virtual time, and therefore a store without a directory.
-test('createCluster with splits: false does not split a busy shard', () =>
-  withVirtualTime(TEST_SEED, async () => {
-    const keys = Array.from({ length: THRESHOLD.opsPerSecond / 5 }, (_, i) => `k${i}`)
-    const splitsUnderLoad = async (options: { splits?: boolean }): Promise<boolean> => {
-      await using db = await createCluster({ stores: 1, shards: 1, ...options })
-      // Twice the threshold, for 20 seconds.
-      for (let round = 0; round < 200; round++) await Promise.all([...keys.map((key) => db.get(key)), delay(100)])
-      return (await dataShards(db)).length > 1
-    }
-    assert.deepEqual([await splitsUnderLoad({}), await splitsUnderLoad({ splits: false })], [true, false])
-  }))

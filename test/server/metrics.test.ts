@@ -8,7 +8,8 @@ import { METRICS } from '../../src/observe/index.ts'
 import { parseExposition } from '../observe/exposition.ts'
 import { OPTIONAL_METRICS, startObservedStore } from './running-store.ts'
 
-const hasPromtool = spawnSync('promtool', ['--version']).error === undefined
+/** Set by `.ci/nightly`. The gate must not depend on the version that a host happens to have. */
+const PROMTOOL = process.env.PROMTOOL_BIN
 
 test('a running store exports every metric of the catalogue, and keeps its events', async (t) => {
   const { base, dir } = await startObservedStore(t)
@@ -49,8 +50,8 @@ test('a running store exports every metric of the catalogue, and keeps its event
   ])
     assert.ok(types.has(type), `${type} is missing in ${[...types].join()}`)
   assert.deepEqual(readdirSync(path.join(dir, 'events')), ['000000000001.jsonl'])
-  if (hasPromtool) {
-    const checked = spawnSync('promtool', ['check', 'metrics'], { input: text, encoding: 'utf8' })
+  if (PROMTOOL) {
+    const checked = spawnSync(PROMTOOL, ['check', 'metrics'], { input: text, encoding: 'utf8' })
     assert.equal(`${checked.stdout}${checked.stderr}`, '')
-  } else t.diagnostic('promtool is not here; only the checks of this repository were made')
+  } else t.diagnostic('PROMTOOL_BIN is not set; only the checks of this repository were made')
 })

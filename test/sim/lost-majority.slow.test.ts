@@ -46,8 +46,8 @@ async function play(seed: number, stores: number, losses: number): Promise<void>
     await world.sleep(3_000)
     const lost = world.random.sample([...world.stores], 500).slice(0, losses) as SimulatedStore[]
     for (const store of world.stores) if (lost.length < losses && !lost.includes(store)) lost.push(store)
-    // A recreated placement group restarts its indexes, which the checker would reject. `test/process/recovery-placement.test.ts`
-    // covers that case.
+    // A recreated placement group restarts its indexes, which the checker would reject.
+    // `test/process/recovery-placement.test.ts` covers that case.
     const founders = world.stores.slice(0, 3)
     if (founders.every((store) => lost.includes(store)) && world.stores[3] !== undefined) lost[0] = world.stores[3]
     for (const store of lost) {

@@ -14,6 +14,7 @@ import { IdFence } from '../../src/store/lifecycle/id-fence.ts'
 import { ReplicaCreation } from '../../src/store/lifecycle/replica-creation.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { damagedGroups, memoryFiles, openLog, segmentFiles, sync } from '../storage/log/support.ts'
+import { scaled } from '../support/scale.ts'
 import { TestCluster } from './cluster.ts'
 import { tableOf } from './table.ts'
 
@@ -194,7 +195,7 @@ test('a replica without a log is created only if its id is above the fence', asy
 test('split children with ids above the fence start, and older replicas do not', async () => {
   await TestCluster.with({ shards: 1, placement: { schedulers: ['repair'] } }, async (cluster) => {
     // The repair takes long in virtual time, so the request rate determines the cost of the test.
-    const load = cluster.load('fence', ['alpha', 'delta', 'kilo', 'november', 'tango'], 8, 100)
+    const load = cluster.load('fence', ['alpha', 'delta', 'kilo', 'november', 'tango'], 8, 40 / scaled(1))
     await load.succeed(200)
     const shard = cluster.store('s1').map.map.shards[0]?.id ?? 0
     const leader = await cluster.leaderStore(shard)

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { planJobs, runJobs } from '../../tools/dev/test-runner/schedule.ts'
-import { findTestFiles, GATE_SUITES, LISTED, SUITES, suiteOf } from '../../tools/dev/test-runner/suites.ts'
+import { findTestFiles, GATE_SUITES, isInGate, LISTED, SUITES, suiteOf } from '../../tools/dev/test-runner/suites.ts'
 import { ROOT } from '../support/places.ts'
 
 const FILES = findTestFiles(ROOT)
@@ -31,7 +31,7 @@ test('the gate runs every test file that kills a mutant', () => {
   const killers = new Set(read('tools/dev/mutants/RESULTS.md').match(/test\/[\w/.-]+\.test\.ts/g))
   assert.ok(killers.size > 0)
   assert.deepEqual(
-    [...killers].filter((file) => !FILES.includes(file) || !GATE_SUITES.includes(suiteOf(file))),
+    [...killers].filter((file) => !FILES.includes(file) || !isInGate(file)),
     [],
   )
 })
@@ -83,6 +83,13 @@ test('an error, an unexpected skip and a crash each count as a failure', (t) => 
     'c.slow': "process.kill(process.pid, 'SIGKILL')",
   })
   assert.deepEqual(result, [1, '0 passed, 3 failed, 1 skipped'])
+})
+
+test('an early exit with code 0 and a process without tests each count as a failure', (t) => {
+  const early = "test('a', () => {})\ntest('b', () => new Promise(() => setTimeout(() => process.exit(0), 100)))"
+  const [status, summary] = runOn(t, { early, 'empty.slow': '' })
+  assert.equal(status, 1)
+  assert.match(String(summary), / 2 failed/)
 })
 
 test('a run without tests fails', (t) => assert.deepEqual(runOn(t, {}), [2, '']))

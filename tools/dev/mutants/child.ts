@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { GATE_SEED } from '../test-runner/suites.ts'
 import { groupProcessorMs } from './processor-time.ts'
 
 export interface ChildResult {
@@ -24,8 +25,8 @@ const STOPPED_AFTER_MS = 15_000
 /** The elapsed-time limit as a multiple of the CPU limit. It allows for shared cores and catches idle hangs. */
 const AWAKE_PER_PROCESSOR_TIME = 6
 const ENVIRONMENT = {
-  // A kill counts only if the gate reproduces it, so use the default seed and scale of `run-tests.mjs`.
-  TEST_SEED: '605647',
+  // A kill counts only if the gate reproduces it, so use its seed and scale.
+  TEST_SEED: GATE_SEED,
   TEST_SCALE: '1',
   // Another build would not contain the mutant.
   FLOTILLA_TEST_PROGRAM: undefined,

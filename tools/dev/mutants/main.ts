@@ -3,6 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { isInGate } from '../test-runner/suites.ts'
 import { Baseline } from './baseline.ts'
 import {
   type BaselineSources,
@@ -46,7 +47,8 @@ const FAST_MEANS =
 class UsageError extends Error {}
 
 // Exit hooks remove the copies and kill running checks.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(EXIT_INTERRUPTED))
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  process.once(signal, () => process.exit(EXIT_INTERRUPTED))
 
 try {
   process.exitCode = await main(process.argv.slice(2))
@@ -130,7 +132,7 @@ async function testQueue(queue: Mutant[], { cache, published, baseline, limits, 
       const { directory } = copy
       const { id, area } = mutant
       const workspace = { directory, baseline, costs: cache }
-      const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))]
+      const files = [...new Set(AREA_TESTS[area].flatMap((test) => testFiles(directory, test)))].filter(isInGate)
       const last = cache.verdict(id) ?? published.get(id)
       const known = last !== undefined && countsFor(mutant, last) ? last : undefined
       const startedMs = Date.now()
@@ -142,6 +144,8 @@ async function testQueue(queue: Mutant[], { cache, published, baseline, limits, 
       const { simulation, tests, testName, isCutShort } = catches
       if (isCutShort === true && simulation === undefined) {
         console.log(`TIME IS OVER  ${area}: ${id}`)
+        // Without its evidence, an earlier verdict is only a hint.
+        cache.keep({ simulation, tests, ...known, id, evidence: undefined })
         continue
       }
       const verdict = { id, simulation, tests, testName, evidence: evidenceOf(mutant, catches, copy) }

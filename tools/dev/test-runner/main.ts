@@ -10,10 +10,10 @@ import { constants } from 'node:os'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Job, planJobs, runJobs } from './schedule.ts'
-import { findTestFiles, SUITES, suiteOf } from './suites.ts'
+import { findTestFiles, GATE_SEED, SUITES, suiteOf } from './suites.ts'
 import { runTestProcess } from './test-process.ts'
 
-const SEED = process.env.TEST_SEED || '605647'
+const SEED = process.env.TEST_SEED || GATE_SEED
 const FAILURE_CHARS_SHOWN = 1_000
 /** Files that take longer are listed. They do not fail, because hosts differ in speed. */
 const BUDGET_SECONDS = { fast: 15, other: 90 }
@@ -32,8 +32,9 @@ const suites = values.suite.filter((name) => !values.except.includes(name))
 const selected = findTestFiles('.')
   .filter((file) => suites.includes(suiteOf(file)))
   .filter((file) => filters.length === 0 || filters.some((filter) => file.includes(filter)))
-if (selected.length === 0)
-  exitWithUsageError(`no test file matches (suites: ${suites.join(', ')}; filters: ${filters.join(', ') || 'none'})`)
+for (const filter of [...filters, 'test/'])
+  if (!selected.some((file) => file.includes(filter)))
+    exitWithUsageError(`no test file has ${filter} in its path (suites: ${suites.join(', ')})`)
 
 const expectedSkips = process.env.TEST_EXPECTED_SKIPS
   ? readFileSync(process.env.TEST_EXPECTED_SKIPS, 'utf8')

@@ -25,6 +25,9 @@ async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<string>
         cause?: Error
       }
       if (failureType !== 'subtestsFailed') results.failures.push(`${name}\n${cause?.stack ?? message}`)
+    } else if (name === file) {
+      // Node reports a process without tests as one test that is named after the file.
+      results.failures.push('no test ran')
     } else if (details.type !== 'suite') results.passed++
   }
   yield JSON.stringify(results)

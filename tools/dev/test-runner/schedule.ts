@@ -42,7 +42,10 @@ export function planJobs(files: readonly string[], sourceOf: (file: string) => s
         networkLock: undefined,
       })
   }
-  return jobs.sort((a, b) => a.weight - b.weight || b.files.length - a.files.length)
+  // Long jobs start first, so that none runs alone at the end.
+  const lengthOf = (job: Job): number =>
+    job.files[0]?.startsWith('test/sim/') ? FILES_PER_PROCESS_MAX : job.files.length
+  return jobs.sort((a, b) => a.weight - b.weight || lengthOf(b) - lengthOf(a))
 }
 
 /** Starts jobs in order, but passes over those that would only wait for the network lock. */

@@ -68,12 +68,17 @@ export const LISTED = {
   process: ['process/', 'docs/'],
 } as const
 
+export const GATE_SEED = '605647'
 export const GATE_SUITES: readonly string[] = ['fast', 'core']
 export const SUITES: readonly string[] = ['fast', ...Object.keys(LISTED), 'slow']
 
 export function suiteOf(file: string): string {
   const listed = Object.entries(LISTED).find(([, prefixes]) => prefixes.some((each) => file.startsWith(`test/${each}`)))
   return listed?.[0] ?? (file.endsWith('.slow.test.ts') ? 'slow' : 'fast')
+}
+
+export function isInGate(file: string): boolean {
+  return GATE_SUITES.includes(suiteOf(file))
 }
 
 /** Returns paths relative to the repository, with forward slashes. */

@@ -27,7 +27,7 @@ export async function runTestProcess(
     `--test-timeout=${PROCESS_MS_MAX}`,
     ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
     ...[`--test-reporter=${import.meta.resolve('./reporter.js')}`, `--test-reporter-destination=${resultsFile}`],
-    ...(files.length === 1 ? compiled : [writeEntry(directory, compiled)]),
+    writeEntry(directory, compiled),
   ]
   const env = {
     ...process.env,
@@ -67,8 +67,8 @@ export async function runTestProcess(
 }
 
 function writeEntry(directory: string, modules: readonly string[]): string {
-  const entry = path.join(directory, 'group.mjs')
-  const urls = [import.meta.resolve('./hang-warning.js'), ...modules.map((file) => pathToFileURL(file).href)]
+  const entry = path.join(directory, 'entry.mjs')
+  const urls = [import.meta.resolve('./watchdog.js'), ...modules.map((file) => pathToFileURL(file).href)]
   writeFileSync(entry, urls.map((url) => `import ${JSON.stringify(url)}\n`).join(''))
   return entry
 }

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { setMaxListeners } from 'node:events'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -85,12 +85,7 @@ export class Soak {
         await db.put('soak/probe', '')
         return recorder.nowMs() - sentMs
       }),
-      {
-        name: 'backup',
-        pauseMs: SAMPLE_MS,
-        step: async () => assert(backup.isRunning, backup.output()),
-        check: () => this.#checkBackup(db, backup),
-      },
+      this.#backupWorkload(db, backup),
     ]
     setMaxListeners(this.#workloads.length, this.#stop.signal)
     this.#running = this.#forEach((workload) => {
@@ -142,6 +137,19 @@ export class Soak {
       const failure = progress.failure(healedMs)
       if (failure !== undefined) this.#chaos.fail(`${name}: ${failure}`)
     }
+  }
+
+  /** Progress is a new restore point. */
+  #backupWorkload(db: Client, backup: ManagedProcess): Workload {
+    const folder = path.join(this.#repository, 'continuous', 'points')
+    const seen = new Set<string>()
+    const step = async (): Promise<unknown> => {
+      assert(backup.isRunning, backup.output())
+      const before = seen.size
+      for (const name of existsSync(folder) ? readdirSync(folder) : []) if (name.endsWith('.json')) seen.add(name)
+      return seen.size > before ? seen.size : IDLE
+    }
+    return { name: 'backup', pauseMs: SAMPLE_MS, step, check: () => this.#checkBackup(db, backup) }
   }
 
   /** A point after the last transfer must restore exactly the live accounts. */
