@@ -7,12 +7,12 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
-  nightly:
+  compatibility:
     uses: ./.github/workflows/ci.yml
     with:
-      command: .ci/nightly
+      command: .ci/nightly releases
   build:
-    needs: [test, nightly]
+    needs: [test, compatibility]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -54,7 +54,7 @@ test('a call on an embedded store continues the trace of its caller', async (t) 
 
 test('a cluster in one process is traced from its client to its followers', async (t) => {
   const { url, spans } = await startCollector(t)
-  const cluster = await createCluster({ stores: 3, shards: 1, tracing: { otlp: url } })
+  await using cluster = await createCluster({ stores: 3, shards: 1, tracing: { otlp: url } })
   await cluster.put('a', '1')
   assert.deepEqual(await cluster.getMany(['a']), [new Uint8Array([0x31])])
   assert.equal((await cluster.batch([{ op: 'delete', key: 'a' }])).length, 1)

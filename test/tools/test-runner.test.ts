@@ -87,9 +87,9 @@ test('an error, an unexpected skip and a crash each count as a failure', (t) => 
 
 test('an early exit with code 0 and a process without tests each count as a failure', (t) => {
   const early = "test('a', () => {})\ntest('b', () => new Promise(() => setTimeout(() => process.exit(0), 100)))"
-  const [status, summary] = runOn(t, { early, 'empty.slow': '' })
+  const [status, summary] = runOn(t, { early, 'empty.slow': '', 'suite.slow': "test.describe('a', () => {})" })
   assert.equal(status, 1)
-  assert.match(String(summary), / 2 failed/)
+  assert.match(String(summary), / 3 failed/)
 })
 
 test('a run without tests fails', (t) => assert.deepEqual(runOn(t, {}), [2, '']))

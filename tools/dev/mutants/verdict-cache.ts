@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { isInGate } from '../test-runner/suites.ts'
 import type { Catches, Costs } from './kill.ts'
 import { AREA_TESTS, type Mutant } from './mutant.ts'
 import type { WorkingCopy } from './working-copy.ts'
@@ -64,9 +65,10 @@ export class VerdictCache implements Costs {
   }
 }
 
-/** False if the killing test is not in the mutant's current area. */
+/** False if the killing test is outside the gate or the mutant's current area. */
 export function countsFor({ area }: Mutant, { tests }: Catches): boolean {
-  return tests === undefined || AREA_TESTS[area].some((each) => tests === each || tests.startsWith(`${each}/`))
+  if (tests === undefined) return true
+  return isInGate(tests) && AREA_TESTS[area].some((each) => tests === each || tests.startsWith(`${each}/`))
 }
 
 /** Hashes a verdict's inputs. The working copy must be unmutated. */

@@ -25,11 +25,12 @@ async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<string>
         cause?: Error
       }
       if (failureType !== 'subtestsFailed') results.failures.push(`${name}\n${cause?.stack ?? message}`)
-    } else if (name === file) {
+    } else if (details.type !== 'suite' && name !== file) {
       // Node reports a process without tests as one test that is named after the file.
-      results.failures.push('no test ran')
-    } else if (details.type !== 'suite') results.passed++
+      results.passed++
+    }
   }
+  if (results.passed + results.failures.length + results.skips.length === 0) results.failures.push('no test ran')
   yield JSON.stringify(results)
 }
 

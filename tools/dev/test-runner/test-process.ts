@@ -9,6 +9,8 @@ import type { Results } from './reporter.ts'
 
 /** A test process that runs longer is considered hung, usually on a handle that a failed test left open. */
 const PROCESS_MS_MAX = 600_000
+/** Time for Node to report its own timeout. */
+const REPORT_MS = 5_000
 const HAS_PROCESS_GROUPS = process.platform !== 'win32'
 
 export async function runTestProcess(
@@ -51,6 +53,8 @@ export async function runTestProcess(
     rmSync(directory, { recursive: true, force: true })
   }
   process.once('exit', cleanUp)
+  // Since Node 24, `--test-timeout` limits each test instead of the process.
+  const timer = setTimeout(() => child.kill('SIGKILL'), PROCESS_MS_MAX + REPORT_MS)
   try {
     const [exitCode, signal] = await once(child, 'exit')
     const results = readResults(resultsFile)
@@ -61,6 +65,7 @@ export async function runTestProcess(
         : Object.entries(results.durationsMs).map(([file, ms]) => [sourcePath(root, file), ms])
     return { ...results, durationsMs: Object.fromEntries(durations), output: readFileSync(outputFile, 'utf8') }
   } finally {
+    clearTimeout(timer)
     process.off('exit', cleanUp)
     cleanUp()
   }
