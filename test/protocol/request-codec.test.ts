@@ -325,12 +325,15 @@ const tag = (from: number, to: number) =>
     .tuple(fc.integer({ min: from, max: to }), fc.uint8Array({ maxLength: 40 }))
     .map(([code, bytes]) => [code, bytes.length, ...bytes])
 
+/** Tags are assigned upwards from 1, so this range leaves room for new ones. */
+const unassignedTag = tag(32, 127)
+
 test('extensions of later versions are left out, those that must be understood are refused', () => {
   fc.assert(
     fc.property(
       fc.oneof(bareRequest, coldRequest),
-      tag(7, 127),
-      tag(7, 127),
+      unassignedTag,
+      unassignedTag,
       tag(128, 255),
       (original, before, after, essential) => {
         const bytes = encodeRequest(original)
