@@ -154,6 +154,13 @@ scripted('the transaction of an ended command rejects all use', async (run, { cl
   assert.equal(await client.get('late'), undefined)
 })
 
+scripted('duplicates within one group share one evaluation', async (run) => {
+  let evaluations = 0
+  const count: Script = () => ++evaluations
+  assert.deepEqual(await Promise.all(times(3, () => run(count, 'same'))), [1, 1, 1])
+  assert.equal(evaluations, 1)
+})
+
 scripted('an idempotency key applies a command once, also within one group and after a split', async (run, cluster) => {
   const other: Script = () => 'other'
   const group = [run(add, 'one'), run(add, 'one'), run(other, 'one').catch(codeOf), run(add, 'two')]

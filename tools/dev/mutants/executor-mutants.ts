@@ -80,7 +80,7 @@ export const EXECUTOR_MUTANTS: readonly Mutant[] = [
     file: 'src/executor/group.ts',
     before: ' || this.#addDuplicate(command)',
     after: '',
-    breaks: 'duplicates within one group take effect once',
+    breaks: 'duplicates within one group are evaluated once',
   },
   {
     id: 'let a machine access any key',
