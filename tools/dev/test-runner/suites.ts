@@ -5,6 +5,24 @@ import path from 'node:path'
 /** Path prefixes under `test/`. The first match wins. */
 export const LISTED = {
   core: [
+    // Integration tests that do not fit in the four minutes of `npm test`.
+    'adapters/keyv.test.',
+    'client/batching.test.',
+    'client/views.test.',
+    'level/level.test.',
+    'recipes/leader-locks.test.',
+    'recipes/queue.test.',
+    'server/client-arguments.test.',
+    'server/embedded-splits.test.',
+    'server/stored-tokens.test.',
+    'sim/seeds.test.',
+    'storage/data-store/beside.test.',
+    'storage/data-store/data-store.test.',
+    'store/apply-memory.test.',
+    'tidy.test.',
+    'tools/cluster-commands.test.',
+    'tools/errors.test.',
+    'tools/import.test.',
     // Slow tests that kill a mutant.
     'backup/log.slow.',
     'backup/restore.slow.',
