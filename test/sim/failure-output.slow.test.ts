@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { MUTANTS, WorkingCopy } from '../../tools/dev/mutants/index.ts'
-import { compileCopy } from '../support/compiled-copy.ts'
 import { ROOT } from '../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
@@ -32,7 +31,7 @@ test('a failing seed prints seed, commit, what is wrong, the shortest trace and 
   const workshop = new WorkingCopy(ROOT)
   try {
     await workshop.with(mutant, async () => {
-      const compiled = compileCopy(workshop.directory)
+      const compiled = `${workshop.directory}/dist`
       const { status, stdout, stderr } = run(compiled, WORDS)
       assert.equal(status, 1, stdout + stderr)
       assert.match(stderr, new RegExp(`^FAILURE of seed ${SEED} at \\d+\\.\\d+ virtual ms, commit \\S+$`, 'm'))
@@ -83,7 +82,7 @@ test('a seed that hangs or crashes is reported, and the campaign continues', asy
   const workshop = new WorkingCopy(ROOT)
   try {
     await workshop.with({ ...places, after: `${places.before}  ${harm}` }, async () => {
-      const compiled = compileCopy(workshop.directory)
+      const compiled = `${workshop.directory}/dist`
       const words = ['--from', '1', '--count', '3', '--jobs', '1', '--seed-seconds', '8', '--ticks', '20']
       const { status, stdout, stderr } = run(compiled, words)
       assert.equal(status, 1)
