@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { DEFAULTS, silentLogger } from '../base/index.ts'
-import { type DataStore, LogStoreError, openDataStore } from '../storage/index.ts'
+import { type DataStore, LogStoreError, openDataStore, wasEverWritten } from '../storage/index.ts'
 import { decodeStateRecord } from '../store/index.ts'
 import { openStorage } from './node-storage.ts'
 import { systemClock, systemRandom } from './system.ts'
@@ -33,7 +33,7 @@ export async function inspectDirectory(directory: string): Promise<DirectoryInve
     const log = storage.openLog()
     let data: DataStore | undefined
     try {
-      const hasLog = log.groups().size > 0
+      const hasLog = wasEverWritten(log)
       data = await openDataStore({
         engine: storage.engine,
         overlayBytes: DEFAULTS.storage.overlayBytes,

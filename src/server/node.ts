@@ -5,7 +5,14 @@ import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
-import { type DataStore, DISK_LIMITS_DEFAULT, type DiskLimits, type LogStore, openDataStore } from '../storage/index.ts'
+import {
+  type DataStore,
+  DISK_LIMITS_DEFAULT,
+  type DiskLimits,
+  type LogStore,
+  openDataStore,
+  wasEverWritten,
+} from '../storage/index.ts'
 import { decodeStateRecord, type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
@@ -189,7 +196,7 @@ async function openResources(composition: Composition): Promise<Resources> {
     overlayBytes: options.overlayBytes,
     clock,
     logger: options.logger,
-    hasLog: log.groups().size > 0,
+    hasLog: wasEverWritten(log),
     onFatal: fail,
   })
   closers.add(() => data.close())

@@ -52,6 +52,7 @@ export {
   type LogStoreErrorCode,
   type LogStoreStats,
   UNKNOWN_GROUP,
+  wasEverWritten,
 } from './log-store.ts'
 export { MemoryLog } from './memory-log/index.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './open-data-store.ts'

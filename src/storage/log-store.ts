@@ -96,3 +96,8 @@ export interface LogStore {
   readonly hasMoreGarbage: boolean
   close(): Promise<void>
 }
+
+/** Whether anything was ever written to the log, even if all its groups have since been deleted or corrupted. */
+export function wasEverWritten(log: LogStore): boolean {
+  return log.groups().size > 0 || log.stats().segments > 0
+}

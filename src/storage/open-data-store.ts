@@ -50,7 +50,7 @@ export interface DataStoreOptions {
   readonly overlayBytes: number
   readonly clock: Clock
   readonly logger?: Logger | undefined
-  /** The store has Raft logs, so a missing engine means data loss. */
+  /** Whether the store has ever written to its Raft log. If so, a missing engine means data loss. */
   readonly hasLog?: boolean
   /** Limits the table data that is verified before the store serves. */
   readonly startupCheckBytes?: number
@@ -73,6 +73,8 @@ interface EngineLocation {
   readonly open: () => Promise<KvStore>
   /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
   readonly planQuarantine: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
+  /** See `EngineFiles`. Absent in memory, where creation is atomic. */
+  readonly discardInterruptedCreation?: () => Promise<void>
   readonly runnerOn: (kv: ChecksummedKvStore) => SnapshotRunner
 }
 
@@ -90,7 +92,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
   if (options.hasLog === true && location.corruption.lostEngine === undefined && (await location.isEmpty()))
     location.corruption.loseEngine('the files of the data engine are gone')
   location.scrubber.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
-  const recovered = await recoverEngine(location, pause)
+  const recovered = await recoverEngine(location, options.hasLog === false, pause)
   const { lostEngine, quarantined } = location.corruption
   const lost = lostEngine === undefined ? [] : [{ group: UNKNOWN_GROUP, reason: lostEngine }]
   const found = new Set(recovered.damaged.map(({ group }) => group))
@@ -112,11 +114,12 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
 /**
  * Opens the engine. If it is corrupt, scrubs it and retries. If that fails too, moves it aside and starts an empty one.
  */
-async function recoverEngine(location: EngineLocation, pause: Pause): Promise<Recovered> {
+async function recoverEngine(location: EngineLocation, neverHadLog: boolean, pause: Pause): Promise<Recovered> {
   const { corruption, scrubber, staging } = location
   for (const attempt of ['as it is', 'mended', 'empty'] as const) {
     let raw: KvStore | undefined
     try {
+      if (neverHadLog) await location.discardInterruptedCreation?.()
       await scrubber.prepare()
       raw = await location.open()
       return await recover(raw, staging, pause)
@@ -158,6 +161,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),
+        discardInterruptedCreation: () => files.discardInterruptedCreation(),
         runnerOn,
       }
     }
@@ -171,6 +175,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planQuarantine: () => files.planQuarantine(),
+        discardInterruptedCreation: () => files.discardInterruptedCreation(),
         ...withRecordScrubber(clock, () =>
           files.open(() => openSalvaged({ directory, files, open, startupCheckBytes, logger: options.logger })),
         ),

@@ -43,6 +43,8 @@ interface Identity {
 }
 
 const IDENTITY_FILE = 'flotilla.json'
+/** The errors of syncing a directory that is unreadable or on a read-only file system. */
+const UNSYNCABLE_CODES = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL'])
 
 /**
  * Locks the data directory for `owner`, creating it with `newIncarnation()` if necessary. Throws `LogStoreError` with
@@ -126,11 +128,21 @@ class HeldDirectory implements DataDirectory {
   }
 }
 
+/**
+ * Syncs the directory's own entry before its first use, even if an operator or an interrupted start created it. A parent
+ * that cannot be synced is skipped, as in PostgreSQL.
+ */
 function createDirectory(root: string): void {
-  const first = makeDirectory(root)
-  if (first === undefined) return
-  for (let created = root; created.length >= first.length; created = path.dirname(created))
-    syncDirectory(path.dirname(created))
+  const first = makeDirectory(root) ?? root
+  if (fs.existsSync(path.join(root, IDENTITY_FILE))) return
+  for (let created = root; ; created = path.dirname(created)) {
+    try {
+      syncDirectory(path.dirname(created))
+    } catch (error) {
+      if (!UNSYNCABLE_CODES.has((error as NodeJS.ErrnoException).code ?? '')) throw error
+    }
+    if (created === first) return
+  }
 }
 
 function readIdentity(root: string): Identity | undefined {

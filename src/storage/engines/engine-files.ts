@@ -12,6 +12,8 @@ import { engineError } from './engine-error.ts'
 export const ENGINE_DIRECTORIES = { 'classic-level': 'level', rocksdb: 'rocks' } as const
 
 const CORRUPTION_FILE = 'damage.json'
+/** The tables, blobs and write-ahead logs of both engines. */
+const RECORD_FILE = /^[0-9]+\.(ldb|sst|blob|log)$/
 
 export class EngineFiles {
   readonly snapshots: string
@@ -27,14 +29,12 @@ export class EngineFiles {
     this.corruption = new CorruptionRecord(this.#readCorruption(), (text) => this.#writeCorruption(text))
   }
 
-  /**
-   * Creates the directories and syncs their parents. Engines sync their contents, but not their own directory entry.
-   */
+  /** Creates and syncs the directories. No engine syncs its own directory entry, and LevelDB not that of CURRENT. */
   async open<T>(open: () => Promise<T>): Promise<T> {
     try {
       await fs.mkdir(this.snapshots, { recursive: true })
       const opened = await open()
-      for (const parent of [this.#root, path.dirname(this.#root)]) syncDirectory(parent)
+      for (const directory of [this.#engine, this.#root]) syncDirectory(directory)
       return opened
     } catch (error) {
       throw engineError(error, 'open the data directory')
@@ -54,6 +54,26 @@ export class EngineFiles {
       }
     }
     return { where, move }
+  }
+
+  /**
+   * Withdraws the recorded loss of an engine that was set aside without a single record, and deletes its files. LevelDB
+   * does not sync its first MANIFEST, so a power cut during creation leaves such an engine. The store must never have
+   * had a log; otherwise the records may have been lost.
+   */
+  async discardInterruptedCreation(): Promise<void> {
+    if (this.corruption.lostEngine === undefined) return
+    try {
+      const quarantined = (await fs.readdir(this.#root))
+        .map((name) => path.join(this.#root, name))
+        .filter((directory) => directory.startsWith(`${this.#engine}.damaged-`))
+      if (quarantined.length === 0) return
+      for (const directory of quarantined) if (await hasRecords(directory)) return
+      this.corruption.forgetLostEngine()
+      for (const directory of quarantined) await fs.rm(directory, { recursive: true })
+    } catch (error) {
+      throw engineError(error, 'discard an incomplete data engine')
+    }
   }
 
   #readCorruption(): string | undefined {
@@ -77,4 +97,10 @@ export class EngineFiles {
       throw engineError(error, 'write the corruption record')
     }
   }
+}
+
+async function hasRecords(directory: string): Promise<boolean> {
+  for (const name of await fs.readdir(directory))
+    if (RECORD_FILE.test(name) && (await fs.stat(path.join(directory, name))).size > 0) return true
+  return false
 }

@@ -375,6 +375,22 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'no replica that this store had, and does not remember, votes a second time',
   },
   {
+    id: 'discard an empty engine although the store has a log',
+    area: 'data store',
+    file: 'src/storage/open-data-store.ts',
+    before: 'if (neverHadLog) await',
+    after: 'await',
+    breaks: 'only a store that never had a log starts afresh',
+  },
+  {
+    id: 'discard a corrupt engine that has records',
+    area: 'data store',
+    file: 'src/storage/engines/engine-files.ts',
+    before: 'if (await hasRecords(directory)) return',
+    after: 'await hasRecords(directory)',
+    breaks: 'the records of a corrupt engine are kept, and their loss is reported',
+  },
+  {
     id: 'let replicas run that have lost their state',
     area: 'store',
     file: 'src/store/lifecycle/replica-creation.ts',
