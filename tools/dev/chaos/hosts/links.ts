@@ -54,6 +54,14 @@ export class Links {
     nft(['sport', 'dport'].map((side) => `add rule inet chaos input tcp ${side} { ${ports} } ${chance} drop`).join(';'))
   }
 
+  /** Drops every nth packet in each direction of each matching link, so that no two losses are consecutive. */
+  dropEvery(nth: number, matches: (link: Link) => boolean): void {
+    const rules = LINKS.filter(matches).flatMap((link) =>
+      ['sport', 'dport'].map((side) => `tcp ${side} ${linkPort(link)} numgen inc mod ${nth} == ${nth - 1} drop`),
+    )
+    nft(rules.map((rule) => `add rule inet chaos input ${rule}`).join(';'))
+  }
+
   heal(): void {
     nft('flush chain inet chaos input')
     this.bytesPerSecond = Number.POSITIVE_INFINITY
