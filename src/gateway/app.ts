@@ -41,8 +41,12 @@ export function createApp(
   return app
 }
 
-function toHono(step: (exchange: Exchange) => boolean): MiddlewareHandler<Environment> {
-  return ({ env }, next) => (step(env.exchange) ? next() : env.response)
+function toHono(step: (exchange: Exchange) => boolean | Promise<boolean>): MiddlewareHandler<Environment> {
+  return ({ env }, next) => {
+    const result = step(env.exchange)
+    if (typeof result === 'boolean') return result ? next() : env.response
+    return result.then(async (continues) => await (continues ? next() : env.response))
+  }
 }
 
 function identify({ path }: RouteDefinition): MiddlewareHandler<Environment> {

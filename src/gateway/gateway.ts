@@ -36,8 +36,8 @@ export interface Gateway {
   setLimits(limits: Partial<GatewayLimits>): void
   /** The load by token name. */
   readonly usage: Authentication['usage']
-  /** Adopts the stored tokens. */
-  setClusterSettings(settings: ClusterSettings): void
+  /** Adopts the stored tokens. They authenticate no new request unless the settings are confirmed. */
+  setClusterSettings(settings: ClusterSettings, isConfirmed: boolean): void
   /** The streams and waits of removed or changed tokens end within about a second. */
   setTokens(tokens: readonly AccessToken[]): void
   /** Applies to new connections. No effect if TLS is off. */
@@ -139,8 +139,8 @@ class RunningGateway implements Gateway {
     this.#authentication.setTokens(tokens)
   }
 
-  setClusterSettings(settings: ClusterSettings): void {
-    this.#authentication.setClusterSettings(settings)
+  setClusterSettings(settings: ClusterSettings, isConfirmed: boolean): void {
+    this.#authentication.setClusterSettings(settings, isConfirmed)
   }
 
   get usage(): Gateway['usage'] {

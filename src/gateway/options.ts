@@ -103,6 +103,8 @@ export interface GatewayOptions {
   readonly debug?: DebugPort
   /** What `/admin/config` shows and changes. */
   readonly settings?: SettingsPort
+  /** Brings the stored tokens up to date through `setClusterSettings`. Resolves with false if `waitMs` passes first. */
+  readonly refreshSettings?: (waitMs: number) => Promise<boolean>
   /** More members of `GET /stats`. */
   readonly stats?: () => Readonly<Record<string, unknown>>
   /** Without tokens, requests are not authenticated. */

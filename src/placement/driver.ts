@@ -304,7 +304,7 @@ export class Driver {
     operate(request, context, (answer) => call.respond({ kind: 'operate', answer }))
   }
 
-  /** Pushes the cluster settings to all live stores and reports those that did not acknowledge. */
+  /** Pushes the cluster settings to all members, even those that seem down, and reports those that did not acknowledge. */
   spread({ map, config }: PlacementMachine, done: (unreached: readonly StoreId[]) => void): void {
     const store = this.#store
     if (store === undefined) {
@@ -312,7 +312,7 @@ export class Driver {
       return
     }
     const members = map.stores.filter(({ incarnation, state }) => incarnation !== '' && state !== 'gone')
-    const ids = members.map(({ id }) => id).filter((id) => this.#isLive(id))
+    const ids = members.map(({ id }) => id)
     pushSettings({ transport: this.#context.options.transport, store }, ids, config, done)
   }
 
@@ -421,7 +421,7 @@ function pushSettings(
   config: ClusterConfig,
   done: (unreached: readonly StoreId[]) => void,
 ): void {
-  store.settings.learn(config)
+  store.settings.acceptPush(config)
   const others = stores.filter((id) => id !== store.id)
   const unreached: StoreId[] = []
   let open = others.length
@@ -431,7 +431,7 @@ function pushSettings(
     callStore(transport, id, request, PUSH_TIMEOUT_MS, (reply) => {
       if (reply?.kind !== 'done') unreached.push(id)
       open--
-      if (open === 0) done(unreached)
+      if (open === 0) done(unreached.sort())
     })
   }
   transport.flush()

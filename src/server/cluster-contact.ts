@@ -2,14 +2,12 @@
  * Polls the placement driver every second for the shard map and cluster settings, on behalf of a standalone gateway.
  * Stores receive both in heartbeat responses. The gateway's readiness depends on whether any store responds.
  */
-import { isDeepStrictEqual } from 'node:util'
 import type { StoreId } from '../../shard-map/index.ts'
 import { type Clock, present, type Timer } from '../base/index.ts'
-import type { JsonValue } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { AdminRouter } from '../router/index.ts'
-import type { SettingsCache } from '../store/index.ts'
 import { type DiscoveredCluster, type Transport, TransportError } from '../transport/index.ts'
+import type { SettingsReader } from './settings-reader.ts'
 
 const POLL_MS = 1_000
 /** Short, because the placement group may be electing a leader and the next poll retries. */
@@ -54,7 +52,7 @@ export class ClusterContact {
   }
 
   /** Polls immediately, and then every second. */
-  start(admin: AdminRouter, settings: SettingsCache): void {
+  start(admin: AdminRouter, settings: SettingsReader): void {
     const poll = async (): Promise<void> => {
       await this.#poll(admin, settings)
       if (!this.#isOver) this.#timer = this.#options.clock.after(POLL_MS, () => void poll())
@@ -89,13 +87,13 @@ export class ClusterContact {
     this.#frames = framesReceived
   }
 
-  async #poll(admin: AdminRouter, settings: SettingsCache): Promise<void> {
+  async #poll(admin: AdminRouter, settings: SettingsReader): Promise<void> {
     const { clock, transport } = this.#options
     this.#listen(clock.nowMs())
     if (transport.state !== 'open') return
     if (!this.#hasMap && !(await this.#findStores())) return
     const probe = clock.after(PROBE_AFTER_MS, () => this.#probeStores(admin))
-    await Promise.all([this.#fetchMap(admin), this.#fetchSettings(admin, settings)])
+    await Promise.all([this.#fetchMap(admin), settings.refresh(REQUEST_TIMEOUT_MS)])
     probe.cancel()
     this.#listen(clock.nowMs())
   }
@@ -129,22 +127,6 @@ export class ClusterContact {
       this.#noMapReason = hasContact
         ? 'the stores have none either; most of those that found the cluster must run'
         : `${this.#stores.join(', ')} ${this.#stores.length === 1 ? 'is' : 'are'} there and will not answer; transport.clusterKey must be that of the stores`
-    }
-  }
-
-  async #fetchSettings(admin: AdminRouter, settings: SettingsCache): Promise<void> {
-    const known = settings.config.version
-    try {
-      const document = await admin.operate({ what: 'show-settings' }, { timeoutMs: REQUEST_TIMEOUT_MS })
-      const stored = document as { readonly version: number; readonly settings: Readonly<Record<string, JsonValue>> }
-      const config = { version: stored.version, settings: new Map(Object.entries(stored.settings)) }
-      // After a new bootstrap, the version can be lower than before the request, or equal with different settings.
-      const isReplaced = config.version === settings.config.version && !isDeepStrictEqual(config, settings.config)
-      if (config.version < known || isReplaced) settings.begin(config)
-      else settings.learn(config)
-    } catch (error) {
-      // Settings cannot change while the placement group has no leader.
-      if (!(error instanceof FlotillaError)) throw error
     }
   }
 }

@@ -17,6 +17,11 @@ import {
 } from './config/index.ts'
 import { SETTINGS } from './config/settings.ts'
 
+/** Such a setting applies only once it is confirmed, because it may have been withdrawn and its effect is permanent. */
+function disclosesData([name, value]: readonly [string, JsonValue]): boolean {
+  return name === 'observability.tracing.otlp' || (name === 'observability.slow.keys' && value !== false)
+}
+
 export class DynamicSettings implements SettingsPort {
   readonly #started: StartedWith
   readonly #cache: SettingsCache
@@ -29,10 +34,14 @@ export class DynamicSettings implements SettingsPort {
     this.#started = started
     this.#shown = shown
     this.#cache = cache
-    this.#config = effectiveConfig(started, cache.config.settings).config
-    cache.follow(({ version, settings }) => {
-      this.#config = effectiveConfig(started, settings).config
+    this.#config = this.#effectiveConfig()
+    let applied = cache.config
+    cache.follow((config) => {
+      this.#config = this.#effectiveConfig()
       for (const follow of this.#followers) follow(this.#config)
+      if (config === applied) return
+      applied = config
+      const { version, settings } = config
       const data = {
         version,
         settings: [...settings.keys()]
@@ -42,6 +51,10 @@ export class DynamicSettings implements SettingsPort {
       }
       events.emit({ type: 'config_applied', data })
     })
+  }
+
+  #effectiveConfig(): Config {
+    return effectiveConfig(this.#started, this.cache).config
   }
 
   /** The current effective configuration. */
@@ -55,13 +68,14 @@ export class DynamicSettings implements SettingsPort {
     take(this.#config)
   }
 
-  /** False until the placement driver has sent any settings. */
-  get isKnown(): boolean {
-    return this.#cache.config.version > 0
+  /** See `SettingsCache`. */
+  get isConfirmed(): boolean {
+    return this.#cache.isConfirmed
   }
 
   get cache(): ClusterSettings {
-    return this.#cache.config.settings
+    const { settings } = this.#cache.config
+    return this.isConfirmed ? settings : new Map([...settings].filter((setting) => !disclosesData(setting)))
   }
 
   update(version: number, settings: ClusterSettings): void {

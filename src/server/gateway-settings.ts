@@ -27,7 +27,7 @@ export function gatewaySettings(
 export function followCluster(gateway: Gateway, settings: DynamicSettings): void {
   settings.follow((now) => {
     limitGateway(gateway, now)
-    if (settings.isKnown) gateway.setClusterSettings(settings.cache)
+    gateway.setClusterSettings(settings.cache, settings.isConfirmed)
   })
 }
 

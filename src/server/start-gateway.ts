@@ -28,6 +28,7 @@ import { natsConnection } from './nats-connection.ts'
 import { keepHeapHeadroom } from './runtime/heap-headroom.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { scheduleAsBatch } from './runtime/scheduling.ts'
+import { SettingsReader } from './settings-reader.ts'
 import type { RunningNode } from './start-node.ts'
 import { systemClock as clock, systemRandom as random, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
@@ -62,9 +63,11 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   if (unused.length > 0) telemetry.logger.log('info', `a storeless gateway ignores ${unused.join(', ')}`)
   let reach: Connection | undefined
   let readiness: ReadinessEvents | undefined
+  let settingsReader: SettingsReader | undefined
   const close = async (): Promise<void> => {
     readiness?.stop()
     reach?.contact.stop()
+    settingsReader?.stop()
     await reach?.router.close()
     await telemetry.tracing.close()
     events.emit({ type: 'node_stopped' })
@@ -75,7 +78,8 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
     const { contact, router } = reach
     const settingsCache = new SettingsCache()
     const settings = followSettings({ config, sources }, settingsCache, telemetry)
-    contact.start(router.admin, settingsCache)
+    settingsReader = new SettingsReader(clock, router.admin, settingsCache)
+    contact.start(router.admin, settingsReader)
     let isStopping = false
     const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
     let feeds: Feeds | undefined
@@ -85,6 +89,7 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
       telemetry,
       reach,
       settings,
+      settingsReader,
       notReady,
       feeds: () => feeds?.describe() ?? [],
     })
@@ -180,6 +185,7 @@ async function openGateway(parts: {
   readonly telemetry: Telemetry
   readonly reach: Connection
   readonly settings: DynamicSettings
+  readonly settingsReader: SettingsReader
   readonly notReady: () => string[]
   readonly feeds: Feeds['describe']
 }): Promise<Gateway> {
@@ -234,6 +240,7 @@ async function openGateway(parts: {
       bundle: () => makeBundle({ node: { router, notReady }, config, metrics, events: history, clock }),
     },
     settings,
+    refreshSettings: parts.settingsReader.refresh,
     tracer: telemetry.tracing,
     slow,
     recall: async (topic, query) => (topic === 'slow' ? slow.query(topic, query) : undefined),

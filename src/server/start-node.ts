@@ -25,6 +25,7 @@ import { runAll } from './runtime/closers.ts'
 import type { Host } from './runtime/embedding.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { closeProcessServices, openProcessServices, type ProcessServices } from './runtime/process-services.ts'
+import { SettingsReader } from './settings-reader.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
 
@@ -60,6 +61,7 @@ export async function startNode(
   })
   const { events, processEvents } = services
   let node: Node | undefined
+  let settingsReader: SettingsReader | undefined
   let readiness: ReadinessEvents | undefined
   let gateway: Gateway | undefined
   try {
@@ -76,6 +78,8 @@ export async function startNode(
     readiness = new ReadinessEvents(events, systemClock, () => opened.notReady())
     const phase: Phase = { isStopping: false }
     const settings = new DynamicSettings({ config, sources }, opened.store.settings, events)
+    settingsReader = new SettingsReader(systemClock, opened.router.admin, opened.store.settings)
+    settingsReader.keepConfirmed()
     let feeds: Feeds | undefined
     const described = () => feeds?.describe() ?? []
     const metered = {
@@ -90,13 +94,24 @@ export async function startNode(
       write: loop.slow.seconds,
       sync: loop.stats.syncSeconds,
     })
-    const served = { config, services, node: opened, settings, phase, host, metered, window }
+    const served = { config, services, node: opened, settings, settingsReader, phase, host, metered, window }
     gateway = await openGateway(served, gatewayOptions)
     feeds = await startFeeds(config, opened.router, systemClock, services.logger)
     events.emit({ type: 'node_started', data: { address: gateway.address, version: VERSION } })
-    return new RunningStore({ config, services, node: opened, readiness, gateway, feeds, phase, window })
+    return new RunningStore({
+      config,
+      services,
+      node: opened,
+      readiness,
+      settingsReader,
+      gateway,
+      feeds,
+      phase,
+      window,
+    })
   } catch (error) {
     readiness?.stop()
+    settingsReader?.stop()
     modules?.close()
     // The cause of the failed start takes precedence over an error during the cleanup.
     await runAll([
@@ -161,6 +176,7 @@ interface Served {
   readonly services: ProcessServices
   readonly node: Node
   readonly settings: DynamicSettings
+  readonly settingsReader: SettingsReader
   readonly phase: Phase
 }
 
@@ -219,6 +235,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
       bundle: () => makeBundle({ node, config, metrics, events: history, clock }),
     },
     settings,
+    refreshSettings: served.settingsReader.refresh,
     tracer: tracing,
     rpcLog,
     slow,
@@ -243,6 +260,7 @@ interface RunningParts {
   readonly services: ProcessServices
   readonly node: Node
   readonly readiness: ReadinessEvents
+  readonly settingsReader: SettingsReader
   readonly gateway: Gateway
   readonly feeds: Feeds
   readonly window: StatsWindow
@@ -270,7 +288,7 @@ export class RunningStore implements RunningNode {
   }
 
   async stop(): Promise<void> {
-    const { services, node, readiness, gateway, feeds, phase } = this.parts
+    const { services, node, readiness, settingsReader, gateway, feeds, phase } = this.parts
     const { events, processEvents } = services
     events.emit({ type: 'node_stopping' })
     readiness.stop()
@@ -280,6 +298,7 @@ export class RunningStore implements RunningNode {
       // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
       () => node.store.drainLeaders(),
       () => gateway.close(),
+      () => settingsReader.stop(),
       // Leadership may have returned while the last requests finished.
       () => node.store.drainLeaders(),
       () => node.executor.drain(),

@@ -346,7 +346,7 @@ test('a reload ends the grants of removed and changed tokens only', () => {
 test('a stored token gets a retryable error until the gateway knows the stored tokens', async (t) => {
   const { h } = await start(t)
   checkProblem(await h.ask('/kv/a', as('flotilla.a.secret')), 503, 'NOT_READY')
-  h.gateway.setClusterSettings(new Map())
+  h.gateway.setClusterSettings(new Map(), true)
   checkProblem(await h.ask('/kv/a', as('flotilla.a.secret')), 401, 'UNAUTHENTICATED')
 })
 

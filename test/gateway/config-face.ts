@@ -27,6 +27,7 @@ export async function startConfigFace(t: TestContext): Promise<ConfigFace> {
   const loaded = loadConfig({ flags: { 'gateway.limits.inflight': '7', 'transport.token': 'hunter2' }, env: {} })
   assert.ok(loaded.ok)
   const heard = new SettingsCache()
+  heard.confirm(heard.config, 0)
   const settings = new DynamicSettings(loaded, heard, silentEvents)
   const machine = new PlacementMachine()
   const router = new FakeRouter()

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { AdminRouter } from '../../src/router/index.ts'
 import { ClusterContact } from '../../src/server/cluster-contact.ts'
+import { SettingsReader } from '../../src/server/settings-reader.ts'
 import { SettingsCache } from '../../src/store/index.ts'
 import type { DiscoveredCluster, Transport } from '../../src/transport/index.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -35,7 +36,7 @@ test('settings of a new bootstrap are adopted once, and a late reply does not un
   const cache = new SettingsCache()
   const adopted: unknown[] = []
   cache.follow(({ settings }) => adopted.push(settings.get('name')))
-  contact.start(admin as unknown as AdminRouter, cache)
+  contact.start(admin as unknown as AdminRouter, new SettingsReader(clock, admin, cache))
   await setImmediate()
   for (let left = polls.length; left > 0; left--) {
     clock.advance(1_000)

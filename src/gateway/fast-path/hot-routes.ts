@@ -7,7 +7,7 @@ import { CALLS_PATH } from '../../protocol/calls/index.ts'
 import { isOperationName } from '../../protocol/index.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { Middleware } from '../middleware/chain.ts'
-import type { RouteDefinition } from '../openapi/route-definition.ts'
+import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
 
 const KEY_METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
 
@@ -21,6 +21,8 @@ export function isDataRoute(method: string | undefined, url: string): boolean {
   if (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url)) return true
   return url.startsWith('/') && isOperationName(url.slice(1))
 }
+
+type Steps = Middleware['beforeHandler']
 
 export class HotRoutes {
   readonly #middleware: Middleware
@@ -41,11 +43,23 @@ export class HotRoutes {
       for (const step of this.#middleware.beforeRouting) if (!step(exchange)) return
       const route = present(this.#routeOf(exchange), 'a hot route')
       exchange.route = route.path
-      for (const step of this.#middleware.beforeHandler) if (!step(exchange, route)) return
-      route.handler(exchange)?.catch((error: unknown) => exchange.fail(error))
+      this.#handle(exchange, route, this.#middleware.beforeHandler)?.catch((error: unknown) => exchange.fail(error))
     } catch (error) {
       exchange.fail(error)
     }
+  }
+
+  #handle(exchange: Exchange, route: RouteDefinition, steps: Steps): ReturnType<Handler> {
+    for (const step of steps) {
+      const result = step(exchange, route)
+      if (result === false) return
+      if (result !== true) return this.#resume(result, exchange, route, steps.slice(steps.indexOf(step) + 1))
+    }
+    return route.handler(exchange)
+  }
+
+  async #resume(pending: Promise<boolean>, exchange: Exchange, route: RouteDefinition, steps: Steps): Promise<void> {
+    if (await pending) await this.#handle(exchange, route, steps)
   }
 
   #routeOf({ target, method }: Exchange): RouteDefinition | undefined {

@@ -148,6 +148,10 @@ export class TokenSet {
     for (const grant of dropped) grant.revoke()
   }
 
+  isStored(grant: Grant): boolean {
+    return this.#stored.get(grant.name) === grant
+  }
+
   /** Returns undefined if the Authorization header has no known token. */
   grantOf(authorization: string | undefined): Grant | undefined {
     const token = /^Bearer +([^ ]+)$/i.exec(authorization ?? '')?.[1]

@@ -7,23 +7,33 @@ import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
 import type { ClusterSettings } from '../ports/settings-port.ts'
 import type { Services } from '../services.ts'
-import { type AccessToken, type Role, storedNameOf, TokenSet } from './access.ts'
+import { type AccessToken, type Grant, type Role, storedNameOf, TokenSet } from './access.ts'
 import { rejectCrossSite, rejectRebinding } from './cors.ts'
 import { AUDIT_PATH_CHARS_MAX, DenialAudit } from './denial-audit.ts'
 import { storedTokensIn, toAccessToken } from './stored-tokens.ts'
+
+const REFRESH_WAIT_MS = 1_000
+/** Requests that wait for the stored tokens are not authenticated yet, so admission control does not bound them. */
+const WAITING_MAX = 256
 
 export class Authentication {
   readonly #services: Services
   /** The tokens of the configuration. Without any, requests are not authenticated, whatever the cluster stores. */
   configured: readonly AccessToken[] = []
-  /** Undefined until the cluster's settings are known. */
-  #stored: readonly AccessToken[] | undefined
+  #stored: readonly AccessToken[] = []
+  #isConfirmed = false
+  readonly #refresh: NonNullable<GatewayOptions['refreshSettings']>
+  #waiting = 0
   #tokens = new TokenSet([])
   readonly #origins: readonly string[]
   readonly #allowsAnonymous: boolean
   readonly #rejections: DenialAudit
 
-  constructor(services: Services, options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous'>) {
+  constructor(
+    services: Services,
+    options: Pick<GatewayOptions, 'tokens' | 'cors' | 'allowAnonymous' | 'refreshSettings'>,
+  ) {
+    this.#refresh = options.refreshSettings ?? (async () => true)
     this.#services = services
     this.setTokens(options.tokens ?? [])
     this.#origins = options.cors?.origins ?? []
@@ -40,20 +50,51 @@ export class Authentication {
     this.#tokens = new TokenSet(tokens, tokens.length === 0 ? [] : this.#stored, this.#tokens)
   }
 
-  setClusterSettings(settings: ClusterSettings): void {
+  setClusterSettings(settings: ClusterSettings, isConfirmed: boolean): void {
+    this.#isConfirmed = isConfirmed
     this.#stored = [...storedTokensIn(settings)].map(toAccessToken)
     this.setTokens(this.configured)
   }
 
-  readonly check = (exchange: Exchange, route: RouteDefinition): boolean => {
+  readonly check = (exchange: Exchange, route: RouteDefinition): boolean | Promise<boolean> => {
     // Unlike a listener, a mounted gateway cannot know whether it is reachable from the network.
     if (this.configured.length === 0 && exchange.isMounted && !this.#allowsAnonymous) {
       const hint = 'Set gateway.tokens, or set gateway.allowAnonymous if the application authenticates its callers.'
       throw rejection('PERMISSION_DENIED', 'a mounted gateway requires gateway.tokens or gateway.allowAnonymous', hint)
     }
     if (route.access === 'open') return true
+    const inherited = exchange.adapter.call?.grant
+    if (inherited !== undefined || this.configured.length === 0) return this.#decide(exchange, route, inherited)
+    const { authorization } = exchange.requestHeaders
+    const grant = this.#tokens.grantOf(authorization)
+    const isCertain = grant === undefined ? storedNameOf(authorization) === undefined : this.#isTrusted(grant)
+    return isCertain ? this.#decide(exchange, route, grant) : this.#decideAfterRefresh(exchange, route)
+  }
+
+  #isTrusted(grant: Grant): boolean {
+    return this.#isConfirmed || !this.#tokens.isStored(grant)
+  }
+
+  /**
+   * An unconfirmed list may contain a revoked token, and any list may lack a new one. Clients treat a 401 as final, so
+   * it requires a list that was read after the request arrived.
+   */
+  async #decideAfterRefresh(exchange: Exchange, route: RouteDefinition): Promise<boolean> {
+    if (this.#waiting >= WAITING_MAX) throw unconfirmedTokens()
+    this.#waiting++
+    // Leave the client time to try another gateway.
+    const isCurrent = await this.#refresh(Math.min(REFRESH_WAIT_MS, exchange.remainingMs / 2))
+    this.#waiting--
+    if (exchange.isAbandoned) exchange.abandon()
+    if (exchange.phase === 'done') return false
+    const grant = this.#tokens.grantOf(exchange.requestHeaders.authorization)
+    if (!this.#isConfirmed || (grant === undefined && !isCurrent)) throw unconfirmedTokens()
+    return this.#decide(exchange, route, grant)
+  }
+
+  #decide(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): true {
     try {
-      this.#identify(exchange, route)
+      this.#identify(exchange, route, grant)
     } catch (error) {
       // Audit the rejection without altering it.
       this.#rejections.note(exchange, route, error)
@@ -63,19 +104,15 @@ export class Authentication {
     return true
   }
 
-  #identify(exchange: Exchange, route: RouteDefinition): void {
-    if (this.configured.length > 0) this.#authorize(exchange, route, this.#tokens)
+  #identify(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): void {
+    if (this.configured.length > 0) this.#authorize(exchange, route, grant)
     else if (route.access === 'local' && !isLoopback(exchange.remoteAddress)) {
       throw rejection('PERMISSION_DENIED', 'this route requires a token or a loopback address')
     } else if (!this.#allowsAnonymous) rejectRebinding(exchange, this.#origins)
     if (route.method === 'POST') rejectCrossSite(exchange, this.#origins)
   }
 
-  #authorize(exchange: Exchange, route: RouteDefinition, tokens: TokenSet): void {
-    const grant = exchange.adapter.call?.grant ?? tokens.grantOf(exchange.requestHeaders.authorization)
-    // After a restart, a 401 would make clients give up on a valid token.
-    if (grant === undefined && this.#stored === undefined && storedNameOf(exchange.requestHeaders.authorization))
-      throw rejection('NOT_READY', 'this gateway has not received the stored tokens yet')
+  #authorize(exchange: Exchange, route: RouteDefinition, grant: Grant | undefined): void {
     if (grant === undefined || grant.hasEnded(this.#services.clock)) {
       exchange.header('WWW-Authenticate', 'Bearer')
       throw rejection('UNAUTHENTICATED', 'a valid token is required', 'Send Authorization: Bearer <token>.')
@@ -107,6 +144,11 @@ export class Authentication {
         },
       })
   }
+}
+
+function unconfirmedTokens(): Error {
+  const hint = 'Retry, or use another gateway. The tokens in gateway.tokens work without the placement driver.'
+  return rejection('NOT_READY', 'this gateway could not confirm the stored tokens with the placement driver', hint)
 }
 
 /** The minimum role. The handler may require a higher one. */

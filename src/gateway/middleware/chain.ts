@@ -11,7 +11,7 @@ import { checkQueryNames } from './query-names.ts'
 /** A step returns true to continue, and false if it responds itself. It rejects a request by throwing. */
 export interface Middleware {
   readonly beforeRouting: readonly ((exchange: Exchange) => boolean)[]
-  readonly beforeHandler: readonly ((exchange: Exchange, route: RouteDefinition) => boolean)[]
+  readonly beforeHandler: readonly ((exchange: Exchange, route: RouteDefinition) => boolean | Promise<boolean>)[]
 }
 
 export function createMiddleware(

@@ -12,7 +12,7 @@ export interface ConfigureContext {
   readonly wallMs: number
   readonly acceptsSetting: (name: string, value: JsonValue) => boolean
   readonly propose: (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
-  /** Pushes the settings to all live stores and reports those that did not acknowledge. */
+  /** Pushes the settings to all stores and reports those that did not acknowledge. */
   readonly spread: (done: (unreached: readonly StoreId[]) => void) => void
 }
 

@@ -163,7 +163,7 @@ export class RequestHandler {
         else this.#sendMap(call, request.since)
         return
       case 'learn-settings':
-        this.#store.settings.learn(request.config)
+        this.#store.settings.acceptPush(request.config)
         call.respond({ kind: 'done' })
         return
       case 'store-leaves':

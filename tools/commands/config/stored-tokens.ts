@@ -96,6 +96,10 @@ async function change(session: Session, request: Parameters<Session['client']['s
       token === undefined ? `revoked ${name}` : `${token}\n\nStore this token now; it cannot be shown again.`,
     raw: body,
   })
-  if (unreached.length > 0)
-    await write(session.context.stderr, `warning: not yet applied by ${printable(unreached.join(', '))}\n`)
+  if (unreached.length === 0) return
+  const effect =
+    token === undefined
+      ? 'A store that is still running may accept the token until it reaches the placement driver or restarts.'
+      : 'A store accepts the token once it reaches the placement driver.'
+  await write(session.context.stderr, `warning: not confirmed by ${printable(unreached.join(', '))}. ${effect}\n`)
 }

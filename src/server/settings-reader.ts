@@ -1,0 +1,85 @@
+/** Confirms a process's cached cluster settings with linearizable reads from the placement driver. */
+import type { Clock, Timer } from '../base/index.ts'
+import type { JsonValue } from '../machine/index.ts'
+import { FlotillaError } from '../protocol/index.ts'
+import type { AdminRouter } from '../router/index.ts'
+import type { SettingsCache } from '../store/index.ts'
+
+/** Short, because the placement group may be electing a leader and the next read retries. */
+const READ_TIMEOUT_MS = 1_000
+/** The pause between reads. It bounds the load that unauthenticated requests can put on the driver. */
+const PAUSE_MS = 250
+
+export class SettingsReader {
+  readonly #clock: Clock
+  readonly #admin: Pick<AdminRouter, 'operate'>
+  readonly #cache: SettingsCache
+  readonly #waiters = new Set<(isRead: boolean) => void>()
+  #keepsConfirmed = false
+  /** A read, or the pause after it, is in progress. */
+  #isBusy = false
+  #isStopped = false
+  #pause: Timer | undefined
+
+  constructor(clock: Clock, admin: Pick<AdminRouter, 'operate'>, cache: SettingsCache) {
+    this.#clock = clock
+    this.#admin = admin
+    this.#cache = cache
+  }
+
+  /** Reads whenever the cache is unconfirmed, so that a later outage of the driver finds it confirmed. */
+  keepConfirmed(): void {
+    this.#keepsConfirmed = true
+    this.#cache.follow(() => void this.#readIfNeeded())
+    void this.#readIfNeeded()
+  }
+
+  /**
+   * Resolves with true once the cache has every change that was acknowledged before this call, or with false after
+   * `waitMs`. Concurrent callers share a read.
+   */
+  readonly refresh = (waitMs: number): Promise<boolean> =>
+    new Promise((resolve) => {
+      const finish = (isRead: boolean): void => {
+        if (this.#waiters.delete(finish)) timer.cancel()
+        resolve(isRead)
+      }
+      const timer = this.#clock.after(waitMs, () => finish(false))
+      this.#waiters.add(finish)
+      void this.#readIfNeeded()
+    })
+
+  stop(): void {
+    this.#isStopped = true
+    this.#pause?.cancel()
+    for (const finish of this.#waiters) finish(false)
+  }
+
+  async #readIfNeeded(): Promise<void> {
+    const isNeeded = this.#waiters.size > 0 || (this.#keepsConfirmed && !this.#cache.isConfirmed)
+    if (!isNeeded || this.#isBusy || this.#isStopped) return
+    this.#isBusy = true
+    // A caller that arrives during the read may know of a later change, so it waits for the next one.
+    const earlier = [...this.#waiters]
+    if (await this.#read()) for (const finish of earlier) finish(true)
+    if (this.#isStopped) return
+    this.#pause = this.#clock.after(PAUSE_MS, () => {
+      this.#isBusy = false
+      void this.#readIfNeeded()
+    })
+  }
+
+  async #read(): Promise<boolean> {
+    const versionBefore = this.#cache.config.version
+    try {
+      const document = await this.#admin.operate({ what: 'show-settings' }, { timeoutMs: READ_TIMEOUT_MS })
+      if (this.#isStopped) return false
+      const { version, settings } = document as { version: number; settings: Record<string, JsonValue> }
+      this.#cache.confirm({ version, settings: new Map(Object.entries(settings)) }, versionBefore)
+      return true
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error
+      return false
+    }
+  }
+}
