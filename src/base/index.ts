@@ -71,6 +71,7 @@ export { revisionFloor } from './revision-floor.ts'
 export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'
 export { extended, joinWords, unboxed } from './shapes.ts'
+export { Shares } from './shares.ts'
 export { needsShellExpansion, urlSchemeOf } from './shell-path.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
 export {

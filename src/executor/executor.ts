@@ -1,6 +1,6 @@
 /** Admits a store's application commands to bounded per-instance queues, and runs those outside the store loop. */
 import type { Key } from '../../shard-map/index.ts'
-import { LIMITS, type Logger, MemoryPool, type Timer } from '../base/index.ts'
+import { LIMITS, type Logger, MemoryPool, Shares, type Timer } from '../base/index.ts'
 import { RouterClient } from '../client/index.ts'
 import { isWaiting, type OperationName } from '../protocol/coordination/index.ts'
 import {
@@ -54,8 +54,10 @@ export class Executor {
   readonly #queues = new Map<Key, InstanceQueue>()
   /** Resumes the queues that wait for a running group to end, in arrival order. */
   readonly #waiting = new Set<() => void>()
+  /** Queued bytes. The classes have separate shares, so that a token's waiters cannot block its renewals. */
+  readonly #bulkBytes = new Shares()
+  readonly #smallBytes = new Shares()
   #runningGroups = 0
-  #queuedBytes = 0
   #sweeper: Timer | undefined
   #isDraining = false
 
@@ -95,7 +97,7 @@ export class Executor {
       command.fail(error)
       return
     }
-    this.#queuedBytes += command.bytes
+    this.#sharesOf(command).add(command.request.tokenName, command.bytes)
     this.#queueOf(request.key).push(command)
     this.#sweeper ??= this.#context.clock.after(SWEEP_MS, this.#sweep)
   }
@@ -132,22 +134,31 @@ export class Executor {
       },
     })
     const error = this.#admissionError(command)
-    this.#queuedBytes += command.bytes
+    this.#sharesOf(command).add(command.request.tokenName, command.bytes)
     if (error !== undefined) command.fail(error)
     else this.#coordinator.submit(name, command)
     if (!this.#isDraining) this.#sweeper ??= this.#context.clock.after(SWEEP_MS, this.#sweep)
   }
 
-  #admissionError({ request, bytes }: Command): ErrorValue | undefined {
+  #admissionError(command: Command): ErrorValue | undefined {
+    const { request } = command
     if (this.#isDraining) return draining()
     if ((this.#queues.get(request.key)?.length ?? 0) >= LIMITS.instanceQueueMax)
       return errorValue('OVERLOADED', `the machine instance already has ${LIMITS.instanceQueueMax} queued commands`)
+    const shares = this.#sharesOf(command)
+    const bytesMax = QUEUED_SHARE * this.#options.memoryBytes
+    const limit =
+      shares === this.#bulkBytes
+        ? Math.min(LARGE_COMMANDS_SHARE * bytesMax, bytesMax - this.#smallBytes.total)
+        : bytesMax - this.#bulkBytes.total
+    if (shares.admits(request.tokenName, limit)) return undefined
+    const message = `the store already has ${this.#bulkBytes.total + this.#smallBytes.total} bytes of queued commands`
+    return errorValue('OVERLOADED', message, { reason: 'memory' })
+  }
+
+  #sharesOf({ request, bytes }: Command): Shares {
     const isBulk = bytes > LIMITS.smallRequestBytes || request.machine === 'queues/push' || isWaiting(request.machine)
-    const share = QUEUED_SHARE * (isBulk ? LARGE_COMMANDS_SHARE : 1)
-    if (this.#queuedBytes < share * this.#options.memoryBytes) return undefined
-    return errorValue('OVERLOADED', `the store already has ${this.#queuedBytes} bytes of queued commands`, {
-      reason: 'memory',
-    })
+    return isBulk ? this.#bulkBytes : this.#smallBytes
   }
 
   #queueOf(instance: Key): InstanceQueue {
@@ -179,7 +190,7 @@ export class Executor {
   }
 
   readonly #removed = (command: Command): void => {
-    this.#queuedBytes -= command.bytes
+    this.#sharesOf(command).add(command.request.tokenName, -command.bytes)
   }
 
   readonly #sweep = (): void => {

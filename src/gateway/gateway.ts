@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { getRequestListener } from '@hono/node-server'
-import { MemoryBudget, silentEvents, silentTracer } from '../base/index.ts'
+import { MemoryBudget, Shares, silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
@@ -86,6 +86,7 @@ class RunningGateway implements Gateway {
       isDraining: () => this.#draining,
       drains: new Set(),
       waits: new Set(),
+      shares: { watches: new Shares(), waits: new Shares() },
       configuredTokens: () => this.#authentication.configured,
     }
     this.#set = new ExchangeSet(options.clock, limits, options.memory ?? new MemoryBudget(options.clock).requests)

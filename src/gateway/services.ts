@@ -1,7 +1,7 @@
 /**
  * What every exchange of one gateway shares.
  */
-import type { Clock, EventSink, Logger, Random, Tracer } from '../base/index.ts'
+import type { Clock, EventSink, Logger, Random, Shares, Tracer } from '../base/index.ts'
 import type { Router } from '../router/index.ts'
 import type { SlowPort } from './http/slow-request.ts'
 import type { AccessToken } from './middleware/access.ts'
@@ -27,4 +27,5 @@ export interface Services {
   readonly drains: Set<() => void>
   /** The requests that wait for a lock or a job. Draining cancels them. */
   readonly waits: Set<{ cancel(): void }>
+  readonly shares: Readonly<Record<'watches' | 'waits', Shares>>
 }

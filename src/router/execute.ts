@@ -97,6 +97,7 @@ export class Execution {
         prefixes,
         timeoutMs: this.#options.timeoutMs ?? LIMITS.requestTimeoutMsDefault,
         once: this.#retry?.envelope(),
+        tokenName: this.#options.tokenName,
       }),
       store,
       // Counting can take longer than one attempt of a read.

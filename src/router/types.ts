@@ -45,6 +45,8 @@ export interface CallOptions {
   readonly witness?: CallWitness | undefined
   /** Grows by the stored data that the call returns. The caller releases it. */
   readonly memory?: Reservation | undefined
+  /** The caller's access token. Stores charge snapshots and queued commands to its share. */
+  readonly tokenName?: string | undefined
   /** Admits the write at the disk reserve, because it leads to deletions. */
   readonly usesReserve?: boolean | undefined
 }

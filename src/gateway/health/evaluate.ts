@@ -28,19 +28,25 @@ export function evaluateHealth(state: ClusterState) {
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
   ]
+  return {
+    ...summarise(findings),
+    findings,
+    ...(isolation === undefined ? { tolerance: toleranceOf(state) } : { isolated: true }),
+    missing,
+    underReplicated,
+  }
+}
+
+export function summarise(findings: readonly FindingDocument[]) {
+  const state = findings.some(({ code }) => code === 'isolated') ? 'isolated' : 'degraded'
   const problems = findings.filter(({ severity }) => severity !== 'info')
   const messages = problems.slice(0, SUMMARISED_MAX).map(({ message }) => message)
   if (problems.length > SUMMARISED_MAX) messages.push(`and ${problems.length - SUMMARISED_MAX} more`)
   const worst = problems.find(({ severity }) => severity === 'critical') ?? problems[0]
   return {
-    health:
-      worst === undefined ? HEALTHY : `${isolation === undefined ? 'degraded' : 'isolated'}: ${messages.join('; ')}`,
+    health: worst === undefined ? HEALTHY : `${state}: ${messages.join('; ')}`,
     ok: worst === undefined,
     next: worst?.advice ?? null,
-    findings,
-    ...(isolation === undefined ? { tolerance: toleranceOf(state) } : { isolated: true }),
-    missing,
-    underReplicated,
   }
 }
 

@@ -18,9 +18,10 @@ export function admission(clock: Clock, limiter: LoadLimiter): (exchange: Exchan
   )
   const throttled = rateExceeded()
   return (exchange, route) => {
+    const { grant, memory } = exchange
+    if (grant !== undefined) memory.pool.assign(memory, grant.name)
     // The calls of a list are admitted individually.
     if (route.tag !== 'data' || route.path === CALLS_PATH) return true
-    const { grant } = exchange
     const isRenewal = exchange.adapter.call?.isRenewal === true || /\/(renew|release)$/.test(route.path)
     const completionLimit = grant?.limit && LEASE_ROUTE.test(route.path) ? grant.completionLimit : undefined
     const leaseLimit = isRenewal ? grant?.renewalLimit : completionLimit

@@ -8,8 +8,6 @@ export class TokenUsage {
   errors = 0
   /** The admission slots that it holds. */
   inflight = 0
-  /** Its requests that wait for a lock or a job. */
-  waits = 0
 }
 
 /** Routes that renew or end a lease. They have their own buckets, so that a throttled tenant keeps its work. */

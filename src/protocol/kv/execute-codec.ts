@@ -2,7 +2,7 @@
  * Commands of application state machines, and their MessagePack encoding. Keys are Latin-1 strings.
  *
  *   request  [shard, range epoch, machine, key, command, length of the namespace, [prefix, ...], timeout,
- *             [idempotency key, fingerprint, time of the first attempt] or null]
+ *             [idempotency key, fingerprint, time of the first attempt] or null, token name?]
  *   outcome  [0, result] | [1, error code, message, application code or null, details or null, is a fault]
  *            | [2] (machine not found) | [3, cluster time] (late)
  *
@@ -36,6 +36,8 @@ export interface ExecuteRequest extends MachineCommand {
   /** The timeout of the whole call, which may exceed that of this attempt. */
   readonly timeoutMs: number
   readonly once: Omit<KvIdempotency, 'positions'> | undefined
+  /** The access token whose share of the store's limits is charged. Stores up to 0.4.0 ignore it. */
+  readonly tokenName?: string | undefined
 }
 
 /** In place of a shard id, lets a store evaluate a command without leading its instance key. */
@@ -61,7 +63,18 @@ const OUTCOMES = ['result', 'failure', 'no-machine', 'late'] as const
 export function executeToPlain(request: ExecuteRequest): readonly unknown[] {
   const { shard, rangeEpoch, machine, key, command, namespaceBytes, prefixes, timeoutMs, once } = request
   const identity = once === undefined ? null : [once.key, once.fingerprint, once.askedMs]
-  return [shard, rangeEpoch, machine, key, command, namespaceBytes, prefixes, timeoutMs, identity]
+  return [
+    shard,
+    rangeEpoch,
+    machine,
+    key,
+    command,
+    namespaceBytes,
+    prefixes,
+    timeoutMs,
+    identity,
+    request.tokenName ?? null,
+  ]
 }
 
 export function readExecute(fields: FieldReader): ExecuteRequest {
@@ -76,7 +89,12 @@ export function readExecute(fields: FieldReader): ExecuteRequest {
     prefixes: fields.flat(1, (each) => readLatin1(each, LIMITS.keyBytesMax)),
     timeoutMs: fields.measure(),
     once: fields.optional(() => fields.nested(readIdempotency)),
+    ...readTokenName(fields),
   }
+}
+
+export function readTokenName(fields: FieldReader): { readonly tokenName: string } | undefined {
+  return fields.optional(() => ({ tokenName: fields.text() }))
 }
 
 function readIdempotency(fields: FieldReader): ExecuteRequest['once'] {

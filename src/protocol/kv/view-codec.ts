@@ -2,7 +2,7 @@
  * Encodes the requests and replies of cross-shard snapshots; see `view-requests.ts`.
  *
  *   request drain      [[shard, range epoch, ...]]
- *   request pin        [[shard, range epoch, ...], start, end or null, restMs, true for a backup?]
+ *   request pin        [[shard, range epoch, ...], start, end or null, restMs, is a backup?, token name?]
  *   request revisions  [[shard, range epoch, ...], start, end or null, linearizable]
  *   request view       [view, step]
  *   request read-view  [view, [key, ...]]
@@ -19,6 +19,7 @@ import type { ByteReader, ByteWriter } from '../../machine/index.ts'
 import { readBound, readKey } from '../cluster/shard-request-codec.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { KeySpan } from '../watch/positions.ts'
+import { readTokenName } from './execute-codec.ts'
 import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
 import {
   CHUNK_ENCODINGS,
@@ -39,7 +40,8 @@ export function viewRequestToPlain(request: ViewRequest): readonly unknown[] {
         request.start,
         request.end ?? null,
         request.restMs,
-        ...(request.isBackup ? [true] : []),
+        request.isBackup ?? null,
+        request.tokenName ?? null,
       ]
     case 'revisions':
       return [shardsToPlain(request), request.start, request.end ?? null, request.isLinearizable]
@@ -77,6 +79,7 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
         ...readSpan(fields),
         restMs: fields.count(),
         ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
+        ...readTokenName(fields),
       }
     case 'revisions':
       return { kind, shards: readRequestedShards(fields), ...readSpan(fields), isLinearizable: fields.flag() }

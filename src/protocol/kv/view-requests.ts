@@ -47,6 +47,8 @@ export type ViewRequest =
       readonly restMs: number
       /** May use the capacity reserved for backups. Stores before 0.3.0 ignore it. */
       readonly isBackup?: true
+      /** The access token whose share of the store's limits is charged. Stores up to 0.4.0 ignore it. */
+      readonly tokenName?: string | undefined
     }
   /**
    * Returns a `pinned` reply without a view, and keeps the shards' change history. Unless `isLinearizable` is set, the

@@ -42,6 +42,7 @@ const MANY_SHARDS = 4
 
 interface Attempt {
   readonly isBackup: boolean
+  readonly tokenName: string | undefined
   readonly deadlineMs: number
   readonly round: number
   readonly restMs: number
@@ -110,6 +111,7 @@ async function withRetries(
       restMs,
       isFirst: tries === 0,
       isBackup: options.isBackup === true,
+      tokenName: options.tokenName,
     })
     if (!('error' in result)) return result
     const { error, isFinal, usedBarrier } = result
@@ -128,7 +130,7 @@ async function withRetries(
 async function attempt(
   context: RoutingContext,
   range: KeySpan,
-  { deadlineMs, round, restMs, isFirst, isBackup }: Attempt,
+  { deadlineMs, round, restMs, isFirst, isBackup, tokenName }: Attempt,
 ): Promise<readonly SnapshotPart[] | Refusal> {
   const targets = byLeader(context, range, round)
   const isOne = targets.length === 1 && isFirst
@@ -152,6 +154,7 @@ async function attempt(
       ...range,
       restMs: isOne ? 0 : restMs,
       ...(isBackup ? { isBackup } : {}),
+      tokenName,
     }),
     restMs + RESPONSE_MS,
   )

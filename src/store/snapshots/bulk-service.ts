@@ -4,7 +4,7 @@
  * An engine snapshot cannot be shared between threads, so the main thread copies its records into one buffer. A
  * snapshot worker then formats, compresses and checksums that buffer.
  */
-import type { Clock } from '../../base/index.ts'
+import { type Clock, Shares } from '../../base/index.ts'
 import { CHUNK_BYTES, RecordPacker } from '../../chunks/index.ts'
 import { overloaded, type Reply, type ViewRequest } from '../../protocol/index.ts'
 import type { DataStore, PinnedData } from '../../storage/index.ts'
@@ -26,6 +26,7 @@ type ExportRequest = ViewRequest & { readonly kind: 'export-view' }
 
 interface ExportedView {
   readonly data: PinnedData
+  readonly tokenName: string | undefined
   /** The cluster time from which remaining TTLs are computed. */
   readonly clusterMs: number
 }
@@ -34,7 +35,7 @@ export class BulkService {
   readonly #clock: Clock
   readonly #data: DataStore
   readonly #pacer: BulkPacer
-  #exports = 0
+  readonly #exports = new Shares()
   #entriesApplied = 0
 
   constructor({ clock, data }: { readonly clock: Clock; readonly data: DataStore }, pacer: BulkPacer) {
@@ -56,13 +57,13 @@ export class BulkService {
 
   /** Returns the first chunk of the range. Rejects with DataStoreError. */
   async export(view: ExportedView, request: ExportRequest): Promise<Reply> {
-    if (this.#exports >= EXPORTS_MAX)
-      return { kind: 'error', error: overloaded(`the store is already exporting ${EXPORTS_MAX} chunks`) }
-    this.#exports++
+    if (!this.#exports.admits(view.tokenName, EXPORTS_MAX))
+      return { kind: 'error', error: overloaded(this.#exports.describe(EXPORTS_MAX, 'concurrent chunk exports')) }
+    this.#exports.add(view.tokenName, 1)
     try {
       return await this.#export(view, request)
     } finally {
-      this.#exports--
+      this.#exports.add(view.tokenName, -1)
     }
   }
 

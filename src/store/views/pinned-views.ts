@@ -18,6 +18,7 @@ import { scanCost } from '../turn/read-scheduler.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import { revisionsOf, serveRevisions } from './shard-revisions.ts'
 import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAllWrites } from './shared-barrier.ts'
+import { exceededLimit, UNCHARGED_VIEWS, type ViewUsage } from './view-limits.ts'
 
 /**
  * Pins, serves and releases this store's views for point-in-time snapshots; see docs/internals/snapshots.md.
@@ -31,14 +32,8 @@ import { isBarrierTooOld, isUnchanged, type Mark, markOf, SharedBarrier, showsAl
 
 /** A larger overlay is flushed first, because a view retains the unflushed writes. */
 const MEMORY_BYTES_ENOUGH = 1024 * 1024
-/**
- * Views beyond this number are charged for the overlay that they retain. A smaller overlay is then flushed first, and
- * the total is limited, so that hundreds of views cannot exhaust memory.
- */
-const UNCHARGED_VIEWS = 8
+/** The same for a view that is charged for its overlay. */
 const CHARGED_BYTES_ENOUGH = 128 * 1024
-/** The limit of that total, as a fraction of the memory budget. */
-const CHARGED_FRACTION = 0.5
 /** The router sends the release as soon as all stores have pinned their views. */
 const UNRELEASED_MS_MAX = 5_000
 /** A transaction takes a few milliseconds. */
@@ -50,18 +45,15 @@ const TURNS_AFTER_MS = 1_000
 /** The number of release reasons kept for late readers. */
 const REASONS_MAX = 32
 
-interface View extends ReturnType<typeof revisionsOf> {
+interface View extends ViewUsage, ReturnType<typeof revisionsOf> {
   readonly id: number
   readonly data: PinnedData
   readonly marks: readonly Mark[]
   readonly takenMs: number
-  /** An upper bound of the unflushed writes that it retains. */
-  readonly overlayBytes: number
   /** The upper bound of cluster time at the pin, from which remaining TTLs are computed. */
   readonly clusterMs: number
   /** The write barrier; undefined once lifted. */
   barrier: SharedBarrier | undefined
-  readonly isBackup: boolean
   isSound: boolean
   usedMs: number
 }
@@ -82,8 +74,8 @@ interface ViewsOptions {
 export class PinnedViews {
   readonly #options: ViewsOptions
   readonly #views = new Map<number, View>()
-  /** The barriers of pending pins and drains. */
-  readonly #barriers = new Set<SharedBarrier>()
+  /** The barriers of pending pins, with their usage, and of drains. */
+  readonly #barriers = new Map<SharedBarrier, ViewUsage | undefined>()
   readonly #reasons = new Map<number, string>()
   /** When a barrier was last lifted. */
   #barrierLiftedMs = 0
@@ -111,10 +103,8 @@ export class PinnedViews {
     return this.#views.size >= UNCHARGED_VIEWS
   }
 
-  /** The overlay retained by all but the largest views. */
-  get #chargedBytes(): number {
-    const sizes = Array.from(this.#views.values(), ({ overlayBytes }) => overlayBytes).sort((a, b) => b - a)
-    return sizes.slice(UNCHARGED_VIEWS).reduce((sum, bytes) => sum + bytes, 0)
+  #usageOf({ tokenName, isBackup }: ViewRequest & { readonly kind: 'pin' }): ViewUsage {
+    return { tokenName, isBackup: isBackup === true, overlayBytes: this.#options.data.overlayBytes }
   }
 
   /** Responds once these shards can reach a write barrier quickly. */
@@ -144,7 +134,7 @@ export class PinnedViews {
     const begin = (): void => {
       if (this.#isClosed) respondWithError(call, notReady(replicas[0]?.group ?? 0, 'the store is being stopped'))
       // Keep blocking new transactions briefly, normally until the pin arrives.
-      else this.#setBarrier(call, replicas, DRAIN_MS, true, () => call.respond({ kind: 'done' }))
+      else this.#setBarrier(call, replicas, DRAIN_MS, undefined, () => call.respond({ kind: 'done' }))
     }
     const nowMs = clock.nowMs()
     const turnMs = this.#barrierLiftedMs + TURN_MS - nowMs
@@ -158,20 +148,12 @@ export class PinnedViews {
 
   /** Each replica must lead a serving shard. */
   pin(call: Call, replicas: readonly Replica[], request: ViewRequest & { readonly kind: 'pin' }): void {
-    const pinning = [...this.#barriers].filter((barrier) => !barrier.isDraining).length
-    if (this.#views.size + pinning >= LIMITS.pinnedViewsMax + (request.isBackup ? LIMITS.backupViewsReserved : 0)) {
-      const { id } = this.#options.store
-      respondWithError(
-        call,
-        overloaded(`store ${id} keeps ${LIMITS.pinnedViewsMax} snapshots already; close one of them`),
-      )
-      return
-    }
-    if (!request.isBackup && this.#chargedBytes > CHARGED_FRACTION * this.#options.memory.limitBytes) {
-      respondWithError(
-        call,
-        overloaded(`the snapshots of store ${this.#options.store.id} retain too much memory; close some`),
-      )
+    const { store, memory } = this.#options
+    const usage = this.#usageOf(request)
+    const pending = [...this.#barriers.values()].filter((pin) => pin !== undefined)
+    const exceeded = exceededLimit(usage, [...this.#views.values()], pending, memory.limitBytes)
+    if (exceeded !== undefined) {
+      respondWithError(call, overloaded(`${exceeded} on store ${store.id}; close some snapshots`))
       return
     }
     if (request.restMs === 0) {
@@ -182,7 +164,7 @@ export class PinnedViews {
       respondWithError(call, notReady(replicas[0]?.group ?? 0, 'another snapshot is being taken'))
       return
     }
-    this.#setBarrier(call, replicas, request.restMs, false, (barrier) => {
+    this.#setBarrier(call, replicas, request.restMs, usage, (barrier) => {
       this.#endDrains()
       const view = this.#take(replicas, request, barrier)
       call.respond(pinnedReply(view))
@@ -211,15 +193,16 @@ export class PinnedViews {
     })
   }
 
-  /** Sets a barrier. Either `settled` or the timeout responds to the call. */
+  /** Sets a barrier for a pin or, without one, a drain. Either `settled` or the timeout responds to the call. */
   #setBarrier(
     call: Call,
     replicas: readonly Replica[],
     restMs: number,
-    isDraining: boolean,
+    pin: ViewUsage | undefined,
     settled: (barrier: SharedBarrier) => void,
   ): void {
     const { clock, store } = this.#options
+    const isDraining = pin === undefined
     const shared: SharedBarrier = new SharedBarrier({
       replicas,
       clock,
@@ -242,12 +225,12 @@ export class PinnedViews {
         respondWithError(call, notReady(unsettled.group, `shard ${unsettled.group} ${description}`))
       },
     })
-    this.#barriers.add(shared)
+    this.#barriers.set(shared, pin)
   }
 
   /** Ends completed drains. A concurrent snapshot that relied on one at worst waits for a transaction. */
   #endDrains(): void {
-    for (const barrier of this.#barriers) {
+    for (const barrier of this.#barriers.keys()) {
       if (!barrier.isDraining || !barrier.isSettled) continue
       barrier.end()
       this.#barriers.delete(barrier)
@@ -256,11 +239,12 @@ export class PinnedViews {
 
   #take(
     replicas: readonly Replica[],
-    { start, end, isBackup }: ViewRequest & { readonly kind: 'pin' },
+    request: ViewRequest & { readonly kind: 'pin' },
     barrier: SharedBarrier | undefined,
   ): View {
     const { clock, time, random, data } = this.#options
     const nowMs = clock.nowMs()
+    const { start, end } = request
     const revisions = revisionsOf(replicas, { start, end }, time)
     const view: View = {
       // Random, so that ids are not reused after a restart.
@@ -269,10 +253,9 @@ export class PinnedViews {
       ...revisions,
       marks: replicas.map(markOf),
       takenMs: nowMs,
-      overlayBytes: data.overlayBytes,
+      ...this.#usageOf(request),
       clusterMs: revisions.cut.clusterMs,
       barrier,
-      isBackup: isBackup === true,
       isSound: false,
       usedMs: nowMs,
     }
@@ -403,7 +386,7 @@ export class PinnedViews {
   /** Releases all barriers and views at shutdown. */
   close(): void {
     this.#isClosed = true
-    for (const barrier of this.#barriers) barrier.end()
+    for (const barrier of this.#barriers.keys()) barrier.end()
     for (const view of this.#views.values()) this.#forceRelease(view, 'the store was stopped')
   }
 }

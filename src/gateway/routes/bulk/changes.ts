@@ -71,7 +71,8 @@ async function sendPosition(exchange: Exchange): Promise<void> {
   const consistency = CONSISTENCIES.find((each) => each === (fields.get('consistency') ?? 'linearizable'))
   if (consistency === undefined) throw fields.refuse('consistency', 'stale, linearizable or snapshot')
   const { remainingMs: timeoutMs, signal, services } = exchange
-  exchange.sendJson(200, await services.router.position(range, consistency, { timeoutMs, signal }))
+  const options = { timeoutMs, signal, tokenName: exchange.grant?.name }
+  exchange.sendJson(200, await services.router.position(range, consistency, options))
 }
 
 async function sendChanges(exchange: Exchange): Promise<void> {

@@ -8,6 +8,7 @@ import {
 } from '../../../protocol/calls/index.ts'
 import { type BodySink, NO_BODY } from '../../http/body.ts'
 import type { CallOrigin, ConnectionAdapter, ResponseBody, ResponseStream } from '../../http/connection-adapter.ts'
+import { isRenewalBatch } from './renewal.ts'
 import type { ResultStream } from './result-stream.ts'
 
 const NO_HEADERS = {}
@@ -40,7 +41,7 @@ export class CallAdapter implements ConnectionAdapter {
     this.body = body === null ? NO_BODY : Buffer.from(body.buffer, body.byteOffset, body.length)
     this.call = {
       grant: results.exchange.grant,
-      isRenewal: (flags & FLAG_RENEWAL) !== 0,
+      isRenewal: (flags & FLAG_RENEWAL) !== 0 && isRenewalBatch(path, headers?.['content-type'], this.body),
       isRepeatable: (flags & FLAG_REPEATABLE) !== 0,
     }
     this.#results = results

@@ -22,10 +22,7 @@ import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
 const ARGUMENT_BYTES_MAX = 64 * 1024
 /** Waiting requests have no admission slot, and must leave room in the router for the others. */
-const WAITS_MAX = LIMITS.inflightRequestsMax / 2
-/** Further waits, for tokens that have only a few, so that one tenant cannot exclude the others. */
-const RESERVED_WAITS = 2_048
-const FEW_WAITS = 256
+const WAITS_MAX = (5 / 8) * LIMITS.inflightRequestsMax
 
 export async function runOperation(exchange: Exchange, name: OperationName, known: readonly string[]): Promise<void> {
   const { router, limits } = exchange.services
@@ -50,6 +47,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
         timeoutMs: exchange.remainingMs,
         trace: exchange.span?.context,
         signal: exchange.interruption,
+        tokenName: exchange.grant?.name,
       })
   exchange.sendJsonText(200, JSON.stringify(result))
 }
@@ -90,26 +88,30 @@ async function wait(
   target: Key,
   values: Arguments[WaitingName],
 ): Promise<object> {
-  const { router, waits, isDraining } = exchange.services
+  const { router, waits, shares, isDraining } = exchange.services
   const { signal, remainingMs: timeoutMs } = exchange
-  const usage = exchange.grant?.usage
+  const tokenName = exchange.grant?.name
   if (values.wait) {
     if (isDraining()) throw new FlotillaError(draining())
-    const reserve = usage !== undefined && usage.waits < FEW_WAITS ? RESERVED_WAITS : 0
-    if (waits.size >= WAITS_MAX + reserve)
-      throw rejection('OVERLOADED', `the gateway already has ${WAITS_MAX} waiting requests`)
+    if (!shares.waits.admits(tokenName, WAITS_MAX))
+      throw rejection('OVERLOADED', shares.waits.describe(WAITS_MAX, 'waiting requests'), 'Use another gateway.')
     waits.add(exchange)
-    if (usage !== undefined) usage.waits++
+    shares.waits.add(tokenName, 1)
     exchange.beginWait(values.request === undefined ? values.wait + POLL_MS : 0)
   }
   try {
     if (values.request === undefined) return await pollForCaller(exchange, name, target, values, timeoutMs)
-    return await router.coordinate(name, target, values, { timeoutMs, signal, trace: exchange.span?.context })
+    return await router.coordinate(name, target, values, {
+      timeoutMs,
+      signal,
+      tokenName,
+      trace: exchange.span?.context,
+    })
   } catch (error) {
     // Any grant is being undone, so the caller can try another gateway.
     throw signal.aborted && isDraining() ? new FlotillaError(draining()) : error
   } finally {
-    if (waits.delete(exchange) && usage !== undefined) usage.waits--
+    if (waits.delete(exchange)) shares.waits.add(tokenName, -1)
   }
 }
 
@@ -134,7 +136,7 @@ async function pollForCaller(
           name,
           target,
           { ...values, ...poll, request },
-          { timeoutMs: limitMs, signal, trace: exchange.span?.context },
+          { timeoutMs: limitMs, signal, tokenName: exchange.grant?.name, trace: exchange.span?.context },
         ),
     })
     if (exchange.isAbandoned) throw rejection('CLOSED', 'the client closed the connection')

@@ -2,6 +2,7 @@
 
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
 import { rejection } from '../../failures.ts'
+import { summarise } from '../../health/evaluate.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
 import type { LoadLimiter } from '../../middleware/load-limiter.ts'
@@ -13,6 +14,7 @@ import { namedShard, shardId } from '../cluster/cluster.ts'
 import { describeShards, viewMap, viewStatus } from '../cluster/cluster-view.ts'
 import * as schemas from './schemas.ts'
 import { StatusCache } from './status-cache.ts'
+import { tenantFinding, tenantMetrics } from './tenant-view.ts'
 
 const notReady: ResponseDefinition = { status: 503, description: 'Not ready; see `reasons`' }
 
@@ -161,7 +163,9 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
     throw error
   })
   const status = await Promise.race([pendingStatus, tooLate])
-  return status === undefined ? unknown : { ok: status.ok, health: status.health, next: status.next }
+  if (status === undefined) return unknown
+  if (exchange.grant?.isScoped) return summarise((status.findings ?? []).map(tenantFinding))
+  return { ok: status.ok, health: status.health, next: status.next }
 }
 
 /** A standalone gateway is never reported as a store. */
@@ -208,9 +212,7 @@ export function showMetrics(options: GatewayOptions): Handler {
     if (page === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no metrics')
     const text = await page.metrics(await status.read(exchange.services))
     const { grant } = exchange
-    // A tenant sees only its own usage.
-    const ifOwn = (line: string): string => (line.includes(`token="${grant?.name}"`) ? line : '')
-    exchange.sendText(200, page.contentType, grant?.isScoped ? text.replace(/^flotilla_token_.*\n/gm, ifOwn) : text)
+    exchange.sendText(200, page.contentType, grant?.isScoped ? tenantMetrics(text, grant.name) : text)
   }
 }
 

@@ -81,6 +81,7 @@ async function execute(exchange: Exchange): Promise<void> {
       timeoutMs: exchange.remainingMs,
       trace: exchange.span?.context,
       signal: exchange.interruption,
+      tokenName: exchange.grant?.name,
     },
   )
   exchange.sendJsonText(200, `{"result":${result}}`)

@@ -33,7 +33,7 @@ export function snapshotRoutes(): RouteDefinition[] {
       },
       responses: [
         { status: 201, description: 'Taken', content: [{ type: JSON_TYPE, schema: schemas.keySnapshot }] },
-        { status: 429, description: 'A store has reached its snapshot limit' },
+        { status: 429, description: 'The snapshot limit of a store, or the share of the token, is in use' },
       ],
     },
     {
@@ -70,7 +70,12 @@ export async function takeSnapshot(exchange: Exchange): Promise<void> {
   if (isBackup && (range.start !== '' || range.end !== undefined))
     throw invalidArgument('a snapshot with backup set must cover all keys')
   const { remainingMs: timeoutMs, signal, services } = exchange
-  const snapshot = await services.router.snapshot(range, { timeoutMs, signal, isBackup })
+  const snapshot = await services.router.snapshot(range, {
+    timeoutMs,
+    signal,
+    isBackup,
+    tokenName: exchange.grant?.name,
+  })
   if (exchange.phase !== 'working') {
     // The client is gone, and would not close it.
     await snapshot.close()

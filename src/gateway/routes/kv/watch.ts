@@ -67,14 +67,11 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const request = requestOf(exchange)
   warnOfPlus(exchange)
   exchange.grant?.requireRange(request.start, request.end)
-  const { router, drains, limits } = exchange.services
+  const { router, drains, limits, shares } = exchange.services
+  const tokenName = exchange.grant?.name
   const keysOnly = keysOnlyOf(exchange, request)
-  if (drains.size >= limits.watchesMax)
-    throw rejection(
-      'OVERLOADED',
-      `this gateway has reached its limit of ${limits.watchesMax} watches`,
-      'Use another gateway.',
-    )
+  if (!shares.watches.admits(tokenName, limits.watchesMax))
+    throw rejection('OVERLOADED', shares.watches.describe(limits.watchesMax, 'watches'), 'Use another gateway.')
   const watch = router.watch(request, {
     timeoutMs: exchange.remainingMs,
     signal: exchange.signal,
@@ -82,6 +79,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   })
   const close = (): void => watch.close()
   drains.add(close)
+  shares.watches.add(tokenName, 1)
   try {
     // An error before the first event gets a normal error response. No variable here may retain those events.
     await watch.next().then((first) => {
@@ -94,6 +92,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     await endWithError(exchange, error)
   } finally {
     drains.delete(close)
+    shares.watches.add(tokenName, -1)
     watch.close()
   }
 }
