@@ -47,6 +47,7 @@ export class Backpressure {
   constructor(context: RoutingContext, memory: Reservation | undefined, deadlineMs: number) {
     this.#memory = memory
     this.#window = new Reservation(context.retryWindow, memory?.owner)
+    if (memory?.tokenName !== undefined) context.retryWindow.assign(this.#window, memory.tokenName)
     this.#deadlineMs = deadlineMs
   }
 

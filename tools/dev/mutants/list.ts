@@ -17,6 +17,7 @@ import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
 import { STORAGE_MUTANTS } from './storage-mutants.ts'
+import { TENANT_MUTANTS } from './tenant-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
 import { TRANSFER_MUTANTS } from './transfer-mutants.ts'
 import { WATCH_MUTANTS } from './watch-mutants.ts'
@@ -41,4 +42,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXECUTOR_MUTANTS,
   ...MEMORY_MUTANTS,
   ...TRANSFER_MUTANTS,
+  ...TENANT_MUTANTS,
 ]

@@ -39,6 +39,7 @@ export type Area =
   | 'backup'
   | 'transfer'
   | 'feeds'
+  | 'tenants'
 
 /** The test files or folders of each area, in the order tried. */
 export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
@@ -104,6 +105,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/restore.slow.test.ts',
     'test/transfer/conformance.slow.test.ts',
   ],
+  tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
   coordination: ['test/recipes/leader-locks.test.ts', 'test/recipes/queue.test.ts'],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
