@@ -38,6 +38,16 @@ export class RateLimit {
     return Math.max(1, Math.ceil(-this.#credit / this.perSecond))
   }
 
+  /** The whole operations that remained after the last `take`. */
+  get remaining(): number {
+    return Math.max(0, Math.floor(this.#credit))
+  }
+
+  /** Takes operations that have already been performed, even from an empty bucket. */
+  charge(operations: number): void {
+    this.#credit -= operations
+  }
+
   refund(): void {
     this.#credit++
   }

@@ -41,7 +41,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
   const values = argumentsOf(name, fields, limits.valueBytesMax)
   exchange.mayHaveWritten = !isQuery(name)
   const result = isWaiting(name)
-    ? await wait(exchange, name, target, values as Arguments[WaitingName])
+    ? await waitWithinRate(exchange, name, target, values as Arguments[WaitingName])
     : await router.coordinate(name, target, values, {
         idempotencyKey,
         timeoutMs: exchange.remainingMs,
@@ -80,6 +80,21 @@ function argumentsOf(name: OperationName, fields: Fields, valueBytesMax: number)
   if (values.request === undefined && (values.sequence ?? values.waited) !== undefined)
     throw invalidArgument('sequence and waited must be combined with request')
   return values
+}
+
+/** Each job counts as an operation, so that a token receives no more jobs than its rate lets it complete. */
+async function waitWithinRate(
+  exchange: Exchange,
+  name: WaitingName,
+  target: Key,
+  values: Arguments['queues/take'],
+): Promise<object> {
+  const rate = exchange.grant?.limit
+  if (rate === undefined || values.limit === undefined) return await wait(exchange, name, target, values)
+  const limit = Math.min(values.limit, 1 + rate.remaining)
+  const result: { readonly jobs?: readonly unknown[] } = await wait(exchange, name, target, { ...values, limit })
+  rate.charge(Math.max(0, (result.jobs?.length ?? 0) - 1))
+  return result
 }
 
 async function wait(
