@@ -12,6 +12,7 @@ import {
   present,
   Reservation,
 } from '../../base/index.ts'
+import { requestLabel } from '../../protocol/calls/index.ts'
 import { ERROR_TABLE, type ErrorValue, FlotillaError, internal, memoryExhausted } from '../../protocol/index.ts'
 import type { CallAccount, CallWitness, Served } from '../../router/index.ts'
 import { jsonText } from '../encoding/json-text.ts'
@@ -123,6 +124,7 @@ export class Exchange implements BodySink, CallWitness {
     const ownId = headers['request-id']
     this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
+    if (adapter.call === undefined) this.#headers.push('Flotilla-Request', requestLabel(this.method, this.path))
     this.#isBodyExpected =
       adapter.hasBody === true || headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
     const { traceparent } = headers

@@ -43,3 +43,8 @@ export const SINGLE_USE_PREFIX = '!once/'
 export function isSingleUseKey(idempotencyKey: string | undefined): idempotencyKey is `!once/${string}` {
   return idempotencyKey?.startsWith(SINGLE_USE_PREFIX) === true
 }
+
+/** The value of the response header `Flotilla-Request`: the method and the first path segment, which holds no key. */
+export function requestLabel(method: string, path: string): string {
+  return `${method} ${/^\/[\w.-]{0,32}/.exec(path)?.[0] ?? '/'}`
+}

@@ -47,6 +47,7 @@ Every route works through every store, whichever store leads. A running store de
 - **Errors** are problem documents with a stable \`code\`: [errors.md](errors.md).
 - **Tokens**, where they are configured: \`Authorization: Bearer TOKEN\`. Routes marked *open* need none.
 - Every answer carries \`Request-Id\`, the caller's own if it sent one of up to 128 characters of \`[A-Za-z0-9._-]\`. A valid \`traceparent\` is continued.
+- \`Flotilla-Request\` names the method and first path segment that the gateway received, such as \`POST /batch\`. If they are not those sent, a proxy has [replaced the response](../operations/gateways.md#error-pages).
 - Answers about one key also carry \`Flotilla-Shard\`, \`Flotilla-Epoch\`, \`Flotilla-Leader\`, \`Flotilla-Revision\` and \`Server-Timing\`.`
 
 /** What the introduction says once instead of once a route. */
