@@ -25,7 +25,7 @@ export class Command {
    * responsible command is rejected.
    */
   checksIncrements = false
-  /** Replaces the evaluation of a command that ended its thread or has unacceptable writes, so it gets a receipt. */
+  /** Replaces the evaluation of a command that ended its process or has unacceptable writes, so it gets a receipt. */
   verdict: Verdict | undefined
   #canonical: number | undefined
   #caller: Caller | undefined

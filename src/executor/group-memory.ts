@@ -49,7 +49,7 @@ export class GroupMemory {
     return this.#reservation.pool.grow(this.#reservation, this.#initialBytes, deadlineMs)
   }
 
-  /** Returns reads whose results are charged before they reach the machine's thread. */
+  /** Returns reads whose results are charged before they reach the machine's host. */
   reads(client: Client, timeoutMs: () => number): GroupReads {
     return {
       get: async (keys) => {

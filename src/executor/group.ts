@@ -34,7 +34,7 @@ export interface ExecutorContext {
   readonly stats: MachineStats
 }
 
-/** Bounds the text that is copied to the machine's thread for one group. */
+/** Bounds the text that is copied to the machine's host for one group. */
 const COMMAND_BYTES_MAX = 2 * 1024 * 1024
 
 export const KEY_REUSED: CommandOutcome = {
@@ -59,7 +59,7 @@ export class Group {
   /** Later commands with the idempotency key of a candidate. They share its outcome instead of running. */
   readonly #duplicates = new Map<string | undefined, Command[]>()
 
-  /** Takes a prefix of `queued` whose machines run on one thread. */
+  /** Takes a prefix of `queued` whose machines run on one host. */
   constructor(context: ExecutorContext, instance: Key, queued: readonly Command[], estimate?: MemoryEstimate) {
     this.#context = context
     this.#instance = instance

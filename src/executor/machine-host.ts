@@ -1,4 +1,4 @@
-/** The port between the executor and the thread that runs application code. Tasks and results are plain data. */
+/** The port between the executor and the process that runs application code. Tasks and results are plain data. */
 import type { Key } from '../../shard-map/index.ts'
 import type { Bytes, EntryOf, OwnedBytes, ScanOptions } from '../client/index.ts'
 import { type CommandOutcome, type ErrorValue, type ExecuteRequest, FlotillaError } from '../protocol/index.ts'
@@ -47,7 +47,7 @@ export interface Evaluation {
   readonly outputBytes: number
 }
 
-/** The thread ended during the evaluation, which had no effect. */
+/** The machine process ended during the evaluation, which had no effect. */
 export interface Interruption {
   readonly kind: 'interrupted'
   /** The command that caused this, if it belongs to the group. */

@@ -50,7 +50,7 @@ export interface NodeOptions extends StorageOptions {
   readonly events: EventSink
   /** The application state machines that this store evaluates. */
   readonly machines?: MachineTable
-  /** Runs further machines on another thread. The node closes it. */
+  /** Runs further machines in another process. The node closes it. */
   readonly modules?: IsolatedHost | undefined
   /** Enables tracing. */
   readonly tracer?: Tracer

@@ -30,6 +30,14 @@ const actions = {
     void Promise.reject(new Error('stray rejection'))
     setTimeout(() => actions.missing())
   },
+  pid: () => process.pid,
+  echo: (_tx, key) => key,
+  crash: () => process.kill(process.pid, 'SIGKILL'),
+  async ownsBytes(tx, key) {
+    const all = [await tx.get(key)]
+    for await (const entry of tx.scan({ prefix: key })) all.push(entry.key, entry.value)
+    return all.map((bytes) => bytes.constructor === Uint8Array && bytes.buffer.byteLength === bytes.length)
+  },
   typeError: () => actions.missing(),
   soldOut: () => Promise.reject({ code: 'SOLD_OUT', details: { left: 0 } }),
   async wait() {
@@ -45,13 +53,20 @@ const actions = {
 
 export const faulty = { name: 'faulty', apply: (tx, key, action) => actions[action](tx, key) }
 
-export const greedy = {
-  name: 'greedy',
-  timeout: 30_000,
-  apply() {
-    for (const held = []; ; ) held.push(new Array(10_000).fill(0))
-  },
+const hoard = (allocate) => {
+  for (const held = []; ; ) held.push(allocate())
 }
+/** Bounded, so that a broken limit cannot exhaust the memory of the test's host. */
+const fillBuffers = () => Array.from({ length: 1_000 }, () => Buffer.alloc(1e6, 1)).length
+
+const excesses = {
+  array: () => hoard(() => 0.5),
+  objects: () => hoard(() => new Array(10_000).fill(0)),
+  buffers: fillBuffers,
+  afterwards: () => void setImmediate(fillBuffers),
+}
+
+export const greedy = { name: 'greedy', timeout: 30_000, apply: (_tx, _key, excess) => excesses[excess]() }
 
 /** Fits in the heap alone, but not twenty times. */
 export const heavy = {

@@ -142,7 +142,7 @@ export const METRICS = {
   flotilla_feed_resyncs: gauges('client', 'How often the feed has had to publish all keys again', 'none', ['feed']),
   flotilla_machine_commands_total: machineCounter('Commands that this store evaluated to a result or rejection'),
   flotilla_machine_rejections_total: machineCounter('Commands that were rejected, deliberately or by a fault'),
-  flotilla_machine_faults_total: machineCounter('Programming errors, timeouts and thread exits of the machine'),
+  flotilla_machine_faults_total: machineCounter('Programming errors, timeouts and crashes of the machine'),
   flotilla_memory_budget_bytes: gauge('client', 'The memory budget of client requests'),
   flotilla_memory_reserved_bytes: gauge('client', 'Memory reserved by client requests, except replies queued for NATS'),
   flotilla_memory_delays_total: counter('client', 'Times that a request had to wait or retry for lack of memory'),

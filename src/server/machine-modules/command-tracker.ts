@@ -1,11 +1,9 @@
 /**
- * Publishes which command's code is running on the machine thread. Commands of different instances interleave, so each
+ * Publishes which command's code runs in the machine process. Commands of different instances interleave, so each
  * promise and timer inherits the command that created it. `AsyncLocalStorage` cannot be read from another thread.
  */
 import { createHook, executionAsyncResource } from 'node:async_hooks'
-import { HEARTBEAT_MS, SLOT } from './messages.ts'
-
-type Owner = Readonly<Record<Exclude<keyof typeof SLOT, 'heartbeat'>, number>>
+import { HEARTBEAT_MS, type Owner, SLOT } from './activity.ts'
 
 const OWNER = Symbol('owner')
 
@@ -20,6 +18,7 @@ export class CommandTracker {
 
   constructor(activity: Int32Array) {
     this.#activity = activity
+    Atomics.store(activity, SLOT.heartbeat, 1)
     setInterval(() => Atomics.add(activity, SLOT.heartbeat, 1), HEARTBEAT_MS)
     createHook({
       init: (_id, _type, _trigger, resource: Owned) => {

@@ -1,7 +1,6 @@
-/** The entry point of the machine thread. It loads the modules, and evaluates the groups that the store sends. */
+/** The entry point of the machine process. It loads the modules, and evaluates the groups that the store sends. */
 
 import { pathToFileURL } from 'node:url'
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { present } from '../../base/index.ts'
 import { type AnyMachine, invalidOption } from '../../client/index.ts'
 import {
@@ -14,15 +13,21 @@ import {
 } from '../../executor/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { systemClock } from '../system.ts'
+import { sendReport } from './activity.ts'
 import { CommandTracker } from './command-tracker.ts'
-import type { FromThread, Read, ThreadData, ToThread } from './messages.ts'
+import { containProcess } from './containment.ts'
+import type { FromProcess, ProcessData, Read, ToProcess } from './messages.ts'
 
-async function serve(port: MessagePort, { paths, activity }: ThreadData): Promise<void> {
-  const host = new LocalHost(await loadMachines(paths), systemClock)
+type ResultOf<Kind extends keyof GroupReads> = Awaited<ReturnType<GroupReads[Kind]>>
+
+async function serve(data: ProcessData): Promise<void> {
+  const sendToStore = present(process.send, 'the channel to the store').bind(process)
+  const activity = await containProcess(data)
+  const host = new LocalHost(await loadMachines(data.paths), systemClock)
   const tracker = new CommandTracker(activity)
-  const pending = new Map<number, (reply: ToThread & { kind: 'read' }) => void>()
+  const pending = new Map<number, (reply: ToProcess & { kind: 'read' }) => void>()
   let lastRead = 0
-  const send = (message: FromThread): void => port.postMessage(message)
+  const send = (message: FromProcess): void => void sendToStore(message)
   const request = <Result>(group: number, read: Read): Promise<Result> =>
     new Promise((resolve, reject) => {
       send({ kind: 'read', group, id: ++lastRead, read })
@@ -31,7 +36,13 @@ async function serve(port: MessagePort, { paths, activity }: ThreadData): Promis
       )
     })
   const evaluate = async (group: number, task: GroupTask): Promise<void> => {
-    const reads: GroupReads = { get: (keys) => request(group, { keys }), page: (range) => request(group, { range }) }
+    const reads: GroupReads = {
+      get: async (keys) => (await request<ResultOf<'get'>>(group, { keys })).map(withOwnValue),
+      page: async (range) => {
+        const { entries, isLast } = await request<ResultOf<'page'>>(group, { range })
+        return { entries: entries.map((entry) => ({ ...withOwnValue(entry), key: new Uint8Array(entry.key) })), isLast }
+      },
+    }
     const evaluation = await host.evaluate(task, reads, (command, limitMs, start) => {
       const machine = host.names.indexOf(command.request.machine)
       return tracker.run({ group, position: task.commands.indexOf(command), machine, limitMs }, start)
@@ -43,7 +54,8 @@ async function serve(port: MessagePort, { paths, activity }: ThreadData): Promis
     send({ kind: 'fault', machine: host.names[machine], stack: stackOf(error) })
   process.on('uncaughtException', (error) => report(error, tracker.current?.machine))
   process.on('unhandledRejection', (error, promise) => report(error, tracker.ownerOf(promise)?.machine))
-  port.on('message', (message: ToThread) => {
+  process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+  process.on('message', (message: ToProcess) => {
     if (message.kind === 'read') {
       pending.get(message.id)?.(message)
       pending.delete(message.id)
@@ -58,7 +70,14 @@ async function serve(port: MessagePort, { paths, activity }: ThreadData): Promis
   send({ kind: 'ready', names: host.names })
 }
 
-await serve(present(parentPort ?? undefined, 'the port of the machine thread'), workerData)
+await serve(JSON.parse(present(process.argv.pop(), 'the settings of the machine process'))).catch((error: unknown) =>
+  sendReport({ kind: 'failed', owner: undefined, message: error instanceof Error ? error.message : stackOf(error) }),
+)
+
+/** The channel delivers views of a buffer that also holds other messages. */
+function withOwnValue<Item extends { readonly value?: Uint8Array }>(item: Item): Item {
+  return item.value === undefined ? item : { ...item, value: new Uint8Array(item.value) }
+}
 
 /**
  * Loads the modules listed in the `machines` setting.

@@ -1,17 +1,14 @@
-/** The messages and the shared memory between a store and its machine thread. */
+/** The messages between a store and its machine process. */
 import type { Evaluation, GroupReads, GroupTask } from '../../executor/index.ts'
 import type { ErrorValue } from '../../protocol/index.ts'
 
-export const HEARTBEAT_MS = 100
-
-/**
- * The slots of a shared array, which the store can read while the thread is blocked or after it has ended. All except
- * `heartbeat` describe the command whose code ran last, and are valid unless `group` is 0.
- */
-export const SLOT = { heartbeat: 0, group: 1, position: 2, machine: 3, limitMs: 4 } as const
-
-export interface ThreadData {
+export interface ProcessData {
   readonly paths: readonly string[]
+  readonly storePid: number
+  readonly residentMibMax: number
+}
+
+export interface WatchdogData extends ProcessData {
   readonly activity: Int32Array
 }
 
@@ -19,11 +16,11 @@ export type Read =
   | { readonly keys: Parameters<GroupReads['get']>[0] }
   | { readonly range: Parameters<GroupReads['page']>[0] }
 
-export type ToThread =
+export type ToProcess =
   | { readonly kind: 'evaluate'; readonly group: number; readonly task: GroupTask }
   | { readonly kind: 'read'; readonly id: number; readonly result?: unknown; readonly error?: ErrorValue }
 
-export type FromThread =
+export type FromProcess =
   | { readonly kind: 'ready'; readonly names: readonly string[] }
   | { readonly kind: 'read'; readonly group: number; readonly id: number; readonly read: Read }
   | { readonly kind: 'evaluated'; readonly group: number; readonly evaluation: Evaluation }

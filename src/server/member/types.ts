@@ -12,7 +12,7 @@ export interface StartStoreOptions extends StoreSettings {
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
   readonly events?: EventBus
-  /** This store's state machines: paths of modules, which run on a worker thread, or definitions. */
+  /** This store's state machines: paths of modules, which run in a child process, or definitions. */
   readonly machines?: readonly (AnyMachine | string)[]
   /** Cancels the start, which then rejects with ABORTED. It has no effect on a started store. */
   readonly signal?: Signal

@@ -32,6 +32,7 @@ export type Area =
   | 'coordination'
   | 'client'
   | 'executor'
+  | 'machine modules'
   | 'memory'
   | 'transactions'
   | 'snapshots'
@@ -75,6 +76,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/apply-memory.test.ts',
   ],
   executor: ['test/executor/executor.test.ts', 'test/executor/containment.test.ts'],
+  'machine modules': ['test/executor/module-host.slow.test.ts'],
   client: ['test/client'],
   checker: ['test/check', 'test/sim'],
   transactions: [

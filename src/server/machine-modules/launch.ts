@@ -1,0 +1,68 @@
+/** The command line and environment of the machine process. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { invalidOption } from '../../client/index.ts'
+import type { ProcessData } from './messages.ts'
+
+const HEAP_MIB_MIN = 128
+/** Fixed, because newer versions of Node would choose a young generation that uses most of `OVERHEAD_MIB`. */
+const SEMI_SPACE_MIB = 16
+/** Allows for Node itself, the young generation, and buffers that await collection. */
+const OVERHEAD_MIB = 256
+/** The flags that affect how modules load. Others, such as `--eval` and `--inspect-brk`, could prevent the start. */
+const LOADER_FLAG = /^(-r$|-C$|--(require|import|loader|conditions|preserve-symlinks|(no-)?experimental-))/
+
+export type Launcher = () => ChildProcess
+
+/** Throws INVALID_ARGUMENT if the package has been bundled. */
+export function createLauncher(modules: readonly string[], heapBytes: number, inheritsPreloads: boolean): Launcher {
+  const entry = entryPoint()
+  const heapMib = Math.max(HEAP_MIB_MIN, Math.ceil(heapBytes / 2 ** 20))
+  const paths = modules.map((path) => resolve(path))
+  const data: ProcessData = { paths, storePid: process.pid, residentMibMax: heapMib + OVERHEAD_MIB }
+  const env = { ...process.env, ...(inheritsPreloads ? {} : { NODE_OPTIONS: '' }) }
+  const execArgv = [
+    ...sourceLoader(entry),
+    ...(inheritsPreloads ? loaderFlags() : []),
+    `--max-old-space-size=${heapMib}`,
+    `--max-semi-space-size=${SEMI_SPACE_MIB}`,
+  ]
+  return () =>
+    fork(entry, [JSON.stringify(data)], {
+      env,
+      execArgv,
+      serialization: 'advanced',
+      // The last is `REPORT_FD`. Inheriting the output would make the store's own descriptors blocking.
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe'],
+      // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.
+      detached: process.platform !== 'win32',
+    })
+}
+
+function entryPoint(): URL {
+  // A CommonJS bundle has no module URL.
+  const base: string | undefined = import.meta.url
+  const entry = base && new URL(`./machine-worker.${base.endsWith('.ts') ? 'ts' : 'js'}`, base)
+  if (entry && existsSync(entry)) return entry
+  throw invalidOption(
+    'machines: the worker script is missing. If the application is bundled, mark flotilla as external ' +
+      '(esbuild: --external:flotilla), or pass machine definitions instead of module paths',
+  )
+}
+
+function loaderFlags(): string[] {
+  let isKept = false
+  return process.execArgv.filter((word) => {
+    // Any other word is the value of the preceding flag.
+    if (word.startsWith('-')) isKept = LOADER_FLAG.test(word)
+    return isKept
+  })
+}
+
+/** Runs the sources on versions of Node that do not strip types. */
+function sourceLoader(entry: URL): string[] {
+  if (!entry.pathname.endsWith('.ts') || Reflect.get(process.features, 'typescript')) return []
+  const register = JSON.stringify(import.meta.resolve('tsx/esm/api'))
+  return ['--import', `data:text/javascript,import{register}from${register};register()`]
+}

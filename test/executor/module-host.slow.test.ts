@@ -1,0 +1,112 @@
+/** The child process of machine modules: its memory limits, the attribution of its crashes, and its lifetime. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { type TestContext, test } from 'node:test'
+import type { CommandTask, GroupReads, GroupTask, Verdict } from '../../src/executor/index.ts'
+import { MachineProcess } from '../../src/server/machine-modules/machine-process.ts'
+import { ModuleHost } from '../../src/server/machine-modules/module-host.ts'
+import { systemClock } from '../../src/server/system.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { ROOT } from '../support/places.ts'
+
+const MODULE = `${ROOT}/test/executor/faulty-machine.mjs`
+const ON_LINUX = { skip: process.platform !== 'linux' && 'requires /proc' }
+const STORED = { key: Buffer.from('k'), value: Buffer.from('41'), revision: 1 }
+const READS: GroupReads = {
+  get: async (keys) => keys.map(() => ({ ok: true, ...STORED })),
+  page: async () => ({ entries: [STORED], isLast: true }),
+}
+
+/** Each call has the form `machine.command`. */
+function taskOf(calls: readonly string[]): GroupTask {
+  const commands = calls.map((call): CommandTask => {
+    const [machine = '', action] = call.split('.')
+    const command = { machine, key: 'k', command: JSON.stringify(action), namespaceBytes: 0, prefixes: [] }
+    return {
+      request: { ...command, kind: 'execute', shard: 1, rangeEpoch: 1, timeoutMs: 60_000, once: undefined },
+      checksIncrements: false,
+      verdict: undefined,
+    }
+  })
+  return { instance: 'k', commands, durationMsMax: 60_000, outputBytesMax: 1e6 }
+}
+
+/** Returns a function that evaluates calls as the executor does, until each has a result or is a `fault`. */
+async function startHost(t: TestContext): Promise<(...calls: string[]) => Promise<unknown[]>> {
+  const host = await ModuleHost.start([MODULE], 0, systemClock)
+  t.after(() => host.close())
+  return async (...calls) => {
+    const task = taskOf(calls)
+    const commands = task.commands.map((command) => ({ ...command }))
+    const verdicts: Verdict[] = []
+    for (let runs = 0; verdicts.length < calls.length; runs++) {
+      assert.ok(runs < calls.length + 3, 'the culprit must be found')
+      const rest = commands.slice(verdicts.length)
+      const result = await host.evaluate({ ...task, commands: rest }, READS)
+      if (result.kind === 'evaluated') verdicts.push(...result.verdicts)
+      else if (result.culprit) (rest[result.culprit.position] ?? assert.fail()).verdict = result.culprit.verdict
+    }
+    return verdicts.map((each) => (each.kind === 'result' ? JSON.parse(each.json) : 'isFault' in each && 'fault'))
+  }
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))
+  } catch {
+    return false
+  }
+}
+
+for (const call of ['greedy.buffers', 'greedy.array', 'faulty.crash', 'faulty.exit', 'faulty.loop'])
+  test(`${call} is rejected, and the commands around it succeed`, async (t) => {
+    const run = await startHost(t)
+    const results = await Promise.all([run('faulty.add', call, 'faulty.echo'), run('faulty.add')])
+    assert.deepEqual(results, [[42, 'fault', 'k'], [42]])
+  })
+
+test('a command is not blamed for the memory that a finished command goes on to use', async (t) => {
+  const run = await startHost(t)
+  await run('greedy.afterwards')
+  assert.deepEqual(await run('faulty.add'), [42])
+})
+
+test('the process ignores stop signals, and is replaced without a rejection if it is killed', ON_LINUX, async (t) => {
+  const run = await startHost(t)
+  const pid = Number(await run('faulty.pid'))
+  const setting = (name: string): number => Number(readFileSync(`/proc/${pid}/${name}`, 'utf8'))
+  assert.deepEqual([setting('oom_score_adj'), setting('coredump_filter')], [1000, 0])
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.kill(pid, signal)
+  assert.deepEqual(await run('faulty.add', 'faulty.pid'), [42, pid])
+  process.kill(pid, 'SIGKILL')
+  assert.deepEqual(await run('faulty.add'), [42])
+})
+
+test('a machine owns the bytes that it reads', async (t) => {
+  const run = await startHost(t)
+  assert.deepEqual(await run('faulty.ownsBytes'), [[true, true, true]])
+})
+
+test('a process that cannot be spawned fails the load instead of the store', async () => {
+  for (const launch of [() => spawn(`${ROOT}/missing`), () => assert.fail('out of memory')])
+    assert.ok((await new MachineProcess(launch, systemClock, () => {}).loaded) instanceof Error)
+})
+
+test('a module gets the preloads that it needs, and ends with its store while it spins', ON_LINUX, async (t) => {
+  const isSource = import.meta.url.endsWith('.ts')
+  const url = (name: string) => new URL(`../../src/server/${name}.${isSource ? 'ts' : 'js'}`, import.meta.url)
+  const script = `import { ModuleHost } from '${url('machine-modules/module-host')}'
+    import { systemClock } from '${url('system')}'
+    await ModuleHost.start([${JSON.stringify(`${ROOT}/test/executor/spinning-module.mjs`)}], 0, systemClock)`
+  const preloads = [...(isSource ? ['--import', 'tsx'] : []), '--import', 'data:text/javascript,globalThis.preloaded=1']
+  const store = spawn(process.execPath, [...preloads, '--input-type=module', '--eval', script], { cwd: ROOT })
+  t.after(() => store.kill('SIGKILL'))
+  const pid = Number(await once(createInterface(store.stdout), 'line'))
+  t.after(() => isRunning(pid) && process.kill(pid, 'SIGKILL'))
+  assert.ok(isRunning(pid))
+  store.kill('SIGKILL')
+  await poll('the machine process ends', 20_000, async () => !isRunning(pid))
+})
