@@ -15,6 +15,8 @@ export interface Lease {
   readonly revision: number
   /** Stops renewing a lease whose key was deleted by other means. */
   forget(): void
+  /** Sets the listener for a lease that ends after a renewal was rejected with OVERLOADED. Absent in release 0.4.0. */
+  onThrottled?(listener: () => void): void
 }
 
 export interface TxScope {

@@ -11,6 +11,8 @@ import { countRequests } from './count-requests.ts'
 
 const TAKE = { ttl: 600 }
 const HOUR_MS = 3_600_000
+/** A counter that is ahead of the clock, so that the next numbers are known. */
+const AHEAD = 4e15
 const EMPTY = { waiting: 0, active: 0, delayed: 0, dead: 0 }
 const INVALID = { code: 'INVALID_ARGUMENT' }
 const text = (item?: { value: Uint8Array }): string | undefined => item && Buffer.from(item.value).toString()
@@ -51,8 +53,9 @@ test('many jobs are each delivered once, can all be in progress, and leave one k
 
 test('a job whose lock this leader did not grant is delivered only after that lock has ended', async () => {
   const queue = new Queue(db, 'inherited')
+  await db.put('inherited/last', String(AHEAD))
   for (const value of ['taken', 'free']) await queue.push(value)
-  const lock = await db.lock(`inherited/taken/${padded(1)}`, TAKE)
+  const lock = await db.lock(`inherited/taken/${AHEAD + 1}`, TAKE)
   assert.deepEqual(await drain(queue), ['free'])
   await lock.release()
   assert.deepEqual(await drain(queue), ['taken'])
@@ -60,7 +63,8 @@ test('a job whose lock this leader did not grant is delivered only after that lo
 
 test('a returned job goes to the end, unchanged and only once, across shards', async () => {
   const shard = (await db.admin.shards()).find(({ kind }) => kind === 'data')
-  await db.admin.split(shard?.id ?? assert.fail(), { key: `back/items/${padded(2)}` })
+  await db.admin.split(shard?.id ?? assert.fail(), { key: `back/items/${AHEAD + 2}` })
+  await db.put('back/last', String(AHEAD))
   const queue = new Queue(db, 'back')
   for (const value of ['a', 'b', 'c']) await queue.push(value)
   const item = await take(queue)
@@ -74,24 +78,24 @@ test('a stale delivery changes nothing, whichever of its keys were replaced', as
     await queue.push('a')
     const stale = await take(queue)
     await db.deleteRange({ start: `stale${i}/`, end: `stale${i}${end}` })
-    await queue.push('b')
+    // A restore can write the same key again.
+    await db.put(`stale${i}/items/${Number.parseInt(stale.id, 10)}`, 'b')
     assert.equal(await stale.done(), false)
     assert.deepEqual(await drain(queue), ['b'])
   }
   const queue = new Queue(db, 'lost')
   await queue.push('a')
   const stale = await take(queue)
-  await db.del(`lost/taken/${padded(1)}`)
+  await db.deleteRange({ prefix: 'lost/taken/' })
   const current = await take(queue)
   assert.deepEqual([await stale.done(), current.attempts, await current.done()], [false, 2, true])
 })
 
 test('a push replaces no job after the counter was set back', async () => {
   const queue = new Queue(db, 'restored')
-  for (const value of range(11)) {
-    if (value === padded(6)) await db.put('restored/last', '1')
-    await queue.push(value)
-  }
+  await db.put('restored/last', String(AHEAD))
+  for (const [i, value] of range(11).entries())
+    await (i < 6 ? db.put(`restored/items/${AHEAD + 1 + i}`, value) : queue.push(value))
   assert.deepEqual(await drain(queue), range(11))
 })
 
@@ -147,7 +151,7 @@ test('a job whose worker dies on its last attempt becomes a dead letter', async 
   const queue = new Queue(db, 'poison', { maxAttempts: 1 })
   await queue.push('a')
   await take(queue)
-  await db.del(`poison/taken/${padded(1)}`)
+  await db.deleteRange({ prefix: 'poison/taken/' })
   assert.deepEqual([await queue.take(TAKE), await queue.counts()], [undefined, { ...EMPTY, dead: 1 }])
 })
 
@@ -203,7 +207,7 @@ test('doneIn applies the effects of a job exactly once', async () => {
   const queue = new Queue(db.namespace('pay/'), 'jobs')
   await queue.push('a', { id: 'invoice' })
   const stale = await take(queue)
-  await db.del(`pay/jobs/taken/${padded(1)}`)
+  await db.deleteRange({ prefix: 'pay/jobs/taken/' })
   const current = await take(queue)
   const pay = (job: Item) =>
     db.json().transact(async (tx) => {

@@ -131,7 +131,7 @@ test('each queue item goes to one worker, and is redelivered if that worker dies
   const dead = (await queue.take({ ttl: 1 })) ?? assert.fail()
   assert.equal(text(dead.value), 'mail 0')
   // The worker loses its lock without noticing.
-  await db.del(`mails/taken/${'1'.padStart(16, '0')}`)
+  await db.deleteRange({ prefix: 'mails/taken/' })
   const done: string[] = []
   const work = async (): Promise<void> => {
     for (let item = await queue.take({ ttl: 10 }); item !== undefined; item = await queue.take({ ttl: 10 })) {

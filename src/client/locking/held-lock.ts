@@ -47,6 +47,9 @@ export class HeldLock implements Lock {
   #untilMs: number
   #renewAtMs: number
   #isRenewing = false
+  /** Whether a renewal was rejected with OVERLOADED since the last successful one. */
+  #isThrottled = false
+  #onThrottled: (() => void) | undefined
   #released: Promise<void> | undefined
 
   constructor(options: HeldLockOptions) {
@@ -61,7 +64,10 @@ export class HeldLock implements Lock {
       this.#released ??= Promise.resolve()
       this.end('it was released')
     }
-    return { key: this.#options.key, revision: this.token, forget }
+    const onThrottled = (listener: () => void): void => {
+      this.#onThrottled = listener
+    }
+    return { key: this.#options.key, revision: this.token, forget, onThrottled }
   }
 
   get signal(): Signal {
@@ -89,8 +95,10 @@ export class HeldLock implements Lock {
   poll(): void {
     if (this.#endReason !== undefined) return
     const nowMs = this.#options.nowMs()
-    if (nowMs >= this.#untilMs) this.end('it could not be renewed in time')
-    else if (nowMs >= this.#renewAtMs && !this.#isRenewing) void this.#renew(nowMs)
+    if (nowMs >= this.#untilMs) {
+      this.end('it could not be renewed in time')
+      if (this.#isThrottled) this.#onThrottled?.()
+    } else if (nowMs >= this.#renewAtMs && !this.#isRenewing) void this.#renew(nowMs)
   }
 
   /** Marks the lock as lost and aborts its signal. */
@@ -127,10 +135,12 @@ export class HeldLock implements Lock {
       const timeout = Math.max(1, Math.min(REQUEST_MS_MAX, (ttlSeconds * 1000) / RENEWALS, this.#untilMs - sentMs))
       const isThere = await client.touch(key, { ttl: ttlSeconds, ifRevision: this.token, timeout })
       if (isThere) {
+        this.#isThrottled = false
         this.#untilMs = this.#endOf(sentMs)
         this.#renewAtMs = this.#nextRenewal(sentMs)
       } else this.end('its key no longer exists')
     } catch (error) {
+      this.#isThrottled ||= error instanceof FlotillaError && error.code === 'OVERLOADED'
       if (isDefinitive(error))
         this.end(error.code === 'CLOSED' ? 'the client is closed' : 'its key was deleted or overwritten')
       // Any other error may be transient.

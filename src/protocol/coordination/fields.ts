@@ -1,6 +1,6 @@
 /** The fields of each lock and queue operation, from which validation and the OpenAPI document are derived. */
 import { LIMITS } from '../../base/index.ts'
-import type { Arguments, OperationName } from './operations.ts'
+import { type Arguments, type OperationName, TAKE_JOBS_MAX } from './operations.ts'
 
 export type OperationField = { readonly description: string; readonly isRequired?: true } & (
   | { readonly type: 'integer' | 'number'; readonly min: number; readonly max: number }
@@ -42,14 +42,18 @@ export const OPERATION_FIELDS: { readonly [Name in OperationName]: Record<keyof 
   },
   'queues/take': {
     ...POLL,
-    limit: integer('The most jobs to take; 1 by default', 1, 100),
+    limit: integer('The most jobs to take; 1 by default', 1, TAKE_JOBS_MAX),
     maxAttempts: integer('Deliveries after which a job becomes a dead letter; unlimited by default', 1),
     backoff: duration('Milliseconds until a returned job is available, doubled for each further attempt'),
     maxBackoff: duration('The longest backoff in milliseconds; one hour by default'),
   },
   'queues/done': { receipt },
   'queues/renew': { receipt, ttl },
-  'queues/give-back': { receipt, delay: duration('Milliseconds until the job is available; the backoff by default') },
+  'queues/give-back': {
+    receipt,
+    delay: duration('Milliseconds until the job is available; the backoff by default'),
+    reason: { ...text('With `throttled`, the delivery does not count as an attempt', 16), pattern: /^throttled$/ },
+  },
   'queues/abandon': { request: required(request), grant },
   'queues/cancel': { id: required(id) },
   'queues/purge': {

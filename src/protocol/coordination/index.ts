@@ -10,6 +10,7 @@ export {
   type Operation,
   type OperationName,
   type Results,
+  TAKE_JOBS_MAX,
   type WaitingName,
 } from './operations.ts'
 export {
@@ -20,4 +21,5 @@ export {
   numberIn,
   padded,
   QueueLayout,
+  safeCounter,
 } from './queue-layout.ts'

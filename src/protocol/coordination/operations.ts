@@ -4,6 +4,9 @@
  * except `ttl`.
  */
 
+/** The largest `limit` of a take. */
+export const TAKE_JOBS_MAX = 100
+
 /** See `long-poll.ts`. */
 interface Poll {
   readonly ttl: number
@@ -41,7 +44,11 @@ export interface Arguments {
   }
   'queues/done': { readonly receipt: string }
   'queues/renew': { readonly receipt: string; readonly ttl?: number | undefined }
-  'queues/give-back': { readonly receipt: string; readonly delay?: number | undefined }
+  'queues/give-back': {
+    readonly receipt: string
+    readonly delay?: number | undefined
+    readonly reason?: 'throttled' | undefined
+  }
   'queues/abandon': Abandon
   'queues/cancel': { readonly id: string }
   'queues/purge': Page & { readonly state?: 'waiting' | 'active' | 'delayed' | 'dead' | undefined }

@@ -19,6 +19,12 @@ const DIGITS = 16
 const BACKOFF_MS_MAX_DEFAULT = 3_600_000
 /** Keeps the product finite. */
 const DOUBLINGS_MAX = 64
+/** More than a queue can allocate, so that its counter never overtakes the clock. */
+const NUMBERS_PER_MS = 1_000
+/** Numbers stay consecutive for this long, because each gap costs a client-side worker several requests. */
+const COUNTER_LAG_MS_MAX = 5_000
+/** The year 2096. With a clock beyond it, the counter must still be readable by `numberIn`. */
+const CLOCK_MS_MAX = 4e12
 
 export interface JobState {
   /** Undefined if a transaction or an older client wrote the job. */
@@ -115,6 +121,16 @@ export function decodeReceipt(
   const fields = receipt.split('.').map(Number)
   const [number = 0, revision = 0, token = 0, hash = 0] = fields
   return fields.every(Number.isSafeInteger) ? { number: padded(number), revision, token, hash } : undefined
+}
+
+/**
+ * Returns the number after which a writer continues, given the `highest` that it has allocated, or 0. The counter is a
+ * hybrid logical clock: if it may have been deleted or restored, it skips to the present, past all earlier numbers.
+ */
+export function safeCounter(stored: number, highest: number, wallMs: number): number {
+  const present = Math.min(CLOCK_MS_MAX, Math.floor(wallMs)) * NUMBERS_PER_MS
+  const isCurrent = highest > 0 && stored >= highest && stored >= present - COUNTER_LAG_MS_MAX * NUMBERS_PER_MS
+  return isCurrent ? stored : Math.max(stored, highest, present)
 }
 
 export function backoffMs(attempts: number, backoff = 0, maxBackoff = BACKOFF_MS_MAX_DEFAULT): number {

@@ -1,6 +1,6 @@
 /** The worker's handle on a delivery. */
 import { invalid, leaseOf, rejectUnknownFields, txScopeOf } from '../../client/index.ts'
-import { isTransient } from '../../protocol/coordination/index.ts'
+import { type Arguments, isTransient } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { rejectArguments, world } from '../coordination.ts'
 import { type Delivery, keysOf } from './delivery.ts'
@@ -12,33 +12,68 @@ import type { Item } from './types.ts'
 
 const RETRY_MS = 200
 const RETRY_PERIOD_MS = 60_000
+/** A token's rate is measured over one second. */
+const THROTTLED: Return = { reason: 'throttled', delay: 1_000 }
 
-/** The items that their worker has completed or returned. */
-export const finishedItems = new WeakSet<Item>()
+type Return = Omit<Arguments['queues/give-back'], 'receipt'>
+type Ending = 'queues/done' | 'queues/give-back'
 
-export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallback: Deliveries): Item {
+/** An item, with the members that only `work` uses. */
+export interface TakenItem {
+  readonly item: Item
+  readonly lock: Delivery['lock']
+  /** Whether its worker has completed or returned it. */
+  isFinished(): boolean
+  /** Returns the item without counting the attempt. */
+  refund(): Promise<unknown>
+}
+
+export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallback: Deliveries): TakenItem {
   const { id, attempts, number, revision, lock, receipt } = delivery
+  const lease = leaseOf(lock)
+  let isFinished = false
   const finished = (): void => {
-    finishedItems.add(item)
-    leaseOf(lock).forget()
+    isFinished = true
+    lease.forget()
   }
-  const finish = async (name: 'queues/done' | 'queues/give-back', delay?: number): Promise<boolean> => {
-    if (finishedItems.has(item)) return false
+  const send = async (name: Ending, fields: Return): Promise<boolean> => {
     try {
-      const result =
-        receipt === undefined ? undefined : await whileHeld(lock, () => link.tryCall(name, { receipt, delay }))
-      const ok =
-        result?.ok ?? (await (name === 'queues/done' ? fallback.complete(delivery) : fallback.move(delivery, delay)))
+      const result = receipt === undefined ? undefined : await link.tryCall(name, { receipt, ...fields })
+      if (result !== undefined) return result.ok
+    } catch (error) {
+      // A gateway of release 0.4.0 does not know `reason`.
+      if (fields !== THROTTLED || !(error instanceof FlotillaError) || error.code !== 'INVALID_ARGUMENT') throw error
+    }
+    if (name === 'queues/done') return await fallback.complete(delivery)
+    return await fallback.move(fields === THROTTLED ? { ...delivery, attempts: attempts - 1 } : delivery, fields.delay)
+  }
+  const finish = async (name: Ending, fields: Return = {}): Promise<boolean> => {
+    if (isFinished) return false
+    try {
+      const ok = await whileHeld(delivery, () => send(name, fields))
       if (ok) finished()
       return ok
     } catch (error) {
       // A release would make the job available at once, whatever its delay.
-      if (name === 'queues/give-back' && receipt !== undefined) leaseOf(lock).forget()
+      if (name === 'queues/give-back' && receipt !== undefined) lease.forget()
       throw error
     } finally {
       await lock.release()
     }
   }
+  /** Set once the lease has ended under throttling. An ordinary return must not overtake it. */
+  let refunding: Promise<unknown> | undefined
+  const giveBack = (fields: Return): Promise<unknown> =>
+    refunding ??
+    finish('queues/give-back', fields).catch((error: unknown) => {
+      // The move is atomic, so the item is in either its old position or the new one.
+      if (!(error instanceof FlotillaError)) throw error
+    })
+  // The lease ends here before its key expires, so the receipt is still valid. If this fails, the attempt counts.
+  lease.onThrottled?.(() => {
+    lease.forget()
+    refunding = send('queues/give-back', THROTTLED).catch(() => {})
+  })
   const item: Item = {
     id,
     attempts,
@@ -53,10 +88,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
     },
     async giveBack(options = {}) {
       rejectUnknownFields(options, 'the argument of giveBack', ['delay'])
-      await finish('queues/give-back', checkDelay('delay', options.delay)).catch((error: unknown) => {
-        // The move is atomic, so the item is in either its old position or the new one.
-        if (!(error instanceof FlotillaError)) throw error
-      })
+      await giveBack({ delay: checkDelay('delay', options.delay) })
     },
     doneIn(transaction, ...extra: unknown[]) {
       rejectArguments('doneIn', extra)
@@ -64,29 +96,31 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
       if (tx === undefined || hooks === undefined)
         throw invalid('INVALID_ARGUMENT', 'the argument of doneIn must be the transaction of a call to transact')
       for (const key of keysOf(keys, delivery)) tx.del(link.within(tx, key))
-      const isCurrent = hooks.requireLease(leaseOf(lock), { key: link.absolute(keys.items + number), revision })
+      const isCurrent = hooks.requireLease(lease, { key: link.absolute(keys.items + number), revision })
       hooks.defer(isCurrent)
       hooks.afterCommit.push(finished)
       return isCurrent
     },
   }
-  return item
+  return { item, lock, isFinished: () => isFinished, refund: () => giveBack(THROTTLED) }
+}
+
+export function isThrottled(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === 'OVERLOADED'
 }
 
 /** Retries while the lease holds. A receipt that is stale after a lost response leaves the outcome unknown. */
-async function whileHeld(
-  lock: Delivery['lock'],
-  send: () => Promise<{ readonly ok: boolean } | undefined>,
-): ReturnType<typeof send> {
+async function whileHeld({ lock, receipt }: Delivery, send: () => Promise<boolean>): Promise<boolean> {
   const untilMs = world.clock.nowMs() + RETRY_PERIOD_MS
   let unknown: FlotillaError | undefined
   for (;;) {
     try {
-      const result = await send()
-      if (unknown === undefined || result?.ok !== false) return result
+      const ok = await send()
+      if (ok || unknown === undefined) return ok
       break
     } catch (error) {
-      if (!isTransient(error) || !lock.isHeld || world.clock.nowMs() > untilMs) throw unknown ?? error
+      const mayRetry = isThrottled(error) || (receipt !== undefined && world.clock.nowMs() <= untilMs)
+      if (!isTransient(error) || !mayRetry || !lock.isHeld) throw unknown ?? error
       if (error.outcome === 'unknown') unknown = error
     }
     await new Promise<void>((resolve) => void world.awaited.after(RETRY_MS, resolve))

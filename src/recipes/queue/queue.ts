@@ -4,6 +4,7 @@ import {
   base64,
   bytesOf,
   type Client,
+  type ClientScope,
   invalid,
   type LockOptions,
   type RequestOptions,
@@ -13,11 +14,11 @@ import {
   toValue,
   txScopeOf,
 } from '../../client/index.ts'
-import { decodeReceipt } from '../../protocol/coordination/index.ts'
+import { type DeliveredJob, decodeReceipt, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
 import { REQUEST_OPTIONS, rejectArguments, world } from '../coordination.ts'
 import type { Delivery } from './delivery.ts'
 import { ClientSideQueue } from './fallback/client-side-queue.ts'
-import { itemOf } from './item.ts'
+import { itemOf, type TakenItem } from './item.ts'
 import { Layout } from './layout.ts'
 import { QueueLink } from './queue-link.ts'
 import { checkDelay, RetryPolicy } from './retry-policy.ts'
@@ -33,7 +34,7 @@ import type {
   QueueOptions,
   WorkOptions,
 } from './types.ts'
-import { work } from './worker.ts'
+import { type Batch, work } from './worker.ts'
 
 /**
  * A FIFO work queue with at-least-once delivery. A worker holds a lease on a job until it is done, so the job is
@@ -110,26 +111,15 @@ export class Queue {
    * process dies, the job is available again after `ttl` seconds.
    */
   async take(options: LockOptions): Promise<Item | undefined> {
-    toCallOptions('lock', options)
-    if (options.ttl === undefined)
-      throw invalid(
-        'INVALID_ARGUMENT',
-        'take must have a ttl: the seconds after which the item of a dead worker is redelivered',
-      )
-    const { scope } = this.#link
-    const taken = await (scope?.track(
-      options,
-      async (linked): Promise<Partial<Delivery>> => (await this.#take(linked)) ?? {},
-    ) ?? this.#fallback.take(options))
-    return taken?.lock && itemOf(taken as Delivery, this.#link, this.#keys, this.#fallback.deliveries)
+    return (await this.#take(options, 1)).jobs[0]?.item
   }
 
   /**
-   * Runs `handler` for each job. The job is done if it returns, and given back if it throws. Waits out outages, and
-   * resolves once `signal` has aborted and the running handlers have finished.
+   * Runs `handler` for each job. The job is done if it returns, and given back with backoff if it throws. Waits out
+   * outages, and resolves once `signal` has aborted and the running handlers have finished.
    */
   work(handler: (job: Item) => unknown, options: WorkOptions = {}): Promise<void> {
-    return work((next) => this.take(next), handler, options)
+    return work((next, limit) => this.#take(next, limit), this.#policy, handler, options)
   }
 
   /** Deletes the job with this id, in any state, and returns whether it existed. Its worker's delivery becomes stale. */
@@ -199,21 +189,65 @@ export class Queue {
     return (await this.#link.tryCall('queues/time', {}, request))?.time ?? world.clock.wallMs()
   }
 
-  async #take(options: LockOptions): Promise<Delivery | undefined> {
+  async #take(options: LockOptions, limit: number): Promise<Batch> {
+    toCallOptions('lock', options)
+    if (options.ttl === undefined)
+      throw invalid(
+        'INVALID_ARGUMENT',
+        'take must have a ttl: the seconds after which the item of a dead worker is redelivered',
+      )
+    const { scope } = this.#link
+    if (scope === undefined) return await this.#takeClientSide(options)
+    let batch: Batch = { jobs: [], limitMax: 1 }
+    try {
+      // A scope tracks one lock per call.
+      await scope.track(options, async (linked): Promise<Partial<TakenItem>> => {
+        batch = await this.#takeFromLeader(scope, linked, limit)
+        return batch.jobs[0] ?? {}
+      })
+      for (const job of batch.jobs.slice(1)) await scope.track({ ttl: options.ttl }, async () => job)
+      return batch
+    } catch (error) {
+      await Promise.all(batch.jobs.map(({ lock }) => lock.release()))
+      throw error
+    }
+  }
+
+  async #takeClientSide(options: LockOptions): Promise<Batch> {
+    const delivery = await this.#fallback.take(options)
+    return { jobs: delivery === undefined ? [] : [this.#itemOf(delivery)], limitMax: 1 }
+  }
+
+  async #takeFromLeader({ locks }: ClientScope, options: LockOptions, limit: number): Promise<Batch> {
     const link = this.#link
-    const { locks } = present(link.scope, 'the scope of the client')
     const { ttl, holder, wait = 0, ...request } = options
     const untilMs = locks.nowMs() + wait
-    const fields = { ttl, holder: holder?.toWellFormed(), wait, ...this.#policy.fields }
+    const fields = { ttl, holder: holder?.toWellFormed(), wait, limit, ...this.#policy.fields }
     const grant = await link.leader?.wait('queues/take', link.target, fields, request)
     if (grant === undefined)
-      return await this.#fallback.take({ ...options, wait: Math.max(0, untilMs - locks.nowMs()) })
-    const [job] = grant.result.jobs
-    if (job === undefined) return undefined
-    const { id, attempts, receipt } = job
-    const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
-    const lock = locks.hold(link.absolute(this.#keys.taken + number), ttl, token, grant.leaseStartMs)
-    return { id, attempts, receipt, number, revision, lock, value: bytesOf(job.value, job.encoding) }
+      return await this.#takeClientSide({ ...options, wait: Math.max(0, untilMs - locks.nowMs()) })
+    const receivedMs = locks.nowMs()
+    const halfTtlMs = 500 * ttl
+    // A lease is counted from the first send of its poll, which may then have been throttled for longer than the TTL.
+    const isLate = receivedMs - grant.leaseStartMs > halfTtlMs
+    const renewed = isLate ? await Promise.all(grant.result.jobs.map((job) => this.#tryRenew(job, halfTtlMs))) : []
+    const hold = ({ id, attempts, receipt, value, encoding }: DeliveredJob, i: number): TakenItem => {
+      const { number, revision, token } = present(decodeReceipt(receipt), 'a receipt in a supported format')
+      const startMs = renewed[i] ? receivedMs : grant.leaseStartMs
+      const lock = locks.hold(link.absolute(this.#keys.taken + number), ttl, token, startMs)
+      return this.#itemOf({ id, attempts, receipt, number, revision, lock, value: bytesOf(value, encoding) })
+    }
+    return { jobs: grant.result.jobs.map(hold), limitMax: TAKE_JOBS_MAX }
+  }
+
+  /** After a failure, the lease merely ends sooner. */
+  async #tryRenew({ receipt }: DeliveredJob, withinMs: number): Promise<boolean> {
+    const timeout = Math.min(withinMs, LIMITS.requestTimeoutMsDefault)
+    return (await this.#link.tryCall('queues/renew', { receipt }, { timeout }).catch(() => undefined))?.ok === true
+  }
+
+  #itemOf(delivery: Delivery): TakenItem {
+    return itemOf(delivery, this.#link, this.#keys, this.#fallback.deliveries)
   }
 }
 

@@ -25,8 +25,8 @@ export class RetryPolicy {
     }
   }
 
-  delayMsAfter(attempts: number): number {
-    return backoffMs(attempts, this.fields.backoff, this.fields.maxBackoff)
+  delayMsAfter(attempts: number, backoffDefault = 0): number {
+    return backoffMs(attempts, this.fields.backoff ?? backoffDefault, this.fields.maxBackoff)
   }
 }
 

@@ -5,7 +5,10 @@ import type { Lock, OwnedBytes, RequestOptions, Signal } from '../../client/inde
 export interface QueueOptions {
   /** Deliveries after which an unfinished item becomes a dead letter. Unlimited by default. */
   readonly maxAttempts?: number
-  /** Milliseconds until a returned item is available again, doubled for each further attempt. Defaults to 0. */
+  /**
+   * Milliseconds until a returned item is available again, doubled for each further attempt. Defaults to 1,000 if a
+   * handler of `work` throws, and to 0 for `giveBack`.
+   */
   readonly backoff?: number
   /** The longest backoff in milliseconds. Defaults to one hour. */
   readonly maxBackoff?: number

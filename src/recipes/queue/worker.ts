@@ -1,15 +1,29 @@
-/** The loop of `Queue.work`. */
-import { onAbort } from '../../client/http/transport/index.ts'
+/**
+ * The loop of `Queue.work`. One take requests jobs for all free slots, and only one take waits. While takes come back
+ * full, further ones that do not wait overlap with it.
+ */
+import { onAbort, sleep, webTimers } from '../../client/http/transport/index.ts'
 import { invalid, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
+import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { finishedItems } from './item.ts'
+import { isThrottled, type TakenItem } from './item.ts'
+import type { RetryPolicy } from './retry-policy.ts'
 import type { Item, WorkOptions } from './types.ts'
 
 const CONCURRENCY_MAX = 1_000
 const TTL_SECONDS_DEFAULT = 30
+const BACKOFF_MS_DEFAULT = 1_000
+const RETRY_MS = 200
+
+export interface Batch {
+  readonly jobs: readonly TakenItem[]
+  /** The most jobs that one take can return with the protocol in use. */
+  readonly limitMax: number
+}
 
 export async function work(
-  take: (options: LockOptions) => Promise<Item | undefined>,
+  take: (options: LockOptions, limit: number) => Promise<Batch>,
+  policy: RetryPolicy,
   handler: (job: Item) => unknown,
   options: WorkOptions,
 ): Promise<void> {
@@ -22,13 +36,13 @@ export async function work(
   if (rest.signal?.aborted === true) return
   const stop = new AbortController()
   const unsubscribe = onAbort(toCallOptions('lock', rest).signal, () => stop.abort())
-  const next = { ...rest, ttl, wait: Number.POSITIVE_INFINITY, signal: stop.signal }
-  const run = async (job: Item): Promise<void> => {
+  const run = async ({ item: job, lock, isFinished, refund }: TakenItem): Promise<void> => {
+    if (!lock.isHeld) return void (await refund())
     try {
       await handler(job)
       await job.done()
       const message = 'the job was not completed, because its lease has ended or it was deleted'
-      if (!finishedItems.has(job))
+      if (!isFinished())
         throw new FlotillaError({
           code: 'PRECONDITION_FAILED',
           reason: 'lease-lost',
@@ -37,19 +51,68 @@ export async function work(
           retryable: false,
         })
     } catch (error) {
-      await job.giveBack()
+      if (isThrottled(error)) await refund()
+      else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT) })
       await onError(error, job)
     }
   }
-  const loop = async (): Promise<void> => {
-    while (!stop.signal.aborted) {
-      const job = await take(next).catch((error: unknown) => (stop.signal.aborted ? undefined : Promise.reject(error)))
-      if (job !== undefined) await run(job)
-    }
+  const next = (limit: number, wait: number): Promise<Batch | undefined> =>
+    take({ ...rest, ttl, wait, signal: stop.signal }, limit).catch(async (error: unknown) => {
+      if (stop.signal.aborted) return undefined
+      if (!isTransient(error)) throw error
+      await sleep(webTimers, RETRY_MS)
+      return undefined
+    })
+  await dispatch(concurrency, stop, next, run).finally(unsubscribe)
+}
+
+/** Keeps the slots filled until `stop` aborts, as it does on any error. Settles when all takes and jobs have ended. */
+async function dispatch(
+  concurrency: number,
+  stop: AbortController,
+  take: (limit: number, waitMs: number) => Promise<Batch | undefined>,
+  run: (job: TakenItem) => Promise<void>,
+): Promise<void> {
+  const errors: unknown[] = []
+  /** Slots that have no job, and for which no take is in progress. */
+  let free = concurrency
+  let takes = 0
+  let takesMax = 1
+  let limitMax = TAKE_JOBS_MAX
+  let hasWaiter = false
+  let wake = (): void => {}
+  const fail = (error: unknown): undefined => {
+    errors.push(error)
+    stop.abort()
   }
-  const ends = await Promise.allSettled(Array.from({ length: concurrency }, () => loop().finally(() => stop.abort())))
-  unsubscribe()
-  for (const end of ends) if (end.status === 'rejected') throw end.reason
+  const freeSlot = (): void => {
+    free++
+    wake()
+  }
+  const fill = async (limit: number): Promise<void> => {
+    const waits = !hasWaiter
+    hasWaiter = true
+    free -= limit
+    takes++
+    const batch = await take(limit, waits ? Number.POSITIVE_INFINITY : 0).catch(fail)
+    const jobs = batch?.jobs ?? []
+    if (waits) hasWaiter = false
+    free += limit - jobs.length
+    takes--
+    limitMax = batch?.limitMax ?? limitMax
+    const isFull = jobs.length === Math.min(limit, limitMax)
+    takesMax = isFull ? 1 + Math.min(takesMax, Math.ceil(concurrency / limitMax)) : 1
+    for (const job of jobs) void run(job).catch(fail).then(freeSlot)
+    wake()
+  }
+  while (!stop.signal.aborted || free < concurrency) {
+    if (!stop.signal.aborted && free > 0 && takes < takesMax) void fill(Math.min(free, limitMax))
+    else
+      await new Promise<void>((resolve) => {
+        wake = resolve
+      })
+  }
+  if (errors.length > 0) throw errors[0]
 }
 
 function logError(error: unknown): void {

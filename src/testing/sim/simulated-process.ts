@@ -14,7 +14,7 @@ const WAKE_TIMERS_AFTER_US = 2 * TURN_US_MAX
 /** A process has read its clocks within this time after resuming. */
 const WAKE_NOTICED_US = 100_000
 /** Wall clocks start at 2026-01-01. */
-const WALL_START_MS = 1_767_225_600_000
+export const WALL_START_MS = 1_767_225_600_000
 
 export interface ProcessClockSettings {
   /** Clock drift in parts per million. */

@@ -6,9 +6,11 @@ import {
   padded,
   QueueLayout,
   type Results,
+  safeCounter,
   type WaitingName,
 } from '../../protocol/coordination/index.ts'
 import type { Router } from '../../router/index.ts'
+import { WALL_START_MS } from '../sim/simulated-process.ts'
 import type { Grant } from './grant-history.ts'
 import type { DrawContext, OperationKind, PlannedOperation } from './planned-operation.ts'
 import { reservedKey } from './reserved-keys.ts'
@@ -17,7 +19,12 @@ export const QUEUE = reservedKey(2, 'jobs')
 const LOCK = reservedKey(1, 'mutex')
 const LAYOUT = new QueueLayout(QUEUE)
 /** Split keys that separate a queue's parts, and its items. */
-export const QUEUE_CUTS = [LAYOUT.items, LAYOUT.items + padded(8), LAYOUT.last, LAYOUT.taken]
+export const QUEUE_CUTS = [
+  LAYOUT.items,
+  LAYOUT.items + padded(safeCounter(0, 0, WALL_START_MS + 8_000)),
+  LAYOUT.last,
+  LAYOUT.taken,
+]
 const TTL_SECONDS = 1
 
 export const COORDINATION: OperationKind = {

@@ -109,7 +109,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
-  coordination: ['test/recipes/leader-locks.test.ts', 'test/recipes/queue.test.ts'],
+  coordination: [
+    'test/recipes/leader-locks.test.ts',
+    'test/recipes/queue.test.ts',
+    'test/recipes/queue-restore.test.ts',
+    'test/recipes/queue-worker.test.ts',
+  ],
   locks: ['test/recipes/locks.test.ts', 'test/recipes/recipes.slow.test.ts'],
   'formats and time': [
     'test/placement/format-upgrade.test.ts',

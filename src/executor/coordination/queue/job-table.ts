@@ -7,8 +7,15 @@ import {
   numberIn,
   padded,
   type QueueLayout,
+  safeCounter,
 } from '../../../protocol/coordination/index.ts'
 import type { Draft } from '../draft.ts'
+
+/** Kept between rounds. */
+export interface Numbering {
+  /** The highest item number that this leader has allocated, or 0. */
+  highest: number
+}
 
 export class JobTable {
   readonly draft: Draft
@@ -19,15 +26,24 @@ export class JobTable {
   /** The earliest due time that this round has scheduled. */
   dueMs = Number.POSITIVE_INFINITY
   readonly #random: Random
+  readonly #numbering: Numbering
   #checksLast: boolean
   #scheduled = 0
 
-  /** With `checksLast`, the counter is compared with the items, since a restore or a range delete can set it back. */
-  constructor(draft: Draft, keys: QueueLayout, wallMs: number, random: Random, checksLast: boolean) {
+  /** With `checksLast`, the counter is compared with the items, which a faster clock may have numbered. */
+  constructor(
+    draft: Draft,
+    keys: QueueLayout,
+    wallMs: number,
+    random: Random,
+    numbering: Numbering,
+    checksLast: boolean,
+  ) {
     this.draft = draft
     this.keys = keys
     this.wallMs = wallMs
     this.#random = random
+    this.#numbering = numbering
     this.#checksLast = checksLast
   }
 
@@ -100,10 +116,11 @@ export class JobTable {
   async #append(value: Uint8Array, state: JobState): Promise<string> {
     const { draft, keys } = this
     await draft.fetch([keys.last])
-    let number = numberIn(draft.get(keys.last)?.value) + 1
+    let number = safeCounter(numberIn(draft.get(keys.last)?.value), this.#numbering.highest, this.wallMs) + 1
     if (this.#checksLast) number = Math.max(number, (await this.#highestFrom(number)) + 1)
     this.#checksLast = false
     while (!draft.expect(keys.items + padded(number), 0)) number++
+    this.#numbering.highest = number
     const key = keys.items + padded(number)
     const id = state.id ?? `${number}-${this.#nonce()}`
     draft.put(keys.last, String(number))
@@ -116,7 +133,7 @@ export class JobTable {
   async #highestFrom(number: number): Promise<number> {
     const { draft, keys } = this
     // Larger numbers would not be read back from the counter.
-    for (let end: Key | undefined = keys.items + padded(2 ** 51); end !== undefined; ) {
+    for (let end: Key | undefined = keys.items + padded(2 ** 52 - 2 ** 48); end !== undefined; ) {
       const page = await draft.list(keys.items + padded(number), end, 16, true)
       const highest = page.items.find(({ key }) => keys.numberOf(key) !== undefined)
       if (highest !== undefined) return Number(keys.numberOf(highest.key))

@@ -15,7 +15,7 @@ import type { Draft } from '../draft.ts'
 import type { Completion, Evaluation, Poll, Resource, StoredGrant } from '../resource.ts'
 import { listDeadLetters, purge, retryDeadLetters } from './bulk.ts'
 import { type Hints, JobFinder } from './job-finder.ts'
-import { endOf, JobTable } from './job-table.ts'
+import { endOf, JobTable, type Numbering } from './job-table.ts'
 
 type Sources = Pick<ExecutorContext, 'clock' | 'random'>
 type Take = Poll & { readonly name: 'queues/take' }
@@ -26,6 +26,7 @@ export class QueueResource implements Resource {
   readonly #keys: QueueLayout
   readonly #sources: Sources
   readonly #hints: Hints
+  readonly #numbering: Numbering = { highest: 0 }
 
   constructor(keys: QueueLayout, sources: Sources) {
     this.range = { start: keys.base, end: endOf(keys.base) }
@@ -44,7 +45,7 @@ export class QueueResource implements Resource {
 
   begin(draft: Draft, followsConflict: boolean): Evaluation {
     const { clock, random } = this.#sources
-    const jobs = new JobTable(draft, this.#keys, Math.floor(clock.wallMs()), random, followsConflict)
+    const jobs = new JobTable(draft, this.#keys, Math.floor(clock.wallMs()), random, this.#numbering, followsConflict)
     return new QueueEvaluation(jobs, new JobFinder(jobs, this.#hints, clock), followsConflict)
   }
 }
@@ -205,12 +206,19 @@ class QueueEvaluation implements Evaluation {
     }
     if (operation.name === 'queues/done') jobs.remove(key)
     else if (operation.name === 'queues/renew') draft.touch(keys.taken + number, operation.ttl ?? lock.ttl)
-    else {
-      await draft.fetch([key])
-      const { value } = present(draft.get(key), 'the item of a valid receipt')
-      if (lock.backoff === undefined) jobs.bury(key)
-      else await jobs.add(value, { ...jobs.remove(key), sinceMs: jobs.wallMs }, operation.delay ?? lock.backoff)
-    }
+    else await this.#giveBack(key, operation, lock.backoff)
     return true
+  }
+
+  /** `backoff` is undefined on the last attempt. */
+  async #giveBack(key: Key, { delay, reason }: Operation<'queues/give-back'>, backoff?: number): Promise<void> {
+    const jobs = this.#jobs
+    await jobs.draft.fetch([key])
+    const { value } = present(jobs.draft.get(key), 'the item of a valid receipt')
+    const isCounted = reason !== 'throttled'
+    if (isCounted && backoff === undefined) return jobs.bury(key)
+    const { id, attempts } = jobs.remove(key)
+    const state = { id, attempts: isCounted ? attempts : Math.max(0, attempts - 1), sinceMs: jobs.wallMs }
+    await jobs.add(value, state, delay ?? backoff)
   }
 }

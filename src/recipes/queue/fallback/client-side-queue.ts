@@ -3,13 +3,13 @@ import { sleep, webTimers } from '../../../client/http/transport/index.ts'
 import type { Client, EntryOf, LockOptions, RequestOptions } from '../../../client/index.ts'
 import { padded } from '../../../protocol/coordination/index.ts'
 import { ignoreFailedCondition, requestOf, waitLinesOf, world } from '../../coordination.ts'
-import { Counter } from '../../counter.ts'
 import type { Delivery } from '../delivery.ts'
 import type { Layout } from '../layout.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
 import type { PushOptions, PushResult } from '../types.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
+import { ItemNumbers } from './item-numbers.ts'
 import { appendOperations, promoteDue, storedState } from './schedule.ts'
 
 /** How often a busy queue looks for due and abandoned items. */
@@ -22,16 +22,16 @@ export class ClientSideQueue {
   readonly deliveries: Deliveries
   readonly #client: Client
   readonly #keys: Layout
-  readonly #last: Counter
+  readonly #numbers: ItemNumbers
   readonly #candidates: Candidates
   #maintainAtMs = 0
 
   constructor(client: Client, keys: Layout, policy: RetryPolicy) {
     this.#client = client
     this.#keys = keys
-    this.#last = new Counter(client, keys.last)
+    this.#numbers = new ItemNumbers(client, keys.last)
     this.#candidates = new Candidates(client, keys)
-    this.deliveries = new Deliveries(client, keys, this.#last, policy)
+    this.deliveries = new Deliveries(client, keys, this.#numbers, policy)
   }
 
   async push(value: Uint8Array, delayMs: number, request: Omit<PushOptions, 'id' | 'delay'>): Promise<PushResult> {
@@ -40,8 +40,8 @@ export class ClientSideQueue {
       const key =
         delayMs > 0
           ? keys.newScheduledKey(world, world.clock.wallMs() + delayMs)
-          : keys.items + padded(await this.#last.add(2 ** skipped, options))
-      // The number is in use if the counter was set back.
+          : keys.items + padded(await this.#numbers.allocate(2 ** skipped, options))
+      // The number can be in use if the counter was set back and the clocks differ.
       const stored = await this.#client.put(key, value, { ...options, ifAbsent: true }).catch(ignoreFailedCondition)
       if (stored !== undefined) return { id: keys.publicId(key, undefined), added: true }
       const { idempotencyKey } = request
@@ -65,7 +65,10 @@ export class ClientSideQueue {
 
   async retry({ key, value, revision }: EntryOf): Promise<boolean> {
     const state = { id: storedState(this.#keys, key).id, attempts: 0 }
-    const then = [{ op: 'delete', key } as const, ...appendOperations(this.#keys, await this.#last.add(), value, state)]
+    const then = [
+      { op: 'delete', key } as const,
+      ...appendOperations(this.#keys, await this.#numbers.allocate(), value, state),
+    ]
     return (await this.#client.txn({ if: [{ key, revision }], then })).succeeded
   }
 
@@ -75,7 +78,7 @@ export class ClientSideQueue {
       item = await this.#takeAtCursor(options, request)
       if (item !== undefined) break
       // Items only move from the schedule to the queue, so checking in this order misses none.
-      const schedule = await promoteDue(this.#client, this.#keys, this.#last, request)
+      const schedule = await promoteDue(this.#client, this.#keys, this.#numbers, request)
       if (schedule === 'moved') continue
       const ids = await this.#candidates.unlocked('all', request)
       // After a collision, a random choice keeps concurrent workers apart.
@@ -101,7 +104,7 @@ export class ClientSideQueue {
   async #maintain(options: LockOptions, request: RequestOptions): Promise<Delivery | undefined> {
     if (webTimers.nowMs() < this.#maintainAtMs) return undefined
     this.#maintainAtMs = webTimers.nowMs() + MAINTENANCE_MS
-    const schedule = await promoteDue(this.#client, this.#keys, this.#last, request)
+    const schedule = await promoteDue(this.#client, this.#keys, this.#numbers, request)
     const [id] = await this.#candidates.unlocked('passed', request)
     const item = id === undefined ? undefined : await this.deliveries.claim(id, options)
     // There may be more of either.

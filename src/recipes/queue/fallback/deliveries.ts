@@ -10,22 +10,22 @@ import {
 } from '../../../client/index.ts'
 import { encodeJobState } from '../../../protocol/coordination/index.ts'
 import { ignoreFailedCondition, requestOf, tryLock, world } from '../../coordination.ts'
-import type { Counter } from '../../counter.ts'
 import { type Delivery, keysOf } from '../delivery.ts'
 import type { Layout } from '../layout.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
+import type { ItemNumbers } from './item-numbers.ts'
 import { appendOperations, storeOperations } from './schedule.ts'
 
 export class Deliveries {
   readonly #client: Client
   readonly #keys: Layout
-  readonly #last: Counter
+  readonly #numbers: ItemNumbers
   readonly #policy: RetryPolicy
 
-  constructor(client: Client, keys: Layout, last: Counter, policy: RetryPolicy) {
+  constructor(client: Client, keys: Layout, numbers: ItemNumbers, policy: RetryPolicy) {
     this.#client = client
     this.#keys = keys
-    this.#last = last
+    this.#numbers = numbers
     this.#policy = policy
   }
 
@@ -52,7 +52,7 @@ export class Deliveries {
   async move(delivery: Delivery, delayMs = this.#policy.delayMsAfter(delivery.attempts)): Promise<boolean> {
     for (;;) {
       const then = [...this.#removal(delivery), ...(await this.#destination(delivery, delayMs))]
-      // The new number is in use if the counter was set back.
+      // The new number can be in use if the counter was set back and the clocks differ.
       const result = await this.#client.txn({ if: this.#conditions(delivery), then }).catch(ignoreFailedCondition)
       if (result !== undefined) return result.succeeded
     }
@@ -90,7 +90,7 @@ export class Deliveries {
     const id = delivery.id === keys.publicId(keys.items + number, undefined) ? undefined : delivery.id
     if (attempts >= this.#policy.maxAttempts)
       return storeOperations(keys, keys.deadKey(`${number}-${randomName()}`, { id, attempts }), value, id)
-    if (delayMs === 0) return appendOperations(keys, await this.#last.add(), value, { id, attempts })
+    if (delayMs === 0) return appendOperations(keys, await this.#numbers.allocate(), value, { id, attempts })
     return storeOperations(keys, keys.newScheduledKey(world, world.clock.wallMs() + delayMs, attempts, id), value, id)
   }
 

@@ -2,8 +2,8 @@
 import type { BatchOperation, Client, EntryOf, RequestOptions } from '../../../client/index.ts'
 import { encodeJobState, type JobState, padded } from '../../../protocol/coordination/index.ts'
 import { ignoreFailedCondition, tryLock, world } from '../../coordination.ts'
-import type { Counter } from '../../counter.ts'
 import type { Layout } from '../layout.ts'
+import type { ItemNumbers } from './item-numbers.ts'
 
 /** With up to four operations per item, a batch stays within the limits of every cluster format. */
 const BATCH_ITEMS = 240
@@ -14,7 +14,7 @@ const LOCK_TTL_SECONDS = 5
 export async function promoteDue(
   client: Client,
   keys: Layout,
-  last: Counter,
+  numbers: ItemNumbers,
   request: RequestOptions,
 ): Promise<'none' | 'moved' | 'busy'> {
   if (!(await hasDue(client, keys, request))) return 'none'
@@ -23,7 +23,7 @@ export async function promoteDue(
   try {
     const due = await readDue(client, keys, request)
     if (due.length === 0) return 'none'
-    const first = (await last.add(due.length, request)) - due.length + 1
+    const first = (await numbers.allocate(due.length, request)) - due.length + 1
     const operations = due.flatMap(({ key, value, revision }, i): BatchOperation[] => [
       { op: 'delete', key, ifRevision: revision },
       ...appendOperations(keys, first + i, value, storedState(keys, key)),
