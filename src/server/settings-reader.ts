@@ -1,5 +1,5 @@
 /** Confirms a process's cached cluster settings with linearizable reads from the placement driver. */
-import type { Clock, Timer } from '../base/index.ts'
+import { Cancellation, type Clock, type Timer } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { AdminRouter } from '../router/index.ts'
@@ -18,7 +18,7 @@ export class SettingsReader {
   #keepsConfirmed = false
   /** A read, or the pause after it, is in progress. */
   #isBusy = false
-  #isStopped = false
+  readonly #stop = new Cancellation()
   #pause: Timer | undefined
 
   constructor(clock: Clock, admin: Pick<AdminRouter, 'operate'>, cache: SettingsCache) {
@@ -50,19 +50,19 @@ export class SettingsReader {
     })
 
   stop(): void {
-    this.#isStopped = true
+    this.#stop.abort()
     this.#pause?.cancel()
     for (const finish of this.#waiters) finish(false)
   }
 
   async #readIfNeeded(): Promise<void> {
     const isNeeded = this.#waiters.size > 0 || (this.#keepsConfirmed && !this.#cache.isConfirmed)
-    if (!isNeeded || this.#isBusy || this.#isStopped) return
+    if (!isNeeded || this.#isBusy || this.#stop.aborted) return
     this.#isBusy = true
     // A caller that arrives during the read may know of a later change, so it waits for the next one.
     const earlier = [...this.#waiters]
     if (await this.#read()) for (const finish of earlier) finish(true)
-    if (this.#isStopped) return
+    if (this.#stop.aborted) return
     this.#pause = this.#clock.after(PAUSE_MS, () => {
       this.#isBusy = false
       void this.#readIfNeeded()
@@ -71,9 +71,9 @@ export class SettingsReader {
 
   async #read(): Promise<boolean> {
     const versionBefore = this.#cache.config.version
+    const options = { timeoutMs: READ_TIMEOUT_MS, signal: this.#stop }
     try {
-      const document = await this.#admin.operate({ what: 'show-settings' }, { timeoutMs: READ_TIMEOUT_MS })
-      if (this.#isStopped) return false
+      const document = await this.#admin.operate({ what: 'show-settings' }, options)
       const { version, settings } = document as { version: number; settings: Record<string, JsonValue> }
       this.#cache.confirm({ version, settings: new Map(Object.entries(settings)) }, versionBefore)
       return true

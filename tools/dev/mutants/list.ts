@@ -15,6 +15,7 @@ import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
+import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
 import { STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TENANT_MUTANTS } from './tenant-mutants.ts'
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIFETIME_MUTANTS,
   ...SERVICE_MUTANTS,
   ...PLACEMENT_MUTANTS,
+  ...SETTINGS_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,
   ...COORDINATION_MUTANTS,

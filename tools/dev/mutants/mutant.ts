@@ -40,6 +40,7 @@ export type Area =
   | 'backup'
   | 'transfer'
   | 'feeds'
+  | 'settings'
   | 'tenants'
 
 /** The test files or folders of each area, in the order tried. */
@@ -108,6 +109,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/conformance.slow.test.ts',
   ],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
+  settings: ['test/server/token-confirmation.test.ts'],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
   coordination: [
     'test/recipes/leader-locks.test.ts',
