@@ -15,6 +15,7 @@ import { type Node, openNode } from './node.ts'
 import { runAll } from './runtime/closers.ts'
 import { keepAlive, publicStartError } from './runtime/embedding.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
+import { requireSnapshotWorkers } from './runtime/snapshot-workers.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from './system.ts'
 
 /** Runs a store or a whole cluster inside an application, with an in-memory transport and no HTTP server. */
@@ -105,6 +106,8 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const count = within('stores', options.stores ?? 3, STORES_MAX)
   const replicas = within('replicas', options.replicas ?? DEFAULTS.bootstrap.replicas, STORES_MAX)
   const shards = within('shards', options.shards ?? DEFAULTS.bootstrap.shards, SHARDS_MAX)
+  // The other engines move replicas without workers.
+  if (count > 1 && engineOf(options.dir, options) === 'classic-level') await requireSnapshotWorkers('embedded')
   const ids = Array.from({ length: count }, (_, position) => `s${position + 1}`)
   const bootstrap = { stores: ids, replicas: Math.min(replicas, count), shards }
   const hub = options.hub ?? createMemoryHub({ clock: systemClock })
@@ -215,6 +218,10 @@ const STORES_MAX = 9
 const SHARDS_MAX = 65_536
 const CLUSTER_ID = 'embedded'
 
+function engineOf(dir: string | undefined, { engine = 'classic-level' }: OpenStoreOptions): typeof engine {
+  return dir === undefined ? 'memory' : engine
+}
+
 async function openEmbedded(
   hub: MemoryHub,
   id: string,
@@ -232,7 +239,7 @@ async function openEmbedded(
       address: '',
       labels: {},
       dir,
-      engine: dir === undefined ? 'memory' : (options.engine ?? 'classic-level'),
+      engine: engineOf(dir, options),
       ...DEFAULTS.storage,
       memoryBytes: defaultMemoryBytes('embedded'),
       bootstrap,

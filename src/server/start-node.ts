@@ -25,6 +25,7 @@ import { runAll } from './runtime/closers.ts'
 import type { Host } from './runtime/embedding.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
 import { closeProcessServices, openProcessServices, type ProcessServices } from './runtime/process-services.ts'
+import { requireSnapshotWorkers } from './runtime/snapshot-workers.ts'
 import { SettingsReader } from './settings-reader.ts'
 import { systemClock, systemRandom, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
@@ -53,7 +54,9 @@ export async function startNode(
 ): Promise<RunningStore> {
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
   const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
-  const memoryBytes = config.store.memoryBytes ?? defaultMemoryBytes(host === undefined ? 'dedicated' : 'embedded')
+  const kind = host === undefined ? 'dedicated' : 'embedded'
+  if (config.storage.engine !== 'memory') await requireSnapshotWorkers(kind)
+  const memoryBytes = config.store.memoryBytes ?? defaultMemoryBytes(kind)
   const modules = await startModules(config.machines, memoryBytes, host)
   const services = await openProcessServices(config, host).catch((error: unknown) => {
     modules?.close()

@@ -57,4 +57,4 @@ export {
 export { MemoryLog } from './memory-log/index.ts'
 export { type DataEngine, type DataStoreOptions, openDataStore } from './open-data-store.ts'
 export { LOG_DIRECTORY, openSegmentLog, type SegmentLogOptions } from './segment-log/index.ts'
-export { checkSnapshotWorkers } from './snapshot/index.ts'
+export { checkSnapshotWorkers, snapshotWorkersUnavailable } from './snapshot/index.ts'

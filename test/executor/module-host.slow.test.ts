@@ -5,12 +5,12 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import type { CommandTask, GroupReads, GroupTask, Verdict } from '../../src/executor/index.ts'
+import type { CommandTask, GroupReads, GroupTask, Verdict } from '../../src/executor/machine-host.ts'
 import { MachineProcess } from '../../src/server/machine-modules/machine-process.ts'
 import { ModuleHost } from '../../src/server/machine-modules/module-host.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { ROOT } from '../support/places.ts'
+import { inlineProgram, ROOT } from '../support/places.ts'
 
 const MODULE = `${ROOT}/test/executor/faulty-machine.mjs`
 const ON_LINUX = { skip: process.platform !== 'linux' && 'requires /proc' }
@@ -96,13 +96,11 @@ test('a process that cannot be spawned fails the load instead of the store', asy
 })
 
 test('a module gets the preloads that it needs, and ends with its store while it spins', ON_LINUX, async (t) => {
-  const isSource = import.meta.url.endsWith('.ts')
-  const url = (name: string) => new URL(`../../src/server/${name}.${isSource ? 'ts' : 'js'}`, import.meta.url)
-  const script = `import { ModuleHost } from '${url('machine-modules/module-host')}'
-    import { systemClock } from '${url('system')}'
+  const script = `import { ModuleHost } from './src/server/machine-modules/module-host.ts'
+    import { systemClock } from './src/server/system.ts'
     await ModuleHost.start([${JSON.stringify(`${ROOT}/test/executor/spinning-module.mjs`)}], 0, systemClock)`
-  const preloads = [...(isSource ? ['--import', 'tsx'] : []), '--import', 'data:text/javascript,globalThis.preloaded=1']
-  const store = spawn(process.execPath, [...preloads, '--input-type=module', '--eval', script], { cwd: ROOT })
+  const preload = ['--import', 'data:text/javascript,globalThis.preloaded=1']
+  const store = spawn(process.execPath, [...preload, ...inlineProgram(script)], { cwd: ROOT })
   t.after(() => store.kill('SIGKILL'))
   const pid = Number(await once(createInterface(store.stdout), 'line'))
   t.after(() => isRunning(pid) && process.kill(pid, 'SIGKILL'))

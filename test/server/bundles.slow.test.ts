@@ -1,7 +1,7 @@
 /** Applications that bundle the installed package with esbuild's defaults either work or get instructions. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
@@ -84,7 +84,31 @@ for (const format of ['cjs', 'esm'] as const) {
   })
 }
 
-test('openStore works in a CommonJS bundle that finds classic-level through NODE_PATH', async () => {
-  const body = roundTrip("openStore('data')")
+test('createCluster rejects with instructions before it creates a file, unless it needs no workers', async () => {
+  const start = (options: string) =>
+    run('cjs', "import { createCluster } from 'flotilla'", roundTrip(`createCluster(${options})`), ['classic-level'])
+  const { output, files } = await start("{ dir: 'data' }")
+  assert.match(output, /^INVALID_ARGUMENT .*--external:flotilla/)
+  assert.deepEqual(files, [])
+  assert.equal((await start('{ shards: 1 }')).output, 'v')
+})
+
+test('flotilla start fails if the installation lacks the worker script', async () => {
+  cpSync(path.join(ROOT, 'dist/tools'), path.join(modules, 'flotilla/dist/tools'), { recursive: true })
+  rmSync(path.join(modules, 'flotilla/dist/src/storage/snapshot/worker.js'))
+  const config = { ...(await settings()), gateway: { listen: `127.0.0.1:${await freePort()}` } }
+  writeFileSync(path.join(project, 'flotilla.yaml'), JSON.stringify(config))
+  const words = [path.join(modules, 'flotilla/dist/tools/flotilla.js'), 'start', '-c', 'flotilla.yaml']
+  const started = promisify(execFile)(process.execPath, words, { cwd: project, timeout: 60_000 })
+  await assert.rejects(started, { stderr: /worker\.js is missing/ })
+})
+
+test('openStore merges shards in a CommonJS bundle that finds classic-level through NODE_PATH', async () => {
+  const body = `const first = await openStore('data', { shards: 2 })
+    await first.admin.merge(1)
+    // The source of the merge is deleted in the background.
+    for (let i = 0; i < 100; i++) await first.put('k', 'earlier')
+    await first.close()
+    ${roundTrip("openStore('data')")}`
   assert.equal((await run('cjs', "import { openStore } from 'flotilla'", body, ['classic-level'])).output, 'v')
 })

@@ -1,7 +1,6 @@
 /** Runs a cluster member inside an application, on the same composition root as `flotilla start`. */
 import { checkOptions, invalidOption, RouterClient, throwIfAborted } from '../../client/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
-import { checkSnapshotWorkers } from '../../storage/index.ts'
 import { loadSettings } from '../config/index.ts'
 import { LocalAdmin } from '../local-admin.ts'
 import { keepAlive, publicStartError } from '../runtime/embedding.ts'
@@ -41,7 +40,6 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
   const release = keepAlive()
   let running: RunningStore | undefined
   try {
-    if (loaded.config.storage.engine !== 'memory') await requireSnapshotWorkers()
     running = await startNode(loaded.config, loaded.sources, host)
     const { node, services } = running.parts
     for (const warning of loaded.warnings) services.logger.log('warn', warning)
@@ -53,15 +51,6 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
     release()
     throw publicStartError(error)
   }
-}
-
-/** Without workers, a member would serve requests, but could neither move replicas nor be backed up. */
-async function requireSnapshotWorkers(): Promise<void> {
-  const reason = await checkSnapshotWorkers()
-  if (reason === undefined) return
-  throw invalidOption(
-    `the snapshot workers cannot start: ${reason}. The package flotilla must run from its own files, in a process that may start threads. In a bundler, mark it as external (esbuild: --external:flotilla)`,
-  )
 }
 
 function checkHostOptions({ logger, events, signal }: StartStoreOptions): void {

@@ -1,4 +1,5 @@
 /** A data store's Piscina pool. Threads start on demand and exit when idle. */
+import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Piscina } from 'piscina'
@@ -19,13 +20,12 @@ export class WorkerPool {
   #broken = false
 
   constructor() {
-    // Next to a bundle, `worker.js` could be one of the application's own files.
-    if (!/\/worker-pool\.[jt]s\b/.test(import.meta.url ?? '')) throw new Error('the package has been bundled')
-    // Sources run as .ts, the compiled package as .js; a worker is started from the same kind of file as this one.
-    const source = import.meta.url.endsWith('.ts')
+    const reason = snapshotWorkersUnavailable()
+    if (reason !== undefined) throw new Error(reason)
+    const filename = workerFile()
     this.#pool = new Piscina({
-      filename: fileURLToPath(new URL(source ? './worker.ts' : './worker.js', import.meta.url)),
-      ...(source ? sourceLoader() : withoutPreloads()),
+      filename,
+      ...(filename.endsWith('.ts') ? sourceLoader() : withoutPreloads()),
       minThreads: 0,
       maxThreads: THREADS_MAX,
       concurrentTasksPerWorker: TASKS_PER_THREAD_MAX,
@@ -60,6 +60,19 @@ export class WorkerPool {
   async close(): Promise<void> {
     await this.#pool.destroy()
   }
+}
+
+/** Returns why no worker can start, as far as that is known without starting one. */
+export function snapshotWorkersUnavailable(): string | undefined {
+  // Next to a bundle, `worker.js` could be one of the application's own files.
+  if (!/\/worker-pool\.[jt]s\b/.test(import.meta.url ?? '')) return 'the package has been bundled'
+  if (process.permission?.has('worker') === false) return "Node's permission model requires --allow-worker"
+  return existsSync(workerFile()) ? undefined : `${workerFile()} is missing`
+}
+
+/** Sources run as .ts, the compiled package as .js; a worker is started from the same kind of file as this one. */
+function workerFile(): string {
+  return fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url))
 }
 
 /** Starts a worker and stops it again. Resolves with the reason if that fails. */

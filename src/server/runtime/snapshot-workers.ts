@@ -1,0 +1,15 @@
+/** Start-up checks of the snapshot workers, on which a cluster's members move replicas and encode backups. */
+import { invalidOption } from '../../client/index.ts'
+import { checkSnapshotWorkers, snapshotWorkersUnavailable } from '../../storage/index.ts'
+
+/**
+ * Rejects with INVALID_ARGUMENT unless the workers can run. An application may have been packaged in any way, so there
+ * a worker is started. A dedicated store runs from the installed package, and avoids that delay.
+ */
+export async function requireSnapshotWorkers(kind: 'embedded' | 'dedicated'): Promise<void> {
+  const reason = kind === 'embedded' ? await checkSnapshotWorkers() : snapshotWorkersUnavailable()
+  if (reason === undefined) return
+  throw invalidOption(
+    `the snapshot workers cannot start: ${reason}. The package flotilla must run from its own files, in a process that may start threads. In a bundler, mark it as external (esbuild: --external:flotilla)`,
+  )
+}
