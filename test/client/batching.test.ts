@@ -136,7 +136,7 @@ test('without the route, every write of a key is still a POST', async (t) => {
   const requests: string[] = []
   const wire = fetchWire((url, init) => {
     requests.push(`${init.method} ${new URL(url).pathname}`)
-    return fetch(url.replace('/calls', '/unknown'), init)
+    return url.endsWith('/calls') ? Promise.resolve(new Response(null, { status: 404 })) : fetch(url, init)
   })
   const client = new HttpClient(`http://${h.gateway.address}`, { wire }).text()
   const { revision } = await client.put('k', 'v')
@@ -153,7 +153,7 @@ test('a middleware that denies every route does not turn batching off', async ()
     return new Response('denied', { status: 403 })
   })
   const client = new HttpClient('http://a', { wire })
-  for (let i = 0; i < 2; i++) assert.equal(await outcomeOf(client.put('k', 'v')), 'PERMISSION_DENIED none')
+  for (let i = 0; i < 2; i++) assert.equal(await outcomeOf(client.put('k', 'v')), 'PERMISSION_DENIED unknown')
   assert.deepEqual(paths, ['/calls', '/kv64/aw', '/calls', '/kv64/aw'])
 })
 

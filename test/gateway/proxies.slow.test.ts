@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '../../src/client/index.ts'
+import { connect } from '../../src/index.ts'
+import { startStore } from '../server/running-store.ts'
+import { listen } from '../support/hosts.ts'
 import { findProxy, type ProxyKind, startProxy } from '../support/reverse-proxy.ts'
 import { type Answer, stall, startHarness } from './harness.ts'
 
@@ -106,4 +110,34 @@ test('the largest value passes the default body limit of nginx', WITH_NGINX, asy
   const client = new HttpClient(await startProxy(t, 'nginx', (await startHarness(t)).gateway.port))
   await client.put('k', new Uint8Array(2 ** 20))
   assert.equal((await client.get('k'))?.length, 2 ** 20)
+})
+
+test('no error_page of nginx repeats a write or denies its effect', WITH_NGINX, async (t) => {
+  const { base } = await startStore(t)
+  let losesResponse = false
+  const relay = await listen(t, async (incoming, outgoing) => {
+    const { method, url, headers } = incoming
+    const body = await buffer(incoming)
+    const isLost = losesResponse && body.length > 0
+    if (isLost) losesResponse = false
+    http
+      .request(base + url, { method, headers, agent: false }, async (response) => {
+        const bytes = await buffer(response)
+        if (isLost) incoming.socket.destroy()
+        else outgoing.writeHead(response.statusCode ?? 500, response.headers).end(bytes)
+      })
+      .end(body)
+  })
+  for (const page of ['/static/50x.html', '/50x.html', '= /50x.html', '= /livez', '= /batch', '=429 /50x.html']) {
+    await using db = await connect(
+      await startProxy(t, 'nginx', Number(new URL(relay).port), [`error_page 502 ${page};`]),
+    )
+    for (const write of [() => db.put(page, '100', { ifAbsent: true }), () => db.increment(page, -30)]) {
+      losesResponse = true
+      await assert.rejects(write, { outcome: 'unknown' }, page)
+    }
+    assert.equal(await db.text().get(page), '70', page)
+    losesResponse = true
+    assert.equal(await db.increment(page, -30, { idempotencyKey: page }), 40, page)
+  }
 })

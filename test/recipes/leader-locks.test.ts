@@ -86,6 +86,8 @@ test('lost and repeated requests leave no lock behind, and repeat no job', async
     return await send(url, init)
   })
   await using db = openHttpClient([base], {}, fetchWire())
+  // Otherwise the first fault would hit the client's route probe.
+  await db.get('k')
   for (const each of ['response', 'request', 'repeat'] as const) {
     fault = each
     const lock = await db.lock('k', { ...LONG, wait: 0 })

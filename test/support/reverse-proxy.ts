@@ -60,7 +60,9 @@ function nginxLines(directory: string, port: number, gatewayPort: number, direct
     // Two upstreams make nginx repeat failed requests.
     `upstream gateways { ${`server 127.0.0.1:${gatewayPort} max_fails=0; `.repeat(2)}}`,
     ...directives,
-    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; } }`,
+    `server { listen 127.0.0.1:${port}; location / { proxy_pass http://gateways; }`,
+    // No file exists here.
+    `location /static/ { root ${directory}; } }`,
     '}',
   ]
 }

@@ -4,7 +4,10 @@ import { decode } from '@msgpack/msgpack'
 import { fetchWire, type HttpWire } from '../../src/client/http/transport/index.ts'
 import { CALLS_PATH, encodeResults, RESULTS_TYPE, type WireCall } from '../../src/protocol/calls/index.ts'
 
-/** Marks the response as a gateway's. A list of one call is returned as that call, and its response is wrapped. */
+/**
+ * Marks the response as a gateway's. A list of one call is returned as that call, and its response is wrapped.
+ * A probe of that route is answered here, and returns undefined.
+ */
 export function acceptRequest(
   { method = '', url = '', headers }: IncomingMessage,
   body: Buffer,
@@ -12,6 +15,7 @@ export function acceptRequest(
 ) {
   response.setHeader('request-id', 'scripted')
   if (url !== CALLS_PATH) return { method, url, headers, body }
+  if (body.length === 0) return void response.writeHead(204).end()
   const [call] = (decode(body) as { calls: [WireCall] }).calls
   const { writeHead, end } = response
   let head = { status: 200, headers: {} }
@@ -37,6 +41,7 @@ export function scriptedWire(respond: (url: string, init: RequestInit) => Promis
       response.headers.set('request-id', 'scripted')
       return response
     }
+    if ((init.body as Uint8Array).length === 0) return new Response(null, { status: 204 })
     const [[method, path, , headers]] = (decode(init.body as Uint8Array) as { calls: [WireCall] }).calls
     const response = await respond(new URL(path, url).href, { ...init, method, headers: headers ?? {} })
     const { status } = response

@@ -18,8 +18,9 @@ const SHARDS = [
 async function progressOf(t: TestContext, range: string, status: number, listing: object): Promise<string[]> {
   let pages = 0
   const server = createServer(async (request, response) => {
-    const { method } = acceptRequest(request, await buffer(request), response)
-    const isDelete = method === 'DELETE'
+    const call = acceptRequest(request, await buffer(request), response)
+    if (call === undefined) return
+    const isDelete = call.method === 'DELETE'
     response.writeHead(isDelete ? 200 : status, { 'Content-Type': 'application/json' })
     response.end(JSON.stringify(isDelete ? { deleted: 2_000, next: ++pages < 3 ? 'more' : null } : listing))
   }).listen(0, '127.0.0.1')

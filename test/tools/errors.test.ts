@@ -142,6 +142,16 @@ test('the suggested command depends on the request', async () => {
   await refused(6, /it is not known whether the write happened\n {2}try: flotilla get KEY/, 'put', 'k', 'v')
 })
 
+test('no status from a proxy shows that a write failed', async () => {
+  for (const status of [401, 404, 429]) {
+    gateway.misbehaviour = (_asked, response) => {
+      response.writeHead(status).end()
+      return true
+    }
+    await refused(6, /it is not known whether/, 'shard', 'split', '2')
+  }
+})
+
 test('a dry run never has an unknown outcome', async () => {
   gateway.misbehaviour = (_asked, response) => {
     response.destroy()

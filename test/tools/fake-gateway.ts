@@ -139,6 +139,7 @@ class Fake implements FakeGateway {
     request.on('data', (chunk: Buffer) => chunks.push(chunk))
     request.on('end', () => {
       const asked = acceptRequest(request, Buffer.concat(chunks), response)
+      if (asked === undefined) return
       this.asked.push(asked)
       if (this.misbehaviour?.(asked, response) === true) return
       this.#answer(asked, response)

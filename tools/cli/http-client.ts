@@ -112,15 +112,14 @@ function responseOf({ status, headers, body }: HttpResponse): ClientResponse {
 
 function responseError(response: HttpResponse, path: string, isWrite: boolean): CliError {
   const { problem, status } = response
+  const { code, message, retryable, outcome } = sdkError(response, isWrite)
   if (problem !== undefined)
     return errorOfProblem(
-      { detail: problem.title ?? 'the gateway gave no reason', ...problem } as Problem,
+      { detail: problem.title ?? 'the gateway gave no reason', ...problem, outcome } as Problem,
       status,
       path,
     )
-  const { code, message, retryable } = sdkError(response, isWrite)
-  // A proxy may have forwarded the write before it failed, or have replaced the response.
-  if (isWrite && (status >= 500 || response.ok))
+  if (outcome === 'unknown')
     return new CliError(EXIT.unknownOutcome, code, message + unknownOutcome(path), [outcomeCommand(path)])
   return new CliError(retryable ? EXIT.unavailable : EXIT.failed, code, message, [
     'flotilla status -e http://HOST:PORT',

@@ -4,6 +4,14 @@ import { CliError, type Context, EXIT, type Session } from './index.ts'
 const ATTEMPTS_MAX = 8
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 3_000
+/** From a proxy, these leave the outcome of a write unknown, but a retry would be rejected too. */
+const LASTING_CODES: readonly string[] = [
+  'UNAUTHENTICATED',
+  'PERMISSION_DENIED',
+  'VALUE_TOO_LARGE',
+  'HEADERS_TOO_LARGE',
+  'ROUTE_NOT_FOUND',
+]
 
 export interface RetryOptions {
   readonly attemptsMax?: number
@@ -25,7 +33,7 @@ export async function withRetries<Result>(
     try {
       return await work(untilMs)
     } catch (error) {
-      if (!(error instanceof CliError) || attempt === attemptsMax) throw error
+      if (!(error instanceof CliError) || attempt === attemptsMax || LASTING_CODES.includes(error.code)) throw error
       if (error.exitCode !== EXIT.unavailable && error.exitCode !== EXIT.unknownOutcome) throw error
       if (untilMs !== undefined && context.clock.nowMs() + pauseMs(attempt) >= untilMs) throw error
       failed(error)

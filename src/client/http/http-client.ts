@@ -41,6 +41,7 @@ import {
   HttpTransport,
   type HttpWire,
   isUnavailable,
+  sendWithBackoff,
   type Verdict,
   webTimers,
 } from './transport/index.ts'
@@ -57,7 +58,7 @@ export interface HttpClientOptions extends BaseClientOptions {
 
 type Request = Pick<
   CallRequest,
-  'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify'
+  'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify' | 'probesRoute'
 >
 
 type Success = Extract<BatchResult, { readonly ok: true }>
@@ -88,9 +89,10 @@ function openBackend(endpoints: readonly string[], options: HttpClientOptions): 
   const { token, headers, wire = fetchWire(), maxConnections } = options
   const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, timers: webTimers })
   const sender = new CallSender(transport, webTimers)
+  const sendDirect = (request: CallRequest) => transport.send({ ...request, abandonIf: ['not-ready'] })
   return new HttpBackend(
     { transport, send: (request) => sender.send(request) },
-    { transport, send: (request) => transport.send({ ...request, abandonIf: ['not-ready'] }) },
+    { transport, send: (request) => sendWithBackoff(webTimers, transport.closed, request, sendDirect) },
     options.identifiesAttempts,
   )
 }
@@ -256,11 +258,12 @@ export class HttpBackend implements Backend {
     const address = name.startsWith('locks/') ? { key: btoa(target) } : { queue: btoa(target) }
     const encoding = name === 'queues/push' ? 'base64' : undefined
     const request = extended(post(`/${name}`, { keyEncoding: 'base64', encoding, ...address, ...fields }, isWrite), {
+      probesRoute: true,
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
     })
     const { response } = await this.#send(request, call).catch((error: FlotillaError) => {
-      if (error.code !== 'ROUTE_NOT_FOUND') throw error
+      if (error.code !== 'ROUTE_NOT_FOUND' || error.outcome !== 'none') throw error
       const message = `the gateway runs an older release, which lacks /${name}; upgrade that store`
       const hint = '`flotilla store ls` shows the release of each store.'
       throw new FlotillaError({ ...error, code: 'NOT_READY', reason: 'upgrade-required', message, hint })
@@ -410,12 +413,12 @@ export class HttpBackend implements Backend {
 
 function withContext(request: Request, { limits, traceparent, idempotencyKey }: CallContext): CallRequest {
   const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
-  const { method, path, body, isWrite, classify, isRenewal, isPoll } = request
+  const { method, path, body, isWrite, classify, isRenewal, isPoll, probesRoute } = request
   let { headers } = request
   // A malformed traceparent is dropped, because it may not be a valid header value.
   if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
   if (idempotencyKey !== undefined) headers = { 'idempotency-key': idempotencyKey, ...headers }
-  return { method, path, headers, body, isWrite, classify, isRenewal, isPoll, timeoutMs, signal }
+  return { method, path, headers, body, isWrite, classify, isRenewal, isPoll, probesRoute, timeoutMs, signal }
 }
 
 function post(path: string, document: object, isWrite: boolean, headers: Request['headers'] = {}): Request {

@@ -23,7 +23,7 @@ const RETRY_DELAY_MS = 100
 /** The shard has checked its deduplication records, so this status covers earlier attempts too. */
 const KEY_REUSED_STATUS = 422
 
-/** The errors with which a proxy or middleware rejects a request before forwarding it. */
+/** The codes for the statuses of a proxy or middleware, which may nevertheless have forwarded the request. */
 const FOREIGN_REJECTIONS: Readonly<Record<number, ErrorCode>> = {
   401: 'UNAUTHENTICATED',
   403: 'PERMISSION_DENIED',
@@ -60,16 +60,24 @@ export async function sendIdempotent(channel: Channel, request: CallRequest): Pr
     const response = result instanceof FlotillaError ? undefined : result
     if (isSuccess(result)) return lost === undefined ? { response: result } : { response: result, lost }
     const error = failureOf(channel, request, result)
+    const isReplaced =
+      response !== undefined && channel.transport.wasAuthorised && mayHideOutage(response, lostAttempts)
     if (lost === undefined) {
-      if (error.outcome !== 'unknown' || (response !== undefined && response.status < 500)) throw error
+      if (error.outcome !== 'unknown' || (response !== undefined && response.status < 500 && !isReplaced)) throw error
       lost = error
-    } else if (response !== undefined && !isUnavailable(response.status)) {
+    } else if (response !== undefined && !isUnavailable(response.status) && !isReplaced) {
       throw response.status === KEY_REUSED_STATUS ? error : lost
     }
     if (request.signal?.aborted === true || channel.transport.closed.aborted) throw lost
     if (webTimers.nowMs() + RETRY_DELAY_MS >= deadlineMs) throw lost
     await sleep(webTimers, RETRY_DELAY_MS)
   }
+}
+
+/** A proxy's error page can have any status. One that usually means a lasting rejection is retried only once. */
+function mayHideOutage({ hadNoEffect, problem, status }: HttpResponse, lostAttempts: number): boolean {
+  if (hadNoEffect || (problem !== undefined && problem.outcome !== 'none')) return false
+  return lostAttempts === 0 || (problem === undefined && FOREIGN_REJECTIONS[status] === undefined)
 }
 
 export function isSuccess(result: HttpResponse | FlotillaError): result is HttpResponse & { readonly ok: true } {
@@ -124,7 +132,12 @@ export function problemValue(document: unknown): ErrorValue {
 }
 
 /** Returns the error for an unsuccessful or malformed response, which may come from a proxy instead of a gateway. */
-export function responseError({ problem, endpoint, status }: HttpResponse, isWrite: boolean): FlotillaError {
+export function responseError(response: HttpResponse, isWrite: boolean): FlotillaError {
+  const error = reportedError(response)
+  return isWrite && error.outcome === 'none' && !response.hadNoEffect ? withUnknownOutcome(error) : error
+}
+
+function reportedError({ problem, endpoint, status }: HttpResponse): FlotillaError {
   if (problem !== undefined) return problemError(problem)
   const code = FOREIGN_REJECTIONS[status]
   if (code !== undefined) {
@@ -134,7 +147,7 @@ export function responseError({ problem, endpoint, status }: HttpResponse, isWri
   return new FlotillaError({
     code: 'UNAVAILABLE',
     message: `the response from ${endpoint} (status ${status}) is not from a Flotilla gateway`,
-    outcome: isWrite ? 'unknown' : 'none',
-    retryable: !isWrite && isUnavailable(status),
+    outcome: 'none',
+    retryable: isUnavailable(status),
   })
 }

@@ -7,6 +7,7 @@ import type { WatchEvent } from '../types.ts'
 import { bytesOf } from './documents.ts'
 import { problemError, responseError, transportError } from './requests.ts'
 import {
+  backoffMs,
   type HttpTransport,
   NoResponseError,
   type ServerEvent,
@@ -18,7 +19,7 @@ import {
 interface HttpWatch {
   readonly path: string
   readonly from: string | undefined
-  /** Limits the wait for each connection's response. */
+  /** Limits the wait for each connection's response, and for a gateway to admit a new watch. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   /** How many streams may end before the first event. */
@@ -36,7 +37,8 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
   const { path, timeoutMs, signal } = watch
   let lastEventId = watch.from
   let hasStarted = false
-  for (let attempts = 1; ; attempts++) {
+  const admissionDeadlineMs = webTimers.nowMs() + timeoutMs
+  for (let attempts = 1, backoffs = 0; ; ) {
     let failure: unknown
     try {
       for await (const message of transport.events({ path, lastEventId, timeoutMs, signal, silenceMs: SILENCE_MS })) {
@@ -55,12 +57,25 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
     if (transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
     throwIfAborted(signal)
     const error = watchError(failure)
+    if (isDeferral(error)) {
+      const delayMs = hasStarted ? RETRY_MS : backoffMs(backoffs++)
+      if (!hasStarted && webTimers.nowMs() + delayMs >= admissionDeadlineMs) throw error
+      await sleep(webTimers, delayMs, signal, transport.closed)
+      continue
+    }
     // The transport has already tried every gateway if it could not open a stream.
     const wasOpen = !(failure instanceof NoResponseError || failure instanceof StreamRejectedError)
     const mayRetry = hasStarted ? attempts < ATTEMPTS_MAX : wasOpen && attempts < watch.startAttempts
-    if (!error.retryable || !mayRetry) throw error
-    await sleep(webTimers, attempts === 0 ? FIRST_RETRY_MS : RETRY_MS, signal, transport.closed)
+    // Once the address has worked, a response that is not Flotilla's is a proxy's error page, whatever its status.
+    const isTransient = error.retryable || (hasStarted && !wasOpen && error.code === 'UNAVAILABLE')
+    if (!isTransient || !mayRetry) throw error
+    await sleep(webTimers, attempts++ === 0 ? FIRST_RETRY_MS : RETRY_MS, signal, transport.closed)
   }
+}
+
+/** The gateway is running, and will admit the watch later. */
+function isDeferral({ code, reason }: FlotillaError): boolean {
+  return code === 'OVERLOADED' || (code === 'NOT_READY' && reason !== 'upgrade-required' && reason !== 'format-pending')
 }
 
 function watchError(cause: unknown): FlotillaError {

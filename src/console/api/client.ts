@@ -83,10 +83,12 @@ export class Client {
     const headers: Record<string, string> = { Accept: 'application/json', ...options.headers }
     if (token !== undefined) headers.Authorization = `Bearer ${token}`
     const body = options.bytes ?? (options.json === undefined ? undefined : JSON.stringify(options.json))
+    const { method = 'GET' } = options
+    const isWrite = method !== 'GET' && !path.endsWith('dry_run=true')
     let response: Response
     try {
       response = await fetch(path, {
-        method: options.method ?? 'GET',
+        method,
         headers,
         // An application that mounts the console may authenticate it with cookies or HTTP Basic.
         credentials: 'same-origin',
@@ -95,8 +97,10 @@ export class Client {
       })
     } catch (error) {
       // A network error, a timeout or an abort.
-      throw unanswered(error)
+      throw isWrite ? unknownOutcome('the gateway did not respond', 0) : unanswered(error)
     }
+    if (isWrite && isReplaced(response, method))
+      throw unknownOutcome(`a proxy responded with status ${response.status}`, response.status)
     if (response.ok) return response
     const failure = await failureOf(response)
     if (failure.status === 401) this.#credentials.refused(failure)
@@ -116,6 +120,15 @@ export async function whole<Content>(content: Promise<Content>): Promise<Content
     // The connection broke while reading the body.
     throw unanswered(error)
   }
+}
+
+/** Whether a proxy sent its error page, which it may have fetched from a gateway. Older gateways name no request. */
+function isReplaced({ headers }: Response, method: string): boolean {
+  return !(headers.get('Flotilla-Request')?.startsWith(`${method} `) ?? headers.has('Request-Id'))
+}
+
+function unknownOutcome(message: string, status: number): Failure {
+  return new Failure(message, 'UNREACHABLE', status, 'The change may have been applied. Check before you repeat it.')
 }
 
 function unanswered(error: unknown): Failure {

@@ -5,9 +5,11 @@
 import type { Timer } from '../../../base/index.ts'
 import { STATUS_INTERRUPTED } from '../../../protocol/calls/index.ts'
 import {
+  backoffMs,
   type HttpResponse,
   type HttpTransport,
   NoResponseError,
+  OVERLOADED_STATUS,
   onAbort,
   RESEND_MS_MIN,
   type Timers,
@@ -22,9 +24,6 @@ import { type CallRequest, type LaneName, PendingCall } from './pending-call.ts'
 export type Fallback = (request: CallRequest, rejection: HttpResponse) => Promise<HttpResponse> | undefined
 
 const SWEEP_MS_MIN = 5
-const OVERLOADED_STATUS = 429
-const BACKOFF_MS = 25
-const BACKOFF_MS_MAX = 1_000
 
 export class Batcher {
   readonly #transport: HttpTransport
@@ -146,7 +145,7 @@ export class Batcher {
   #retry(call: PendingCall, response: HttpResponse): boolean {
     const backoffs = ++call.rejections - this.#transport.endpointCount
     if (backoffs >= 0 && response.status !== OVERLOADED_STATUS) return false
-    const retryAtMs = this.#timers.nowMs() + (backoffs < 0 ? 0 : Math.min(BACKOFF_MS * 2 ** backoffs, BACKOFF_MS_MAX))
+    const retryAtMs = this.#timers.nowMs() + (backoffs < 0 ? 0 : backoffMs(backoffs))
     if (retryAtMs + RESEND_MS_MIN >= call.deadlineMs) return false
     call.rejection = response
     call.retryAtMs = retryAtMs

@@ -69,6 +69,7 @@ export class CallBatch {
       method: 'POST',
       path: CALLS_PATH,
       headers: HEADERS,
+      probesRoute: true,
       isWrite: calls.some(({ request }) => request.isWrite),
       timeoutMs: Math.max(...timeouts),
       urgentMs: Math.min(...timeouts),

@@ -3,15 +3,24 @@ import { encode } from '@msgpack/msgpack'
 import { utf8Encode } from '../../../base/index.ts'
 import { CALLS_TYPE } from '../../../protocol/calls/index.ts'
 import { randomName } from '../../web-world.ts'
-import { type HttpRequest, HttpResponse, type HttpTransport, type Timers, verdictOf } from '../transport/index.ts'
+import {
+  type HttpRequest,
+  HttpResponse,
+  type HttpTransport,
+  isRouteRejection,
+  NoResponseError,
+  sendWithBackoff,
+  type Timers,
+  verdictOf,
+} from '../transport/index.ts'
 import { Batcher, type Fallback } from './batcher.ts'
 import type { CallRequest } from './pending-call.ts'
 
 /** After this time the route is tried again, because the gateways may have been upgraded. */
 const UNBATCHED_MS = 30_000
 const KEY_PATH = '/kv64/'
-/** With these, a proxy or middleware rejects a route, method or content type without forwarding the request. */
-const ROUTE_REJECTIONS: readonly number[] = [403, 404, 405, 415]
+/** With its framing, a larger put may exceed 1 MiB, the default body limit of nginx, although its bare value fits. */
+const FRAMED_BYTES_MAX = 1023 * 1024
 
 export class CallSender {
   readonly #transport: HttpTransport
@@ -26,6 +35,20 @@ export class CallSender {
 
   /** Like `HttpTransport.send`. Header names must be lower-case. */
   send(request: CallRequest): Promise<HttpResponse> {
+    const needsKey = request.method === 'PUT' && isLarge(request) && request.headers?.['idempotency-key'] === undefined
+    return needsKey ? this.#sendLargePut(request) : this.#send(request)
+  }
+
+  /** An idempotency key allows a second attempt with the bare value. Release 0.1 rejects such keys. */
+  async #sendLargePut(request: CallRequest): Promise<HttpResponse> {
+    const deadlineMs = this.#timers.nowMs() + request.timeoutMs
+    const response = await this.#send(withIdempotencyKey(request))
+    const code = response.hadNoEffect ? response.problem?.code : undefined
+    if (code !== 'INVALID_ARGUMENT' && code !== 'NOT_READY') return response
+    return await this.#send({ ...request, timeoutMs: deadlineMs - this.#timers.nowMs() })
+  }
+
+  #send(request: CallRequest): Promise<HttpResponse> {
     if (this.#unbatchedUntilMs !== undefined && this.#timers.nowMs() < this.#unbatchedUntilMs)
       return this.#sendAsPost(request)
     if (this.#batcher === undefined) {
@@ -38,8 +61,11 @@ export class CallSender {
     return this.#batcher.send(request)
   }
 
-  readonly #fallback: Fallback = (request, { status, problem }) => {
-    if (problem === undefined ? ROUTE_REJECTIONS.includes(status) : problem.code === 'ROUTE_NOT_FOUND') {
+  readonly #fallback: Fallback = (request, rejection) => {
+    const { status, problem } = rejection
+    if (status === 413 && problem === undefined) return this.#afterBodyLimit(request)
+    if (request.isWrite && !rejection.hadNoEffect) return undefined
+    if (isRouteRejection(rejection)) {
       return this.#sendAsPost(request).then((response) => {
         // If the call's own route is rejected too, the cause is the caller or the address.
         if (response.ok || response.problem !== undefined) this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
@@ -47,9 +73,22 @@ export class CallSender {
       })
     }
     if (problem !== undefined) return undefined
-    if (status === 413) return this.#sendAsPost(request)
     // An application may allow anonymous GETs only.
     return status === 401 && request.method === 'GET' ? this.#sendAlone(request) : undefined
+  }
+
+  #afterBodyLimit(request: CallRequest): Promise<HttpResponse> | undefined {
+    // A proxy with a low limit would also reject later lists.
+    if (!isLarge(request)) this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
+    if (!request.isWrite) return this.#sendAlone(request)
+    if (request.method !== 'PUT' || request.headers?.['idempotency-key'] === undefined) return undefined
+    // The key makes a second attempt safe, but its failure says nothing about the first.
+    return this.#sendAlone(request).then(
+      (response) => response.withOutcome('unknown'),
+      (error: unknown) => {
+        throw error instanceof NoResponseError ? new NoResponseError(error.code, 'unknown', error.attempts) : error
+      },
+    )
   }
 
   /** Proxies repeat PUT and DELETE after a lost response, but not POST. */
@@ -64,11 +103,9 @@ export class CallSender {
         headers: { ...headers, 'content-type': CALLS_TYPE },
         body: encode({ value: body }),
       }
-      const response = await this.#sendAlone({ ...request, ...post })
-      // The bare value may still fit the limit of a proxy.
-      if (response.status !== 413 || response.problem !== undefined) return response
+      return await this.#sendAlone({ ...request, ...post })
     }
-    return await this.#sendAlone({ ...request, headers: { ...headers, 'idempotency-key': randomName() } })
+    return await this.#sendAlone(withIdempotencyKey(request))
   }
 
   #sendAlone(call: CallRequest): Promise<HttpResponse> {
@@ -77,9 +114,18 @@ export class CallSender {
     const headers = this.#transport.wire.isBrowser ? portable : call.headers
     const abandonIf: HttpRequest['abandonIf'] =
       portable['idempotency-key'] === undefined ? ['not-ready'] : ['not-ready', 'unresponsive']
-    const request = { ...call, headers, abandonIf }
-    return call.isRenewal || call.isPoll ? this.#transport.sendNow(request) : this.#transport.send(request)
+    return sendWithBackoff(this.#timers, this.#transport.closed, { ...call, headers, abandonIf }, (request) =>
+      call.isRenewal || call.isPoll ? this.#transport.sendNow(request) : this.#transport.send(request),
+    )
   }
+}
+
+function isLarge({ path, body }: CallRequest): boolean {
+  return path.length + (body?.length ?? 0) > FRAMED_BYTES_MAX
+}
+
+function withIdempotencyKey(request: CallRequest): CallRequest {
+  return { ...request, headers: { 'idempotency-key': randomName(), ...request.headers } }
 }
 
 function asBatch(request: CallRequest): CallRequest {

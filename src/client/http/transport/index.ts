@@ -7,6 +7,7 @@ export {
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
+  isRouteRejection,
   isUnavailable,
   NoResponseError,
   type PreparedAttempt,
@@ -15,6 +16,7 @@ export {
   type Verdict,
   verdictOf,
 } from './messages.ts'
+export { backoffMs, OVERLOADED_STATUS, sendWithBackoff } from './overload.ts'
 export { sleep, type Timers, webTimers } from './timers.ts'
 export { HttpTransport, type ServerEvent } from './transport.ts'
 export { type HttpWire, isHandshakeFailure, WireError, type WireRequest, type WireResponse } from './wire.ts'

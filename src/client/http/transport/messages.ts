@@ -29,6 +29,11 @@ export interface HttpRequest {
   readonly signal?: CancelSignal | undefined
   /** Ends a pending write, with an unknown outcome, if its gateway is in one of these states and another is ready. */
   readonly abandonIf?: readonly Unhealthy[]
+  /**
+   * Set if a gateway or proxy may lack the route. The response to a write cannot prove that, so an endpoint's first write
+   * follows a probe: the same request without a body, which must have no effect.
+   */
+  readonly probesRoute?: boolean | undefined
   /** Classifies a 2xx response that can contain failures, such as that of a batch. */
   readonly classify?: ((response: HttpResponse) => Verdict) | undefined
   /** The shortest timeout of the calls in the request, which determines when it is hedged. */
@@ -51,8 +56,12 @@ export function verdictOf({ classify }: HttpRequest, attempt: HttpResponse | Fai
   if (!(attempt instanceof HttpResponse)) return attempt.maybeSent ? 'failed' : 'rejected'
   if (attempt.ok) return attempt.isVerified ? (classify?.(attempt) ?? 'served') : 'failed'
   if (!isUnavailable(attempt.status)) return 'served'
-  // Only a gateway can promise that nothing happened. A proxy's error page does not.
-  return attempt.problem?.outcome === 'none' ? 'rejected' : 'failed'
+  return attempt.hadNoEffect ? 'rejected' : 'failed'
+}
+
+/** Whether the response is that of a gateway, proxy or middleware that does not accept the route. */
+export function isRouteRejection({ status, problem }: HttpResponse): boolean {
+  return problem === undefined ? [403, 404, 405, 415].includes(status) : problem.code === 'ROUTE_NOT_FOUND'
 }
 
 /** Whether the status indicates an overloaded or isolated gateway, or a proxy that cannot reach one. */
@@ -70,6 +79,7 @@ export class HttpResponse {
   /** Whether the headers show that a gateway sent it. An error is identified by `problem` instead. */
   readonly isVerified: boolean
   #json: unknown
+  #outcome: 'none' | 'unknown' | undefined
 
   constructor(
     endpoint: string,
@@ -92,7 +102,21 @@ export class HttpResponse {
   /** The problem document of a gateway. Undefined for the errors of proxies and middleware. */
   get problem(): Readonly<Record<string, unknown>> | undefined {
     const json = this.ok ? undefined : this.json
-    return typeof json?.code === 'string' && OUTCOMES.includes(json.outcome) ? json : undefined
+    if (typeof json?.code !== 'string' || !OUTCOMES.includes(json.outcome)) return undefined
+    // A proxy keeps its own status when it uses a gateway's response as its error page.
+    return (json.status ?? this.status) === this.status ? json : undefined
+  }
+
+  /** Whether a write with this response certainly had no effect. No status from a proxy proves that. */
+  get hadNoEffect(): boolean {
+    return (this.#outcome ?? this.problem?.outcome) === 'none'
+  }
+
+  /** Overrides what the response says about the outcome of a write. */
+  withOutcome(outcome: 'none' | 'unknown'): HttpResponse {
+    const copy = new HttpResponse(this.endpoint, this.status, this.headers, this.body, this.isVerified)
+    copy.#outcome = outcome
+    return copy
   }
 
   unverified(): HttpResponse {
@@ -121,7 +145,7 @@ export async function collectResponse(
   const isMarked =
     headers['request-id'] !== undefined ||
     (hidesHeaders === true && (status === 204 || /no-store/.test(headers['cache-control'] ?? '')))
-  const isPage = headers['content-type']?.startsWith('text/html') === true
+  const isPage = /^(text\/html|application\/problem\+json)/.test(headers['content-type'] ?? '')
   return new HttpResponse(endpoint, status, headers, joinChunks(chunks), isMarked && !isPage)
 }
 

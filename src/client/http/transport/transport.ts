@@ -5,8 +5,9 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
-import { Cancellation, type CancelSignal } from '../../../base/index.ts'
+import { Cancellation, type CancelSignal, EMPTY_BYTES } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
+import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { EndpointHealth } from './endpoint-health.ts'
 import { hedge } from './hedge.ts'
 import {
@@ -15,6 +16,7 @@ import {
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
+  isRouteRejection,
   isUnavailable,
   NoResponseError,
   RESEND_MS_MIN,
@@ -83,6 +85,8 @@ export class HttpTransport {
   readonly #pool: RequestPool
   readonly #health: EndpointHealth
   readonly #closing = new Cancellation()
+  /** The URLs that need no further probe; see `probesRoute`. */
+  readonly #acceptedRoutes = new Set<string>()
   #streams = 0
   /** Whether the client's credentials have ever been accepted. */
   wasAuthorised = false
@@ -191,7 +195,7 @@ export class HttpTransport {
       const stopMonitor = this.#health.monitor(endpoint, (state) => {
         if (request.abandonIf?.includes(state) === true) controller.abort(`gateway ${state}`)
       })
-      const attempt = await this.#exchange(endpoint, request, deadlineMs, controller).finally(stopMonitor)
+      const attempt = await this.#writeTo(endpoint, request, deadlineMs, controller).finally(stopMonitor)
       if (this.#record(request, attempt) !== 'rejected') {
         if (attempt instanceof HttpResponse) return attempt
         throw this.#error(request, [attempt], 'unknown')
@@ -199,6 +203,36 @@ export class HttpTransport {
       attempts.push(attempt)
     } while (deadlineMs - this.#timers.nowMs() > (attempts.some(isResponse) ? RESEND_MS_MIN : 0))
     return this.#lastResponse(request, attempts)
+  }
+
+  async #writeTo(
+    endpoint: string,
+    request: HttpRequest,
+    deadlineMs: number,
+    controller: Cancellation,
+  ): Promise<Attempt> {
+    if (request.probesRoute === true && !this.#acceptedRoutes.has(endpoint + request.path)) {
+      const failure = await this.#probeRoute(endpoint, request, deadlineMs, controller)
+      if (failure !== undefined) return failure
+    }
+    const attempt = await this.#exchange(endpoint, request, deadlineMs, controller)
+    return isResponse(attempt) && mayBeErrorPage(request, attempt) ? attempt.withOutcome('unknown') : attempt
+  }
+
+  /** Returns the failure to report for the unsent write, or undefined if the write should be sent. */
+  async #probeRoute(
+    endpoint: string,
+    request: HttpRequest,
+    deadlineMs: number,
+    write: Cancellation,
+  ): Promise<Attempt | undefined> {
+    const controller = new Cancellation()
+    onAbort(write, () => controller.abort(write.reason))
+    const probe = await this.#attempt(endpoint, request, deadlineMs, controller, collectResponse, EMPTY_BYTES)
+    if (write.aborted) return { endpoint, reason: String(write.reason), isTimeout: false, maybeSent: false }
+    if (!isResponse(probe)) return probe.isTimeout || !probe.maybeSent ? { ...probe, maybeSent: false } : undefined
+    this.wasAuthorised ||= probe.ok && probe.isVerified
+    return probe.status === 401 || isRouteRejection(probe) ? probe.withOutcome('none') : undefined
   }
 
   /**
@@ -321,7 +355,10 @@ export class HttpTransport {
     const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
     const unsubscribe = onAbort(request.signal, () => controller.abort('aborted'))
     try {
-      return await consume(endpoint, await this.wire.request({ endpoint, method, path, headers, body, signal }))
+      const response = await this.wire.request({ endpoint, method, path, headers, body, signal })
+      // A proxy may map the readiness route to another health check.
+      if (path !== PROBE.path) rejectMisdirected(endpoint, request, response)
+      return await consume(endpoint, response)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
       const reason = signal.aborted ? String(signal.reason) : error.message
@@ -341,10 +378,14 @@ export class HttpTransport {
     }
   }
 
-  /** Classifies an attempt and updates the endpoint order. */
+  /** Classifies an attempt and updates the endpoint order and the accepted routes. */
   #record(request: HttpRequest, attempt: Attempt): Verdict {
     const verdict = verdictOf(request, attempt)
     this.wasAuthorised ||= isResponse(attempt) && attempt.ok && request.path !== PROBE.path
+    if (request.probesRoute === true && isResponse(attempt)) {
+      if (attempt.ok) this.#acceptedRoutes.add(attempt.endpoint + request.path)
+      else if (isRouteRejection(attempt)) this.#acceptedRoutes.delete(attempt.endpoint + request.path)
+    }
     if (verdict === 'served') this.#health.promote(attempt.endpoint)
     else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
     return verdict

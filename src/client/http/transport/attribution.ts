@@ -1,0 +1,28 @@
+/**
+ * Decides whether a gateway's response belongs to the request. A proxy that has lost a response may fetch its error page
+ * from a gateway, with the headers of the original request, and return that response instead.
+ */
+import { requestLabel } from '../../../protocol/calls/index.ts'
+import { type HttpRequest, type HttpResponse, isUnavailable } from './messages.ts'
+import { WireError, type WireResponse } from './wire.ts'
+
+const LABEL_HEADER = 'flotilla-request'
+
+/** Throws as for a lost response if the gateway names a different request. */
+export function rejectMisdirected(endpoint: string, { method, path }: HttpRequest, { headers }: WireResponse): void {
+  const label = headers[LABEL_HEADER]
+  if (label === undefined || label === requestLabel(method, path)) return
+  // The address has a base path that no proxy removed.
+  if (label === requestLabel(method, new URL(endpoint + path).pathname)) return
+  throw new WireError(`a proxy returned the response to ${label}`, true)
+}
+
+/** Gateways before 0.5.0 do not name the request, so an error that a GET can also receive is ambiguous. */
+export function mayBeErrorPage({ path }: HttpRequest, { headers, status, problem }: HttpResponse): boolean {
+  if (problem === undefined || headers[LABEL_HEADER] !== undefined) return false
+  if (problem.reason === 'upgrade-required' || problem.reason === 'format-pending') return false
+  const isUnrouted = problem.code === 'ROUTE_NOT_FOUND' || problem.code === 'METHOD_NOT_ALLOWED'
+  // A gateway sends neither header. Older ones lack many administrative routes.
+  if ((headers.server ?? headers.via) === undefined) return isUnrouted && !path.startsWith('/admin/')
+  return isUnrouted || problem.code === 'KEY_NOT_FOUND' || status === 401 || status === 403 || isUnavailable(status)
+}
