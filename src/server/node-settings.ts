@@ -30,7 +30,7 @@ export function nodeSettings(
   return {
     id: store.id,
     clusterId: cluster.id,
-    address: gateway.listen.text,
+    address: (gateway.advertise ?? gateway.listen).text,
     labels: store.labels,
     dir: store.dir,
     engine: storage.engine,

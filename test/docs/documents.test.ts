@@ -27,6 +27,8 @@ import { type RunningNode, startNode } from '../../src/server/index.ts'
 import { http } from '../../tools/dev/cluster/http.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { startStore } from '../server/running-store.ts'
+import { CA, SERVER, STRANGER } from '../support/certificates.ts'
 import { ROOT } from '../support/places.ts'
 import { codeBlocks, promisedOutput } from './markdown.ts'
 
@@ -143,6 +145,32 @@ describe('Python examples', {
       const { stdout } = await run(PYTHON, ['-c', withAddresses(script)], options)
       const promised = Array.from(script.matchAll(/print\(.*\) {2}# (.*)$/gm), ([, line]) => line)
       assert.deepEqual(stdout.trimEnd().split('\n'), promised)
+    }
+  })
+
+  it('work over TLS with a known CA, and stop with an unknown one', async (t) => {
+    const folder = mkdtempSync(path.join(tmpdir(), 'flotilla-python-'))
+    t.after(() => rmSync(folder, { recursive: true }))
+    for (const [name, pem] of Object.entries({ ...SERVER, known: CA, unknown: STRANGER.cert }))
+      writeFileSync(path.join(folder, name), pem)
+    const tls = { certFile: path.join(folder, 'cert'), keyFile: path.join(folder, 'key') }
+    const address = `127.0.0.1:${await freePort()}`
+    const advertised = address.replace('127.0.0.1', 'localhost')
+    await startStore(t, {
+      'gateway.listen': address,
+      'gateway.advertise': advertised,
+      'gateway.tls': JSON.stringify(tls),
+    })
+    await using db = await connect(`https://${address}`, { tls: { ca: CA } })
+    assert.equal((await db.admin.stores())[0]?.address, advertised)
+    for (const script of codeBlocks(textOf('docs/guides/python.md'), 'python')) {
+      const runWith = (ca: string) =>
+        run(PYTHON, ['-c', script.replaceAll('http://127.0.0.1:8080', `https://${address}`)], {
+          timeout: 60_000,
+          env: { ...process.env, no_proxy: '127.0.0.1', SSL_CERT_FILE: path.join(folder, ca) },
+        })
+      assert.match((await runWith('known')).stdout, /cat\.png|True|flags\/dark on/)
+      await assert.rejects(runWith('unknown'), { code: 1, stderr: /CERTIFICATE_VERIFY_FAILED/ })
     }
   })
 

@@ -192,7 +192,8 @@ test('the StatefulSet gives each store a complete, distinct configuration', asyn
     assert.equal(config.store.id, pod)
     assert.equal(new Set(config.transport.servers).size, 3, 'each broker has its own address')
     assert.equal(config.store.labels.host, `node-of-${pod}`)
-    assert.equal(config.gateway.listen.text, `${pod}.${spec.serviceName}.default.svc.cluster.local:8080`)
+    assert.equal(config.gateway.listen.text, '0.0.0.0:8080', 'port forwarding connects to loopback')
+    assert.equal(config.gateway.advertise?.text, `${pod}.${spec.serviceName}.default.svc.cluster.local:8080`)
     const data = container.volumeMounts.find((each: Manifest) => each.name === 'data')
     assert(config.store.dir.startsWith(`${data.mountPath}/`))
     for (const file of [config.gateway.tls?.certFile, config.gateway.tls?.keyFile])
@@ -244,6 +245,7 @@ test('selectors, ports, probes and anti-affinity are consistent', async (t) => {
 test('the nightly backup runs a valid command against the gateway service', async () => {
   const job = manifests('kubernetes-backup.yaml').find(({ kind }) => kind === 'CronJob')
   const [container] = job.spec.jobTemplate.spec.template.spec.containers
+  assert(job.spec.jobTemplate.spec.activeDeadlineSeconds < 24 * 3600, 'a job ends before the next is due')
   await assertCommand(container.args)
   const endpoint = new URL(container.env.find(({ name }: Manifest) => name === 'FLOTILLA_ENDPOINT').value)
   assert.equal(endpoint.protocol, 'https:')

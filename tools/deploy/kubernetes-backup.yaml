@@ -19,6 +19,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # Six hours. Without a deadline, a job that hangs would prevent all later backups.
+      activeDeadlineSeconds: 21600
       template:
         metadata:
           labels: { app.kubernetes.io/name: flotilla-backup }

@@ -8,7 +8,7 @@
 #   kubectl exec flotilla-0 -- node /app/dist/tools/flotilla.js version
 #
 # The certificate must cover *.flotilla.NAMESPACE.svc.cluster.local and flotilla-gateway.NAMESPACE.svc. It is reloaded
-# on SIGHUP or restart.
+# on SIGHUP or restart. For `kubectl port-forward`, it must also cover localhost.
 #
 # A rolling update replaces one pod at a time and waits for readiness. After scaling up, new stores join automatically.
 # Before scaling down, read docs/operations/kubernetes.md.
@@ -36,6 +36,8 @@ stringData:
       user: flotilla
       password: change-me
     gateway:
+      # Includes loopback, to which `kubectl port-forward` connects. With IPv6 pods, use '[::]:8080'.
+      listen: 0.0.0.0:8080
       tls: { certFile: /etc/flotilla-tls/tls.crt, keyFile: /etc/flotilla-tls/tls.key }
       # Placeholder with no known token. Replace it with a hash from `flotilla token new`.
       tokens:
@@ -137,7 +139,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: FLOTILLA_STORE__ID, value: $(POD_NAME) }
             - { name: FLOTILLA_STORE__LABELS__HOST, value: $(NODE_NAME) }
-            - name: FLOTILLA_GATEWAY__LISTEN
+            - name: FLOTILLA_GATEWAY__ADVERTISE
               value: $(POD_NAME).flotilla.$(POD_NAMESPACE).svc.cluster.local:8080
           ports:
             - { name: https, containerPort: 8080 }

@@ -30,7 +30,7 @@ export async function takeSnapshot(
         return await open(untilMs, purpose === 'backup' || undefined)
       } catch (error) {
         if (!(error instanceof CliError)) throw error
-        if (purpose === 'export' && error.code === 'OVERLOADED') return undefined
+        if (purpose === 'export' && error.code === 'OVERLOADED' && error.reason !== 'rate-limit') return undefined
         // Gateways before 0.3.0 reject the field.
         if (purpose === 'backup' && error.code === 'INVALID_ARGUMENT') return await open(untilMs)
         throw error

@@ -125,9 +125,10 @@ export function gatewayWarnings({ gateway }: Config): Finding[] {
 export function storeWarnings(config: Config): Finding[] {
   const findings = gatewayWarnings(config)
   const { gateway } = config
-  if (['0.0.0.0', '::'].includes(gateway.listen.host)) {
-    const message = `is ${gateway.listen.text}, which is advertised to other stores and clients; use a routable address of this machine`
-    findings.push({ name: 'gateway.listen', message })
+  const advertised = gateway.advertise ?? gateway.listen
+  if (['0.0.0.0', '::'].includes(advertised.host)) {
+    const message = `is ${advertised.text}, which is advertised to other stores and clients; set gateway.advertise to a routable address of this machine`
+    findings.push({ name: gateway.advertise === undefined ? 'gateway.listen' : 'gateway.advertise', message })
   }
   const { bootstrap } = config.cluster
   findings.push(...embeddedWarnings(config.transport, bootstrap.stores.length))

@@ -315,9 +315,13 @@ const placement = z.strictObject({
 })
 
 const gateway = z.strictObject({
-  listen: setting(listen(), 'HTTP listen address, which is also advertised to other stores and clients', {
+  listen: setting(listen(), 'HTTP listen address', {
     default: present(parseListen('127.0.0.1:8080'), 'the default of gateway.listen'),
   }),
+  advertise: setting(
+    optional(listen()),
+    'the address that a store advertises to other stores and clients. Defaults to `gateway.listen`',
+  ),
   tls: setting(
     nullableMap(gatewayTls, 'to disable TLS'),
     'enables HTTPS with `certFile` and `keyFile` (PEM). With `caFile`, clients must present a certificate signed by that CA',

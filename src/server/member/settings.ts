@@ -66,6 +66,7 @@ export interface StoreSettings {
   readonly gateway?: Section<{
     /** Without it, the store opens no HTTP port. */
     listen: string
+    advertise: string
     tls: { readonly certFile: string; readonly keyFile: string; readonly caFile?: string } | null
     tokens: readonly {
       readonly name: string

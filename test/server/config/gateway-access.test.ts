@@ -134,5 +134,8 @@ test('warns about advertising a wildcard address', () => {
     const loaded = load(`gateway: { listen: ${listen}, allowAnonymous: true }`)
     assert.ok(loaded.ok)
     assert.match(loaded.warnings.join(), /gateway\.listen.*advertised/)
+    const named = load(`gateway: { listen: ${listen}, advertise: db.example:443, allowAnonymous: true }`)
+    assert.ok(named.ok)
+    assert.doesNotMatch(named.warnings.join(), /advertised/)
   }
 })

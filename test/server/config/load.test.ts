@@ -53,6 +53,7 @@ test('the defaults match the documentation', () => {
     },
     gateway: {
       listen: { host: '127.0.0.1', port: 8080, text: '127.0.0.1:8080' },
+      advertise: undefined,
       tls: null,
       tokens: [],
       allowAnonymous: false,
