@@ -28,6 +28,17 @@ function row<
   return { family, level, meaning, data, isFrequent } as const
 }
 
+const AUDIT_FIELDS = {
+  startedAt: 'text',
+  endedAt: 'text?',
+  start: 'text?',
+  end: 'text?',
+  approximate: 'flag?',
+  atLeast: 'number?',
+  token: 'text?',
+  record: 'text?',
+} as const
+
 export const EVENT_CATALOGUE = {
   // Process lifecycle.
   node_starting: row('process', 'info', 'The store or storeless gateway is starting.', {
@@ -278,8 +289,18 @@ export const EVENT_CATALOGUE = {
   range_deleted: row(
     'gateway',
     'info',
-    'Audit record of a range delete request that removed keys. `keys` is absent if it failed, and may have removed some.',
-    { startedAt: 'text', keys: 'number?', address: 'text', requestId: 'text', token: 'text?' },
+    'Audit record of a range delete that removed keys. `atLeast` replaces `keys` while a request is running or its outcome is unknown.',
+    { keys: 'number?', ...AUDIT_FIELDS, address: 'text', requestId: 'text' },
+  ),
+  queue_purged: row(
+    'gateway',
+    'info',
+    'Audit record of a queue purge that removed jobs. The range is that of the queue.',
+    {
+      jobs: 'number?',
+      state: 'text',
+      ...AUDIT_FIELDS,
+    },
   ),
   restore_reported: row(
     'gateway',

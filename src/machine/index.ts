@@ -6,6 +6,7 @@ export {
   decodeKvCommand,
   encodeKvCommand,
   isAtomicCommand,
+  isRangeDelete,
   type MalformedCommand,
   withLargerSlice,
   withTouchRevision,

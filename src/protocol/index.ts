@@ -49,6 +49,7 @@ export {
 export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors/errors.ts'
 export { incrementFailed } from './errors/increment-error.ts'
 export { isProcessErrorCode, PROCESS_ERRORS } from './errors/process-errors.ts'
+export { type DeleteOrigin, ORIGIN_CHARS_MAX } from './kv/delete-origin.ts'
 export {
   ANY_STORE,
   type CommandOutcome,

@@ -120,6 +120,7 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
     withPlace: request.kind === 'write' ? request.withPlace : undefined,
     isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
     usesReserve: request.kind === 'write' ? request.usesReserve : undefined,
+    origin: request.kind === 'write' ? request.origin : undefined,
     countOnly: request.kind === 'scan' ? request.countOnly : undefined,
   }
   const added = extensionBytes(extensions)
@@ -164,6 +165,7 @@ function extend(request: Extensible, extensions: Extensions): Request {
   if (withPlace !== undefined) open.withPlace = withPlace
   if (isDeferrable !== undefined) open.isDeferrable = isDeferrable
   if (extensions.usesReserve !== undefined) open.usesReserve = true
+  if (extensions.origin !== undefined) open.origin = extensions.origin
   return request
 }
 
@@ -297,9 +299,9 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const request = decodeFields(reader, first - EXTENDED)
   if (!request.ok) return request
   const { value } = request
-  const { trace, withTtls, withPlace, isDeferrable, countOnly } = extensions
+  const { trace, withTtls, withPlace, isDeferrable, countOnly, usesReserve, origin } = extensions
   const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
-  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable, usesReserve: extensions.usesReserve })
+  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable, usesReserve, origin })
   else if (value.kind === 'get')
     extend(value, { trace, voucher, withTtls, precedence: ofOneKey(value) ? extensions.precedence : undefined })
   else if (value.kind === 'scan') extend(value, { trace, voucher, withTtls, countOnly })

@@ -15,10 +15,12 @@
  *   7    0       the write may be deferred until the store's next write
  *   8    0       a scan may return only its last item and the number of others
  *   9    0       the write may use the disk reserve
+ *   10   any     the start of the whole range delete; tags 11 to 14 hold the other `ORIGIN_FIELDS`
  */
-import type { TraceContext } from '../base/index.ts'
+import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
 import { readTraceContext, TRACE_CONTEXT_BYTES, writeTraceContext } from './encoding/trace-context-codec.ts'
+import { type DeleteOrigin, ORIGIN_CHARS_MAX, ORIGIN_FIELDS } from './kv/delete-origin.ts'
 import type { QueueTicket, Voucher, WithTtls } from './requests.ts'
 
 const LENGTH_BYTES = 2
@@ -35,6 +37,7 @@ const TAG_RESUME_KEY = 6
 const TAG_DEFERRABLE = 7
 const TAG_COUNT = 8
 const TAG_RESERVE = 9
+const TAG_ORIGIN = 10
 const TAG_ESSENTIAL = 0x80
 
 export interface Extensions {
@@ -45,6 +48,7 @@ export interface Extensions {
   readonly withPlace?: true | undefined
   readonly isDeferrable?: true | undefined
   readonly usesReserve?: true | undefined
+  readonly origin?: DeleteOrigin | undefined
   readonly countOnly?: true | undefined
 }
 
@@ -59,6 +63,7 @@ export function extensionBytes(extensions: Extensions): number {
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
     (extensions.usesReserve === true ? ITEM_HEADER_BYTES : 0) +
+    (extensions.origin === undefined ? 0 : originBytes(extensions.origin)) +
     (countOnly === true ? ITEM_HEADER_BYTES : 0) +
     (isDeferrable === true ? ITEM_HEADER_BYTES : 0)
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
@@ -77,7 +82,20 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
   if (countOnly === true) writer.u8(TAG_COUNT).u8(0)
   if (extensions.usesReserve === true) writer.u8(TAG_RESERVE).u8(0)
+  if (extensions.origin !== undefined)
+    for (const [tag, text] of originItems(extensions.origin)) writer.u8(tag).u8(text.length).latin1(text)
   return writer
+}
+
+function originItems(origin: DeleteOrigin): (readonly [tag: number, text: string])[] {
+  return ORIGIN_FIELDS.flatMap((field, index) => {
+    const text = origin[field]
+    return text === undefined ? [] : [[TAG_ORIGIN + index, text.slice(0, ORIGIN_CHARS_MAX)] as const]
+  })
+}
+
+function originBytes(origin: DeleteOrigin): number {
+  return originItems(origin).reduce((sum, [, text]) => sum + ITEM_HEADER_BYTES + text.length, 0)
 }
 
 /** Returns the extensions or an error message. */
@@ -92,6 +110,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
   let isDeferrable: true | undefined
   let usesReserve: true | undefined
   let countOnly: true | undefined
+  let origin: DeleteOrigin | undefined
   while (items.remaining > 0) {
     const tag = items.u8()
     const bytes = items.bytes(items.u8())
@@ -107,10 +126,16 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
     if (tag === TAG_RESERVE && bytes.length === 0) usesReserve = true
     if (tag === TAG_COUNT && bytes.length === 0) countOnly = true
+    if (tag >= TAG_ORIGIN) origin = withOriginField(origin, tag, bytes)
   }
   if (reader.failed || items.failed) return 'malformed extensions'
   if (voucher !== undefined && unseen !== undefined) voucher = { replica: voucher.replica, term: voucher.term, unseen }
-  return { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly, usesReserve }
+  return { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly, usesReserve, origin }
+}
+
+function withOriginField(origin: DeleteOrigin | undefined, tag: number, bytes: Uint8Array): DeleteOrigin | undefined {
+  const field = ORIGIN_FIELDS[tag - TAG_ORIGIN]
+  return field === undefined ? origin : { ...origin, [field]: bytesToLatin1(bytes) }
 }
 
 function readVoucher(reader: ByteReader): Voucher | undefined {

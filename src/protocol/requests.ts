@@ -18,6 +18,7 @@ import type {
 } from './cluster/reports.ts'
 import type { StoreInstance } from './cluster/store-instance.ts'
 import type { ErrorValue } from './errors/errors.ts'
+import type { DeleteOrigin } from './kv/delete-origin.ts'
 import type { CommandOutcome, ExecuteRequest } from './kv/execute-codec.ts'
 import type { Item } from './kv/item.ts'
 import type { UsageReply, UsageRequest } from './kv/usage.ts'
@@ -179,6 +180,7 @@ export type Request =
       readonly isDeferrable?: true | undefined
       /** The leader admits the write at the disk reserve, like a delete. */
       readonly usesReserve?: true | undefined
+      readonly origin?: DeleteOrigin | undefined
     }
   | {
       readonly kind: 'get'

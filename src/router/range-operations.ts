@@ -1,7 +1,7 @@
 /** Counts and deletes key ranges in bounded steps, so that memory and the time per turn do not depend on their size. */
 import type { Key } from '../../shard-map/index.ts'
 import { assert, extended, LIMITS } from '../base/index.ts'
-import { FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
+import { type DeleteOrigin, FlotillaError, type KeySpan, type UsageReply } from '../protocol/index.ts'
 import { IdempotentRetry } from './idempotent-retry.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { CallTarget } from './routed-call.ts'
@@ -69,12 +69,13 @@ export async function deleteRange(
     idempotencyKey === undefined
       ? undefined
       : new IdempotentRetry(idempotencyKey, fingerprintOf(sliceCommand(0, start, end)), context.time)
+  const origin = { start, end, ...options.caller }
   let deleted = 0
   let from: Key | undefined = options.from ?? start
   try {
     while (isBefore(from, end)) {
       const left = shouldContinue === undefined ? until(context, options, deadlineMs) : options
-      const slice: Slice = await deleteSlice(context, from, end, whole?.part(), left)
+      const slice: Slice = await deleteSlice(context, from, origin, whole?.part(), left)
       deleted += slice.deleted
       from = slice.next
       if (isBefore(from, end) && shouldContinue?.() === false) return { deleted, next: from }
@@ -96,15 +97,16 @@ interface Slice {
 async function deleteSlice(
   context: RoutingContext,
   from: Key,
-  end: Key | undefined,
+  origin: DeleteOrigin,
   retry: IdempotentRetry | undefined,
   options: CallOptions,
 ): Promise<Slice> {
+  const { end } = origin
   const target: CallTarget = {
     shard: () => context.view.locate(from),
     request: (shard) => {
       const command = sliceCommand(shard.epoch.range, from, isBefore(shard.end, end) ? shard.end : end)
-      return extended(requestOf(shard, command, retry?.envelope()), { withPlace: true } as const)
+      return extended(requestOf(shard, command, retry?.envelope()), { withPlace: true, origin } as const)
     },
     // A blind retry would report a wrong count, so without an idempotency key a lost reply has an unknown outcome.
     isRead: false,

@@ -53,6 +53,8 @@ export interface NodeStorage {
   readonly generations?: SmallRecord
   /** Stores recovery reports. Absent for in-memory storage. */
   readonly reports?: SmallRecord
+  /** Stores the audit log. Absent for in-memory storage. */
+  readonly audit?: SmallRecord
   /** Reports disk usage. Absent for in-memory storage. */
   readonly space?: () => Promise<DiskSpace | undefined>
   /** Makes a small durable write. Absent for in-memory storage. */
@@ -93,6 +95,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     formatMark: directory,
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir),
     reports: new FileRecord(dir, 'recovery'),
+    audit: new FileRecord(dir, 'audit'),
     space: () => (logLock === undefined ? diskSpaceOf(dir) : scarcerSpace(dir)),
     probe: (disk) => probes[disk].run(),
     join: () => directory.join(),

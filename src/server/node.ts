@@ -15,6 +15,7 @@ import {
 } from '../storage/index.ts'
 import { decodeStateRecord, type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
+import { AuditLog } from './audit/audit-log.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
 import { IdentityGuard } from './identity/identity-guard.ts'
 import { RecoveryRecords } from './identity/recovery-records.ts'
@@ -210,7 +211,11 @@ async function openResources(composition: Composition): Promise<Resources> {
 async function createStore(resources: Resources, identity: Identity): Promise<Store> {
   const { options, storage, log, data, transport, fail } = resources
   const { id, address, labels, bootstrap, clock, random, events, logger, raft, tracer } = options
-  const store = new Store({
+  const peers = (): StoreId[] =>
+    store.map.map.stores.filter((each) => each.id !== id && each.state !== 'gone').map((each) => each.id)
+  const rpc = await options.openRpcLog?.()
+  const audit = new AuditLog({ store: id, clock, events, transport, file: storage.audit, peers })
+  const store: Store = new Store({
     info: { id, address, labels, incarnation: storage.incarnation, version: VERSION, state: 'up' },
     placementShard: planPlacementShard(bootstrap.stores, bootstrap.replicas),
     clock,
@@ -223,19 +228,22 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     events,
     logger,
     raft,
-    rpc: await options.openRpcLog?.(),
+    rpc,
     tracer,
     createMachine,
     diskSpace: storage.space,
     probeDisk: storage.probe,
     diskLimits: options.diskLimits ?? DISK_LIMITS_DEFAULT,
     watchHistoryBytes: options.watchHistoryBytes,
-    queryDiagnostics: options.queryDiagnostics,
+    queryDiagnostics: (topic, query) =>
+      topic === 'audit' ? audit.query(query) : options.queryDiagnostics?.(topic, query),
+    auditDelete: audit.observe,
     identify: (other) => identity.presence?.identify(other),
     onRollback: (setBack) => identity.presence?.recordRollback(setBack),
     recovery: new RecoveryRecords(() => identity.presence, storage.reports),
     onFatal: fail,
   })
+  resources.closers.add(() => audit.close())
   // The store responds to peers as soon as the transport is open, even before it has any state.
   transport.start({
     onItems: (from, lane, items, theirs) => store.onItems(from, lane, items, theirs),

@@ -96,7 +96,7 @@ test('events are listed, and every filter reaches the history', async (t) => {
   const { sinceMs = 0 } = history.asked.at(-1)?.filter ?? {}
   assert.ok(sinceMs >= before - 300_000 && sinceMs <= Date.now() - 300_000)
   assert.deepEqual((await h.ask('/events?type=custom_order_placed')).json().events, [])
-  assert.equal(history.asked.at(-1)?.limit, 100)
+  assert.equal(history.asked.at(-1)?.limit, 101)
 })
 
 test('rejects invalid filters', async (t) => {
@@ -164,7 +164,7 @@ test('merges events from all stores in order and lists unreachable stores', asyn
   history.add({})
   const asked: unknown[] = []
   h.router.onRecall = (store, what, query) => {
-    asked.push([store, what, query])
+    if (what === 'events') asked.push([store, what, query])
     if (store === 's3') throw new Error('store s3 does not answer')
     // Its clock was set back between the two.
     return { events: [other('b', 0.5), other('a', 9)] }
@@ -175,7 +175,7 @@ test('merges events from all stores in order and lists unreachable stores', asyn
     ['e-2', 'e-1', 'b'],
   )
   assert.deepEqual(missing, [{ store: 's3', reason: 'store s3 does not answer' }])
-  assert.deepEqual(asked[0], ['s2', 'events', { filter: {}, limit: 3 }])
+  assert.deepEqual(asked[0], ['s2', 'events', { filter: {}, limit: 4 }])
   assert.equal((await h.ask('/events?format=csv')).headers['flotilla-missing-stores'], 's3')
   asked.length = 0
   const own = (await h.ask('/events?store=s1')).json()
@@ -259,4 +259,23 @@ test('flotilla events shows, filters and follows', async (t) => {
   assert.equal((await run(['events', '--type', 'nonsense', ...endpoint])).exitCode, 2)
   assert.equal((await run(['events', '-f', '-o', 'csv', ...endpoint])).exitCode, 2)
   assert.equal((await run(['events', '-f', '-e', 'http://127.0.0.1:1'])).exitCode, 5)
+})
+
+test('a list that omits matches says so in every format', async (t) => {
+  const { h, history } = await start(t)
+  for (let i = 0; i < 3; i++) history.add({})
+  for (const limit of [2, 3]) {
+    const { events, truncated } = (await h.ask(`/events?limit=${limit}`)).json()
+    assert.deepEqual([events.length, truncated], [limit, limit === 2])
+    for (const flags of [['-o', 'table'], ['-o', 'csv'], ['--stats']]) {
+      const { stderr } = await run(['events', '--limit', String(limit), ...flags, '-e', `http://${h.gateway.address}`])
+      assert.equal(stderr.startsWith('warning: '), truncated)
+    }
+    const path = `/events?format=sse&since=${moment(0)}&limit=${limit}`
+    const { text } = await readStream(h, path, {}, (received) => received.includes('id: e-3'))
+    assert.equal(text.includes('event: warning'), truncated)
+  }
+  h.router.onRecall = () => ({ records: [], discardedMs: Date.parse(moment(2)) })
+  assert.equal((await h.ask(`/events?since=${moment(1)}`)).json().discardedUntil, moment(2))
+  assert.equal((await h.ask(`/events?since=${moment(3)}`)).json().discardedUntil, undefined)
 })

@@ -203,7 +203,8 @@ export const hotRequest: fc.Arbitrary<Request> = fc
   .tuple(bareRequest, voucher, fc.boolean(), precedence, fc.boolean())
   .map(([bare, word, isAsked, wish, isDeferrable]) => {
     if (bare.kind === 'write') {
-      const write = isAsked ? ({ ...bare, withPlace: true } as const) : bare
+      const origin = { start: '', end: '\xff'.repeat(255), token: 'app' }
+      const write = isAsked ? ({ ...bare, withPlace: true, origin } as const) : bare
       return isDeferrable ? { ...write, isDeferrable } : write
     }
     const request = isAsked ? withTtls(bare, true) : bare

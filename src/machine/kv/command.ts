@@ -59,7 +59,13 @@ import {
   hasTouchRevision,
   needsExtendedFlag,
 } from './extended-commands.ts'
-import { decodeIdempotent, encodeIdempotent, FLAG_TRANSACTION, FORMAT_IDEMPOTENT } from './idempotency/envelope.ts'
+import {
+  decodeIdempotent,
+  encodeIdempotent,
+  FLAG_TRANSACTION,
+  FORMAT_IDEMPOTENT,
+  innerFormat,
+} from './idempotency/envelope.ts'
 import { addsData, isWrite } from './operation-table.ts'
 import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
 import {
@@ -298,6 +304,11 @@ export function withTouchRevision(command: Uint8Array, valueReads: number | unde
   const flagged = Buffer.from(command)
   flagged[1] = (command[1] as number) | FLAG_TOUCH_REVISION
   return flagged
+}
+
+/** Does not decode the command, so it can be called for every write. */
+export function isRangeDelete(bytes: Uint8Array): boolean {
+  return (bytes[0] === FORMAT_IDEMPOTENT ? innerFormat(bytes) : bytes[0]) === FORMAT_DELETE_RANGE
 }
 
 /** Enlarges a full slice of a range delete to the limit of cluster format 8. Other commands are returned unchanged. */

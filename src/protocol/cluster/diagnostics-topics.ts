@@ -4,6 +4,6 @@
  */
 
 /** Append only: a topic is encoded as its index. `write-parts` is the latency breakdown of a slow write. */
-export const DIAGNOSTICS_TOPICS = ['write-parts', 'slow', 'events', 'history', 'network', 'snapshots'] as const
+export const DIAGNOSTICS_TOPICS = ['write-parts', 'slow', 'events', 'history', 'network', 'snapshots', 'audit'] as const
 
 export type DiagnosticsTopic = (typeof DIAGNOSTICS_TOPICS)[number]

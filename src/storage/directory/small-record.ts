@@ -69,7 +69,8 @@ export class FileRecord implements SmallRecord {
     const handle = await fs.promises.open(file, isNew ? 'w' : 'r+')
     try {
       if (isNew) await handle.write(Buffer.alloc(PREALLOCATED_BYTES), 0, PREALLOCATED_BYTES, 0)
-      await handle.write(bytes, 0, bytes.length, 0)
+      // Unlike `write`, this fails if the disk has room for only a part.
+      await handle.writeFile(bytes)
       await handle.datasync()
     } finally {
       await handle.close()

@@ -34,6 +34,8 @@ export interface Call {
   observer?: CallObserver | undefined
   /** The number of stored values that a write reads. Set when it is first offered to the value window. */
   valueReads?: number | undefined
+  /** Receives the reply of an audited call. */
+  onReply?: ((reply: Reply) => void) | undefined
   /** Whether a reply of about this size would find the transport congested. */
   isBacklogged?(bytes: number): boolean
   respond(reply: Reply): void
@@ -59,6 +61,7 @@ export class LocalCall implements Call {
   logWrite: LogWrite | undefined = undefined
   observer: CallObserver | undefined = undefined
   valueReads: number | undefined = undefined
+  onReply: Call['onReply'] = undefined
   readonly #done: (reply: Reply) => void
 
   constructor(request: Request, arrivedMs: number, timeoutMs: number, done: (reply: Reply) => void) {
@@ -70,6 +73,7 @@ export class LocalCall implements Call {
 
   respond(reply: Reply): void {
     this.observer?.onResponse(this)
+    this.onReply?.(reply)
     this.#done(withinLimits(reply))
   }
 }
@@ -82,6 +86,7 @@ export class RemoteCall implements Call {
   logWrite: LogWrite | undefined = undefined
   observer: CallObserver | undefined = undefined
   valueReads: number | undefined = undefined
+  onReply: Call['onReply'] = undefined
   readonly #incoming: IncomingRequest
   readonly #memory: MemoryBudget
 
@@ -107,6 +112,7 @@ export class RemoteCall implements Call {
 
   respond(reply: Reply): void {
     this.observer?.onResponse(this)
+    this.onReply?.(reply)
     this.#incoming.reply(encodeReply(withinBacklog(withinLimits(reply), this.#incoming, this.#memory)))
   }
 }

@@ -4,6 +4,7 @@
  */
 import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
 import { FORMAT_FIRST, NONE, unreachable } from '../../base/index.ts'
+import { isRangeDelete } from '../../machine/index.ts'
 import {
   ANY_STORE,
   type ErrorValue,
@@ -196,6 +197,7 @@ export class RequestHandler {
       const replica = this.#dataReplica(call, request.shard)
       if (replica === undefined || !this.#serves(call, replica, request.rangeEpoch)) return
     }
+    if (request.machine === 'queues/purge') this.#audit(call)
     const { executor } = this.#store
     if (executor === undefined) respondWithError(call, notReady(request.shard, 'the store is starting'))
     else executor.submit(request, call)
@@ -316,12 +318,18 @@ export class RequestHandler {
     }
     if (!this.#serves(call, replica, request.rangeEpoch)) return
     if (request.kind === 'write') {
+      if (isRangeDelete(request.command)) this.#audit(call)
       const rejection =
         this.#unreadable(replica, request.command) ??
         (request.usesReserve ? undefined : this.#store.reserve.rejection(replica, request.command))
       if (rejection !== undefined) respondWithError(call, rejection)
       else if (this.#admitValues(replica, call, request.command)) this.#store.loop.submitWrite(replica, call)
     } else this.#store.loop.submitRead(replica, call)
+  }
+
+  /** A call that has waited is handled again, but audited once. */
+  #audit(call: Call): void {
+    call.onReply ??= this.#store.options.auditDelete?.(call)
   }
 
   #admitValues({ machine }: Replica, call: Call, command: Uint8Array): boolean {

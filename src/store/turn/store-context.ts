@@ -52,7 +52,9 @@ export interface StoreOptions {
   /** Returns the known instance of a store, which may be this one. */
   readonly identify?: (store: StoreId) => StoreInstance | undefined
   /** Serves a diagnostics query. Resolves with undefined if the query is invalid. */
-  readonly queryDiagnostics?: ((topic: DiagnosticsTopic, query: unknown) => Promise<unknown>) | undefined
+  readonly queryDiagnostics?: ((topic: DiagnosticsTopic, query: unknown) => Promise<unknown> | undefined) | undefined
+  /** Called before a range delete or queue purge can take effect. It must not block. */
+  readonly auditDelete?: (call: Call) => Call['onReply']
   /** Persists a detected directory rollback for later starts. */
   readonly onRollback?: (rollback: DirectoryRollback) => void
   /** Persists fenced stores and recovery reports. */

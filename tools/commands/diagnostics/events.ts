@@ -2,10 +2,18 @@
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
 import type { EventDocument, MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
-import { CliError, type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
+import {
+  CliError,
+  type Column,
+  formatTable,
+  parseResponse,
+  printable,
+  type Session,
+  UsageError,
+} from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { follow, type HistoryFlags, queryOf, warnAboutMissingStores } from './history-query.ts'
+import { follow, type HistoryFlags, queryOf, warn, warnAboutMissingStores } from './history-query.ts'
 import { STATISTICS_COLUMNS, type Stats } from './rpc-log.ts'
 
 /** Release 0.1.0 omits `data` if it is empty. */
@@ -23,6 +31,9 @@ interface EventsFlags extends HistoryFlags {
   readonly level?: string
   readonly store?: string
 }
+
+/** Present if the response has only part of the matches. */
+const WARNING_HEADER = 'flotilla-warning'
 
 const COLUMNS: readonly Column<Event>[] = [
   { name: 'ts', title: 'time', value: (event) => event.ts },
@@ -77,15 +88,17 @@ export function addEvents(parent: Command, registry: Registry): void {
         if (goesOn !== true) {
           if (session.format === 'csv') {
             const path = `/events${queryOf({ ...filter, format: 'csv' })}`
-            const { body } = await session.client.send({ method: 'GET', path })
+            const { body, headers } = await session.client.send({ method: 'GET', path })
             await session.print({ document: null, items: [], columns: [], table: () => '', raw: body }, 'raw')
+            await warn(session, headers[WARNING_HEADER])
             return
           }
-          const { document, text } = await session.getJson<EventsResponse>(`/events${queryOf(filter)}`)
+          const { document, text, warning } = await listEvents(session, queryOf(filter))
           const table = (): string =>
             document.events.length === 0 ? 'no events' : formatTable(document.events, COLUMNS)
           await session.print({ document, items: document.events, columns: COLUMNS, table, raw: text })
           await warnAboutMissingStores(session, document.missing)
+          await warn(session, warning)
           return
         }
         if (session.format === 'csv') throw new UsageError('--follow does not support csv output; use table or json')
@@ -95,6 +108,12 @@ export function addEvents(parent: Command, registry: Registry): void {
         )
       }),
     )
+}
+
+async function listEvents(session: Session, query: string) {
+  const { body, headers } = await session.client.send({ method: 'GET', path: `/events${query}` })
+  const text = body.toString('utf8')
+  return { document: parseResponse<EventsResponse>(text), text, warning: headers[WARNING_HEADER] }
 }
 
 interface TypeCount {
@@ -113,7 +132,7 @@ const COUNT_COLUMNS: readonly Column<TypeCount>[] = [
 async function printCounts(session: Session, flags: EventsFlags): Promise<void> {
   const { type, level, group, peer, store, since, limit = String(LIMITS.scanPageItemsMax) } = flags
   const query = queryOf({ type, level, group, peer, store, since, limit })
-  const { document, text } = await session.getJson<EventsResponse>(`/events${query}`)
+  const { document, text, warning } = await listEvents(session, query)
   const counts = new Map<string, TypeCount>()
   for (const event of document.events) {
     const { count = 0, last = event.ts } = counts.get(event.type) ?? {}
@@ -127,6 +146,7 @@ async function printCounts(session: Session, flags: EventsFlags): Promise<void> 
   const table = (): string => (items.length === 0 ? 'no events' : formatTable(items, COUNT_COLUMNS)) + rpcTable
   await session.print({ document: { types: items, rpcs }, items, columns: COUNT_COLUMNS, table, raw: text })
   await warnAboutMissingStores(session, document.missing)
+  await warn(session, warning)
 }
 
 /** Returns undefined if the gateway has no RPC log. */

@@ -36,6 +36,11 @@ export async function warnAboutMissingStores(
     await write(session.context.stderr, `warning: no data from store ${printable(store)}: ${printable(reason)}\n`)
 }
 
+/** Prints the gateway's warning, if it sent one. */
+export async function warn(session: Session, warning: unknown): Promise<void> {
+  if (typeof warning === 'string') await write(session.context.stderr, `warning: ${printable(warning)}\n`)
+}
+
 const RETRY_MS = 1_000
 
 /** Formats an event, or returns undefined to skip it. */
@@ -78,6 +83,7 @@ async function streamOnce<Item>(
   for await (const event of streamEvents(session.client, path, last.id)) {
     if (event.type === 'missing')
       await warnAboutMissingStores(session, [JSON.parse(event.data) as MissingStoreDocument])
+    if (event.type === 'warning') await warn(session, JSON.parse(event.data).warning)
     if (event.id === undefined) continue
     const text = print(JSON.parse(event.data) as Item, event)
     if (text !== undefined) await write(session.context.stdout, `${text}\n`)

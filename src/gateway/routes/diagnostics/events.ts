@@ -9,9 +9,9 @@ import { printable } from '../../http/served-headers.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
-import { type MissingStore, queryStores } from './fan-out.ts'
+import { type EventsRequest, eventsOfAll, omissionsOf } from './event-list.ts'
+import type { MissingStore } from './fan-out.ts'
 import { FollowedEvents } from './followed-events.ts'
-import { newestFirst } from './merged-lists.ts'
 import * as schemas from './schemas.ts'
 
 export const HISTORY_FORMATS = ['json', 'csv', 'sse'] as const
@@ -50,7 +50,7 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
     {
       method: 'GET',
       path: '/events',
-      handler: listEvents(options.history),
+      handler: listEvents(options),
       access: 'token',
       tag: 'operating',
       operationId: 'listEvents',
@@ -78,11 +78,12 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-export function listEvents(port: EventsPort | undefined): Handler {
+export function listEvents({ history: port, hasStore = true }: GatewayOptions): Handler {
   return async (exchange) => {
     if (port === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no history of events')
     const request: EventsRequest = {
       port,
+      hasStore,
       filter: filterOf(exchange, port),
       limit: historyLimit(exchange),
       only: exchange.query.text('store'),
@@ -92,33 +93,16 @@ export function listEvents(port: EventsPort | undefined): Handler {
       await stream(exchange, request)
       return
     }
-    const { events, missing } = await eventsOfAll(exchange, request)
-    if (format === 'json') exchange.sendJson(200, { events, missing })
+    const list = await eventsOfAll(exchange, request)
+    const warning = omissionsOf(list)
+    if (warning !== undefined) exchange.header('Flotilla-Warning', warning)
+    if (format === 'json') exchange.sendJson(200, list)
     else {
-      missingHeader(exchange, missing)
-      const rows = events.map((event) => COLUMNS.map((column) => csvValue(event, column)))
+      missingHeader(exchange, list.missing)
+      const rows = list.events.map((event) => COLUMNS.map((column) => csvValue(event, column)))
       exchange.sendText(200, 'text/csv; charset=utf-8', csvText(COLUMNS, rows))
     }
   }
-}
-
-interface EventsRequest {
-  readonly port: EventsPort
-  readonly filter: EventQuery
-  readonly limit: number
-  /** The store whose events are wanted; undefined for all of them. */
-  readonly only: string | undefined
-}
-
-/** Newest first. */
-async function eventsOfAll(
-  exchange: Exchange,
-  { port, filter, limit, only }: EventsRequest,
-): Promise<{ readonly events: readonly EventView[]; readonly missing: readonly MissingStore[] }> {
-  const mine = async (): Promise<object> => ({ events: await port.query(filter, limit) })
-  const { answers, missing } = await queryStores(exchange, mine, 'events', { filter, limit }, only)
-  const lists = answers.map(({ document }) => (document as { readonly events?: readonly EventView[] }).events ?? [])
-  return { events: newestFirst(lists, limit), missing }
 }
 
 function csvValue(event: EventView, column: (typeof COLUMNS)[number]): CsvValue {
@@ -136,21 +120,27 @@ async function stream(exchange: Exchange, request: EventsRequest): Promise<void>
     return {
       stop: () => followed.stop(),
       first: followed.begin().then(async () => {
-        const events = await past(exchange, request, lastId)
+        const { events, warning } = await past(exchange, request, lastId)
         followed.skip(events)
-        return events.map(message)
+        const notices = warning === undefined ? [] : [{ id: undefined, type: 'warning', data: { warning } }]
+        return [...notices, ...events.map(message)]
       }),
     }
   })
 }
 
 /** The events to replay for a reader that resumes or passes `since`, oldest first. */
-async function past(exchange: Exchange, request: EventsRequest, lastId: string | undefined): Promise<EventView[]> {
-  if (lastId === undefined && request.filter.sinceMs === undefined) return []
+async function past(
+  exchange: Exchange,
+  request: EventsRequest,
+  lastId: string | undefined,
+): Promise<{ readonly events: EventView[]; readonly warning?: string | undefined }> {
+  if (lastId === undefined && request.filter.sinceMs === undefined) return { events: [] }
   const limit = lastId === undefined ? request.limit : HISTORY_LIMIT_MAX
-  const { events } = await eventsOfAll(exchange, { ...request, limit })
-  const seen = events.findIndex((event) => event.id === lastId)
-  return (seen < 0 ? [...events] : events.slice(0, seen)).reverse()
+  const list = await eventsOfAll(exchange, { ...request, limit })
+  const seen = list.events.findIndex((event) => event.id === lastId)
+  if (seen >= 0) return { events: list.events.slice(0, seen).reverse() }
+  return { events: list.events.toReversed(), warning: omissionsOf(list) }
 }
 
 function message(event: EventView): StreamMessage {

@@ -25,7 +25,17 @@ export const missing = z
   .array(z.object({ store: z.string(), reason: z.string() }))
   .describe('Unreachable stores, whose data is missing from this response.')
 
-export const events = z.object({ events: z.array(event), missing }).meta({ id: 'Events' })
+export const events = z
+  .object({
+    events: z.array(event),
+    missing,
+    truncated: z.boolean().describe('Whether `limit` has cut off older matches. Always true for a list of 1,000'),
+    discardedUntil: z
+      .string()
+      .optional()
+      .describe('The audit log has discarded some records up to this time, ISO 8601'),
+  })
+  .meta({ id: 'Events' })
 
 const slowPart = z.number().optional()
 

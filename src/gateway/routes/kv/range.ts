@@ -202,7 +202,12 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     const { remainingMs: timeoutMs, signal } = exchange
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
     response = await audited(exchange, () =>
-      exchange.services.router.deleteRange(start, end, { ...options, from, shouldContinue }),
+      exchange.services.router.deleteRange(start, end, {
+        ...options,
+        from,
+        shouldContinue,
+        caller: callerOf(exchange),
+      }),
     )
   }
   const { deleted } = response
@@ -210,19 +215,27 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
 }
 
-/** The event omits the bounds, because keys are never logged. */
+/**
+ * Leaders record range deletes in the audit log. Those up to 0.4.0 do not, so the gateway emits an event of its own
+ * while the cluster may have one. It omits the bounds, because keys are never logged.
+ */
 async function audited(
   exchange: Exchange,
   deleteRange: () => Promise<DeleteRangeResponse>,
 ): Promise<DeleteRangeResponse> {
-  const { clock, events } = exchange.services
+  const { clock, events, router } = exchange.services
   const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...callerOf(exchange) }
+  const emit = async (count: { keys?: number }): Promise<void> => {
+    const map = await router.admin.map({ allowsCached: true }).catch(() => undefined)
+    const hasOlderStore = map?.stores.some(({ state, version }) => state !== 'gone' && /^0\.[1-4]\./.test(version))
+    if (hasOlderStore !== false) events.emit({ type: 'range_deleted', data: { ...count, ...data } })
+  }
   try {
     const response = await deleteRange()
-    if (response.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: response.deleted, ...data } })
+    if (response.deleted > 0) void emit({ keys: response.deleted })
     return response
   } catch (error) {
-    events.emit({ type: 'range_deleted', data })
+    void emit({})
     throw error
   }
 }

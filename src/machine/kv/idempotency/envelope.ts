@@ -22,6 +22,8 @@ import type { KvIdempotency } from '../types.ts'
 
 export const FORMAT_IDEMPOTENT = 9
 export const FLAG_TRANSACTION = 1
+const POSITION_COUNT_OFFSET = 6
+const KEY_LENGTH_OFFSET = 28
 const HEADER_BYTES = 30
 
 /** `inner` is the encoded command to wrap. */
@@ -77,6 +79,15 @@ export function decodeIdempotent(bytes: Uint8Array): IdempotentEnvelope | string
   const inner = reader.rest()
   if (flags !== flagsFor(inner)) return 'the transaction flag does not match the inner command'
   return { rangeEpoch, once: { key, fingerprint, askedMs, positions }, proposedMs, inner }
+}
+
+/** The format of the inner command, without decoding or validating the envelope. */
+export function innerFormat(bytes: Uint8Array): number | undefined {
+  return bytes[HEADER_BYTES + u16At(bytes, KEY_LENGTH_OFFSET) + 2 * u16At(bytes, POSITION_COUNT_OFFSET)]
+}
+
+function u16At(bytes: Uint8Array, offset: number): number {
+  return ((bytes[offset] ?? 0) << 8) | (bytes[offset + 1] ?? 0)
 }
 
 function flagsFor(inner: Uint8Array): number {

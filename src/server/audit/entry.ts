@@ -1,0 +1,97 @@
+/**
+ * The format of the audit log. An entry is one store's share of a delete, and a record is the entries of all stores.
+ *
+ *   audit.0, audit.1   a `FileRecord` of JSON: { format: 1, discardedMs, entries }
+ *
+ * Stores exchange the same document. Times are Unix milliseconds on the clock of the entry's store.
+ */
+import { z } from 'zod'
+import { ORIGIN_CHARS_MAX } from '../../protocol/index.ts'
+
+/** Entries with the same subject belong to one record unless they are further apart than this. */
+export const RECORD_GAP_MS = 10_000
+
+const time = z.int().min(0).max(8e15)
+
+const subjectSchema = z.object({
+  type: z.enum(['range_deleted', 'queue_purged']),
+  /** Latin-1. `end` is null at the end of the key space. */
+  start: z.string(),
+  end: z.string().nullable(),
+  /** The caller did not send its range, so the bounds enclose the slices that removed keys. */
+  isInferred: z.boolean(),
+  address: z.string(),
+  requestId: z.string().nullable(),
+  token: z.string().nullable(),
+  /** The state of the purged jobs. */
+  state: z.string().nullable(),
+})
+
+const entrySchema = subjectSchema.extend({
+  id: z.string(),
+  /** Only the process that created an entry changes it, so the highest version is the current one. */
+  version: z.int(),
+  store: z.string(),
+  /** Read before the first proposal, so that it precedes every effect. */
+  startedMs: time,
+  endedMs: time,
+  deleted: z.int().min(0),
+  /** The requests that are running, or whose outcome is unknown. */
+  unresolved: z.int().min(0),
+})
+
+/** `discardedMs` is the end of the newest record that was evicted, or 0. */
+export const contentsSchema = z.object({ format: z.literal(1), discardedMs: time, entries: z.array(entrySchema) })
+
+export type Subject = z.infer<typeof subjectSchema>
+export type Entry = Readonly<z.infer<typeof entrySchema>>
+export type Contents = z.infer<typeof contentsSchema>
+
+/** Equal for all requests of one delete, also if they pass through different gateways. */
+export function subjectKey({ type, start, end, isInferred, address, token, state }: Subject): string {
+  return JSON.stringify(isInferred ? [address] : [start, end, token, type === 'queue_purged' ? [state] : address])
+}
+
+export function mayHaveDeleted({ deleted, unresolved }: Entry): boolean {
+  return deleted > 0 || unresolved > 0
+}
+
+export function enclosingRange(a: Subject, b: Subject): Pick<Subject, 'start' | 'end'> {
+  const start = a.start < b.start ? a.start : b.start
+  if (a.end === null || b.end === null) return { start, end: null }
+  return { start, end: a.end > b.end ? a.end : b.end }
+}
+
+/** The sum has the id, store and start time of `earlier`. */
+export function sumOf(earlier: Entry, later: Entry): Entry {
+  return {
+    ...earlier,
+    ...enclosingRange(earlier, later),
+    endedMs: Math.max(earlier.endedMs, later.endedMs),
+    deleted: earlier.deleted + later.deleted,
+    unresolved: earlier.unresolved + later.unresolved,
+  }
+}
+
+export function eventOf(total: Entry) {
+  const { type, id, start, end, deleted, address, token } = total
+  const isExact = total.unresolved === 0
+  const isCut = Math.max(start.length, end?.length ?? 0) >= ORIGIN_CHARS_MAX
+  const data = {
+    startedAt: new Date(total.startedMs).toISOString(),
+    endedAt: new Date(total.endedMs).toISOString(),
+    start: printableKey(start),
+    ...(end === null ? {} : { end: printableKey(end) }),
+    ...(total.isInferred || isCut ? { approximate: true } : {}),
+    ...(isExact ? {} : { atLeast: deleted }),
+    ...(token === null ? {} : { token }),
+    record: id,
+  }
+  if (type === 'queue_purged')
+    return { type, data: { ...(isExact ? { jobs: deleted } : {}), state: total.state ?? 'all', ...data } }
+  return { type, data: { ...(isExact ? { keys: deleted } : {}), ...data, address, requestId: total.requestId ?? id } }
+}
+
+function printableKey(key: string): string {
+  return key.replace(/[^!-~]|%/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
+}

@@ -1,0 +1,108 @@
+/** A store's bounded copy of the audit log. Merging is idempotent, so entries may arrive repeatedly and in any order. */
+import { type Contents, type Entry, mayHaveDeleted, RECORD_GAP_MS, subjectKey, sumOf } from './entry.ts'
+
+const ENTRIES_MAX = 1_000
+const BYTES_MAX = 256 * 1024
+/** An entry without effect only has to supersede its running version on other stores, so it gets a smaller share. */
+const EMPTY_ENTRY_WEIGHT = 8
+
+interface Row {
+  readonly entry: Entry
+  readonly subject: string
+  readonly bytes: number
+  readonly sequence: number
+}
+
+export interface AuditRecord {
+  total: Entry
+  readonly entries: Entry[]
+  bytes: number
+}
+
+export class AuditTable {
+  /** Counts the changes of this copy. */
+  sequence = 0
+  discardedMs = 0
+  readonly #rows = new Map<string, Row>()
+  #bytes = 0
+
+  /** Eviction is amortised: between reads, the table may grow to twice its limit. */
+  put(entry: Entry): void {
+    this.#accept(entry)
+    if (this.#bytes > 2 * BYTES_MAX) this.#evict()
+  }
+
+  merge({ entries, discardedMs }: Contents): void {
+    this.discardedMs = Math.max(this.discardedMs, discardedMs)
+    for (const entry of entries) this.#accept(entry)
+    this.#evict()
+  }
+
+  changesAfter(sequence: number): Contents {
+    this.#evict()
+    const entries = [...this.#rows.values()].filter((row) => row.sequence > sequence).map(({ entry }) => entry)
+    return { format: 1, discardedMs: this.discardedMs, entries }
+  }
+
+  /** By start time, newest first. An entry without effect is a record of its own. */
+  records(): AuditRecord[] {
+    const rows = [...this.#rows.values()].sort(
+      ({ entry: a }, { entry: b }) => a.startedMs - b.startedMs || (a.id < b.id ? -1 : 1),
+    )
+    const records: AuditRecord[] = []
+    const latest = new Map<string, AuditRecord>()
+    for (const { entry, subject, bytes } of rows) {
+      const key = mayHaveDeleted(entry) ? subject : entry.id
+      const known = latest.get(key)
+      if (known !== undefined && entry.startedMs <= known.total.endedMs + RECORD_GAP_MS) {
+        known.total = sumOf(known.total, entry)
+        known.entries.push(entry)
+        known.bytes += bytes
+      } else {
+        const record = { total: entry, entries: [entry], bytes }
+        records.push(record)
+        latest.set(key, record)
+      }
+    }
+    return records.reverse()
+  }
+
+  #accept(entry: Entry): void {
+    const known = this.#rows.get(entry.id)
+    if (known !== undefined && known.entry.version >= entry.version) return
+    const bytes = Buffer.byteLength(JSON.stringify(entry)) + 1
+    this.#bytes += bytes - (known?.bytes ?? 0)
+    this.#rows.set(entry.id, { entry, subject: subjectKey(entry), bytes, sequence: ++this.sequence })
+  }
+
+  get #fits(): boolean {
+    return this.#rows.size <= ENTRIES_MAX && this.#bytes <= BYTES_MAX
+  }
+
+  /**
+   * Evicts the oldest records of the class that takes the most space, so that routine deletes displace only their like.
+   * A record is evicted whole, because the rest of it would show too late a start.
+   */
+  #evict(): void {
+    if (this.#fits) return
+    const used = new Map<string, number>()
+    const ranked = this.records()
+      .sort((a, b) => b.total.endedMs - a.total.endedMs)
+      .map((record) => {
+        const name = classOf(record.total)
+        const newerBytes = used.get(name) ?? 0
+        used.set(name, newerBytes + record.bytes * (mayHaveDeleted(record.total) ? 1 : EMPTY_ENTRY_WEIGHT))
+        return { record, newerBytes }
+      })
+    for (const { record } of ranked.sort((a, b) => a.newerBytes - b.newerBytes).reverse()) {
+      if (this.#fits) return
+      for (const { id } of record.entries) this.#rows.delete(id)
+      this.#bytes -= record.bytes
+      if (mayHaveDeleted(record.total)) this.discardedMs = Math.max(this.discardedMs, record.total.endedMs)
+    }
+  }
+}
+
+function classOf(total: Entry): string {
+  return mayHaveDeleted(total) ? `${total.type} ${total.token} ${Math.floor(Math.log10(total.deleted))}` : ''
+}
