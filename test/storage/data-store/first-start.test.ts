@@ -37,8 +37,8 @@ async function assertKeepsWrites(directory: string): Promise<void> {
   const first = await openStore(directory)
   await first.put('key', 'value').finally(() => first.close())
   const second = await openStore(directory)
-  const entry = await second.get('key').finally(() => second.close())
-  assert.equal(new TextDecoder().decode(entry?.value), 'value')
+  const value = await second.get('key').finally(() => second.close())
+  assert.equal(new TextDecoder().decode(value), 'value')
 }
 
 test('a store starts afresh after a power cut during the creation of its engine', async (t) => {
