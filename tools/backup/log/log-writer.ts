@@ -44,6 +44,7 @@ export class LogWriter {
   #retainMs = Number.POSITIVE_INFINITY
   #prunedMs = Number.NEGATIVE_INFINITY
   #renewal: Timer | undefined
+  #renewing: Promise<void> | undefined
 
   private constructor(session: Session, log: Log, sequence: number) {
     this.#session = session
@@ -197,8 +198,12 @@ export class LogWriter {
     if (this.#base?.name === newest.base.name) this.#base = undefined
   }
 
+  /** Concurrent calls share one write, so that none can recreate the lease after `close` has removed it. */
   #renew(): Promise<void> {
-    return renewLease(this.#log.folder, LEASE, this.#id)
+    this.#renewing ??= renewLease(this.#log.folder, LEASE, this.#id).finally(() => {
+      this.#renewing = undefined
+    })
+    return this.#renewing
   }
 
   #scheduleRenewal(): void {

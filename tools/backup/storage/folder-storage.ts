@@ -1,5 +1,5 @@
 /** The storage adapter for a file system. Shared files are hard links, so each backup folder is self-contained. */
-import { link, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises'
+import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../../src/base/index.ts'
 import { fileError } from '../../cli/index.ts'
@@ -31,8 +31,17 @@ export class FolderStorage implements Storage {
     return this.#reading(name, async (file) => (await stat(file)).mtimeMs)
   }
 
+  /** Writes in place, which needs no free space. A file server dates a write, whereas `utimes` sends this host's time. */
   touch(name: string): Promise<void> {
-    return this.#writing(name, (file) => utimes(file, new Date(), new Date()))
+    return this.#writing(name, async (file) => {
+      const handle = await open(file, 'r+')
+      try {
+        const { buffer, bytesRead } = await handle.read(Buffer.alloc(1), 0, 1, 0)
+        await handle.write(buffer, 0, bytesRead, 0)
+      } finally {
+        await handle.close()
+      }
+    })
   }
 
   write(name: string, content: Buffer | string): Promise<void> {

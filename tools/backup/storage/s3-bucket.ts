@@ -1,5 +1,5 @@
 /** The connection to an S3 bucket: configuration from the standard AWS variables, retries and error codes. */
-import { S3 } from '@aws-sdk/client-s3'
+import { S3, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { type Context, EXIT, printable, UsageError } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { StorageError } from './storage.ts'
@@ -9,34 +9,57 @@ const CONNECT_MS = 5_000
 const IDLE_MS = 20_000
 const CREDENTIALS_HINT = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and the bucket policy'
 const ENDPOINT_HINT = 'check that the bucket exists, and the values of AWS_ENDPOINT_URL and AWS_REGION'
+const EXPIRED_CREDENTIALS = ['ExpiredToken', 'ExpiredTokenException', 'TokenRefreshRequired']
 
 interface S3Object {
   readonly Bucket: string
   readonly Key: string
 }
 
+/** The credentials have expired or could not be reloaded. Their source may yet provide new ones. */
+class StaleCredentials extends StorageError {}
+
 export class S3Bucket {
   readonly name: string
-  readonly #client: S3
+  readonly #config: S3ClientConfig
   readonly #context: Pick<Context, 'clock'>
+  #client: S3
+  #hasSucceeded = false
 
   constructor(name: string, context: Pick<Context, 'env' | 'clock'>) {
     this.name = name
     this.#context = context
-    this.#client = createClient(context.env)
+    this.#config = configOf(context.env)
+    this.#client = new S3(this.#config)
   }
 
   /** Runs an idempotent request with retries. Rejects with StorageError. */
-  request<Result>(
+  async request<Result>(
     action: 'read' | 'written' | 'listed' | 'deleted',
     key: string,
     work: (client: S3, object: S3Object) => Promise<Result>,
   ): Promise<Result> {
-    return withRetries({ context: this.#context, chosenTimeoutMs: undefined }, () =>
-      work(this.#client, { Bucket: this.name, Key: key }).catch((error: Error) => {
-        throw storageError(`s3://${this.name}/${key} cannot be ${action}`, error)
-      }),
-    )
+    const attempt = async (): Promise<Result> => {
+      const client = this.#client
+      const result = await work(client, { Bucket: this.name, Key: key }).catch((error: Error) => {
+        const needsCredentials =
+          EXPIRED_CREDENTIALS.includes(error.name) || (this.#hasSucceeded && error.name === 'CredentialsProviderError')
+        // A client caches credentials that state no expiry time indefinitely. Its successor shares its connections.
+        if (needsCredentials && client === this.#client)
+          this.#client = new S3({ ...this.#config, requestHandler: client.config.requestHandler })
+        throw storageError(`s3://${this.name}/${key} cannot be ${action}`, error, needsCredentials)
+      })
+      this.#hasSucceeded = true
+      return result
+    }
+    try {
+      return await withRetries({ context: this.#context, chosenTimeoutMs: undefined }, attempt)
+    } catch (error) {
+      // Only a restart can replace credentials from the environment.
+      const mayRecover = this.#hasSucceeded && this.#config.credentials === undefined
+      if (mayRecover || !(error instanceof StaleCredentials)) throw error
+      throw new StorageError(EXIT.failed, 'PERMISSION_DENIED', error.message, [], error.hint)
+    }
   }
 }
 
@@ -47,19 +70,25 @@ export function ignoreMissing(error: Error): undefined {
 }
 
 /** Without keys in the environment, the SDK looks for a profile, a web identity, and a container or instance role. */
-function createClient(env: Context['env']): S3 {
+function configOf(env: Context['env']): S3ClientConfig & { readonly ignoreCache: boolean } {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN: token } = env
   const endpoint = env.AWS_ENDPOINT_URL_S3 || env.AWS_ENDPOINT_URL
   if (endpoint && !(/^https?:\/\//i.test(endpoint) && URL.canParse(endpoint)))
     throw new UsageError('AWS_ENDPOINT_URL must be http://HOST:PORT or https://HOST:PORT')
+  const style = env.AWS_S3_ADDRESSING_STYLE || 'auto'
+  if (!['auto', 'path', 'virtual'].includes(style))
+    throw new UsageError(`AWS_S3_ADDRESSING_STYLE must be auto, path or virtual, but is ${JSON.stringify(style)}`)
   const region = env.AWS_REGION || env.AWS_DEFAULT_REGION || (env.AWS_PROFILE ? undefined : 'us-east-1')
   // The SDK's version is pinned, so its notice that later versions drop Node 20 does not concern the user.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
-  return new S3({
+  return {
     ...(region && { region }),
-    ...(endpoint && { endpoint, forcePathStyle: true }),
+    ...(endpoint && { endpoint }),
+    forcePathStyle: style === 'auto' ? Boolean(endpoint) : style === 'path',
     ...(accessKeyId &&
       secretAccessKey && { credentials: { accessKeyId, secretAccessKey, ...(token && { sessionToken: token }) } }),
+    // The SDK passes this to its credential providers, which otherwise read the credentials file once per process.
+    ignoreCache: true,
     followRegionRedirects: true,
     // The SDK's retry corrects clock skew. `request` adds those that outlast a restart and cover response bodies.
     maxAttempts: 2,
@@ -67,16 +96,18 @@ function createClient(env: Context['env']): S3 {
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     requestHandler: { connectionTimeout: CONNECT_MS, socketTimeout: IDLE_MS },
-  })
+  }
 }
 
 function storageError(
   what: string,
   { name, message, code, $metadata }: Error & { code?: string; $metadata?: { httpStatusCode?: number } },
+  needsCredentials: boolean,
 ): StorageError {
   const status = $metadata?.httpStatusCode
   const text = `${what}: ${printable(message || code || name)}${status === undefined ? '' : ` (HTTP ${status})`}`
-  if (status === 401 || status === 403 || ['CredentialsProviderError', 'ExpiredToken'].includes(name))
+  if (needsCredentials) return new StaleCredentials(EXIT.unavailable, 'UNAVAILABLE', text, [], CREDENTIALS_HINT)
+  if (status === 401 || status === 403 || name === 'CredentialsProviderError')
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
   return isRejected && !['RequestTimeout', 'BadDigest', 'NoSuchUpload'].includes(name)

@@ -1,7 +1,9 @@
 import path from 'node:path'
+import { EXIT } from '../../cli/index.ts'
 import { ignoreMissing, type S3Bucket } from './s3-bucket.ts'
+import { listKeys } from './s3-listing.ts'
 import { abortUploads, putObject, S3Upload } from './s3-upload.ts'
-import type { Storage, Upload } from './storage.ts'
+import { type Storage, StorageError, type Upload } from './storage.ts'
 
 export class S3Storage implements Storage {
   readonly location: string
@@ -23,30 +25,27 @@ export class S3Storage implements Storage {
   }
 
   async list(): Promise<string[]> {
-    const names = (await this.#keys('/')).map((key) => key.slice(this.#prefix.length).replace(/\/$/, ''))
+    const names = (await listKeys(this.#bucket, this.#prefix, '/')).map((key) =>
+      key.slice(this.#prefix.length).replace(/\/$/, ''),
+    )
     return [...new Set(names)].filter((name) => name !== '').sort()
   }
 
-  read(name: string): Promise<Buffer | undefined> {
-    return this.#bucket.request('read', this.#key(name), async (s3, object) => {
-      const response = await s3.getObject(object).catch(ignoreMissing)
-      const bytes = await response?.Body?.transformToByteArray()
-      return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    })
+  async read(name: string): Promise<Buffer | undefined> {
+    return (await this.#get(name))?.content
   }
 
-  modifiedMs(name: string): Promise<number | undefined> {
-    return this.#bucket.request('read', this.#key(name), async (s3, object) =>
-      (await s3.headObject(object).catch(ignoreMissing))?.LastModified?.getTime(),
-    )
+  /** A response to HEAD has no error code, so it would not reveal an expired token. */
+  async modifiedMs(name: string): Promise<number | undefined> {
+    return (await this.#get(name))?.modifiedMs
   }
 
+  /** On some servers, an object that is copied onto itself keeps its time. */
   async touch(name: string): Promise<void> {
-    const key = this.#key(name)
-    const CopySource = [this.#bucket.name, ...key.split('/')].map(encodeURIComponent).join('/')
-    await this.#bucket.request('written', key, (s3, object) =>
-      s3.copyObject({ ...object, CopySource, MetadataDirective: 'REPLACE' }),
-    )
+    const content = await this.read(name)
+    if (content === undefined)
+      throw new StorageError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has deleted ${this.at(name).location}`)
+    await this.write(name, content)
   }
 
   write(name: string, content: Buffer | string): Promise<void> {
@@ -71,7 +70,7 @@ export class S3Storage implements Storage {
 
   async removeAll(): Promise<void> {
     await abortUploads(this.#bucket, this.#prefix)
-    for (const key of await this.#keys(undefined)) await this.#delete(key)
+    for (const key of await listKeys(this.#bucket, this.#prefix)) await this.#delete(key)
   }
 
   #key(name: string): string {
@@ -82,17 +81,12 @@ export class S3Storage implements Storage {
     await this.#bucket.request('deleted', key, (s3, object) => s3.deleteObject(object).catch(ignoreMissing))
   }
 
-  async #keys(delimiter: string | undefined): Promise<string[]> {
-    const keys: string[] = []
-    let token: string | undefined
-    do {
-      const page = await this.#bucket.request('listed', this.#prefix, (s3, { Bucket }) =>
-        s3.listObjectsV2({ Bucket, Prefix: this.#prefix, Delimiter: delimiter, ContinuationToken: token }),
-      )
-      const { Contents = [], CommonPrefixes = [] } = page
-      keys.push(...Contents.flatMap(({ Key }) => Key ?? []), ...CommonPrefixes.flatMap(({ Prefix }) => Prefix ?? []))
-      token = page.IsTruncated === true ? page.NextContinuationToken : undefined
-    } while (token !== undefined)
-    return keys
+  #get(name: string): Promise<{ content: Buffer; modifiedMs: number | undefined } | undefined> {
+    return this.#bucket.request('read', this.#key(name), async (s3, object) => {
+      const response = await s3.getObject(object).catch(ignoreMissing)
+      const bytes = await response?.Body?.transformToByteArray()
+      const content = bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+      return content && { content, modifiedMs: response?.LastModified?.getTime() }
+    })
   }
 }

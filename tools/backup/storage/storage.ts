@@ -17,8 +17,9 @@ export interface Storage {
   list(): Promise<string[]>
   /** Returns undefined if the file does not exist. */
   read(name: string): Promise<Buffer | undefined>
-  /** Returns the time of the last write or `touch`, or undefined if the file does not exist. */
+  /** Returns the time of the last write or `touch` by the storage's clock, or undefined if the file does not exist. */
   modifiedMs(name: string): Promise<number | undefined>
+  /** Rewrites a small, non-empty file with its own content. In an object store, this may undo a concurrent change. */
   touch(name: string): Promise<void>
   /** Creates or replaces a file atomically and durably. */
   write(name: string, content: Buffer | string): Promise<void>
