@@ -52,6 +52,34 @@ test('a time in a gap or before the first point is refused, and the error names 
   assert.deepEqual([await revert(from), await revert(to)], [{ 't/a': '1' }, { 't/b': '2' }])
 })
 
+test('an empty point causes a warning that names the last point with keys', async (t) => {
+  const { store, open, publish, attempt } = await startLog(t)
+  const remove = (key: string) => ({ kind: 'delete', key }) as const
+  const warnedTimes = async (...flags: string[]) =>
+    (await attempt('restore', flags)).stderr.match(/(?<=^warning: .*)\d{4}-\S+Z/gm)
+  const writer = await open()
+  await store.put('t/a', '1')
+  await writer.takeBase(COPY)
+  await store.delete('t/a')
+  await publish(writer)
+  const lastOfPrefix = await publish(writer)
+  for (let round = 0; round < 4; round++) await publish(writer, remove('t/a'))
+  await publish(writer, put('u/b', '1'))
+  const last = await publish(writer)
+  await publish(writer, remove('u/b'))
+  await writer.takeBase(COPY)
+  const empty = await publish(writer, put('t/lock', '1'), remove('t/lock'), put('flotilla/backups/status', '1'))
+  assert.deepEqual(await warnedTimes(), [empty, last])
+  assert.deepEqual(await warnedTimes('--prefix', 't/'), [empty, lastOfPrefix])
+  assert.deepEqual(await warnedTimes('--prefix', 'typo/'), [empty])
+  writer.recordGap()
+  await writer.takeBase(COPY)
+  await publish(writer)
+  const afterGap = await publish(writer)
+  assert.deepEqual(await warnedTimes('--dry-run'), [afterGap, last])
+  assert.equal(await warnedTimes('--at', last), null)
+})
+
 test('pruning keeps what the retained points need, in a folder', (t) => checkPruning(t))
 
 test('a second writer resumes the log, and a late point of the first does not enter its history', async (t) => {

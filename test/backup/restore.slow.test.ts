@@ -77,6 +77,26 @@ test('--if-absent resumes from the same backup on the same cluster, and permits 
   assert.deepEqual([await store.contents(), await other.contents()], [{ 't/changed': 'new', 't/deleted': 'old' }, {}])
 })
 
+test('--if-absent counts the kept keys that differ, and lists the first hundred', async (t) => {
+  const { store, attempt, flotilla } = await startLog(t)
+  const changed = Array.from({ length: 102 }, (_, i) => `t/é${100 + i}`)
+  await Promise.all([...changed, 't/deleted', 't/ü-equal'].map((key) => store.put(key, 'old')))
+  await flotilla('backup')
+  await store.delete('t/deleted')
+  // The new values do not fit in one response.
+  for (const [i, key] of changed.entries()) await store.put(key, 'x'.repeat(i < 20 ? 1024 * 1024 : 1))
+  for (const flags of [['--dry-run'], []]) {
+    const { exitCode, stdout, stderr } = await attempt('restore', ['--if-absent', ...flags])
+    const { created, kept, keptDifferent, keptDifferentKeys } = JSON.parse(stdout)
+    assert.deepEqual([exitCode, created, kept, keptDifferent], [0, 1, 103, 102])
+    assert.deepEqual(
+      keptDifferentKeys,
+      changed.slice(0, 100).map((key) => ({ key, keyEncoding: 'utf8' })),
+    )
+    assert.deepEqual(stderr.match(/t\/\S+/g), changed.slice(0, 100))
+  }
+})
+
 test('a completed restore supersedes an abandoned one', async (t) => {
   const { store, attempt, flotilla } = await startLog(t)
   await store.put('a', 'old')

@@ -2,15 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
-import { once } from 'node:events'
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import path from 'node:path'
-import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
-import { LIMITS } from '../../src/base/index.ts'
 import { encodeBlock, RecordPacker } from '../../src/chunks/index.ts'
 import { readManifest } from '../../tools/backup/manifest.ts'
 import { FolderStorage } from '../../tools/backup/storage/folder-storage.ts'
@@ -20,43 +15,13 @@ import { startStore } from '../server/running-store.ts'
 import { ROOT } from '../support/places.ts'
 import { run } from '../tools/run.ts'
 import { startFlotilla, temporaryFolder, WAIT_MS } from './databases.ts'
+import { startProxy } from './intercepting-proxy.ts'
 import { assertExit, startTarget } from './target.ts'
 
 async function flotilla({ url }: { readonly url: string }, ...args: string[]) {
   const ran = await run(['-e', url, ...args])
   assertExit(ran, 0)
   return JSON.parse(ran.stdout) as { backup: string; keys: number; lost: number; changes?: number }
-}
-
-type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
-
-/** Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt` or `{ status }`. */
-async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
-  const targets: string[] = []
-  const server = createServer({ maxHeaderSize: LIMITS.httpHeadBytesMax }, async (request, response) => {
-    const { url: target = '', method = '' } = request
-    const body = await buffer(request)
-    targets.push(target)
-    const action = await intercept(target, body)
-    if (Object(action).status !== undefined) return response.writeHead(Object(action).status).end()
-    if (action === 'deny')
-      return response
-        .writeHead(403, { 'Content-Type': 'application/problem+json' })
-        .end('{"code":"PERMISSION_DENIED","outcome":"none"}')
-    const content =
-      body.length === 0 ? {} : { body, headers: { 'Content-Type': request.headers['content-type'] ?? '' } }
-    const upstream = await fetch(url + target, { method, ...content })
-    const bytes = Buffer.from(await upstream.arrayBuffer())
-    if (action === 'corrupt') bytes.fill(7, bytes.length - 4)
-    response.writeHead(upstream.status, {
-      'Content-Type': upstream.headers.get('content-type') ?? '',
-      'Request-Id': 'relayed',
-    })
-    return response.end(target === '/admin/shards' ? String(bytes).replace(/"bytes": ?\w+/g, '"bytes":1e8') : bytes)
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  t.after(() => server.close().closeAllConnections())
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, targets }
 }
 
 /** Both shards have several chunks, one of which ends at a key of the maximum length. */

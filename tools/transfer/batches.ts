@@ -6,6 +6,7 @@ import { asTransient, withRetries } from '../cli/retry.ts'
 
 export type Put = Operation<'put'>
 export type Write = Operation<'put' | 'delete' | 'touch'>
+type Mismatch = Put & { readonly exists: boolean }
 
 export const BATCH_OPS_MAX = LIMITS.batchOpsMax / 2
 /** In base64, this stays below nginx's default limit of 1 MiB. A larger value is sent alone. */
@@ -13,15 +14,28 @@ export const BATCH_BYTES_MAX = 700 * 1024
 
 /** Returns the number of keys written. With `ifAbsent`, existing keys are left unchanged. */
 export async function writeBatch(session: Session, writes: readonly Write[], ifAbsent: boolean): Promise<number> {
-  let left = ifAbsent ? writes.map((write): Write => ({ ...write, condition: { kind: 'absent' } })) : writes
-  let written = 0
+  return writes.length - (await (ifAbsent ? writeAbsent(session, writes) : settle(session, writes))).length
+}
+
+/** Returns the writes that were skipped because their key exists. */
+export function writeAbsent<Item extends Write>(session: Session, writes: readonly Item[]): Promise<Item[]> {
+  return settle(
+    session,
+    writes.map((write): Item => ({ ...write, condition: { kind: 'absent' } })),
+  )
+}
+
+/** Returns the writes whose condition failed. */
+async function settle<Item extends Write>(session: Session, writes: readonly Item[]): Promise<Item[]> {
+  let left = writes
+  const rejected: Item[] = []
   await withRetries(session, async (untilMs) => {
     const results = await sendBatch(session, left, { untilMs })
+    rejected.push(...left.filter((_, index) => isSettled(results[index]) && results[index]?.ok === false))
     left = left.filter((_, index) => !isSettled(results[index]))
-    written += results.filter(({ ok }) => ok).length
     throwFirstFailure(results)
   })
-  return written
+  return rejected
 }
 
 /** Throws `CliError` for the first operation that failed for another reason than its condition. */
@@ -54,25 +68,29 @@ export function writeBytes(write: Write): number {
 }
 
 /** Returns the puts whose key is missing or has a different value in the cluster. */
-export async function missingOf(session: Session, puts: readonly Put[]): Promise<readonly Put[]> {
-  const missing: Put[] = []
+export async function mismatchesOf(session: Session, puts: readonly Put[]): Promise<readonly Mismatch[]> {
+  const mismatches: Mismatch[] = []
   for (const batch of splitBatches(puts)) {
     const gets = batch.map(({ key }) => ({ kind: 'get', key }) as const)
     const results = await withRetries(session, async (untilMs) => {
       const read = await sendBatch(session, gets, { untilMs }).catch((error: unknown) => {
         throw error instanceof CliError ? asTransient(error) : error
       })
-      // A failed read is not a missing key. A response is too large only if values differ from the expected ones.
-      throwFirstFailure(read.filter((result) => result.ok || result.error.code !== 'BATCH_TOO_LARGE'))
+      // A failed read is not a missing key.
+      throwFirstFailure(
+        read.filter((result) => result.ok || result.error.code !== 'BATCH_TOO_LARGE' || batch.length === 1),
+      )
       return read
     })
-    missing.push(...batch.filter(({ value }, index) => !hasValue(results[index], value)))
+    for (const [index, put] of batch.entries()) {
+      const result = results[index]
+      // Other values have grown and filled the response, which says nothing about this one.
+      if (result?.ok === false) mismatches.push(...(await mismatchesOf(session, [put])))
+      else if (result?.value === undefined) mismatches.push({ ...put, exists: false })
+      else if (Buffer.compare(result.value, put.value) !== 0) mismatches.push({ ...put, exists: true })
+    }
   }
-  return missing
-}
-
-function hasValue(result: BulkResult | undefined, value: Uint8Array): boolean {
-  return result?.ok === true && result.value !== undefined && Buffer.compare(result.value, value) === 0
+  return mismatches
 }
 
 function isSettled(result: BulkResult | undefined): boolean {

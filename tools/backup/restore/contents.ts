@@ -8,9 +8,10 @@ import { keyFromBase64 } from '../../transfer/keys.ts'
 import type { Source } from '../catalog.ts'
 import { FILE_BYTES } from '../file-series.ts'
 import { changesIn } from '../log/changes.ts'
+import type { Log } from '../log/log.ts'
 import { type BackupFile, keysOf } from '../manifest.ts'
 import { CorruptBackup } from '../metadata-file.ts'
-import { countReadable, readIntactFile, readRecordFile } from '../record-file.ts'
+import { countReadable, readIntactFile, readRecordFile, type StoredFile } from '../record-file.ts'
 import { readAhead } from '../storage/read-ahead.ts'
 import { keysIn } from './existing-keys.ts'
 import { extentOf, type Partition, partitionsOf } from './partitions.ts'
@@ -51,7 +52,9 @@ export async function readContents(
   const needed = [...files, ...(changes ?? [])]
   const readable = await checkFiles(context, options, needed)
   const stored = partitionsOf(source.backup, files, changes, isSalvage ? readRecordFile : readIntactFile)
-  const partitions = (await withLog(stored, options, sorted)).map((read) => () => selection.apply(read()))
+  const partitions = (await withLog(stored, source.replay, selection, sorted)).map(
+    (read) => () => selection.apply(read()),
+  )
   const isWholeBackup = selection.isEverything && source.replay === undefined
   const counts = isWholeBackup && changes === undefined ? readable : await countRecords(context, partitions)
   const keys = sum(counts)
@@ -73,19 +76,30 @@ async function statusKeysOf({
   return keys
 }
 
-async function withLog(
+/** Applies the selected changes up to a restore point, if there is one, to its base. */
+export async function withLog(
   base: Partition[],
-  { source, selection }: ContentOptions,
+  target: Source['replay'],
+  selection: Selection,
   sorted: SortedChanges,
 ): Promise<Partition[]> {
-  if (source.replay === undefined) return base
-  const { log, point } = source.replay
-  for await (const { bytes } of readAhead(await log.segmentsUpTo(point), (file) => readIntactFile(log.segments, file)))
-    for await (const changes of changesIn(bytes)) await sorted.add(changes.filter(({ key }) => selection.has(key)))
+  if (target === undefined) return base
+  const { log, point } = target
+  await addSegments(sorted, log, await log.segmentsUpTo(point), selection)
   return [
     () =>
       replay(base, sorted, { baseMs: point.base.clockMs ?? point.base.timeMs, pointMs: point.clockMs ?? point.timeMs }),
   ]
+}
+
+export async function addSegments(
+  sorted: SortedChanges,
+  log: Log,
+  segments: readonly StoredFile[],
+  selection: Selection,
+): Promise<void> {
+  for await (const { bytes } of readAhead(segments, (file) => readIntactFile(log.segments, file)))
+    for await (const changes of changesIn(bytes)) await sorted.add(changes.filter(({ key }) => selection.has(key)))
 }
 
 /** Returns the number of readable records in each file. Unless salvaging, rejects with CliError at a corrupt one. */

@@ -1,44 +1,42 @@
-/**
- * Ingests the partitions of a backup in parallel. The checkpoint counts the readable records, in key order, up to the
- * first that is not acknowledged. A resumed restore writes the later ones again, which is harmless.
- */
-
+/** Writes the data or the jobs of a backup's partitions, and checkpoints the progress. */
 import type { Key } from '../../../shard-map/index.ts'
 import { checksumOfRecords } from '../../../src/chunks/index.ts'
-import type { Session } from '../../cli/index.ts'
+import type { HttpClient, Session } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { splitBatches, writeBatch } from '../../transfer/batches.ts'
-import { Ingester, putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel, serialised } from '../../transfer/bulk/parallel.ts'
 import { keyAfter } from '../../transfer/keys.ts'
 import { CorruptBackup } from '../metadata-file.ts'
 import type { Contents } from './contents.ts'
+import { jobsIn, withoutJobs } from './jobs.ts'
 import { extentOf, without } from './partitions.ts'
 import type { RestoredChunk, RestoredPartition } from './verify-restore.ts'
+
+const CHANGED = 'the backup was changed or deleted during the restore'
 
 interface LoadOptions extends Contents {
   readonly concurrency: number
   readonly skipped: ReadonlySet<Key>
   readonly interrupted: () => void
-}
-
-interface ResumableOptions extends LoadOptions {
-  /** The number of records that an earlier attempt restored. */
+  readonly send: (records: Buffer, client: HttpClient) => Promise<void>
+  /** The position at which to start, as in `Progress`. */
   readonly done: number
   readonly save: (done: number) => Promise<unknown>
 }
 
-export async function loadPartitions(
+/**
+ * Writes all records except jobs, in parallel. The checkpoint counts the readable records, in key order, up to the first
+ * that is not acknowledged. A resumed restore writes the later ones again, which is harmless.
+ */
+export async function loadData(
   session: Session,
-  { partitions, counts, done, keys: total, concurrency, skipped, save, interrupted }: ResumableOptions,
-): Promise<readonly RestoredPartition[]> {
+  { partitions, counts, done, keys: total, concurrency, skipped, send, save, interrupted }: LoadOptions,
+): Promise<readonly (RestoredPartition & { readonly jobs: number })[]> {
   const progress = new ProgressLine(session.context, 'restored', done)
-  const ingester = new Ingester(session)
   let before = 0
   const loads = partitions.map((read, index) => {
     const position = before
     before += counts[index] ?? 0
-    return { read, position, end: before, isComplete: false, chunks: [] as RestoredChunk[] }
+    return { read, position, end: before, jobs: 0, isComplete: false, chunks: [] as RestoredChunk[] }
   })
   let keys = done
   let bytes = 0
@@ -50,10 +48,12 @@ export async function loadPartitions(
       for await (const records of load.read()) {
         const extent = extentOf(records)
         const span = { start: extent.first, end: keyAfter(extent.last) }
-        const checksum = checksumOfRecords(without(records, 0, skipped))
+        const { data, jobs } = withoutJobs(records)
+        load.jobs += jobs
+        const checksum = checksumOfRecords(without(data, skipped))
         load.chunks.push({ span, keys: extent.keys, bytes: records.length, checksum, hasTtl: extent.hasTtl })
         const unwritten = Math.min(extent.keys, load.position + extent.keys - done)
-        if (unwritten > 0) await ingester.write(without(records, extent.keys - unwritten, skipped), lane.client)
+        if (unwritten > 0 && data.length > 0) await send(without(data, skipped), lane.client)
         load.position += extent.keys
         if (unwritten > 0) {
           keys += unwritten
@@ -64,7 +64,7 @@ export async function loadPartitions(
         lane.check()
         interrupted()
       }
-      if (load.position !== load.end) throw new CorruptBackup('the backup was changed or deleted during the restore')
+      if (load.position !== load.end) throw new CorruptBackup(CHANGED)
       load.isComplete = true
     })
     // If the verification is interrupted, nothing needs to be written again.
@@ -75,27 +75,30 @@ export async function loadPartitions(
   }
 }
 
-/** Writes with conditional puts, which can be repeated and so need no checkpoint. Returns the number of new keys. */
-export async function loadAbsent(
+/**
+ * Writes one chunk at a time, which preserves the order of delivery and keeps the checkpoint exact. A job that is written
+ * again after a worker has completed it is delivered twice.
+ */
+export async function loadJobs(
   session: Session,
-  { partitions, keys: total, concurrency, skipped, interrupted }: LoadOptions,
-): Promise<number> {
-  const progress = new ProgressLine(session.context, 'restored')
-  let created = 0
-  let keys = 0
+  jobs: number,
+  { partitions, done, keys: total, send, save, interrupted }: LoadOptions,
+): Promise<void> {
+  const progress = new ProgressLine(session.context, 'restored', done)
+  let keys = done
   let bytes = 0
-  await inParallel(session, partitions, concurrency, async (read, lane) => {
-    for await (const records of read()) {
-      for (const puts of splitBatches(putsOfRecords(without(records, 0, skipped)))) {
-        lane.check()
-        interrupted()
-        const written = await writeBatch(session, puts, true)
-        created += written
-        keys += puts.length
-      }
+  await save(done)
+  try {
+    for await (const records of jobsIn(partitions, jobs - (total - done))) {
+      interrupted()
+      await send(records, session.client)
+      keys += extentOf(records).keys
       bytes += records.length
+      await save(keys)
       await progress.show({ keys, bytes, fraction: keys / total })
     }
-  }).finally(() => progress.clear())
-  return created
+  } finally {
+    await progress.clear()
+  }
+  if (keys !== total) throw new CorruptBackup(CHANGED)
 }

@@ -83,12 +83,11 @@ export function extentOf(records: Buffer): {
   return { keys, first, last: cursor.key, hasTtl }
 }
 
-/** Omits the first `count` records, and those with one of the keys. */
-export function without(records: Buffer, count: number, keys: ReadonlySet<Key>): Buffer {
-  if (count <= 0 && keys.size === 0) return records
+/** Omits the records with one of the keys. */
+export function without(records: Buffer, keys: ReadonlySet<Key>): Buffer {
+  if (keys.size === 0) return records
   const packer = new RecordPacker(records.length)
-  const cursor = new RecordCursor(records)
-  for (let index = 0; cursor.next(); index++)
-    if (index >= count && !keys.has(cursor.key)) packer.add(cursor.key, cursor.value, 0, cursor.expiresIn)
+  for (const cursor = new RecordCursor(records); cursor.next(); )
+    if (!keys.has(cursor.key)) packer.add(cursor.key, cursor.value, 0, cursor.expiresIn)
   return packer.finish()
 }

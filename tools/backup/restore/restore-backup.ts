@@ -5,22 +5,19 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { CliError, EXIT, type Session, shellWord, write } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
-import { splitBatches, writeBatch } from '../../transfer/batches.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, sharesId } from '../../transfer/identity.ts'
 import { displayKey, isUserKey } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
 import { onInterruption } from '../interruption.ts'
-import { type ContentOptions, type Contents, readContents } from './contents.ts'
+import { isEmptyBackup } from '../manifest.ts'
+import { type ContentOptions, readContents } from './contents.ts'
 import { existingKeys, feedKeys } from './existing-keys.ts'
-import { loadAbsent, loadPartitions } from './load-partitions.ts'
+import { type KeptDifferences, previewDifferences } from './kept-keys.ts'
 import { type Progress, RestoreCheckpoint, removeCheckpoints } from './restore-checkpoint.ts'
 import { SortedChanges } from './sorted-changes.ts'
-import { verifyRestore } from './verify-restore.ts'
-
-/** How a restore treats the keys in its target. `empty` requires that there are none. */
-export type RestoreMode = 'empty' | 'if-absent' | 'overwrite' | 'replace'
+import { type Plan, type RestoreMode, writeRecords } from './write-records.ts'
 
 export interface RestoreOptions extends ContentOptions {
   readonly mode: RestoreMode
@@ -29,6 +26,8 @@ export interface RestoreOptions extends ContentOptions {
   readonly isDryRun: boolean
   /** Removed on success, so that a later `--resume` cannot return to an abandoned restore. */
   readonly superseded: readonly RestoreCheckpoint[]
+  /** Called before any write if there are no user keys to restore. */
+  readonly warnEmpty: () => Promise<void>
   /** Called before existing keys may be changed. Rejects to cancel. Computing the effect scans the target. */
   readonly confirm: (effect: () => Promise<Effect>) => Promise<void>
 }
@@ -42,20 +41,13 @@ export interface Effect {
   readonly deleted: number
 }
 
-export interface Restored extends Partial<Effect> {
+export interface Restored extends Partial<Effect>, Partial<KeptDifferences> {
   /** Number of selected records in the backup. */
   readonly keys: number
   /** Number of unreadable records in the backup. */
   readonly lost: number
   /** Number of records that were missing or different when read back. */
   readonly different: number
-}
-
-interface Plan extends RestoreOptions, Contents {
-  readonly cluster: readonly string[]
-  readonly skipped: ReadonlySet<Key>
-  readonly checkpoint: RestoreCheckpoint
-  readonly resumed: Progress | undefined
 }
 
 export async function restoreBackup(session: Session, options: RestoreOptions): Promise<Restored> {
@@ -86,12 +78,12 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       const message = `no key had the prefix ${displayKey(selection.prefix)}, so --replace would only empty ${displayKey(selection.into)}`
       throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], 'check --prefix, or use delete-range')
     }
-    if (keys === 0 && !selection.isEverything)
-      await write(
-        session.context.stderr,
-        `warning: no key had the prefix ${displayKey(selection.prefix)} at ${source.takenAt}\n`,
-      )
-    if (options.isDryRun) return { keys, lost, different: 0, ...(await effectOf(session, plan)) }
+    if (keys === 0 || (source.replay === undefined && isEmptyBackup(source.manifest))) await options.warnEmpty()
+    if (options.isDryRun) {
+      const effect = await effectOf(session, plan)
+      const differences = mode === 'if-absent' && (await previewDifferences(session, plan.partitions, plan.skipped))
+      return { keys, lost, different: 0, ...effect, ...differences }
+    }
     if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => effectOf(session, plan))
     await audit(session, plan, { phase: 'started', keys })
     const result = await execute(session, plan)
@@ -119,7 +111,8 @@ async function progressToResume(
     const hint = `check ${isSameCluster ? '--at' : 'the endpoint'}, or omit --resume to start over`
     throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', message, [], hint)
   }
-  if (mode === 'if-absent') return undefined
+  // Conditional writes can be repeated until workers have received jobs.
+  if (mode === 'if-absent' && progress.jobPhase === undefined) return undefined
   if (isResumed || isDryRun) return progress
   const percent = Math.floor((100 * progress.done) / Math.max(1, progress.keys))
   throw new CliError(
@@ -205,46 +198,13 @@ async function execute(session: Session, plan: Plan): Promise<Partial<Restored>>
   if (plan.resumed === undefined && (mode === 'empty' || !isRepair))
     await presplit(session, plan.splitKeys, interrupted)
   try {
-    if (mode !== 'if-absent') return await writeAll(session, plan, interrupted)
-    const { checkpoint, cluster, keys } = plan
-    const startedMs = session.context.clock.wallMs()
-    await checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done: 0 })
-    const created = await loadAbsent(session, { ...plan, interrupted })
-    return { created, kept: plan.keys - created }
+    const { created, deleted, different, ...differences } = await writeRecords(session, plan, interrupted)
+    if (mode === 'if-absent') return { created, kept: plan.keys - created, ...differences }
+    return mode === 'replace' ? { different, deleted } : { different }
   } catch (error) {
     if (!(error instanceof CliError)) throw error
     const saved = mode === 'if-absent' ? undefined : await plan.checkpoint.read()
     const message = error.message + (saved === undefined ? '' : `; ${saved.done} of ${saved.keys} keys are restored`)
     throw new CliError(error.exitCode, error.code, message, [`${plan.command} --resume`], error.hint)
   }
-}
-
-async function writeAll(session: Session, plan: Plan, interrupted: () => void): Promise<Partial<Restored>> {
-  const { checkpoint, resumed, cluster, keys, source } = plan
-  const startedMs = resumed?.startedMs ?? session.context.clock.wallMs()
-  const save = (done: number) => checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done })
-  // The number of readable records changes if a file was damaged or repaired meanwhile.
-  const done = resumed?.keys === keys ? resumed.done : 0
-  if (!(await save(done)))
-    await write(
-      session.context.stderr,
-      'warning: this restore cannot be resumed; set XDG_STATE_HOME to a writable folder\n',
-    )
-  const loaded = await loadPartitions(session, { ...plan, done, save, interrupted })
-  const deletions = plan.mode === 'replace' ? { deleted: await deleteExtraKeys(session, plan, interrupted) } : {}
-  const different = await verifyRestore(session, loaded, { ...plan, startedMs, interrupted })
-  await checkpoint.remove()
-  return { different, ...deletions }
-}
-
-async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {
-  let deleted = 0
-  for await (const { extra } of existingKeys(session, plan.selection.target, plan.partitions, plan.skipped)) {
-    interrupted()
-    for (const batch of splitBatches(
-      extra.map((key) => ({ kind: 'delete', key, condition: { kind: 'none' } }) as const),
-    ))
-      deleted += await writeBatch(session, batch, false)
-  }
-  return deleted
 }

@@ -10,7 +10,15 @@ import { MANIFEST } from '../manifest.ts'
 import { readJson, sha256 } from '../metadata-file.ts'
 import { FolderStorage } from '../storage/folder-storage.ts'
 import { type Storage, StorageError } from '../storage/storage.ts'
+import type { KeptDifferences } from './kept-keys.ts'
 import type { Selection } from './selection.ts'
+
+/** The numbers of keys that a restore reports. */
+export interface Totals extends KeptDifferences {
+  created: number
+  deleted: number
+  different: number
+}
 
 export interface Progress {
   /** The ids of the target or, for a release that has none, its endpoints. */
@@ -20,8 +28,13 @@ export interface Progress {
   /** The wall time before the first write. */
   readonly startedMs: number
   readonly keys: number
-  /** This many of the records, in key order, have been written. */
+  /**
+   * This many of the records, in key order, have been written, except for the jobs among them. In the job phase, all
+   * records but the last `keys - done` jobs have been written.
+   */
   readonly done: number
+  /** Set before the first job is written. `jobs` is the number of jobs among the records. */
+  readonly jobPhase?: { readonly jobs: number; readonly totals: Totals } | undefined
 }
 
 export class RestoreCheckpoint {

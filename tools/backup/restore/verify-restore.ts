@@ -9,11 +9,12 @@ import { latin1ToBytes } from '../../../src/base/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { CliError, EXIT, type HttpClient, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { missingOf, type Put } from '../../transfer/batches.ts'
+import { mismatchesOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
 import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
+import { withoutJobs } from './jobs.ts'
 import { type Partition, without } from './partitions.ts'
 import type { Selection } from './selection.ts'
 
@@ -43,7 +44,7 @@ interface VerifyOptions {
   readonly interrupted: () => void
 }
 
-/** Returns the number of records that are missing or different in the cluster. */
+/** Returns the number of records, other than jobs, that are missing or different in the cluster. */
 export async function verifyRestore(
   session: Session,
   partitions: readonly RestoredPartition[],
@@ -98,10 +99,10 @@ export async function verifyRestore(
         const isMatch = chunk && suspects.get(chunk)
         if (chunk === undefined || !suspects.delete(chunk)) continue
         interrupted()
-        const unverified = putsOfRecords(without(records, 0, skipped)).filter(
+        const unverified = putsOfRecords(without(withoutJobs(records).data, skipped)).filter(
           ({ ttlSeconds }) => !isMatch || ttlSeconds !== undefined,
         )
-        different += (await missingOf(session, unverified)).filter(mustExist).length
+        different += (await mismatchesOf(session, unverified)).filter(mustExist).length
         await verified(chunk)
       }
     }

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 import { fileFailureCode } from '../../../src/base/index.ts'
 import { CliError, type Column, EXIT, fileError, printable, type Session, shellWord, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { missingOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
+import { mismatchesOf, writeBatch, writeBytes } from '../../transfer/batches.ts'
 import { Ingester } from '../../transfer/bulk/ingester.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
@@ -216,7 +216,7 @@ async function putLines(
   const ingester = !ifAbsent && (size ?? 0) >= LARGE_FILE_BYTES ? new Ingester(session) : undefined
   try {
     for await (const batch of batchesOf(lines, warnOnce(session), ingester && CHUNK_PUTS_MAX)) {
-      const puts = isCompared ? await missingOf(session, batch.puts) : batch.puts
+      const puts = isCompared ? await mismatchesOf(session, batch.puts) : batch.puts
       isCompared = false
       const written = await (ingester?.writePuts(puts) ?? writeBatch(session, puts, ifAbsent))
       keys += written

@@ -1,12 +1,16 @@
 /** `flotilla restore DIR`: restores a backup or restore point, or one prefix of it, into a cluster of any size. */
 
 import { type Command, Option } from 'commander'
+import { latin1ToBytes, utf8Decode } from '../../../src/base/index.ts'
 import { type Catalog, chooseSource, readCatalog, type Source } from '../../backup/catalog.ts'
+import { timeOf } from '../../backup/log/log.ts'
 import { isEmptyBackup } from '../../backup/manifest.ts'
-import { type Effect, type Restored, type RestoreMode, restoreBackup } from '../../backup/restore/restore-backup.ts'
+import { lastPopulatedPoint } from '../../backup/restore/last-populated-point.ts'
+import { type Effect, type Restored, restoreBackup } from '../../backup/restore/restore-backup.ts'
 import { checkpointsOf, latestProgress } from '../../backup/restore/restore-checkpoint.ts'
 import { isAge, restoreTimeOf } from '../../backup/restore/restore-time.ts'
 import { Selection } from '../../backup/restore/selection.ts'
+import type { RestoreMode } from '../../backup/restore/write-records.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
 import {
   CliError,
@@ -21,7 +25,7 @@ import {
 } from '../../cli/index.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import { isReplaced } from '../../transfer/identity.ts'
-import { keyOf } from '../../transfer/keys.ts'
+import { displayKey, jsonKeyOf, keyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface RestoreFlags {
@@ -67,7 +71,7 @@ export function addRestore(parent: Command, registry: Registry): void {
         'flotilla restore /var/backups/flotilla',
         'flotilla restore s3://bucket/prod --at 15m --prefix t/acme/ --if-absent',
         'flotilla restore s3://bucket/prod --prefix t/acme/ --into recovered/acme/',
-      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Unless you use --if-absent, stop other writers of the restored keys.`,
+      )}\n\nThe backup is verified before the first write, and compared with the cluster afterwards. Queue jobs are written last. Unless you use --if-absent, stop other writers of the restored keys.`,
     )
     .action((location: string, _flags: unknown, command: Command) =>
       withSession(registry, command, (session) => restore(session, location, command.optsWithGlobals<RestoreFlags>())),
@@ -98,6 +102,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
     isResumed: flags.resume === true,
     isSalvage: flags.salvage === true,
     isDryRun: flags.dryRun === true,
+    warnEmpty: () => warnEmpty(context, catalog, source, selection),
     confirm: (effect) =>
       confirmOnTerminal(
         context,
@@ -105,6 +110,7 @@ async function restore(session: Session, location: string, flags: RestoreFlags):
         async () => `restore ${session.endpoints[0]} to ${source.takenAt}${describe(await effect())}`,
       ),
   })
+  await warnAboutKept(context, restored)
   await report(session, {
     backup: source.location,
     takenAt: source.takenAt,
@@ -151,30 +157,75 @@ function describe(effect: Partial<Effect>): string {
   return counts.length === 0 ? '' : ` (${counts.join(', ')})`
 }
 
-function report(session: Session, result: Result): Promise<void> {
+function report(session: Session, { keptDifferentKeys, ...result }: Result): Promise<void> {
   const { keys, lost, takenAt, dryRun } = result
   const losses = lost === 0 ? '' : `; ${lost} were corrupt and could not be restored`
   const sentence = `${dryRun ? 'would restore' : 'restored'} ${keys} keys as of ${takenAt}${describe(result)}${losses}`
   const columns = Object.entries(result).map(([name, value]): Column<Result> => ({ name, value: () => value }))
-  return session.print({ document: result, items: [result], columns, table: () => sentence, raw: `${sentence}\n` })
+  const listed = keptDifferentKeys?.map((key) => {
+    const text = utf8Decode(latin1ToBytes(key))
+    return text === undefined ? jsonKeyOf(key) : { key: text, keyEncoding: 'utf8' }
+  })
+  const document = { ...result, ...(listed && { keptDifferentKeys: listed }) }
+  return session.print({ document, items: [result], columns, table: () => sentence, raw: `${sentence}\n` })
 }
 
-/** The newest backup is the wrong choice if it was taken after the cluster had been emptied or bootstrapped again. */
-async function warnAboutChoice(
+async function warnAboutKept(
   { stderr }: Context,
-  catalog: Catalog,
-  { location, manifest, replay }: Source,
+  { keptDifferent = 0, keptDifferentKeys = [] }: Restored,
 ): Promise<void> {
+  if (keptDifferent === 0) return
+  const unlisted = keptDifferent - keptDifferentKeys.length
+  const lines = [
+    `warning: ${keptDifferent} kept ${keptDifferent === 1 ? 'key differs' : 'keys differ'} from the backup:`,
+    ...keptDifferentKeys.map(displayKey),
+    ...(unlisted === 0 ? [] : [`and ${unlisted} more; to compare them all, restore a copy with --prefix and --into`]),
+  ]
+  await write(stderr, `${lines.join('\n  ')}\n`)
+}
+
+/** The newest backup is the wrong choice if it was taken after the cluster had been bootstrapped again. */
+async function warnAboutChoice({ stderr }: Context, catalog: Catalog, source: Source): Promise<void> {
   for (const { error } of catalog.unreadable) await write(stderr, `warning: ${error.message}\n`)
-  const isEmpty = replay === undefined && isEmptyBackup(manifest)
-  if (isEmpty) await write(stderr, `warning: ${location} is empty, so no keys will be restored\n`)
-  for (const { backup, manifest: other } of catalog.finished.toReversed()) {
-    const isForeign = isReplaced({ ids: other.cluster ?? [] }, { ids: manifest.cluster ?? [] })
-    if (isEmptyBackup(other) || (!isEmpty && !isForeign)) continue
-    const origin = isForeign ? ' from a different cluster' : ''
-    return await write(
-      stderr,
-      `warning: ${backup.location} has ${other.keys} keys${origin}; name it to restore it instead\n`,
+  await suggestBackup(stderr, catalog, source, true)
+}
+
+async function warnEmpty({ stderr }: Context, catalog: Catalog, source: Source, selection: Selection): Promise<void> {
+  const { location, takenAt, manifest, replay } = source
+  const warn = (text: string) => write(stderr, `warning: ${text}\n`)
+  if (selection.isEverything || (replay === undefined && isEmptyBackup(manifest))) {
+    await warn(
+      `${replay === undefined ? location : `the restore point ${takenAt}`} is empty, so no keys will be restored`,
     )
+    await suggestBackup(stderr, catalog, source, false)
+  } else await warn(`no key had the prefix ${displayKey(selection.prefix)} at ${takenAt}`)
+  const earlier = catalog.points.filter(({ sequence, timeMs }) =>
+    replay === undefined ? timeMs <= Date.parse(takenAt) : sequence < replay.point.sequence,
+  )
+  try {
+    const point = await lastPopulatedPoint(catalog.log, earlier, selection)
+    if (point !== undefined) await warn(`to restore the last point that had keys, use --at ${timeOf(point)}`)
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error
+    await warn(`the search for an earlier point with keys failed: ${error.message}`)
   }
+}
+
+/** Names the newest backup with keys, either of the source's cluster or of a different one. */
+async function suggestBackup(
+  stderr: Context['stderr'],
+  { finished }: Catalog,
+  source: Source,
+  isForeign: boolean,
+): Promise<void> {
+  const ids = source.manifest.cluster ?? []
+  const other = finished.findLast(
+    ({ manifest }) => !isEmptyBackup(manifest) && isReplaced({ ids: manifest.cluster ?? [] }, { ids }) === isForeign,
+  )
+  if (other === undefined) return
+  const origin = isForeign ? ' from a different cluster' : ''
+  await write(
+    stderr,
+    `warning: ${other.backup.location} has ${other.manifest.keys} keys${origin}; name it to restore it instead\n`,
+  )
 }

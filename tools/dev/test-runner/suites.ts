@@ -26,6 +26,7 @@ export const LISTED = {
     // Slow tests that kill a mutant.
     'backup/log.slow.',
     'backup/restore.slow.',
+    'backup/restore-jobs.slow.',
     'executor/module-host.slow.',
     'process/backup-bulk.',
     'raft/random-network.slow.',

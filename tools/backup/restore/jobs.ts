@@ -1,0 +1,42 @@
+/**
+ * Separates the jobs of queues from the other records. Queues are not registered anywhere, so a job is recognised by the
+ * end of its key, which also works in any namespace. A queue's other keys cause no delivery, and count as data.
+ */
+import { RecordCursor, RecordPacker } from '../../../src/chunks/index.ts'
+import { padded, QueueLayout } from '../../../src/protocol/coordination/index.ts'
+import { BATCH_OPS_MAX } from '../../transfer/batches.ts'
+import { chunksOf, type Partition } from './partitions.ts'
+
+const { items: ITEMS, scheduled: SCHEDULED } = new QueueLayout('')
+const NUMBER = `\\d{${padded(0).length}}`
+const JOB_KEY = new RegExp(`(?:${ITEMS}${NUMBER}|${SCHEDULED}${NUMBER}(?:/[^/]*){1,2}/\\d+)$`)
+
+/** Returns the other records, and the number of jobs. */
+export function withoutJobs(records: Buffer): { readonly data: Buffer; readonly jobs: number } {
+  if (!records.includes(ITEMS) && !records.includes(SCHEDULED)) return { data: records, jobs: 0 }
+  const packer = new RecordPacker(records.length)
+  let jobs = 0
+  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+    const { key } = cursor
+    if (JOB_KEY.test(key)) jobs++
+    else packer.add(key, cursor.value, 0, cursor.expiresIn)
+  }
+  return { data: packer.finish(), jobs }
+}
+
+/** Yields the jobs after the first `done`. The chunks are small, because a restore that is killed repeats one. */
+export async function* jobsIn(partitions: readonly Partition[], done: number): AsyncGenerator<Buffer> {
+  let packer = new RecordPacker()
+  let position = 0
+  for await (const records of chunksOf(partitions)) {
+    for (const cursor = new RecordCursor(records); cursor.next(); ) {
+      const { key } = cursor
+      if (!JOB_KEY.test(key) || position++ < done) continue
+      packer.add(key, cursor.value, 0, cursor.expiresIn)
+      if (packer.count < BATCH_OPS_MAX && !packer.isFull) continue
+      yield packer.finish()
+      packer = new RecordPacker()
+    }
+  }
+  if (packer.count > 0) yield packer.finish()
+}

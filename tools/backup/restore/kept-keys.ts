@@ -1,0 +1,53 @@
+/** `--if-absent`: creates the missing keys, and compares the kept ones with the backup. */
+import type { Key } from '../../../shard-map/index.ts'
+import type { Session } from '../../cli/index.ts'
+import { mismatchesOf, splitBatches, writeAbsent } from '../../transfer/batches.ts'
+import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
+import { chunksOf, type Partition, without } from './partitions.ts'
+
+const LISTED_KEYS_MAX = 100
+
+export interface KeptDifferences {
+  /** The number of kept keys whose value differs from the backup. */
+  keptDifferent: number
+  /** The lowest of those keys, in order. */
+  keptDifferentKeys: readonly Key[]
+}
+
+/** Adds its results to `totals`. */
+export async function createAbsent(
+  session: Session,
+  records: Buffer,
+  totals: KeptDifferences & { created: number },
+): Promise<void> {
+  for (const puts of splitBatches(putsOfRecords(records))) {
+    const kept = await writeAbsent(session, puts)
+    totals.created += puts.length - kept.length
+    // A kept key that has been deleted since counts too, because the backup's value was not restored.
+    addDifferences(totals, await mismatchesOf(session, kept))
+  }
+}
+
+/** Finds the differences without writing. */
+export async function previewDifferences(
+  session: Session,
+  partitions: readonly Partition[],
+  skipped: ReadonlySet<Key>,
+): Promise<KeptDifferences> {
+  const totals: KeptDifferences = { keptDifferent: 0, keptDifferentKeys: [] }
+  for await (const records of chunksOf(partitions)) {
+    const mismatches = await mismatchesOf(session, putsOfRecords(without(records, skipped)))
+    addDifferences(
+      totals,
+      mismatches.filter(({ exists }) => exists),
+    )
+  }
+  return totals
+}
+
+function addDifferences(totals: KeptDifferences, found: readonly { readonly key: Key }[]): void {
+  totals.keptDifferent += found.length
+  totals.keptDifferentKeys = [...totals.keptDifferentKeys, ...found.map(({ key }) => key)]
+    .sort()
+    .slice(0, LISTED_KEYS_MAX)
+}

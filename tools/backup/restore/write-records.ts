@@ -1,0 +1,69 @@
+/**
+ * The two phases of a restore. The first writes and verifies the data, and the second writes the jobs of queues. Workers
+ * change the data as soon as they receive a job, so a restore that has reached the second phase never repeats the first.
+ */
+import type { Key } from '../../../shard-map/index.ts'
+import { type HttpClient, type Session, write } from '../../cli/index.ts'
+import { splitBatches, writeBatch } from '../../transfer/batches.ts'
+import { Ingester } from '../../transfer/bulk/ingester.ts'
+import type { ContentOptions, Contents } from './contents.ts'
+import { existingKeys } from './existing-keys.ts'
+import { createAbsent } from './kept-keys.ts'
+import { loadData, loadJobs } from './load-partitions.ts'
+import type { Progress, RestoreCheckpoint, Totals } from './restore-checkpoint.ts'
+import { verifyRestore } from './verify-restore.ts'
+
+/** How a restore treats the keys in its target. `empty` requires that there are none. */
+export type RestoreMode = 'empty' | 'if-absent' | 'overwrite' | 'replace'
+
+export interface Plan extends ContentOptions, Contents {
+  readonly mode: RestoreMode
+  readonly concurrency: number
+  readonly cluster: readonly string[]
+  readonly skipped: ReadonlySet<Key>
+  readonly checkpoint: RestoreCheckpoint
+  readonly resumed: Progress | undefined
+}
+
+export async function writeRecords(session: Session, plan: Plan, interrupted: () => void): Promise<Totals> {
+  const { checkpoint, cluster, keys, source, mode } = plan
+  const startedMs = plan.resumed?.startedMs ?? session.context.clock.wallMs()
+  const save = (done: number, jobPhase?: Progress['jobPhase']) =>
+    checkpoint.write({ cluster, takenAt: source.takenAt, startedMs, keys, done, jobPhase })
+  // The number of readable records changes if a file was damaged or repaired meanwhile.
+  const { done, jobPhase } = plan.resumed?.keys === keys ? plan.resumed : { done: 0, jobPhase: undefined }
+  if (!(await save(done, jobPhase)))
+    await write(
+      session.context.stderr,
+      'warning: this restore cannot be resumed; set XDG_STATE_HOME to a writable folder\n',
+    )
+  const totals = jobPhase?.totals ?? { created: 0, deleted: 0, different: 0, keptDifferent: 0, keptDifferentKeys: [] }
+  const ingester = new Ingester(session)
+  const send = (records: Buffer, client: HttpClient) =>
+    mode === 'if-absent' ? createAbsent(session, records, totals) : ingester.write(records, client)
+  const options = { ...plan, done, send, interrupted }
+  const saveJobs = (jobs: number) => (position: number) => save(position, { jobs, totals })
+  if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, { ...options, save: saveJobs(jobPhase.jobs) })
+  else {
+    const loaded = await loadData(session, { ...options, save })
+    if (mode === 'replace') totals.deleted = await deleteExtraKeys(session, plan, interrupted)
+    if (mode !== 'if-absent') totals.different = await verifyRestore(session, loaded, { ...options, startedMs })
+    const jobs = loaded.reduce((sum, partition) => sum + partition.jobs, 0)
+    const partitions = loaded.filter((partition) => partition.jobs > 0).map(({ read }) => read)
+    if (jobs > 0) await loadJobs(session, jobs, { ...options, partitions, done: keys - jobs, save: saveJobs(jobs) })
+  }
+  await checkpoint.remove()
+  return totals
+}
+
+async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {
+  let deleted = 0
+  for await (const { extra } of existingKeys(session, plan.selection.target, plan.partitions, plan.skipped)) {
+    interrupted()
+    for (const batch of splitBatches(
+      extra.map((key) => ({ kind: 'delete', key, condition: { kind: 'none' } }) as const),
+    ))
+      deleted += await writeBatch(session, batch, false)
+  }
+  return deleted
+}
