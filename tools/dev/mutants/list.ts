@@ -1,5 +1,6 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
 
+import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
@@ -45,4 +46,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMORY_MUTANTS,
   ...TRANSFER_MUTANTS,
   ...TENANT_MUTANTS,
+  ...AUDIT_MUTANTS,
 ]

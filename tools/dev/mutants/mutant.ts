@@ -40,6 +40,7 @@ export type Area =
   | 'backup'
   | 'transfer'
   | 'feeds'
+  | 'audit'
   | 'settings'
   | 'tenants'
 
@@ -110,6 +111,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
   settings: ['test/server/token-confirmation.test.ts'],
+  audit: ['test/server/audit-table.test.ts', 'test/server/audit-log.test.ts'],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
   coordination: [
     'test/recipes/leader-locks.test.ts',

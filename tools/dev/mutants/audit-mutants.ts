@@ -1,0 +1,53 @@
+/** Mutants of the audit log of range deletes and queue purges. */
+import type { Mutant } from './mutant.ts'
+
+export const AUDIT_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'date a delete by its last request',
+    area: 'audit',
+    file: 'src/server/audit/entry.ts',
+    before: '    ...earlier,\n',
+    after: '    ...later,\n',
+    breaks: 'the start time of an audit record precedes every effect',
+  },
+  {
+    id: 'audit an unknown outcome as no effect',
+    area: 'audit',
+    file: 'src/server/audit/deletion.ts',
+    before: "reply.error.outcome === 'none' ? 0 : undefined",
+    after: '0',
+    breaks: 'a delete that may have removed keys is recorded',
+  },
+  {
+    id: 'evict part of an audit record',
+    area: 'audit',
+    file: 'src/server/audit/table.ts',
+    before: 'of record.entries) this',
+    after: 'of record.entries.slice(0, 1)) this',
+    breaks: 'eviction never moves the start time of a record forward',
+  },
+  {
+    id: 'evict audit records by age alone',
+    area: 'audit',
+    file: 'src/server/audit/table.ts',
+    before: 'const name = classOf(record.total)',
+    after: "const name = ''",
+    breaks: 'routine deletes do not displace larger ones or those of other tokens',
+  },
+  {
+    id: 'give up saving the audit log',
+    area: 'audit',
+    file: 'src/server/audit/audit-log.ts',
+    before: 'this.#hasSaveFailed = true',
+    after: 'this.#saved = sequence',
+    breaks: 'audit records are saved once the disk has room',
+  },
+  {
+    id: 'log the range of a delete',
+    area: 'audit',
+    file: 'src/server/diagnostics/events.ts',
+    before: 'events.map(withoutRange)',
+    after: 'events',
+    breaks: 'keys are never logged',
+  },
+]
