@@ -33,7 +33,7 @@ for (const protocol of PROTOCOLS) {
   test(`${protocol}: restored jobs of every state join the jobs pushed since the delete`, () =>
     TestCluster.with(CLUSTER, async ({ client: db }) => {
       // After the pause, neither the leader nor the client remembers a number, as in another cluster.
-      for (const pauseMs of [0, 6_000]) {
+      for (const pauseMs of [6_000, 0]) {
         let queue = open(db)
         const fill = async ([dead = '', delayed = '', ...waiting]: string): Promise<void> => {
           for (const value of [dead, ...waiting]) await queue.push(value)

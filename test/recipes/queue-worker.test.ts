@@ -57,7 +57,9 @@ for (const protocol of PROTOCOLS) {
         const counted = countRequests(db, protocol)
         const name = `q${concurrency}`
         await Promise.all(Array.from({ length: concurrency + 1 }, () => new Queue(db, name).push('a')))
-        const working = workFor(new Queue(counted.client, name), 12_000, () => sleep(1_000), { concurrency })
+        // The first slot frees alone, so its take is full, and further takes start on the empty queue.
+        const handler = (_: Item, delivery: number) => sleep(1_000 + 100 * Math.min(delivery, 4))
+        const working = workFor(new Queue(counted.client, name), 12_000, handler, { concurrency })
         await sleep(900)
         assert.deepEqual(await new Queue(db, name).counts(), { ...EMPTY, active: concurrency, waiting: 1 })
         await sleep(2_600)
