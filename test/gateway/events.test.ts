@@ -279,3 +279,18 @@ test('a list that omits matches says so in every format', async (t) => {
   assert.equal((await h.ask(`/events?since=${moment(1)}`)).json().discardedUntil, moment(2))
   assert.equal((await h.ask(`/events?since=${moment(3)}`)).json().discardedUntil, undefined)
 })
+
+test('the gateway reports a range delete itself only while a store lacks the audit log', async (t) => {
+  const emitted: string[] = []
+  const h = await startHarness(t, { events: { wants: () => true, emit: ({ type }) => void emitted.push(type) } })
+  const map = await h.router.admin.map({})
+  for (const version of ['0.4.0', '0.5.0']) {
+    t.mock.method(h.router.admin, 'map', async () => ({
+      ...map,
+      stores: map.stores.map((store) => ({ ...store, version })),
+    }))
+    await h.ask('/kv/a', { method: 'PUT', body: 'v' })
+    await h.ask('/kv?prefix=a', { method: 'DELETE' })
+    assert.equal(emitted.splice(0).includes('range_deleted'), version === '0.4.0')
+  }
+})

@@ -30,6 +30,7 @@ export async function allOperators(client: Client): Promise<readonly Operator[]>
 
 export interface Events {
   readonly events: readonly EventRow[]
+  readonly truncated?: boolean
   /** Absent from older gateways, which return only local events. */
   readonly missing?: readonly MissingStore[]
 }

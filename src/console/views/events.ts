@@ -62,9 +62,10 @@ export function openEvents(context: Context, route: Route): Page {
         downloadButton('CSV', `events?${csvQuery(filters)}`, 'events.csv', context),
       ),
       filters.render(),
-      shown(events, ({ events: rows, missing }) => [
+      shown(events, ({ events: rows, missing, truncated }) => [
         missingNotice(missing),
         card(undefined, eventTable(rows, pager, filters.query.level, context.world.nowMs())),
+        truncated === true ? h('p.muted', `Only the newest ${ROWS} matching events are shown.`) : null,
       ]),
     ],
   }
