@@ -98,7 +98,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/overlay-copies.test.ts',
     'test/store/pinned-views.test.ts',
   ],
-  backup: ['test/backup/restore.slow.test.ts', 'test/backup/log.slow.test.ts'],
+  backup: [
+    'test/backup/s3.test.ts',
+    'test/backup/restore.slow.test.ts',
+    'test/backup/restore-jobs.slow.test.ts',
+    'test/backup/log.slow.test.ts',
+  ],
   bulk: [
     'test/storage/data-store/worker-pool.test.ts',
     'test/transfer/bulk.slow.test.ts',
