@@ -25,7 +25,6 @@ import {
   type Pause,
   type SnapshotRunner,
   type Staging,
-  snapshotWorkersUnavailable,
   WorkerRunner,
   WorkerTasks,
 } from './snapshot/index.ts'
@@ -153,16 +152,12 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const files = new EngineFiles(engine.directory, database.directory)
       const { corruption } = files
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
-      const staging = new FileStaging(files.snapshots)
-      // A single embedded store may run without workers, but must still delete the source of a merge.
-      const runnerOn = (kv: ChecksummedKvStore): SnapshotRunner =>
-        snapshotWorkersUnavailable() === undefined
-          ? new WorkerRunner({ level: database, mayBeOld: kv.mayBeOld }, files.snapshots)
-          : new InlineRunner(kv, staging, pause)
+      const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
+        new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
       return {
         corruption,
         scrubber,
-        staging,
+        staging: new FileStaging(files.snapshots),
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),

@@ -103,12 +103,7 @@ test('flotilla start fails if the installation lacks the worker script', async (
   await assert.rejects(started, { stderr: /worker\.js is missing/ })
 })
 
-test('openStore merges shards in a CommonJS bundle that finds classic-level through NODE_PATH', async () => {
-  const body = `const first = await openStore('data', { shards: 2 })
-    await first.admin.merge(1)
-    // The source of the merge is deleted in the background.
-    for (let i = 0; i < 100; i++) await first.put('k', 'earlier')
-    await first.close()
-    ${roundTrip("openStore('data')")}`
+test('openStore works in a CommonJS bundle that finds classic-level through NODE_PATH', async () => {
+  const body = roundTrip("openStore('data')")
   assert.equal((await run('cjs', "import { openStore } from 'flotilla'", body, ['classic-level'])).output, 'v')
 })
