@@ -162,7 +162,10 @@ describe('Python examples', {
       'gateway.tls': JSON.stringify(tls),
     })
     await using db = await connect(`https://${address}`, { tls: { ca: CA } })
-    assert.equal((await db.admin.stores())[0]?.address, advertised)
+    await poll('the advertised address', 60_000, async () =>
+      (await db.admin.stores().catch(() => [])).some((store) => store.address === advertised),
+    )
+    await db.put('ready', '', { timeout: 60_000 })
     for (const script of codeBlocks(textOf('docs/guides/python.md'), 'python')) {
       const runWith = (ca: string) =>
         run(PYTHON, ['-c', script.replaceAll('http://127.0.0.1:8080', `https://${address}`)], {

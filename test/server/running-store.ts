@@ -47,6 +47,8 @@ export async function startStore(
   })
   const node = await startNode(loaded.config)
   running = node
+  // `fetch` does not trust the test CA, so the caller must wait for readiness.
+  if (loaded.config.gateway.tls !== null) return { node, base: `https://${node.address}`, dir }
   const base = `http://${node.address}`
   while (!(await fetch(`${base}/readyz`)).ok) await new Promise((resolve) => setTimeout(resolve, 20))
   return { node, base, dir }

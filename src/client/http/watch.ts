@@ -57,7 +57,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
     if (transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
     throwIfAborted(signal)
     const error = watchError(failure)
-    if (isDeferral(error)) {
+    if (error.retryable && isDeferral(error)) {
       const delayMs = hasStarted ? RETRY_MS : backoffMs(backoffs++)
       if (!hasStarted && webTimers.nowMs() + delayMs >= admissionDeadlineMs) throw error
       await sleep(webTimers, delayMs, signal, transport.closed)

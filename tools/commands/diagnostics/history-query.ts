@@ -1,4 +1,5 @@
 /** Shared code for diagnostic queries: filter flags, query strings and resumable event streams. */
+
 import type { MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
 import {
   CliError,
@@ -10,6 +11,7 @@ import {
   streamEvents,
   write,
 } from '../../cli/index.ts'
+import { asTransient } from '../../cli/retry.ts'
 
 export interface HistoryFlags {
   readonly type?: string
@@ -63,7 +65,8 @@ export async function follow<Item>(
     } catch (error) {
       // Retry through an outage, except on the first connection, where a wrong address is more likely.
       const isFirstConnection = isFirst && last.id === undefined
-      if (isFirstConnection || !(error instanceof CliError) || error.exitCode !== EXIT.unavailable) throw error
+      if (!(error instanceof CliError) || asTransient(error).exitCode !== EXIT.unavailable) throw error
+      if (isFirstConnection && error.reason !== 'rate-limit') throw error
     }
     if (isEnough()) return
     await new Promise<void>((resolve) => {
