@@ -280,6 +280,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
       if (route.request().method() === 'GET') return route.fulfill({ json: all })
       asked.push([new URL(route.request().url()).search, route.request().postDataJSON()])
       return route.fulfill({
+        headers: { 'Flotilla-Request': `${route.request().method()} /admin` },
         json: { 'placement.downAfter': { ...all['placement.downAfter'], value: '10m', source: 'cluster' } },
       })
     })
