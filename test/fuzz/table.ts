@@ -30,6 +30,8 @@ const NO_DECODERS: Readonly<Record<string, string>> = {
   'src/console/api/reads.ts#readData': 'asks a gateway, and hands its answer on',
   'src/console/parts/kv/key-pages.ts#readKeyPage': 'requests a page from a gateway',
   'src/executor/timed-reader.ts#TimedReader': 'measures the time that reads take',
+  'src/server/settings-reader.ts#SettingsReader': 'requests the settings from the placement driver',
+  'src/server/machine-modules/activity.ts#readOwner': 'reads four integers from shared memory',
   'src/server/config/object-layer.ts#readObjectLayer': 'takes an object from the embedding application',
   'src/gateway/openapi/validated-body.ts#readDocument': 'passes the body to the document decoders',
   'src/chunks/binary-block.ts#readBlock': 'is asynchronous; see backup-blocks.slow.test.ts',

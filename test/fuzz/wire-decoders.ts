@@ -219,7 +219,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
   },
   {
     name: 'machine command',
-    covers: ['src/protocol/kv/execute-codec.ts#readExecute'],
+    covers: ['src/protocol/kv/execute-codec.ts#readExecute', 'src/protocol/kv/execute-codec.ts#readTokenName'],
     decode: (bytes) => decodeRequest(bytes).ok,
     seeds: [undefined, { key: 'order', fingerprint: 7, askedMs: 9 }].map((once) =>
       encodeRequest({
@@ -233,6 +233,7 @@ export const WIRE_DECODERS: readonly Decoder[] = [
         prefixes: ['a'],
         timeoutMs: 100,
         once,
+        tokenName: once && 'shop',
       }),
     ),
   },
