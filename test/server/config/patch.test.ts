@@ -121,7 +121,7 @@ test('one error rejects the whole patch, with a suggestion', () => {
   refused({ nonsense: 1 }, /unknown setting "nonsense"; the sections are cluster/)
   refused(JSON.parse('{"__proto__":{"a":1}}'), /unknown setting "__proto__"/)
   refused({ raft: { tickMs: 5 } }, /raft\.tickMs cannot be changed while the cluster runs/)
-  refused({ gateway: null }, ...[1, 2, 3, 4, 5, 6].map(() => /gateway\.[\w.]+ cannot be changed/))
+  refused({ gateway: null }, ...[1, 2, 3, 4, 5, 6, 7].map(() => /gateway\.[\w.]+ cannot be changed/))
   refused({ placement: { downAfter: true } }, /placement\.downAfter is true; it must be a duration/)
   refused({ placement: { downAfter: 5 } }, /placement\.downAfter is 5; it must be a duration with its unit from 1s/)
   refused({ placement: { limits: { operatorsPerStore: '4' } } }, /operatorsPerStore is "4"; it must be a whole number/)
