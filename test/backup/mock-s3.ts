@@ -19,6 +19,8 @@ export async function startMockS3(t: TestContext) {
     paging: 'token' as Paging,
     isExpired: (_request: IncomingMessage): boolean => false,
     lastUrl: '',
+    /** May return the status and code of an error. */
+    beforePut: (_request: IncomingMessage): [number, string] | undefined => undefined,
   }
   const server = createServer(async (request, response) => {
     const body = await buffer(request)
@@ -31,11 +33,16 @@ export async function startMockS3(t: TestContext) {
     if (key === '') return response.end(listing([...objects.keys()], url.searchParams, state.paging))
     // A copy keeps the time of its source.
     if (request.headers['x-amz-copy-source']) return response.end(element('CopyObjectResult', ''))
+    const error = request.method === 'PUT' && state.beforePut(request)
+    if (error) return fail(...error)
+    const etag = `"${objects.get(key)?.body.toString('hex', 0, 200)}"`
+    if ((request.headers['if-match'] ?? etag) !== etag) return fail(412, 'PreconditionFailed')
     if (request.method === 'PUT') objects.set(key, { body, modifiedMs: state.nowMs })
     else if (request.method === 'DELETE') objects.delete(key)
     else {
       const object = objects.get(key)
       if (object === undefined) return fail(404, 'NoSuchKey')
+      response.setHeader('ETag', etag)
       response.setHeader('Last-Modified', new Date(object.modifiedMs).toUTCString()).write(object.body)
     }
     return response.end()

@@ -72,3 +72,20 @@ test('a restore that resumes among the jobs neither repeats them nor undoes thei
     )
   }
 })
+
+test('a lost response does not repeat a completed job', async (t) => {
+  const { store, queue, clear, flotilla } = await startShop(t)
+  for (const value of ['a', 'b']) await queue.push(value)
+  await flotilla('backup')
+  for (const mode of ['--if-absent', '--overwrite']) {
+    let handled = 0
+    const proxy = await startProxy(t, store, () => async () => {
+      const before = handled
+      while (await (await queue.take({ ttl: 30 }))?.done()) handled++
+      return before === 0 && handled > 0
+    })
+    await clear()
+    await flotilla('restore', '-e', proxy.url, '--prefix', 't/', mode)
+    assert.equal(handled, 2, mode)
+  }
+})

@@ -5,9 +5,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, test } from 'node:test'
-import { requireFreeLease } from '../../tools/backup/lease.ts'
+import { renewLease, requireFreeLease } from '../../tools/backup/lease.ts'
 import { isTemporary } from '../../tools/backup/schedule.ts'
 import { EXIT } from '../../tools/cli/index.ts'
+import { thisProcess } from '../../tools/cli/other-process.ts'
 import { startMockS3 } from './mock-s3.ts'
 
 // The SDK reads the variables of the process. Its only source of credentials must be the file of this test.
@@ -101,4 +102,26 @@ test('a custom endpoint is addressed by path, or by host on request', async (t) 
   assert.equal(await urlOf(''), 'localhost/bucket/prod/file')
   assert.equal(await urlOf('virtual'), 'bucket.localhost/prod/file')
   await assert.rejects(urlOf('host'), { exitCode: EXIT.usage })
+})
+
+test('a delayed renewal does not undo a takeover', async (t) => {
+  const s3 = await startMockS3(t)
+  const storage = await s3.open()
+  const lease = (id: string) => Buffer.from(JSON.stringify({ id, ...thisProcess() }))
+  await storage.write('lease', lease('first'))
+  s3.beforePut = () => void s3.objects.set('prod/lease', { body: lease('second'), modifiedMs: s3.nowMs })
+  await assert.rejects(renewLease(storage, 'lease', 'first'), { code: 'OPERATOR_CONFLICT' })
+  await renewLease(storage, 'lease', 'second')
+})
+
+test('a lease is renewed without conditional writes, and expires in a full bucket', async (t) => {
+  const s3 = await startMockS3(t)
+  const storage = await s3.open()
+  await storage.write('lease', JSON.stringify({ pid: 1, host: 'another host' }))
+  s3.beforePut = ({ headers }) => (headers['if-match'] ? [501, 'NotImplemented'] : undefined)
+  s3.nowMs += 5_000
+  await storage.touch('lease')
+  assert.equal(await storage.modifiedMs('lease'), s3.nowMs)
+  s3.beforePut = () => [403, 'QuotaExceeded']
+  await requireFreeLease(storage, 'lease', s3.nowMs + 31_000)
 })

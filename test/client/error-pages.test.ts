@@ -92,6 +92,18 @@ test('behind a proxy', async (t) => {
     assert.equal((await new Queue(other, 'older').counts()).waiting, 1)
   })
 
+  await t.test('calls are not combined again after a list has exceeded the body limit', async (t) => {
+    await using db = open()
+    nextPage = () => new Response(null, { status: 413 })
+    await assert.rejects(db.put('list', 'x'), UNKNOWN)
+    const now = performance.now.bind(performance)
+    t.mock.method(performance, 'now', () => now() + 60_000)
+    const value = new Uint8Array(8_000)
+    const { mock } = t.mock.method(globalThis, 'fetch')
+    await Promise.all([db.put('list/1', value), db.put('list/2', value)])
+    assert.equal(mock.calls.filter((call) => String(call.arguments[0]).includes('/kv64/')).length, 2)
+  })
+
   await t.test('the largest value passes a body limit of 1 MiB', async () => {
     await using db = open()
     await db.put('large', new Uint8Array(2 ** 20))

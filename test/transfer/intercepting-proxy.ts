@@ -8,7 +8,10 @@ import { LIMITS } from '../../src/base/index.ts'
 
 type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
 
-/** Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt` or `{ status }`. */
+/**
+ * Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt`, `{ status }`, or a
+ * function that decides whether the response is lost.
+ */
 export async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
   const targets: string[] = []
   const server = createServer({ maxHeaderSize: LIMITS.httpHeadBytesMax }, async (request, response) => {
@@ -21,10 +24,20 @@ export async function startProxy(t: TestContext, { url }: { readonly url: string
       return response
         .writeHead(403, { 'Content-Type': 'application/problem+json' })
         .end('{"code":"PERMISSION_DENIED","outcome":"none"}')
+    const key = request.headers['idempotency-key']
     const content =
-      body.length === 0 ? {} : { body, headers: { 'Content-Type': request.headers['content-type'] ?? '' } }
+      body.length === 0
+        ? {}
+        : {
+            body,
+            headers: {
+              'Content-Type': request.headers['content-type'] ?? '',
+              ...(key && { 'Idempotency-Key': String(key) }),
+            },
+          }
     const upstream = await fetch(url + target, { method, ...content })
     const bytes = Buffer.from(await upstream.arrayBuffer())
+    if (typeof action === 'function' && (await action())) return response.writeHead(502).end()
     if (action === 'corrupt') bytes.fill(7, bytes.length - 4)
     response.writeHead(upstream.status, {
       'Content-Type': upstream.headers.get('content-type') ?? '',

@@ -49,9 +49,15 @@ async function storageTimeMs(folder: Storage, localMs: number): Promise<number> 
 
 /** Rejects with CliError if this process no longer holds the lease. */
 export async function renewLease(folder: Storage, name: string, id?: string): Promise<void> {
+  await requireHolder(folder, name, id)
+  await folder.touch(name)
+  // The lease may have expired while the renewal was delayed.
+  await requireHolder(folder, name, id)
+}
+
+async function requireHolder(folder: Storage, name: string, id: string | undefined): Promise<void> {
   const holder = await readJson<Holder>(folder, name)
   const { pid, host } = thisProcess()
   if (holder?.pid !== pid || holder.host !== host || holder.id !== id)
     throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has taken over or deleted ${folder.location}`)
-  await folder.touch(name)
 }

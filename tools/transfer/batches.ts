@@ -1,4 +1,5 @@
 /** Groups operations into batches, and sends them through the SDK with retries. */
+import { randomUUID } from 'node:crypto'
 import { LIMITS } from '../../src/base/index.ts'
 import type { BulkResult, Operation } from '../../src/client/index.ts'
 import { CliError, callData, type DataOptions, EXIT, printable, type Session } from '../cli/index.ts'
@@ -23,6 +24,25 @@ export function writeAbsent<Item extends Write>(session: Session, writes: readon
     session,
     writes.map((write): Item => ({ ...write, condition: { kind: 'absent' } })),
   )
+}
+
+/** Like `writeBatch`, but a retry does not recreate a key that was deleted meanwhile. Returns the skipped puts. */
+export function writeOnce(session: Session, puts: readonly Put[], ifAbsent: boolean): Promise<Put[]> {
+  const batch = ifAbsent ? puts.map((put): Put => ({ ...put, condition: { kind: 'absent' } })) : puts
+  let idempotencyKey: string | undefined = randomUUID()
+  let attempts = 0
+  return withRetries(session, async (untilMs) => {
+    attempts++
+    const results = await sendBatch(session, batch, { untilMs, idempotencyKey }).catch((error: unknown) => {
+      // Release 0.1 rejects idempotency keys.
+      const isRejected = error instanceof CliError && ['INVALID_ARGUMENT', 'NOT_READY'].includes(error.code)
+      if (attempts > 1 || !isRejected) throw error
+      idempotencyKey = undefined
+      return sendBatch(session, batch, { untilMs })
+    })
+    throwFirstFailure(results)
+    return puts.filter((_, index) => results[index]?.ok === false)
+  })
 }
 
 /** Returns the writes whose condition failed. */

@@ -1,7 +1,7 @@
 /** `--if-absent`: creates the missing keys, and compares the kept ones with the backup. */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Session } from '../../cli/index.ts'
-import { mismatchesOf, splitBatches, writeAbsent } from '../../transfer/batches.ts'
+import { mismatchesOf, type Put, splitBatches, writeAbsent } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { chunksOf, type Partition, without } from './partitions.ts'
 
@@ -19,9 +19,10 @@ export async function createAbsent(
   session: Session,
   records: Buffer,
   totals: KeptDifferences & { created: number },
+  create = (puts: readonly Put[]) => writeAbsent(session, puts),
 ): Promise<void> {
   for (const puts of splitBatches(putsOfRecords(records))) {
-    const kept = await writeAbsent(session, puts)
+    const kept = await create(puts)
     totals.created += puts.length - kept.length
     // A kept key that has been deleted since counts too, because the backup's value was not restored.
     addDifferences(totals, await mismatchesOf(session, kept))

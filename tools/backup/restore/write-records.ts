@@ -4,8 +4,8 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import { type HttpClient, type Session, write } from '../../cli/index.ts'
-import { splitBatches, writeBatch } from '../../transfer/batches.ts'
-import { Ingester } from '../../transfer/bulk/ingester.ts'
+import { splitBatches, writeBatch, writeOnce } from '../../transfer/batches.ts'
+import { Ingester, putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import type { ContentOptions, Contents } from './contents.ts'
 import { existingKeys } from './existing-keys.ts'
 import { createAbsent } from './kept-keys.ts'
@@ -42,18 +42,27 @@ export async function writeRecords(session: Session, plan: Plan, interrupted: ()
   const send = (records: Buffer, client: HttpClient) =>
     mode === 'if-absent' ? createAbsent(session, records, totals) : ingester.write(records, client)
   const options = { ...plan, done, send, interrupted }
-  const saveJobs = (jobs: number) => (position: number) => save(position, { jobs, totals })
-  if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, { ...options, save: saveJobs(jobPhase.jobs) })
+  const jobOptions = (jobs: number) => ({
+    ...options,
+    send: (records: Buffer) => sendJobs(session, records, mode, totals),
+    save: (position: number) => save(position, { jobs, totals }),
+  })
+  if (jobPhase !== undefined) await loadJobs(session, jobPhase.jobs, jobOptions(jobPhase.jobs))
   else {
     const loaded = await loadData(session, { ...options, save })
     if (mode === 'replace') totals.deleted = await deleteExtraKeys(session, plan, interrupted)
     if (mode !== 'if-absent') totals.different = await verifyRestore(session, loaded, { ...options, startedMs })
     const jobs = loaded.reduce((sum, partition) => sum + partition.jobs, 0)
     const partitions = loaded.filter((partition) => partition.jobs > 0).map(({ read }) => read)
-    if (jobs > 0) await loadJobs(session, jobs, { ...options, partitions, done: keys - jobs, save: saveJobs(jobs) })
+    if (jobs > 0) await loadJobs(session, jobs, { ...jobOptions(jobs), partitions, done: keys - jobs })
   }
   await checkpoint.remove()
   return totals
+}
+
+async function sendJobs(session: Session, records: Buffer, mode: RestoreMode, totals: Totals): Promise<void> {
+  if (mode === 'if-absent') await createAbsent(session, records, totals, (puts) => writeOnce(session, puts, true))
+  else for (const puts of splitBatches(putsOfRecords(records))) await writeOnce(session, puts, false)
 }
 
 async function deleteExtraKeys(session: Session, plan: Plan, interrupted: () => void): Promise<number> {

@@ -107,6 +107,7 @@ function storageError(
   const status = $metadata?.httpStatusCode
   const text = `${what}: ${printable(message || code || name)}${status === undefined ? '' : ` (HTTP ${status})`}`
   if (needsCredentials) return new StaleCredentials(EXIT.unavailable, 'UNAVAILABLE', text, [], CREDENTIALS_HINT)
+  if (status === 507 || name.endsWith('QuotaExceeded')) return new StorageError(EXIT.unavailable, 'DISK_FULL', text)
   if (status === 401 || status === 403 || name === 'CredentialsProviderError')
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)

@@ -2,7 +2,7 @@ import path from 'node:path'
 import { EXIT } from '../../cli/index.ts'
 import { ignoreMissing, type S3Bucket } from './s3-bucket.ts'
 import { listKeys } from './s3-listing.ts'
-import { abortUploads, putObject, S3Upload } from './s3-upload.ts'
+import { abortUploads, putObject, replaceObject, S3Upload } from './s3-upload.ts'
 import { type Storage, StorageError, type Upload } from './storage.ts'
 
 export class S3Storage implements Storage {
@@ -42,10 +42,13 @@ export class S3Storage implements Storage {
 
   /** On some servers, an object that is copied onto itself keeps its time. */
   async touch(name: string): Promise<void> {
-    const content = await this.read(name)
-    if (content === undefined)
+    const object = await this.#get(name)
+    if (object === undefined)
       throw new StorageError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has deleted ${this.at(name).location}`)
-    await this.write(name, content)
+    const { content, etag } = object
+    // The condition prevents a delayed request from undoing another process's write.
+    if (await replaceObject(this.#bucket, this.#key(name), content, etag)) return
+    if ((await this.read(name))?.equals(content)) await this.write(name, content)
   }
 
   write(name: string, content: Buffer | string): Promise<void> {
@@ -81,12 +84,14 @@ export class S3Storage implements Storage {
     await this.#bucket.request('deleted', key, (s3, object) => s3.deleteObject(object).catch(ignoreMissing))
   }
 
-  #get(name: string): Promise<{ content: Buffer; modifiedMs: number | undefined } | undefined> {
+  #get(
+    name: string,
+  ): Promise<{ content: Buffer; etag: string | undefined; modifiedMs: number | undefined } | undefined> {
     return this.#bucket.request('read', this.#key(name), async (s3, object) => {
       const response = await s3.getObject(object).catch(ignoreMissing)
       const bytes = await response?.Body?.transformToByteArray()
       const content = bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-      return content && { content, modifiedMs: response?.LastModified?.getTime() }
+      return content && { content, etag: response?.ETag, modifiedMs: response?.LastModified?.getTime() }
     })
   }
 }

@@ -80,6 +80,19 @@ export async function putObject(bucket: S3Bucket, key: string, body: Buffer): Pr
   await bucket.request('written', key, (s3, object) => s3.putObject({ ...object, ...contentOf(body) }))
 }
 
+/** Returns false if the object has changed, or the server does not support the condition. */
+export function replaceObject(bucket: S3Bucket, key: string, body: Buffer, etag: string | undefined): Promise<boolean> {
+  return bucket.request('written', key, (s3, object) =>
+    s3.putObject({ ...object, ...contentOf(body), IfMatch: etag }).then(
+      () => true,
+      (error: { $metadata?: { httpStatusCode?: number } }) => {
+        if ([400, 404, 412, 501].includes(error.$metadata?.httpStatusCode ?? 0)) return false
+        throw error
+      },
+    ),
+  )
+}
+
 /** Frees the parts of unfinished uploads. It ignores failures, because it needs permissions that backups do not. */
 export async function abortUploads(bucket: S3Bucket, prefix: string): Promise<void> {
   try {

@@ -131,6 +131,22 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'a resumed restore does not undo the work of its jobs',
   },
   {
+    id: 'retry restored jobs without an idempotency key',
+    area: 'backup',
+    file: 'tools/transfer/batches.ts',
+    before: '{ untilMs, idempotencyKey }',
+    after: '{ untilMs }',
+    breaks: 'a lost response does not repeat a completed job',
+  },
+  {
+    id: 'renew a backup lease unconditionally',
+    area: 'backup',
+    file: 'tools/backup/storage/s3-upload.ts',
+    before: 'IfMatch: etag',
+    after: 'IfMatch: undefined',
+    breaks: 'a delayed renewal does not undo a takeover',
+  },
+  {
     id: 'accept a truncated listing',
     area: 'backup',
     file: 'tools/backup/storage/s3-listing.ts',

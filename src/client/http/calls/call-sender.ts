@@ -14,6 +14,7 @@ import {
   verdictOf,
 } from '../transport/index.ts'
 import { Batcher, type Fallback } from './batcher.ts'
+import { BATCH_BYTES_MAX } from './lane.ts'
 import type { CallRequest } from './pending-call.ts'
 
 /** After this time the route is tried again, because the gateways may have been upgraded. */
@@ -78,8 +79,8 @@ export class CallSender {
   }
 
   #afterBodyLimit(request: CallRequest): Promise<HttpResponse> | undefined {
-    // A proxy with a low limit would also reject later lists.
-    if (!isLarge(request)) this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
+    // A proxy with a low limit would also reject later lists. A larger call was sent alone, and does not show that.
+    if ((request.body?.length ?? 0) <= BATCH_BYTES_MAX) this.#unbatchedUntilMs = Number.POSITIVE_INFINITY
     if (!request.isWrite) return this.#sendAlone(request)
     if (request.method !== 'PUT' || request.headers?.['idempotency-key'] === undefined) return undefined
     // The key makes a second attempt safe, but its failure says nothing about the first.
