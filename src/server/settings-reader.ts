@@ -9,6 +9,8 @@ import type { SettingsCache } from '../store/index.ts'
 const READ_TIMEOUT_MS = 1_000
 /** The pause between reads. It bounds the load that unauthenticated requests can put on the driver. */
 const PAUSE_MS = 250
+/** Heartbeats deliver only higher versions, so a store that missed an unsafe recovery depends on these reads. */
+const REREAD_MS = 30_000
 
 export class SettingsReader {
   readonly #clock: Clock
@@ -20,6 +22,7 @@ export class SettingsReader {
   #isBusy = false
   readonly #stop = new Cancellation()
   #pause: Timer | undefined
+  #reread: Timer | undefined
 
   constructor(clock: Clock, admin: Pick<AdminRouter, 'operate'>, cache: SettingsCache) {
     this.#clock = clock
@@ -27,11 +30,15 @@ export class SettingsReader {
     this.#cache = cache
   }
 
-  /** Reads whenever the cache is unconfirmed, so that a later outage of the driver finds it confirmed. */
+  /** Reads periodically and whenever the cache is unconfirmed, so that an outage of the driver finds it confirmed. */
   keepConfirmed(): void {
     this.#keepsConfirmed = true
     this.#cache.follow(() => void this.#readIfNeeded())
-    void this.#readIfNeeded()
+    const reread = (): void => {
+      this.#reread = this.#clock.after(REREAD_MS, reread)
+      void this.refresh(READ_TIMEOUT_MS)
+    }
+    reread()
   }
 
   /**
@@ -52,6 +59,7 @@ export class SettingsReader {
   stop(): void {
     this.#stop.abort()
     this.#pause?.cancel()
+    this.#reread?.cancel()
     for (const finish of this.#waiters) finish(false)
   }
 

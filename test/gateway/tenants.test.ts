@@ -46,6 +46,39 @@ test('a token that has filled the memory pool does not block the uploads of anot
   await Promise.all(puts)
 })
 
+test('the bodies of combined calls count towards the share of their token', async (t) => {
+  const memory = new MemoryPool(8_000_000, realClock)
+  const charge = t.mock.method(memory, 'charge')
+  const h = await startHarness(t, { tokens, memory })
+  const body = encode({ calls: [['PUT', '/kv/k', WAIT_MS, null, Buffer.alloc(250_000), 0]] })
+  assert.equal((await h.ask('/calls', { ...as('a'), method: 'POST', body })).status, 200)
+  const charged = charge.mock.calls.flatMap(({ arguments: [{ tokenName }, bytes] }) => (bytes > 0 ? [tokenName] : []))
+  assert.deepEqual(new Set(charged), new Set(['a']))
+})
+
+test('a watch whose token is confirmed during shutdown does not open', async (t) => {
+  let confirm: ((isRead: boolean) => void) | undefined
+  const refreshSettings = () =>
+    new Promise<boolean>((resolve) => {
+      confirm = resolve
+    })
+  const h = await startHarness(t, { tokens, refreshSettings })
+  h.router.onWatch = (watch) => watch.say({ type: 'progress', token: 't' })
+  const secret = 'flotilla.x.secret'
+  const response = h.ask('/watch', as(secret))
+  await poll('the watch waits for the token list', WAIT_MS, () => confirm !== undefined)
+  const earlier = await fetch(`http://127.0.0.1:${h.gateway.port}/watch`, as('a'))
+  const closed = h.gateway.close()
+  // It ends when draining begins.
+  await earlier.text()
+  const hash = digestOf(secret).toString('hex')
+  const stored = { hash, role: 'read', prefixes: [], rate: null, createdAtMs: 1, createdBy: 'a', expiresAtMs: null }
+  h.gateway.setClusterSettings(new Map([['tokens.x', stored]]), true)
+  confirm?.(true)
+  assert.equal((await response).status, 503)
+  await closed
+})
+
 test('each route that holds resources of a store names its token', async (t) => {
   const h = await startHarness(t, { tokens })
   let names: unknown[] = []

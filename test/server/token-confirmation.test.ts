@@ -127,6 +127,18 @@ test('a revocation takes effect on a store whose settings version is ahead, as a
     assert.deepEqual(await s4.statuses(token), [401])
   }))
 
+test('a cache whose version is ahead learns of a revocation without a push', () =>
+  withCluster(3, async (cluster) => {
+    const cache = new SettingsCache()
+    const gateway = await openGateway(cluster, 's1', cache)
+    const token = await gateway.create('acme')
+    assert.deepEqual(await gateway.statuses(token), [200])
+    cache.learn({ ...cache.config, version: 100 })
+    await gateway.revoke('acme')
+    await delay(31_000)
+    assert.deepEqual(await gateway.statuses(token), [401])
+  }))
+
 test('callers that arrive during a read of the settings share the next one', () =>
   withVirtualTime(1, async () => {
     let reads = 0

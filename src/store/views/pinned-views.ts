@@ -1,9 +1,9 @@
 import type { Clock, ClusterTime, DiskState, MemoryBudget, Random } from '../../base/index.ts'
 import { EMPTY_BYTES, extended, isBelowReserve, LIMITS } from '../../base/index.ts'
 import {
+  errorValue,
   type Item,
   type KeySpan,
-  overloaded,
   type Reply,
   storedBytesOf,
   type ViewRequest,
@@ -153,7 +153,8 @@ export class PinnedViews {
     const pending = [...this.#barriers.values()].filter((pin) => pin !== undefined)
     const exceeded = exceededLimit(usage, [...this.#views.values()], pending, memory.limitBytes)
     if (exceeded !== undefined) {
-      respondWithError(call, overloaded(`${exceeded} on store ${store.id}; close some snapshots`))
+      const hint = 'Close some snapshots, or wait until idle ones expire.'
+      respondWithError(call, errorValue('OVERLOADED', `${exceeded} on store ${store.id}`, { hint }))
       return
     }
     if (request.restMs === 0) {

@@ -31,6 +31,7 @@ export class ResultStream {
   constructor(exchange: Exchange, requestBytes: number, holdMs: number | undefined) {
     this.exchange = exchange
     this.#memory = new Reservation(exchange.memory.pool)
+    this.#memory.tokenName = exchange.memory.tokenName
     this.#memory.pool.charge(this.#memory, requestBytes)
     this.#holdMs = holdMs ?? LINGER_MS
     this.#progressMs = exchange.services.clock.nowMs()

@@ -3,7 +3,7 @@
  */
 
 import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
-import { errorValue, FlotillaError } from '../../../protocol/index.ts'
+import { draining, errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
 import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
 import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
@@ -67,7 +67,9 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   const request = requestOf(exchange)
   warnOfPlus(exchange)
   exchange.grant?.requireRange(request.start, request.end)
-  const { router, drains, limits, shares } = exchange.services
+  const { router, drains, limits, shares, isDraining } = exchange.services
+  // The request may have waited for its token's confirmation while draining closed the open watches.
+  if (isDraining()) throw new FlotillaError(draining())
   const tokenName = exchange.grant?.name
   const keysOnly = keysOnlyOf(exchange, request)
   if (!shares.watches.admits(tokenName, limits.watchesMax))

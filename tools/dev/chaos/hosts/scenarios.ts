@@ -111,9 +111,11 @@ function verdict(meter: OutageMeter, targetMs: number): string {
  */
 async function randomPacketLoss(stage: Stage): Promise<string> {
   const meter = probeShards(stage)
-  stage.deployment.links.drop(({ from, to }) => from !== to, 5)
-  await delay(STEADY_MS)
-  return verdict(meter, 5_000)
+  const { summary } = await countFailovers(stage.deployment, async () => {
+    stage.deployment.links.drop(({ from, to }) => from !== to, 5)
+    await delay(STEADY_MS)
+  })
+  return `${verdict(meter, 5_000)}; ${summary}`
 }
 
 async function longRoundTrip({ deployment, clients, keys }: Stage): Promise<string> {
@@ -213,6 +215,12 @@ async function slowSnapshot({ deployment, clients }: Stage): Promise<string> {
 }
 
 async function withoutFlapping(deployment: Deployment, disturb: () => Promise<void>): Promise<string> {
+  const { isStable, summary } = await countFailovers(deployment, disturb)
+  assert.ok(isStable, summary)
+  return summary
+}
+
+async function countFailovers(deployment: Deployment, disturb: () => Promise<void>) {
   const count = async () => {
     const terms = (await deployment.shards()).reduce((sum, { term }) => sum + (term ?? Number.NaN), 0)
     const { network = [] } = await deployment.status('a')
@@ -227,7 +235,6 @@ async function withoutFlapping(deployment: Deployment, disturb: () => Promise<vo
   await disturb()
   deployment.links.heal()
   const after = await read()
-  const result = `${after.terms - before.terms} elections, ${after.switches - before.switches} broker switches`
-  assert.ok(after.terms === before.terms && after.switches === before.switches, result)
-  return result
+  const summary = `${after.terms - before.terms} elections, ${after.switches - before.switches} broker switches`
+  return { isStable: after.terms === before.terms && after.switches === before.switches, summary }
 }
