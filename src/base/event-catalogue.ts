@@ -36,6 +36,7 @@ const AUDIT_FIELDS = {
   approximate: 'flag?',
   atLeast: 'number?',
   token: 'text?',
+  address: 'text',
   record: 'text?',
 } as const
 
@@ -289,18 +290,24 @@ export const EVENT_CATALOGUE = {
   range_deleted: row(
     'gateway',
     'info',
-    'Audit record of a range delete that removed keys. `atLeast` replaces `keys` while a request is running or its outcome is unknown.',
-    { keys: 'number?', ...AUDIT_FIELDS, address: 'text', requestId: 'text' },
+    'Audit record of a range delete request that removed keys. `keys` is absent if it failed, and may have removed some. Only lists include the range, and deletes that did not use HTTP.',
+    { keys: 'number?', ...AUDIT_FIELDS, requestId: 'text' },
   ),
   queue_purged: row(
     'gateway',
     'info',
-    'Audit record of a queue purge that removed jobs. The range is that of the queue.',
+    'Audit record of a queue purge that removed jobs. The range is that of the queue. It appears only in lists.',
     {
       jobs: 'number?',
       state: 'text',
       ...AUDIT_FIELDS,
     },
+  ),
+  deletion_recorded: row(
+    'gateway',
+    'info',
+    'This store led part of a queue purge, or of a range delete that did not use HTTP. `kind` is the type under which the audit log lists it.',
+    { kind: 'text', startedAt: 'text', atLeast: 'number', address: 'text', token: 'text?' },
   ),
   restore_reported: row(
     'gateway',

@@ -280,17 +280,17 @@ test('a list that omits matches says so in every format', async (t) => {
   assert.equal((await h.ask(`/events?since=${moment(3)}`)).json().discardedUntil, undefined)
 })
 
-test('the gateway reports a range delete itself only while a store lacks the audit log', async (t) => {
-  const emitted: string[] = []
-  const h = await startHarness(t, { events: { wants: () => true, emit: ({ type }) => void emitted.push(type) } })
-  const map = await h.router.admin.map({})
-  for (const version of ['0.4.0', '0.5.0']) {
-    t.mock.method(h.router.admin, 'map', async () => ({
-      ...map,
-      stores: map.stores.map((store) => ({ ...store, version })),
-    }))
-    await h.ask('/kv/a', { method: 'PUT', body: 'v' })
-    await h.ask('/kv?prefix=a', { method: 'DELETE' })
-    assert.equal(emitted.splice(0).includes('range_deleted'), version === '0.4.0')
-  }
+test('a list joins a range delete with its record, and a stream replays only emitted events', async (t) => {
+  const { h, history } = await start(t)
+  const type = 'range_deleted'
+  history.add({ type, data: { requestId: 'a', startedAt: moment(0), keys: 5 } })
+  const records = ['a', 'b'].map((id) => ({ id, type, ts: moment(0), data: { requestId: id, start: id, keys: 2 } }))
+  h.router.onRecall = () => ({ records })
+  const { events } = (await h.ask('/events')).json()
+  assert.deepEqual(
+    events.map(({ id, data }: EventView) => `${id} ${data.start} ${data.keys}`),
+    ['e-1 a 5', 'b b 2'],
+  )
+  const { text } = await readStream(h, `/events?format=sse&since=${moment(0)}`, {}, (all) => all.includes('id: e-1'))
+  assert.doesNotMatch(text, /"start"/)
 })

@@ -3,12 +3,11 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type EventRecord, type Logger, silentLogger } from '../../src/base/index.ts'
+import { type EventRecord, silentLogger } from '../../src/base/index.ts'
 import { RouterClient } from '../../src/client/index.ts'
 import { type EventView, startGateway } from '../../src/gateway/index.ts'
 import { encodeKvCommand } from '../../src/machine/index.ts'
 import { callStore } from '../../src/protocol/index.ts'
-import { eventsPort, openProcessEvents } from '../../src/server/diagnostics/events.ts'
 import { composeNode, type Node } from '../../src/server/index.ts'
 import { systemClock, systemRandom } from '../../src/server/system.ts'
 import { MemoryDisk, MemoryFormatMark, MemoryLog } from '../../src/storage/index.ts'
@@ -80,8 +79,8 @@ class Cluster {
     return (listing as { records: EventView[] }).records.map(({ data }) => data)
   }
 
-  emittedData(type: string): unknown[] {
-    return this.emitted.filter((event) => event.type === type).map(({ data }) => data)
+  emittedData(type: string): EventView['data'][] {
+    return this.emitted.filter((event) => event.type === type).map(({ data }) => data as EventView['data'])
   }
 }
 
@@ -112,8 +111,13 @@ testCluster('a delete across stores is one event, dated before its first effect'
   )
   const startedMs = Date.parse(String(records[0]?.startedAt))
   assert.ok(startedMs >= calledMs - 1 && startedMs < firstEffectMs)
-  await sleep(3_000)
-  assert.deepEqual(cluster.emittedData('range_deleted'), records)
+  await sleep(11_000)
+  const shares = cluster.emittedData('deletion_recorded')
+  assert.equal(
+    shares.reduce((sum, { atLeast }) => sum + Number(atLeast), 0),
+    6,
+  )
+  for (const share of shares) assert.deepEqual(Object.keys(share), ['kind', 'startedAt', 'atLeast', 'address'])
   assert.ok(new Set(Object.values(store.map.leaders)).size > 1)
   assert.deepEqual(cluster.emittedData('formats_raised'), [])
   assert.equal(await cluster.db.count({}), 0)
@@ -141,8 +145,8 @@ testCluster('a delete with an unknown outcome is recorded without a quorum', asy
   const { id } = cluster.node().store.map.map.shards[0] ?? assert.fail()
   const leader = cluster.node().store.replicas.get(id)?.leaderStore
   for (const other of STORES) if (other !== leader) cluster.node(other).store.loop.stop()
-  const deleting = cluster.node(leader).router.deleteRange('\0', '\x02', { timeoutMs: 500 })
-  await sleep(50)
+  const deleting = cluster.node(leader).router.deleteRange('\0', '\x02', { timeoutMs: 2_000 })
+  await sleep(1_050)
   assert.equal(cluster.files.size, 3, 'the record must be copied before the outcome is known')
   await assert.rejects(deleting, { outcome: 'unknown' })
   await sleep(1_000)
@@ -217,23 +221,37 @@ testCluster(
     )
     for (const format of ['json', 'csv', 'sse'])
       assert.equal((await send('write', 'GET', `/events?format=${format}`)).status, 403)
-    await sleep(3_000)
-    assert.deepEqual(cluster.emittedData('range_deleted'), [events[1]?.data])
+    assert.equal(events[0]?.data.address, 's1')
+    await cluster.db.put('t/a/1', 'v')
+    await cluster.db.put('t/a/2', 'v')
+    await send('write', 'DELETE', '/kv?prefix=t%2Fa/')
+    assert.deepEqual(
+      cluster.emittedData('range_deleted').map(({ keys }) => keys),
+      [1, 1, 2],
+    )
+    const [latest] = await cluster.records()
+    const { requestId, address } = cluster.emittedData('range_deleted').at(-1) ?? assert.fail()
+    assert.deepEqual([latest?.keys, latest?.requestId, latest?.address], [2, requestId, address])
   },
 )
 
-test('a record is streamed with its range, logged without it, and kept out of the history', async () => {
-  const logged: unknown[] = []
-  const logger: Logger = { ...silentLogger, log: (_level, _type, fields) => void logged.push(fields) }
-  const events = openProcessEvents('s1', 'info', 'json', { logger, events: undefined })
-  await events.keepHistory(undefined)
-  const port = eventsPort(events)
-  const streamed: EventView[] = []
-  port.follow({}, (batch) => streamed.push(...batch))
-  const data = { startedAt: '2026-01-31T12:00:00.000Z', start: 'secret/', end: 'secret0', state: 'all', record: 'r' }
-  events.bus.emit({ type: 'queue_purged', data })
-  assert.deepEqual(await port.query({}, 10), [])
-  assert.deepEqual(streamed, [{ id: 'r', ts: data.startedAt, level: 'info', type: 'queue_purged', store: 's1', data }])
-  assert.equal(logged.length, 1)
-  assert.doesNotMatch(JSON.stringify(logged), /secret/)
+testCluster('periodic deletes start a new record every minute', async (cluster) => {
+  for (let i = 0; i < 10; i++) {
+    await cluster.db.put('a/1', 'v')
+    await cluster.db.deleteRange({ prefix: 'a/' })
+    await sleep(7_000)
+  }
+  assert.deepEqual(
+    (await cluster.records()).map(({ keys }) => keys),
+    [1, 9],
+  )
+  assert.equal(cluster.emittedData('deletion_recorded').length, 1)
+})
+
+testCluster('deletes that remove nothing write no file', async (cluster) => {
+  for (let i = 0; i < 5; i++) {
+    await cluster.db.deleteRange({ prefix: 'empty/' })
+    await sleep(1_000)
+  }
+  assert.equal(cluster.files.size, 0)
 })

@@ -9,7 +9,7 @@ import type { SmallRecord } from '../../storage/index.ts'
 import type { Call } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { deletedBy, deletionOf } from './deletion.ts'
-import { contentsSchema, eventOf, mayHaveDeleted } from './entry.ts'
+import { contentsSchema, type Entry, eventOf, mayHaveDeleted } from './entry.ts'
 import { AuditRecorder } from './recorder.ts'
 import { AuditTable } from './table.ts'
 
@@ -62,6 +62,10 @@ export class AuditLog {
   /** The sequence numbers of the last change by this store, and of the last one in the file. */
   #recorded = 0
   #saved: number
+  /** See `versionsOf`. */
+  #savedVersions: string
+  /** The start times, by id, of the entries that had only unresolved requests at the last save. */
+  #unresolved = new Map<string, number>()
   #saving: Promise<void> | undefined
   #hasSaveFailed = false
   #pushTimer: Timer | undefined
@@ -83,6 +87,9 @@ export class AuditLog {
     const stored = contentsSchema.safeParse(JSON.parse(options.file?.read() ?? 'null'))
     if (stored.success) this.#table.merge(stored.data)
     this.#saved = this.#table.sequence
+    const { entries } = this.#table.changesAfter(0)
+    this.#savedVersions = versionsOf(entries)
+    this.#unresolved = unresolvedOf(entries)
     this.#changed()
   }
 
@@ -142,12 +149,21 @@ export class AuditLog {
     })
   }
 
+  /** Deletes that remove nothing cause no write, unless they are still unresolved at the next save. */
   async #save(): Promise<void> {
     const { sequence } = this.#table
     if (sequence === this.#saved) return
+    const contents = this.#table.changesAfter(0)
+    const unresolved = unresolvedOf(contents.entries)
+    const entries = contents.entries.filter(
+      ({ id, startedMs }) => this.#isClosed || !unresolved.has(id) || this.#unresolved.get(id) === startedMs,
+    )
+    this.#unresolved = unresolved
+    const versions = versionsOf(entries)
     try {
-      await this.#options.file?.write(JSON.stringify(this.#table.changesAfter(0)))
-      this.#saved = sequence
+      if (versions !== this.#savedVersions) await this.#options.file?.write(JSON.stringify({ ...contents, entries }))
+      this.#savedVersions = versions
+      if (entries.length === contents.entries.length) this.#saved = sequence
       this.#hasSaveFailed = false
     } catch (error) {
       // The entries stay in memory, and the write is retried.
@@ -234,4 +250,14 @@ export class AuditLog {
     this.#peers.set(id, peer)
     return peer
   }
+}
+
+/** Identifies the state of the entries that are listed. */
+function versionsOf(entries: readonly Entry[]): string {
+  return JSON.stringify(entries.filter(mayHaveDeleted).map(({ id, version }) => [id, version]))
+}
+
+function unresolvedOf(entries: readonly Entry[]): Map<string, number> {
+  const matches = entries.filter(({ deleted, unresolved }) => deleted === 0 && unresolved > 0)
+  return new Map(matches.map(({ id, startedMs }) => [id, startedMs]))
 }

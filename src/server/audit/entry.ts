@@ -10,6 +10,8 @@ import { ORIGIN_CHARS_MAX } from '../../protocol/index.ts'
 
 /** Entries with the same subject belong to one record unless they are further apart than this. */
 export const RECORD_GAP_MS = 10_000
+/** An entry accepts requests, and a record accepts entries, for this long after its start. */
+export const GROUPING_MS_MAX = 60_000
 
 const time = z.int().min(0).max(8e15)
 
@@ -47,9 +49,9 @@ export type Subject = z.infer<typeof subjectSchema>
 export type Entry = Readonly<z.infer<typeof entrySchema>>
 export type Contents = z.infer<typeof contentsSchema>
 
-/** Equal for all requests of one delete, also if they pass through different gateways. */
-export function subjectKey({ type, start, end, isInferred, address, token, state }: Subject): string {
-  return JSON.stringify(isInferred ? [address] : [start, end, token, type === 'queue_purged' ? [state] : address])
+/** Equal for all slices of one delete. */
+export function subjectKey({ type, start, end, isInferred, address, requestId, token, state }: Subject): string {
+  return JSON.stringify(isInferred ? [address] : [type, start, end, address, requestId, token, state])
 }
 
 export function mayHaveDeleted({ deleted, unresolved }: Entry): boolean {
@@ -85,11 +87,12 @@ export function eventOf(total: Entry) {
     ...(total.isInferred || isCut ? { approximate: true } : {}),
     ...(isExact ? {} : { atLeast: deleted }),
     ...(token === null ? {} : { token }),
+    address,
     record: id,
   }
   if (type === 'queue_purged')
     return { type, data: { ...(isExact ? { jobs: deleted } : {}), state: total.state ?? 'all', ...data } }
-  return { type, data: { ...(isExact ? { keys: deleted } : {}), ...data, address, requestId: total.requestId ?? id } }
+  return { type, data: { ...(isExact ? { keys: deleted } : {}), ...data, requestId: total.requestId ?? id } }
 }
 
 function printableKey(key: string): string {

@@ -1,10 +1,9 @@
 /** Maintains the audit entries of the deletes that this store leads, and emits their events. */
 import type { Clock, EventSink, Timer } from '../../base/index.ts'
 import type { Deletion } from './deletion.ts'
-import { type Entry, enclosingRange, eventOf, mayHaveDeleted, RECORD_GAP_MS, subjectKey } from './entry.ts'
-import type { AuditRecord, AuditTable } from './table.ts'
+import { type Entry, enclosingRange, GROUPING_MS_MAX, mayHaveDeleted, RECORD_GAP_MS, subjectKey } from './entry.ts'
+import type { AuditTable } from './table.ts'
 
-/** An event is emitted once its record has not changed for this long. */
 const SWEEP_MS = 1_000
 const OPEN_MAX = 1_000
 const RETRY_KEYS_MAX = 1_000
@@ -15,10 +14,10 @@ const RETRY_MS_MAX = 60_000
 interface OpenEntry {
   entry: Entry
   running: number
-  isEmitted: boolean
-  /** The end of its record at the last sweep, and for how long that has not changed. */
-  recordEndedMs: number
-  quietMs: number
+  /** On the monotonic clock. */
+  readonly openedMs: number
+  lastEffectMs: number
+  isClosed: boolean
 }
 
 interface RecorderOptions {
@@ -62,25 +61,24 @@ export class AuditRecorder {
       open.running--
       if (deleted === 0 || (deleted !== undefined && this.#isRepeat(retryKey))) {
         this.#update(open, { unresolved: entry.unresolved - 1 })
-        return
+      } else {
+        open.lastEffectMs = clock.nowMs()
+        this.#update(open, {
+          ...enclosingRange(entry, subject),
+          // The wall clock may have been set back.
+          startedMs: Math.min(entry.startedMs, startedMs),
+          endedMs: Math.max(entry.endedMs, Math.ceil(clock.wallMs())),
+          ...(deleted === undefined ? {} : { deleted: entry.deleted + deleted, unresolved: entry.unresolved - 1 }),
+        })
       }
-      open.isEmitted = false
-      open.quietMs = 0
-      this.#update(open, {
-        ...enclosingRange(entry, subject),
-        // The wall clock may have been set back.
-        startedMs: Math.min(entry.startedMs, startedMs),
-        endedMs: Math.max(entry.endedMs, Math.ceil(clock.wallMs())),
-        ...(deleted === undefined ? {} : { deleted: entry.deleted + deleted, unresolved: entry.unresolved - 1 }),
-      })
+      this.#emitIfFinal(open)
     }
   }
 
   /** Emits the outstanding events. */
   close(): void {
     this.#timer?.cancel()
-    const records = this.#recordsByEntry()
-    for (const open of this.#open.values()) this.#emit(open, records.get(open.entry.id))
+    for (const [key, open] of this.#open) this.#closeEntry(key, open)
   }
 
   #openEntry({ subject }: Deletion): OpenEntry {
@@ -89,14 +87,12 @@ export class AuditRecorder {
     if (known !== undefined) return known
     for (const [oldestKey, oldest] of this.#open) {
       if (this.#open.size < OPEN_MAX) break
-      if (oldest.running > 0) continue
-      this.#emit(oldest, undefined)
-      this.#open.delete(oldestKey)
+      this.#closeEntry(oldestKey, oldest)
     }
-    const { store, instance } = this.#options
+    const { store, instance, clock } = this.#options
     const id = `${instance}-${++this.#created}`
     const entry = { ...subject, id, version: 0, store, startedMs: 0, endedMs: 0, deleted: 0, unresolved: 0 }
-    const open = { entry, running: 0, isEmitted: true, recordEndedMs: 0, quietMs: 0 }
+    const open = { entry, running: 0, openedMs: clock.nowMs(), lastEffectMs: clock.nowMs(), isClosed: false }
     this.#open.set(key, open)
     return open
   }
@@ -121,28 +117,26 @@ export class AuditRecorder {
   }
 
   readonly #sweep = (): void => {
-    const records = this.#recordsByEntry()
+    const nowMs = this.#options.clock.nowMs()
     for (const [key, open] of this.#open) {
-      const record = records.get(open.entry.id)
-      const { endedMs } = record?.total ?? open.entry
-      open.quietMs = endedMs === open.recordEndedMs ? open.quietMs + SWEEP_MS : 0
-      open.recordEndedMs = endedMs
-      if (open.quietMs === 0 || open.running > 0) continue
-      this.#emit(open, record)
-      if (open.quietMs >= RECORD_GAP_MS - SWEEP_MS) this.#open.delete(key)
+      const isIdle = nowMs - open.lastEffectMs >= RECORD_GAP_MS - SWEEP_MS
+      if (isIdle || nowMs - open.openedMs >= GROUPING_MS_MAX) this.#closeEntry(key, open)
     }
     this.#timer = this.#open.size === 0 ? undefined : this.#options.clock.after(SWEEP_MS, this.#sweep)
   }
 
-  /** Only the store that served the last request emits. Without a record, the event covers this store's share. */
-  #emit(open: OpenEntry, record: AuditRecord | undefined): void {
-    if (open.isEmitted) return
-    open.isEmitted = true
-    const last = record?.entries.findLast(({ endedMs }) => endedMs === record.total.endedMs) ?? open.entry
-    if (last.id === open.entry.id) this.#options.events.emit(eventOf(record?.total ?? open.entry))
+  #closeEntry(key: string, open: OpenEntry): void {
+    this.#open.delete(key)
+    open.isClosed = true
+    this.#emitIfFinal(open)
   }
 
-  #recordsByEntry(): Map<string, AuditRecord> {
-    return new Map(this.#options.table.records().flatMap((record) => record.entries.map(({ id }) => [id, record])))
+  /** The event omits the range, because keys are never logged. A gateway reports the requests that have an id. */
+  #emitIfFinal({ entry, isClosed, running }: OpenEntry): void {
+    if (!isClosed || running > 0 || !mayHaveDeleted(entry) || entry.requestId !== null) return
+    const { type: kind, deleted: atLeast, address, token } = entry
+    const startedAt = new Date(entry.startedMs).toISOString()
+    const data = { kind, startedAt, atLeast, address, ...(token === null ? {} : { token }) }
+    this.#options.events.emit({ type: 'deletion_recorded', data })
   }
 }

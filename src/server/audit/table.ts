@@ -1,5 +1,13 @@
 /** A store's bounded copy of the audit log. Merging is idempotent, so entries may arrive repeatedly and in any order. */
-import { type Contents, type Entry, mayHaveDeleted, RECORD_GAP_MS, subjectKey, sumOf } from './entry.ts'
+import {
+  type Contents,
+  type Entry,
+  GROUPING_MS_MAX,
+  mayHaveDeleted,
+  RECORD_GAP_MS,
+  subjectKey,
+  sumOf,
+} from './entry.ts'
 
 const ENTRIES_MAX = 1_000
 const BYTES_MAX = 256 * 1024
@@ -13,7 +21,7 @@ interface Row {
   readonly sequence: number
 }
 
-export interface AuditRecord {
+interface AuditRecord {
   total: Entry
   readonly entries: Entry[]
   bytes: number
@@ -54,7 +62,7 @@ export class AuditTable {
     for (const { entry, subject, bytes } of rows) {
       const key = mayHaveDeleted(entry) ? subject : entry.id
       const known = latest.get(key)
-      if (known !== undefined && entry.startedMs <= known.total.endedMs + RECORD_GAP_MS) {
+      if (known !== undefined && continues(known.total, entry)) {
         known.total = sumOf(known.total, entry)
         known.entries.push(entry)
         known.bytes += bytes
@@ -101,6 +109,10 @@ export class AuditTable {
       if (mayHaveDeleted(record.total)) this.discardedMs = Math.max(this.discardedMs, record.total.endedMs)
     }
   }
+}
+
+function continues(total: Entry, { startedMs }: Entry): boolean {
+  return startedMs <= total.endedMs + RECORD_GAP_MS && startedMs < total.startedMs + GROUPING_MS_MAX
 }
 
 function classOf(total: Entry): string {

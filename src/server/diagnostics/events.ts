@@ -55,7 +55,7 @@ export function openProcessEvents(
   host?: { readonly logger: Logger | undefined; readonly events: EventBus | undefined },
 ): ProcessEvents {
   let lines = linesOf(format, host?.logger)
-  const output: EventOutput = { name: 'console', write: (events) => lines.write(events.map(withoutRange)) }
+  const output: EventOutput = { name: 'console', write: (events) => lines.write(events) }
   const parent = host?.events?.of(store)
   const bus = new EventBus({ store, clock: systemClock, outputs: [{ output, level }], parent })
   let history: EventHistory | undefined
@@ -65,11 +65,8 @@ export function openProcessEvents(
   })
   const memory: EventOutput = {
     name: 'history',
-    write(all: readonly Event[]) {
-      // The audit log keeps its own records.
-      const events = all.filter((event) => !isAuditRecord(event))
-      return history === undefined ? started.then(() => history?.write(events)) : history.write(events)
-    },
+    write: (events: readonly Event[]) =>
+      history === undefined ? started.then(() => history?.write(events)) : history.write(events),
     close: () => history?.close(),
   }
   bus.add({ level: 'debug', output: memory })
@@ -93,22 +90,6 @@ export function openProcessEvents(
   }
 }
 
-function isAuditRecord({ type, data }: Event): boolean {
-  return (type === 'range_deleted' || type === 'queue_purged') && data.record !== undefined
-}
-
-/** Keys are never logged. */
-function withoutRange(event: Event): Event {
-  if (!isAuditRecord(event)) return event
-  const { start: _start, end: _end, ...data } = event.data
-  return { ...event, data }
-}
-
-/** A streamed record has the id and time under which it is listed, so that a reader can resume after it. */
-function asListed(event: Event): Event {
-  return isAuditRecord(event) ? { ...event, id: String(event.data.record), ts: String(event.data.startedAt) } : event
-}
-
 function linesOf(format: LogFormat, logger: Logger | undefined): EventOutput {
   if (logger === undefined) return format === 'json' ? jsonOutput() : consoleOutput()
   return {
@@ -130,7 +111,7 @@ export function eventsPort({ bus, history }: ProcessEvents): EventsPort {
     follow(filter, take) {
       const write = (events: readonly Event[]): void => {
         const passing = events.filter((event) => passes(event, filter))
-        if (passing.length > 0) take(passing.map(asListed))
+        if (passing.length > 0) take(passing)
       }
       const { types } = filter
       return bus.add({

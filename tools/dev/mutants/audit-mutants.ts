@@ -45,9 +45,9 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
   {
     id: 'log the range of a delete',
     area: 'audit',
-    file: 'src/server/diagnostics/events.ts',
-    before: 'events.map(withoutRange)',
-    after: 'events',
+    file: 'src/server/audit/recorder.ts',
+    before: '{ kind, startedAt,',
+    after: '{ start: entry.start, kind, startedAt,',
     breaks: 'keys are never logged',
   },
 ]

@@ -9,6 +9,8 @@ import { newestFirst } from './merged-lists.ts'
 const AUDIT_TYPES = ['range_deleted', 'queue_purged']
 /** Leaves the store time to collect the latest entries from the others. */
 const AUDIT_TIMEOUT_MS = 1_500
+/** The largest difference between the start times of a gateway's event and of the same request's record. */
+const SAME_REQUEST_MS = 60_000
 
 export interface EventsRequest {
   readonly port: EventsPort
@@ -17,6 +19,8 @@ export interface EventsRequest {
   readonly limit: number
   /** The store whose events are wanted; undefined for all of them. */
   readonly only: string | undefined
+  /** A stream replays only what it could have delivered live, which excludes the audit log. */
+  readonly isReplay?: boolean
 }
 
 /** See `schemas.events`. */
@@ -40,16 +44,45 @@ export async function eventsOfAll(exchange: Exchange, request: EventsRequest): P
   const mine = async (): Promise<object> => ({ events: await port.query(filter, limit) })
   const { answers, missing } = await queryStores(exchange, mine, 'events', { filter, limit }, only)
   const reachable = answers.map(({ store }) => store)
-  const audit = await readAuditLog(exchange, { ...request, limit }, reachable)
+  const audit = request.isReplay ? {} : await readAuditLog(exchange, { ...request, limit }, reachable)
   const { records = [], discardedMs = 0 } = audit
   const lists = answers.map(({ document }) => (document as { readonly events?: readonly EventView[] }).events ?? [])
-  const events = newestFirst([...lists, records], limit)
+  const events = newestFirst(joinRecords(lists, records), limit)
   return {
     events: events.slice(0, request.limit),
     missing: [...missing, ...(audit.missing ?? [])],
     truncated: events.length === limit,
     ...(discardedMs > (filter.sinceMs ?? 0) ? { discardedUntil: new Date(discardedMs).toISOString() } : {}),
   }
+}
+
+/**
+ * Adds the range to each gateway event that has a record, and appends the other records as a list. A caller may reuse
+ * a request id, so an ambiguous match keeps both.
+ */
+function joinRecords(lists: readonly (readonly EventView[])[], records: readonly EventView[]): EventView[][] {
+  const emitted = byRequest(lists.flat())
+  const joined = new Map<EventView, EventView>()
+  const others = new Set(records)
+  for (const [key, record] of byRequest(records)) {
+    const event = emitted.get(key)
+    if (event === undefined || record === undefined) continue
+    if (Math.abs(Date.parse(record.ts) - Date.parse(String(event.data.startedAt))) > SAME_REQUEST_MS) continue
+    const { keys: _keys, atLeast: _atLeast, ...fields } = record.data
+    joined.set(event, { ...event, data: { ...fields, ...event.data } })
+    others.delete(record)
+  }
+  return [...lists.map((list) => list.map((event) => joined.get(event) ?? event)), [...others]]
+}
+
+/** A request with several range deletes maps to undefined. */
+function byRequest(events: readonly EventView[]): Map<string, EventView | undefined> {
+  const found = new Map<string, EventView | undefined>()
+  for (const event of events.filter(({ type }) => type === 'range_deleted')) {
+    const key = JSON.stringify([event.data.requestId, event.data.address, event.data.token])
+    found.set(key, found.has(key) ? undefined : event)
+  }
+  return found
 }
 
 /** Returns a warning if the list has only part of the matches. */

@@ -137,7 +137,7 @@ async function past(
 ): Promise<{ readonly events: EventView[]; readonly warning?: string | undefined }> {
   if (lastId === undefined && request.filter.sinceMs === undefined) return { events: [] }
   const limit = lastId === undefined ? request.limit : HISTORY_LIMIT_MAX
-  const list = await eventsOfAll(exchange, { ...request, limit })
+  const list = await eventsOfAll(exchange, { ...request, limit, isReplay: true })
   const seen = list.events.findIndex((event) => event.id === lastId)
   if (seen >= 0) return { events: list.events.slice(0, seen).reverse() }
   return { events: list.events.toReversed(), warning: omissionsOf(list) }

@@ -215,27 +215,19 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, query.boolean('partial') ? { deleted, next } : { deleted })
 }
 
-/**
- * Leaders record range deletes in the audit log. Those up to 0.4.0 do not, so the gateway emits an event of its own
- * while the cluster may have one. It omits the bounds, because keys are never logged.
- */
+/** The event omits the bounds, because keys are never logged. */
 async function audited(
   exchange: Exchange,
   deleteRange: () => Promise<DeleteRangeResponse>,
 ): Promise<DeleteRangeResponse> {
-  const { clock, events, router } = exchange.services
+  const { clock, events } = exchange.services
   const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...callerOf(exchange) }
-  const emit = async (count: { keys?: number }): Promise<void> => {
-    const map = await router.admin.map({ allowsCached: true }).catch(() => undefined)
-    const hasOlderStore = map?.stores.some(({ state, version }) => state !== 'gone' && /^0\.[1-4]\./.test(version))
-    if (hasOlderStore !== false) events.emit({ type: 'range_deleted', data: { ...count, ...data } })
-  }
   try {
     const response = await deleteRange()
-    if (response.deleted > 0) void emit({ keys: response.deleted })
+    if (response.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: response.deleted, ...data } })
     return response
   } catch (error) {
-    void emit({})
+    events.emit({ type: 'range_deleted', data })
     throw error
   }
 }
