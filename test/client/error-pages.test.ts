@@ -40,12 +40,12 @@ test('behind a proxy', async (t) => {
   const { base } = await startStore(t)
   let nextPage: Page | undefined
   /** Two addresses allow failover. The routes that match `missing` respond as in an older release. */
-  const open = (missing?: RegExp) => {
+  const open = (missing?: RegExp, bodyBytesMax = 2 ** 20) => {
     const wire = fetchWire(async (url, init) => {
       const { pathname, search } = new URL(url)
       if (missing?.test(pathname)) return await problem(404, 'ROUTE_NOT_FOUND', { server: 'nginx' })()
       const bytes = (init.body as Uint8Array | undefined)?.length ?? 0
-      if (bytes > 2 ** 20) return new Response(null, { status: 413 })
+      if (bytes > bodyBytesMax) return new Response(null, { status: 413 })
       const response = await fetch(base + pathname + search, init)
       const page = nextPage
       if (page === undefined || bytes === 0) return response
@@ -102,6 +102,26 @@ test('behind a proxy', async (t) => {
     const { mock } = t.mock.method(globalThis, 'fetch')
     await Promise.all([db.put('list/1', value), db.put('list/2', value)])
     assert.equal(mock.calls.filter((call) => String(call.arguments[0]).includes('/kv64/')).length, 2)
+  })
+
+  await t.test('concurrent writes pass a low body limit, and are applied once', async () => {
+    for (const limit of [8_192, 65_536, 100_000]) {
+      await using db = open(undefined, limit)
+      for (const length of [1, 5, 40]) {
+        const keys = Array.from({ length }, (_, i) => `burst/${limit}/${length}/${i}`)
+        await Promise.all(keys.map((key) => db.put(key, new Uint8Array(3_000), { ifAbsent: true })))
+      }
+    }
+  })
+
+  await t.test('a list size is probed once, and a later 413 proves nothing', async (t) => {
+    await using db = open()
+    const burst = () => ['a', 'b'].map((key) => db.put(key, new Uint8Array(8_000)))
+    await Promise.all(burst())
+    const { mock } = t.mock.method(globalThis, 'fetch')
+    nextPage = () => new Response(null, { status: 413 })
+    await Promise.all(burst().map((put) => assert.rejects(put, UNKNOWN)))
+    assert.equal(mock.calls.filter((call) => call.arguments[1]?.method === 'POST').length, 1)
   })
 
   await t.test('the largest value passes a body limit of 1 MiB', async () => {

@@ -146,3 +146,16 @@ test("each job of a take counts towards the token's rate", async (t) => {
   const { jobs } = Object(await (await post('worker', 'take', { ttl: 600, limit: 100 })).json())
   assert.deepEqual([jobs.length, (await post('worker', 'take', { ttl: 600 })).status], [3, 429])
 })
+
+test('a throttled worker halves its slots, and regains them as jobs complete', () =>
+  TestCluster.with(CLUSTER, async ({ client: db }) => {
+    const queue = new Queue(db, 'q', ONCE)
+    await Promise.all(Array.from({ length: 30 }, () => queue.push('a')))
+    const handler = (_: Item, delivery: number) => sleep(1_000).then(() => delivery <= 4 && failure('OVERLOADED'))
+    const working = workFor(queue, 6_000, handler, { concurrency: 4 })
+    await sleep(1_500)
+    assert.equal((await queue.counts()).active, 2)
+    await sleep(4_000)
+    assert.equal((await queue.counts()).active, 4)
+    await working
+  }))

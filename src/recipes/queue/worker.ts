@@ -8,6 +8,7 @@ import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isThrottled, type TakenItem } from './item.ts'
 import type { RetryPolicy } from './retry-policy.ts'
+import { SlotLimit } from './slot-limit.ts'
 import type { Item, WorkOptions } from './types.ts'
 
 const CONCURRENCY_MAX = 1_000
@@ -36,8 +37,10 @@ export async function work(
   if (rest.signal?.aborted === true) return
   const stop = new AbortController()
   const unsubscribe = onAbort(toCallOptions('lock', rest).signal, () => stop.abort())
+  const slots = new SlotLimit(concurrency)
   const run = async ({ item: job, lock, isFinished, refund }: TakenItem): Promise<void> => {
     if (!lock.isHeld) return void (await refund())
+    const limitAtStart = slots.limit
     try {
       await handler(job)
       await job.done()
@@ -50,9 +53,12 @@ export async function work(
           outcome: 'none',
           retryable: false,
         })
+      slots.grow()
     } catch (error) {
-      if (isThrottled(error)) await refund()
-      else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT) })
+      if (isThrottled(error)) {
+        slots.halve(limitAtStart)
+        await refund()
+      } else await job.giveBack({ delay: policy.delayMsAfter(job.attempts, BACKOFF_MS_DEFAULT) })
       await onError(error, job)
     }
   }
@@ -63,16 +69,17 @@ export async function work(
       await sleep(webTimers, RETRY_MS)
       return undefined
     })
-  await dispatch(concurrency, stop, next, run).finally(unsubscribe)
+  await dispatch(slots, stop, next, run).finally(unsubscribe)
 }
 
 /** Keeps the slots filled until `stop` aborts, as it does on any error. Settles when all takes and jobs have ended. */
 async function dispatch(
-  concurrency: number,
+  slots: SlotLimit,
   stop: AbortController,
   take: (limit: number, waitMs: number) => Promise<Batch | undefined>,
   run: (job: TakenItem) => Promise<void>,
 ): Promise<void> {
+  const { concurrency } = slots
   const errors: unknown[] = []
   /** Slots that have no job, and for which no take is in progress. */
   let free = concurrency
@@ -106,7 +113,8 @@ async function dispatch(
     wake()
   }
   while (!stop.signal.aborted || free < concurrency) {
-    if (!stop.signal.aborted && free > 0 && takes < takesMax) void fill(Math.min(free, limitMax))
+    const usable = free - (concurrency - slots.limit)
+    if (!stop.signal.aborted && usable > 0 && takes < takesMax) void fill(Math.min(usable, limitMax))
     else
       await new Promise<void>((resolve) => {
         wake = resolve

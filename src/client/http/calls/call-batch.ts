@@ -29,6 +29,11 @@ const HEADERS = { 'content-type': CALLS_TYPE }
 /** An encoder keeps its largest buffer, so larger requests get their own. */
 const SHARED_ENCODER_BYTES_MAX = 512 * 1024
 const sharedEncoder = new Encoder()
+/** Any proxy is assumed to accept a body of this size. */
+const UNPROBED_BYTES_MAX = 8 * 1024
+/** Upper bounds on what the encoding adds. */
+const CALL_FRAMING_BYTES = 40
+const HEADER_FRAMING_BYTES = 4
 
 /** Receives the result of a call, and returns what it shows about the gateway. */
 export type ResultHandler = (call: PendingCall, response: HttpResponse) => Verdict
@@ -70,6 +75,7 @@ export class CallBatch {
       path: CALLS_PATH,
       headers: HEADERS,
       probesRoute: true,
+      probeBytes: this.#probeBytes,
       isWrite: calls.some(({ request }) => request.isWrite),
       timeoutMs: Math.max(...timeouts),
       urgentMs: Math.min(...timeouts),
@@ -79,6 +85,16 @@ export class CallBatch {
       classify: () => this.#verdict,
       prepare: (endpoint) => this.#prepare(endpoint),
     }
+  }
+
+  /** A power of two, so that growing lists need few probes. A single call could not be sent in smaller requests. */
+  get #probeBytes(): number {
+    if (this.calls.length === 1) return 0
+    let bytes = this.bytes + this.calls.length * CALL_FRAMING_BYTES
+    for (const { request } of this.calls)
+      for (const name in request.headers)
+        bytes += name.length + (request.headers[name]?.length ?? 0) + HEADER_FRAMING_BYTES
+    return bytes <= UNPROBED_BYTES_MAX ? 0 : 2 ** Math.ceil(Math.log2(bytes))
   }
 
   /** Closes the connection once no caller waits for it. */

@@ -64,7 +64,7 @@ export class CallSender {
 
   readonly #fallback: Fallback = (request, rejection) => {
     const { status, problem } = rejection
-    if (status === 413 && problem === undefined) return this.#afterBodyLimit(request)
+    if (status === 413 && problem === undefined) return this.#afterBodyLimit(request, rejection)
     if (request.isWrite && !rejection.hadNoEffect) return undefined
     if (isRouteRejection(rejection)) {
       return this.#sendAsPost(request).then((response) => {
@@ -78,7 +78,12 @@ export class CallSender {
     return status === 401 && request.method === 'GET' ? this.#sendAlone(request) : undefined
   }
 
-  #afterBodyLimit(request: CallRequest): Promise<HttpResponse> | undefined {
+  #afterBodyLimit(request: CallRequest, rejection: HttpResponse): Promise<HttpResponse> | undefined {
+    // Only the probe was sent.
+    if (rejection.hadNoEffect) {
+      this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
+      return this.#sendAsPost(request)
+    }
     // A proxy with a low limit would also reject later lists. A larger call was sent alone, and does not show that.
     if ((request.body?.length ?? 0) <= BATCH_BYTES_MAX) this.#unbatchedUntilMs = Number.POSITIVE_INFINITY
     if (!request.isWrite) return this.#sendAlone(request)

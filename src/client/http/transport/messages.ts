@@ -34,6 +34,8 @@ export interface HttpRequest {
    * follows a probe: the same request without a body, which must have no effect.
    */
   readonly probesRoute?: boolean | undefined
+  /** Pads the probe with zeros, which tests a proxy's body limit. Each larger size needs another probe. */
+  readonly probeBytes?: number
   /** Classifies a 2xx response that can contain failures, such as that of a batch. */
   readonly classify?: ((response: HttpResponse) => Verdict) | undefined
   /** The shortest timeout of the calls in the request, which determines when it is hedged. */
@@ -62,6 +64,11 @@ export function verdictOf({ classify }: HttpRequest, attempt: HttpResponse | Fai
 /** Whether the response is that of a gateway, proxy or middleware that does not accept the route. */
 export function isRouteRejection({ status, problem }: HttpResponse): boolean {
   return problem === undefined ? [403, 404, 405, 415].includes(status) : problem.code === 'ROUTE_NOT_FOUND'
+}
+
+/** Whether the response is that of a proxy or middleware whose body limit was exceeded. */
+export function isBodyRejection({ status, problem }: HttpResponse): boolean {
+  return status === 413 && problem === undefined
 }
 
 /** Whether the status indicates an overloaded or isolated gateway, or a proxy that cannot reach one. */

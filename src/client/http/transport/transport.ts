@@ -5,7 +5,7 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
-import { Cancellation, type CancelSignal, EMPTY_BYTES } from '../../../base/index.ts'
+import { Cancellation, type CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { EndpointHealth } from './endpoint-health.ts'
@@ -16,6 +16,7 @@ import {
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
+  isBodyRejection,
   isRouteRejection,
   isUnavailable,
   NoResponseError,
@@ -85,8 +86,8 @@ export class HttpTransport {
   readonly #pool: RequestPool
   readonly #health: EndpointHealth
   readonly #closing = new Cancellation()
-  /** The URLs that need no further probe; see `probesRoute`. */
-  readonly #acceptedRoutes = new Set<string>()
+  /** The body size up to which each URL needs no further probe; see `probesRoute`. */
+  readonly #acceptedRoutes = new Map<string, number>()
   #streams = 0
   /** Whether the client's credentials have ever been accepted. */
   wasAuthorised = false
@@ -211,7 +212,8 @@ export class HttpTransport {
     deadlineMs: number,
     controller: Cancellation,
   ): Promise<Attempt> {
-    if (request.probesRoute === true && !this.#acceptedRoutes.has(endpoint + request.path)) {
+    const { probesRoute, probeBytes = 0, path } = request
+    if (probesRoute === true && probeBytes > (this.#acceptedRoutes.get(endpoint + path) ?? -1)) {
       const failure = await this.#probeRoute(endpoint, request, deadlineMs, controller)
       if (failure !== undefined) return failure
     }
@@ -228,11 +230,21 @@ export class HttpTransport {
   ): Promise<Attempt | undefined> {
     const controller = new Cancellation()
     onAbort(write, () => controller.abort(write.reason))
-    const probe = await this.#attempt(endpoint, request, deadlineMs, controller, collectResponse, EMPTY_BYTES)
+    const padding = new Uint8Array(request.probeBytes ?? 0)
+    const probe = await this.#attempt(endpoint, request, deadlineMs, controller, collectResponse, padding)
     if (write.aborted) return { endpoint, reason: String(write.reason), isTimeout: false, maybeSent: false }
     if (!isResponse(probe)) return probe.isTimeout || !probe.maybeSent ? { ...probe, maybeSent: false } : undefined
     this.wasAuthorised ||= probe.ok && probe.isVerified
-    return probe.status === 401 || isRouteRejection(probe) ? probe.withOutcome('none') : undefined
+    // Gateways before 0.5.0 reject the padding, which also shows that it arrived.
+    if (padding.length > 0 && (probe.ok || probe.problem?.code === 'INVALID_ARGUMENT'))
+      this.#acceptRoute(endpoint + request.path, padding.length)
+    return probe.status === 401 || isBodyRejection(probe) || isRouteRejection(probe)
+      ? probe.withOutcome('none')
+      : undefined
+  }
+
+  #acceptRoute(url: string, bytes: number): void {
+    this.#acceptedRoutes.set(url, Math.max(bytes, this.#acceptedRoutes.get(url) ?? 0))
   }
 
   /**
@@ -383,7 +395,7 @@ export class HttpTransport {
     const verdict = verdictOf(request, attempt)
     this.wasAuthorised ||= isResponse(attempt) && attempt.ok && request.path !== PROBE.path
     if (request.probesRoute === true && isResponse(attempt)) {
-      if (attempt.ok) this.#acceptedRoutes.add(attempt.endpoint + request.path)
+      if (attempt.ok) this.#acceptRoute(attempt.endpoint + request.path, 0)
       else if (isRouteRejection(attempt)) this.#acceptedRoutes.delete(attempt.endpoint + request.path)
     }
     if (verdict === 'served') this.#health.promote(attempt.endpoint)

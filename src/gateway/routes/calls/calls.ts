@@ -51,7 +51,7 @@ export function callsRoute(set: ExchangeSet, dispatch: (call: Exchange) => void)
     },
     responses: [
       { status: 200, description: 'Binary results, in order of completion', content: [{ type: RESULTS_TYPE }] },
-      { status: 204, description: 'The body was empty. Clients check in this way that the route is reachable' },
+      { status: 204, description: 'The body was empty or all zeros. Clients probe the route and its size limit' },
       { status: 413, description: 'Too many calls, or too many bytes' },
     ],
   }
@@ -63,7 +63,7 @@ async function runCalls(exchange: Exchange, set: ExchangeSet, dispatch: (call: E
     throw invalidArgument('Idempotency-Key must be set on each call, not on the list')
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
-  if (body.length === 0) return exchange.sendEmpty(204)
+  if (body.every((byte) => byte === 0)) return exchange.sendEmpty(204)
   const { calls, holdMs } = parseCalls(decodeDocument(body, 'msgpack'))
   if (exchange.phase === 'done') return
   exchange.delegate()
