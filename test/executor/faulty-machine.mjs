@@ -1,4 +1,7 @@
 /** A machine module whose commands fail in every way that a store must contain. */
+import { isMainThread } from 'node:worker_threads'
+
+const recurse = (depth) => (depth === 0 ? 0 : 1 + recurse(depth - 1))
 const never = new Promise(() => {})
 
 const actions = {
@@ -30,6 +33,7 @@ const actions = {
     void Promise.reject(new Error('stray rejection'))
     setTimeout(() => actions.missing())
   },
+  environment: () => [isMainThread, recurse(20_000), process.env.NODE_OPTIONS],
   pid: () => process.pid,
   echo: (_tx, key) => key,
   crash: () => process.kill(process.pid, 'SIGKILL'),

@@ -4,8 +4,11 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { Readable, Writable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import type { CommandTask, GroupReads, GroupTask, Verdict } from '../../src/executor/machine-host.ts'
+import { forwardOutput } from '../../src/server/machine-modules/forward-output.ts'
 import { MachineProcess } from '../../src/server/machine-modules/machine-process.ts'
 import { ModuleHost } from '../../src/server/machine-modules/module-host.ts'
 import { systemClock } from '../../src/server/system.ts'
@@ -83,6 +86,41 @@ test('the process ignores stop signals, and is replaced without a rejection if i
   assert.deepEqual(await run('faulty.add', 'faulty.pid'), [42, pid])
   process.kill(pid, 'SIGKILL')
   assert.deepEqual(await run('faulty.add'), [42])
+})
+
+test('a slow culprit stays isolated, and its retries do not end the process again', async (t) => {
+  let nowMs = 0
+  const host = await ModuleHost.start([MODULE], 0, { ...systemClock, nowMs: () => nowMs })
+  t.after(() => host.close())
+  const attempt = async (call: string, fingerprint: number): Promise<string | undefined> => {
+    const task = taskOf([call])
+    const keyed = { once: { key: 'id', fingerprint, askedMs: 0 } }
+    const commands = task.commands.map((each) => ({ ...each, request: { ...each.request, ...keyed } }))
+    const result = await host.evaluate({ ...task, commands }, READS)
+    return result.kind === 'evaluated' ? result.verdicts[0]?.kind : result.culprit && 'blamed'
+  }
+  await Promise.all([attempt('faulty.crash', 1), attempt('faulty.add', 2)])
+  const isolated = attempt('faulty.crash', 1)
+  nowMs += 11_000
+  await setImmediate()
+  assert.deepEqual(await Promise.all([isolated, attempt('faulty.add', 2)]), ['blamed', 'result'])
+  assert.equal(await attempt('faulty.crash', 1), 'failure')
+  nowMs += 60_000
+  assert.equal(await attempt('faulty.add', 1), 'result')
+})
+
+test('modules run off the main thread, with a deep stack and the process-wide flags', async (t) => {
+  const { env } = process
+  process.env = { ...env, NODE_OPTIONS: '--require "a --tls-b" --use-openssl-ca' }
+  const run = await startHost(t).finally(() => Object.assign(process, { env }))
+  assert.deepEqual(await run('faulty.environment'), [[false, 20_000, '--use-openssl-ca']])
+})
+
+test('output is drained without an exception if it cannot be written', async () => {
+  const source = Readable.from(['a', 'b'])
+  forwardOutput(source, new Writable({ write: (_chunk, _encoding, done) => done(new Error('EPIPE')) }))
+  await once(source, 'end')
+  await setImmediate()
 })
 
 test('a machine owns the bytes that it reads', async (t) => {

@@ -93,9 +93,11 @@ test('createCluster rejects with instructions before it creates a file, unless i
   assert.equal((await start('{ shards: 1 }')).output, 'v')
 })
 
-test('flotilla start fails if the installation lacks the worker script', async () => {
+test('flotilla start fails if the installation lacks the worker script', async (t) => {
   cpSync(path.join(ROOT, 'dist/tools'), path.join(modules, 'flotilla/dist/tools'), { recursive: true })
-  rmSync(path.join(modules, 'flotilla/dist/src/storage/snapshot/worker.js'))
+  const script = 'dist/src/storage/snapshot/worker.js'
+  rmSync(path.join(modules, 'flotilla', script))
+  t.after(() => cpSync(path.join(ROOT, script), path.join(modules, 'flotilla', script)))
   const config = { ...(await settings()), gateway: { listen: `127.0.0.1:${await freePort()}` } }
   writeFileSync(path.join(project, 'flotilla.yaml'), JSON.stringify(config))
   const words = [path.join(modules, 'flotilla/dist/tools/flotilla.js'), 'start', '-c', 'flotilla.yaml']

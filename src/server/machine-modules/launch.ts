@@ -12,6 +12,9 @@ const SEMI_SPACE_MIB = 16
 const OVERHEAD_MIB = 256
 /** The flags that affect how modules load. Others, such as `--eval` and `--inspect-brk`, could prevent the start. */
 const LOADER_FLAG = /^(-r$|-C$|--(require|import|loader|conditions|preserve-symlinks|(no-)?experimental-))/
+/** The flags that configure cryptography, locales and the engine for a whole process. They are always passed on. */
+const PROCESS_FLAG =
+  /^--(openssl-|use-\w+-ca|(enable|force)-fips|tls-|secure-heap|icu-data-dir|zero-fill-|harmony|expose[-_]gc|disable-proto|disallow-code-)/
 
 export type Launcher = () => ChildProcess
 
@@ -21,10 +24,13 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
   const heapMib = Math.max(HEAP_MIB_MIN, Math.ceil(heapBytes / 2 ** 20))
   const paths = modules.map((path) => resolve(path))
   const data: ProcessData = { paths, storePid: process.pid, residentMibMax: heapMib + OVERHEAD_MIB }
-  const env = { ...process.env, ...(inheritsPreloads ? {} : { NODE_OPTIONS: '' }) }
+  const options = process.env.NODE_OPTIONS?.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/g) ?? []
+  const NODE_OPTIONS = (inheritsPreloads ? options : selectFlags(options, PROCESS_FLAG)).join(' ')
+  const env = { ...process.env, NODE_OPTIONS }
   const execArgv = [
     ...sourceLoader(entry),
-    ...(inheritsPreloads ? loaderFlags() : []),
+    ...selectFlags(process.execArgv, PROCESS_FLAG),
+    ...(inheritsPreloads ? selectFlags(process.execArgv, LOADER_FLAG) : []),
     `--max-old-space-size=${heapMib}`,
     `--max-semi-space-size=${SEMI_SPACE_MIB}`,
   ]
@@ -43,7 +49,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
 function entryPoint(): URL {
   // A CommonJS bundle has no module URL.
   const base: string | undefined = import.meta.url
-  const entry = base && new URL(`./machine-worker.${base.endsWith('.ts') ? 'ts' : 'js'}`, base)
+  const entry = base && new URL(`./machine-main.${base.endsWith('.ts') ? 'ts' : 'js'}`, base)
   if (entry && existsSync(entry)) return entry
   throw invalidOption(
     'machines: the worker script is missing. If the application is bundled, mark flotilla as external ' +
@@ -51,11 +57,11 @@ function entryPoint(): URL {
   )
 }
 
-function loaderFlags(): string[] {
+function selectFlags(words: readonly string[], pattern: RegExp): string[] {
   let isKept = false
-  return process.execArgv.filter((word) => {
+  return words.filter((word) => {
     // Any other word is the value of the preceding flag.
-    if (word.startsWith('-')) isKept = LOADER_FLAG.test(word)
+    if (word.startsWith('-')) isKept = pattern.test(word)
     return isKept
   })
 }

@@ -15,6 +15,7 @@ import {
 } from '../../executor/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { type Owner, REPORT_FD, type Report } from './activity.ts'
+import { forwardOutput } from './forward-output.ts'
 import type { Launcher } from './launch.ts'
 import type { FromProcess, ToProcess } from './messages.ts'
 
@@ -78,7 +79,7 @@ export class MachineProcess {
     for (const name of ['stdout', 'stderr'] as const) {
       // Unreferenced, because a process that a module has started may keep the pipe open.
       const output = child[name] as Socket
-      output.unref().pipe(process[name], { end: false })
+      forwardOutput(output.unref(), process[name])
     }
     for await (const line of createInterface(child.stdio[REPORT_FD] as Socket)) this.#handleReport(JSON.parse(line))
     this.#crash(`the machine process ran out of memory, crashed or was killed (${await exited})`)
@@ -90,7 +91,7 @@ export class MachineProcess {
 
   #receive(message: FromProcess): void {
     if (this.hasExited) return
-    // A module can pass anything to `process.send`.
+    // A module can post anything to `parentPort`.
     switch (message?.kind) {
       case 'ready':
         this.#names = message.names

@@ -1,6 +1,7 @@
-/** The entry point of the machine process. It loads the modules, and evaluates the groups that the store sends. */
+/** The worker thread of the machine process. It loads the modules, and evaluates the groups that the store sends. */
 
 import { pathToFileURL } from 'node:url'
+import { parentPort, workerData } from 'node:worker_threads'
 import { present } from '../../base/index.ts'
 import { type AnyMachine, invalidOption } from '../../client/index.ts'
 import {
@@ -15,19 +16,17 @@ import { FlotillaError } from '../../protocol/index.ts'
 import { systemClock } from '../system.ts'
 import { sendReport } from './activity.ts'
 import { CommandTracker } from './command-tracker.ts'
-import { containProcess } from './containment.ts'
-import type { FromProcess, ProcessData, Read, ToProcess } from './messages.ts'
+import type { FromProcess, Read, ThreadData, ToProcess } from './messages.ts'
 
 type ResultOf<Kind extends keyof GroupReads> = Awaited<ReturnType<GroupReads[Kind]>>
 
-async function serve(data: ProcessData): Promise<void> {
-  const sendToStore = present(process.send, 'the channel to the store').bind(process)
-  const activity = await containProcess(data)
-  const host = new LocalHost(await loadMachines(data.paths), systemClock)
+async function serve({ paths, activity }: ThreadData): Promise<void> {
+  const port = present(parentPort ?? undefined, 'the port to the main thread')
+  const host = new LocalHost(await loadMachines(paths), systemClock)
   const tracker = new CommandTracker(activity)
   const pending = new Map<number, (reply: ToProcess & { kind: 'read' }) => void>()
   let lastRead = 0
-  const send = (message: FromProcess): void => void sendToStore(message)
+  const send = (message: FromProcess): void => port.postMessage(message)
   const request = <Result>(group: number, read: Read): Promise<Result> =>
     new Promise((resolve, reject) => {
       send({ kind: 'read', group, id: ++lastRead, read })
@@ -54,8 +53,7 @@ async function serve(data: ProcessData): Promise<void> {
     send({ kind: 'fault', machine: host.names[machine], stack: stackOf(error) })
   process.on('uncaughtException', (error) => report(error, tracker.current?.machine))
   process.on('unhandledRejection', (error, promise) => report(error, tracker.ownerOf(promise)?.machine))
-  process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
-  process.on('message', (message: ToProcess) => {
+  port.on('message', (message: ToProcess) => {
     if (message.kind === 'read') {
       pending.get(message.id)?.(message)
       pending.delete(message.id)
@@ -70,7 +68,7 @@ async function serve(data: ProcessData): Promise<void> {
   send({ kind: 'ready', names: host.names })
 }
 
-await serve(JSON.parse(present(process.argv.pop(), 'the settings of the machine process'))).catch((error: unknown) =>
+await serve(workerData).catch((error: unknown) =>
   sendReport({ kind: 'failed', owner: undefined, message: error instanceof Error ? error.message : stackOf(error) }),
 )
 

@@ -8,7 +8,7 @@ export interface ProcessData {
   readonly residentMibMax: number
 }
 
-export interface WatchdogData extends ProcessData {
+export interface ThreadData extends ProcessData {
   readonly activity: Int32Array
 }
 

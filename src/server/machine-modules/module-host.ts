@@ -3,6 +3,7 @@ import type { Clock } from '../../base/index.ts'
 import { invalidOption } from '../../client/index.ts'
 import type { GroupReads, GroupTask, IsolatedHost } from '../../executor/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
+import { Culprits } from './culprits.ts'
 import { createLauncher, type Launcher } from './launch.ts'
 import { MachineProcess } from './machine-process.ts'
 
@@ -15,6 +16,7 @@ export class ModuleHost implements IsolatedHost {
   onStrayFault: IsolatedHost['onStrayFault'] = () => {}
   readonly #launch: Launcher
   readonly #clock: Clock
+  readonly #culprits = new Culprits()
   #child: MachineProcess
   #reloadAtMs = 0
   #serialUntilMs = 0
@@ -49,11 +51,12 @@ export class ModuleHost implements IsolatedHost {
 
   evaluate(task: GroupTask, reads: GroupReads): ReturnType<IsolatedHost['evaluate']> {
     if (this.#child.hasUnknownCulprit) this.#serialUntilMs = this.#clock.nowMs() + SERIAL_MS
-    if (this.#clock.nowMs() >= this.#serialUntilMs) return this.#evaluate(task, reads, false)
+    const isIsolated = this.#clock.nowMs() < this.#serialUntilMs
     const start = (): ReturnType<IsolatedHost['evaluate']> =>
-      this.#evaluate({ ...task, commands: task.commands.slice(0, 1) }, reads, true)
+      this.#evaluate(isIsolated ? { ...task, commands: task.commands.slice(0, 1) } : task, reads, isIsolated)
+    // An isolated command stays alone even if it outlasts the period.
     const result = this.#lastSerial.then(start, start)
-    this.#lastSerial = result
+    if (isIsolated) this.#lastSerial = result
     return result
   }
 
@@ -64,7 +67,11 @@ export class ModuleHost implements IsolatedHost {
     const loaded = await child.loaded
     // The files may have changed since the store started.
     const missing = task.commands.find(({ request }) => loaded instanceof Error || !loaded.includes(request.machine))
-    if (missing === undefined) return await child.evaluate(task, reads, isIsolated)
+    if (missing === undefined) {
+      const result = await child.evaluate(this.#culprits.withVerdicts(task, this.#clock.nowMs()), reads, isIsolated)
+      if (result.kind === 'interrupted' && result.culprit) this.#culprits.add(task, result.culprit, this.#clock.nowMs())
+      return result
+    }
     const { machine } = missing.request
     const nowMs = this.#clock.nowMs()
     if (child.hasExited && nowMs >= this.#reloadAtMs) this.#reloadAtMs = nowMs + RELOAD_DELAY_MS

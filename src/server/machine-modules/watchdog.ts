@@ -1,26 +1,25 @@
 /**
- * The entry point of the machine process's watchdog thread. It kills the process if a command blocks the main thread
- * for too long, if it uses too much memory, or if the store has ended.
+ * Kills the machine process if a command blocks its worker thread for too long, if it uses too much memory, or if the
+ * store has ended.
  */
-import { parentPort, workerData } from 'node:worker_threads'
 import { HEARTBEAT_MS, readOwner, SLOT, sendReport } from './activity.ts'
-import type { WatchdogData } from './messages.ts'
+import type { ThreadData } from './messages.ts'
 
 /** A module can fill about 50 MiB between two samples. */
 const SAMPLE_MS = 25
-/** How long code that no command started may block the main thread. */
+/** How long code that no command started may block the worker thread. */
 const UNOWNED_MS_MAX = 5_000
-/** Lets the main thread enforce a time limit itself if it can, which is cheaper than replacing the process. */
+/** Lets the worker thread enforce a time limit itself if it can, which is cheaper than replacing the process. */
 const GRACE_MS = 2 * HEARTBEAT_MS
 
 class Watchdog {
-  readonly #data: WatchdogData
+  readonly #data: ThreadData
   /** How long each command has been seen running since the last heartbeat. */
   readonly #blockedMs = new Map<string, number>()
   #heartbeat = 0
   #reportedBlocker = ''
 
-  constructor(data: WatchdogData) {
+  constructor(data: ThreadData) {
     this.#data = data
   }
 
@@ -34,7 +33,7 @@ class Watchdog {
   #checkMemory(): void {
     const { residentMibMax } = this.#data
     if (process.memoryUsage.rss() <= residentMibMax * 2 ** 20) return
-    sendReport({ kind: 'exhausted', message: `the machine process used more than ${residentMibMax} MiB of memory` })
+    sendReport({ kind: 'crashed', message: `the machine process used more than ${residentMibMax} MiB of memory` })
     kill()
   }
 
@@ -58,12 +57,13 @@ class Watchdog {
   }
 }
 
-function kill(): void {
+export function kill(): void {
   process.kill(process.pid, 'SIGKILL')
 }
 
-// The process must not outlive its watchdog, which fails if a module has used up the file descriptors, for example.
-process.on('uncaughtException', kill)
-const watchdog = new Watchdog(workerData)
-setInterval(() => watchdog.check(), SAMPLE_MS)
-parentPort?.postMessage('started')
+export function startWatchdog(data: ThreadData): void {
+  // The process must not outlive its watchdog, which fails if a module has used up the file descriptors, for example.
+  process.on('uncaughtException', kill)
+  const watchdog = new Watchdog(data)
+  setInterval(() => watchdog.check(), SAMPLE_MS)
+}

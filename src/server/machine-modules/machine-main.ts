@@ -1,0 +1,46 @@
+/**
+ * The entry point of the machine process. The modules run on a worker thread, which has a 4 MiB stack and lets a file be
+ * both application and module by testing `isMainThread`. This thread watches it and relays its messages.
+ */
+import { writeFileSync } from 'node:fs'
+import { Worker } from 'node:worker_threads'
+import { present } from '../../base/index.ts'
+import { readOwner, SLOT, sendReport } from './activity.ts'
+import type { ProcessData, ThreadData } from './messages.ts'
+import { kill, startWatchdog } from './watchdog.ts'
+
+function containProcess(): void {
+  // A service manager signals every process of a service, but the store needs this one to finish its commands.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
+  // The kernel's OOM killer must choose this process instead of the store.
+  setKernelOption('oom_score_adj', '1000')
+  // V8 aborts when its heap is full. Dumping that heap would delay the replacement, and could fill the store's disk.
+  setKernelOption('coredump_filter', '0')
+  process.on('disconnect', kill)
+}
+
+function setKernelOption(name: string, value: string): void {
+  try {
+    writeFileSync(`/proc/self/${name}`, value)
+  } catch {
+    // Only Linux has these files, and a container may make them read-only.
+  }
+}
+
+function startThread(workerData: ThreadData): void {
+  const entry = new URL(`./machine-worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url)
+  const worker = new Worker(entry, { workerData })
+  process.on('message', (message) => worker.postMessage(message))
+  worker.on('message', (message) => process.send?.(message))
+  worker.on('error', (error) => sendReport({ kind: 'crashed', message: `the machine process failed: ${error}` }))
+  worker.on('exit', (code) => {
+    const message = `the machine ended its process with exit code ${code}`
+    sendReport({ kind: 'failed', owner: readOwner(workerData.activity), message })
+  })
+}
+
+const settings: ProcessData = JSON.parse(present(process.argv.pop(), 'the settings of the machine process'))
+const data = { ...settings, activity: new Int32Array(new SharedArrayBuffer(4 * Object.keys(SLOT).length)) }
+containProcess()
+startThread(data)
+startWatchdog(data)
