@@ -15,7 +15,7 @@ export function acceptRequest(
 ) {
   response.setHeader('request-id', 'scripted')
   if (url !== CALLS_PATH) return { method, url, headers, body }
-  if (body.length === 0) return void response.writeHead(204).end()
+  if (body.every((byte) => byte === 0)) return void response.writeHead(204).end()
   const [call] = (decode(body) as { calls: [WireCall] }).calls
   const { writeHead, end } = response
   let head = { status: 200, headers: {} }
