@@ -143,9 +143,9 @@ async function runFinalChecks(world: World): Promise<void> {
     'replicas have caught up, and every map says what the leaders have applied',
     () => [...hasSettled(world), ...outdatedMaps(world)],
   )
-  // Stores may write in the background, so followers may have to catch up again.
+  // Stores may write or merge in the background, so followers and maps may have to catch up again.
   await within(world, RECOVERY_MS_MAX, 'every watch has heard all that it should, and nothing else', () => {
-    const unsettled = hasSettled(world)
+    const unsettled = [...hasSettled(world), ...outdatedMaps(world)]
     return unsettled.length > 0 ? unsettled : world.watchViolations(true)
   })
   world.checkConverged()
