@@ -77,15 +77,28 @@ test('a lost response does not repeat a completed job', async (t) => {
   const { store, queue, clear, flotilla } = await startShop(t)
   for (const value of ['a', 'b']) await queue.push(value)
   await flotilla('backup')
-  for (const mode of ['--if-absent', '--overwrite']) {
+  for (const [mode, problem] of [
+    ['--if-absent', undefined],
+    ['--overwrite', { status: 503, code: 'NOT_READY', retryable: true }],
+    ['--if-absent', { status: 400, code: 'INVALID_ARGUMENT' }],
+  ] as const) {
     let handled = 0
-    const proxy = await startProxy(t, store, () => async () => {
-      const before = handled
-      while (await (await queue.take({ ttl: 30 }))?.done()) handled++
-      return before === 0 && handled > 0
+    let attempts = 0
+    const proxy = await startProxy(t, store, (target, body) => {
+      const hasJobs =
+        target.startsWith('/batch') && ['t/jobs/items', btoa('t/jobs/items')].some((key) => body.includes(key))
+      if (hasJobs && attempts++ === 0 && problem !== undefined) return { problem }
+      return async () => {
+        const before = handled
+        while (await (await queue.take({ ttl: 30 }))?.done()) handled++
+        return before === 0 && handled > 0
+      }
     })
     await clear()
-    await flotilla('restore', '-e', proxy.url, '--prefix', 't/', mode)
+    const restored = flotilla('restore', '-e', proxy.url, '--prefix', 't/', mode)
+    // If the cluster rejects idempotency keys, the restore fails instead of retrying.
+    await (problem?.status === 400 ? assert.rejects(restored) : restored)
     assert.equal(handled, 2, mode)
+    assert.equal(attempts, problem?.status === 503 ? 3 : 2)
   }
 })

@@ -92,16 +92,18 @@ test('behind a proxy', async (t) => {
     assert.equal((await new Queue(other, 'older').counts()).waiting, 1)
   })
 
-  await t.test('calls are not combined again after a list has exceeded the body limit', async (t) => {
-    await using db = open()
-    nextPage = () => new Response(null, { status: 413 })
-    await assert.rejects(db.put('list', 'x'), UNKNOWN)
-    const now = performance.now.bind(performance)
-    t.mock.method(performance, 'now', () => now() + 60_000)
-    const value = new Uint8Array(8_000)
+  await t.test('after an oversized put, the list size is probed again and calls are still combined', async (t) => {
+    await using db = open(undefined, 100_000)
+    const burst = () => Promise.all(['a', 'b'].map((key) => db.put(key, new Uint8Array(8_000))))
+    await burst()
+    await assert.rejects(db.put('list', new Uint8Array(150_000)), UNKNOWN)
     const { mock } = t.mock.method(globalThis, 'fetch')
-    await Promise.all([db.put('list/1', value), db.put('list/2', value)])
-    assert.equal(mock.calls.filter((call) => String(call.arguments[0]).includes('/kv64/')).length, 2)
+    await burst()
+    const posts = mock.calls.filter((call) => call.arguments[1]?.method === 'POST')
+    assert.deepEqual(
+      posts.map((call) => call.arguments[0]),
+      [`${base}/calls`, `${base}/calls`],
+    )
   })
 
   await t.test('concurrent writes pass a low body limit, and are applied once', async () => {

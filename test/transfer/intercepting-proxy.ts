@@ -9,8 +9,8 @@ import { LIMITS } from '../../src/base/index.ts'
 type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
 
 /**
- * Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt`, `{ status }`, or a
- * function that decides whether the response is lost.
+ * Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt`, `{ status }`,
+ * `{ problem }`, or a function that decides whether the response is lost.
  */
 export async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
   const targets: string[] = []
@@ -24,6 +24,10 @@ export async function startProxy(t: TestContext, { url }: { readonly url: string
       return response
         .writeHead(403, { 'Content-Type': 'application/problem+json' })
         .end('{"code":"PERMISSION_DENIED","outcome":"none"}')
+    if (Object(action).problem !== undefined)
+      return response
+        .writeHead(Object(action).problem.status, { 'Content-Type': 'application/problem+json' })
+        .end(JSON.stringify({ outcome: 'none', ...Object(action).problem }))
     const key = request.headers['idempotency-key']
     const content =
       body.length === 0

@@ -27,22 +27,32 @@ export function writeAbsent<Item extends Write>(session: Session, writes: readon
 }
 
 /** Like `writeBatch`, but a retry does not recreate a key that was deleted meanwhile. Returns the skipped puts. */
-export function writeOnce(session: Session, puts: readonly Put[], ifAbsent: boolean): Promise<Put[]> {
+export async function writeOnce(session: Session, puts: readonly Put[], ifAbsent: boolean): Promise<Put[]> {
   const batch = ifAbsent ? puts.map((put): Put => ({ ...put, condition: { kind: 'absent' } })) : puts
-  let idempotencyKey: string | undefined = randomUUID()
-  let attempts = 0
-  return withRetries(session, async (untilMs) => {
-    attempts++
-    const results = await sendBatch(session, batch, { untilMs, idempotencyKey }).catch((error: unknown) => {
-      // Release 0.1 rejects idempotency keys.
-      const isRejected = error instanceof CliError && ['INVALID_ARGUMENT', 'NOT_READY'].includes(error.code)
-      if (attempts > 1 || !isRejected) throw error
-      idempotencyKey = undefined
-      return sendBatch(session, batch, { untilMs })
+  const idempotencyKey = randomUUID()
+  let isAlwaysRejected = true
+  const send = async (options: DataOptions): Promise<Put[]> => {
+    const results = await sendBatch(session, batch, options).catch((error: unknown) => {
+      isAlwaysRejected &&= mayRejectIdempotencyKey(error)
+      throw error
     })
+    isAlwaysRejected = false
     throwFirstFailure(results)
     return puts.filter((_, index) => results[index]?.ok === false)
-  })
+  }
+  try {
+    return await withRetries(session, (untilMs) => send({ untilMs, idempotencyKey }))
+  } catch (error) {
+    if (!isAlwaysRejected) throw error
+    // No attempt had an effect. Without a key, only one more is safe.
+    return await send({})
+  }
+}
+
+/** A cluster with a store of release 0.1 rejects idempotency keys with one of these codes. */
+function mayRejectIdempotencyKey(error: unknown): boolean {
+  if (!(error instanceof CliError) || error.exitCode === EXIT.unknownOutcome) return false
+  return error.code === 'INVALID_ARGUMENT' || error.code === 'NOT_READY'
 }
 
 /** Returns the writes whose condition failed. */

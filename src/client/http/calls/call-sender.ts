@@ -7,6 +7,7 @@ import {
   type HttpRequest,
   HttpResponse,
   type HttpTransport,
+  isBodyRejection,
   isRouteRejection,
   NoResponseError,
   sendWithBackoff,
@@ -14,7 +15,6 @@ import {
   verdictOf,
 } from '../transport/index.ts'
 import { Batcher, type Fallback } from './batcher.ts'
-import { BATCH_BYTES_MAX } from './lane.ts'
 import type { CallRequest } from './pending-call.ts'
 
 /** After this time the route is tried again, because the gateways may have been upgraded. */
@@ -64,7 +64,7 @@ export class CallSender {
 
   readonly #fallback: Fallback = (request, rejection) => {
     const { status, problem } = rejection
-    if (status === 413 && problem === undefined) return this.#afterBodyLimit(request, rejection)
+    if (isBodyRejection(rejection)) return this.#afterBodyLimit(request, rejection)
     if (request.isWrite && !rejection.hadNoEffect) return undefined
     if (isRouteRejection(rejection)) {
       return this.#sendAsPost(request).then((response) => {
@@ -84,8 +84,6 @@ export class CallSender {
       this.#unbatchedUntilMs = this.#timers.nowMs() + UNBATCHED_MS
       return this.#sendAsPost(request)
     }
-    // A proxy with a low limit would also reject later lists. A larger call was sent alone, and does not show that.
-    if ((request.body?.length ?? 0) <= BATCH_BYTES_MAX) this.#unbatchedUntilMs = Number.POSITIVE_INFINITY
     if (!request.isWrite) return this.#sendAlone(request)
     if (request.method !== 'PUT' || request.headers?.['idempotency-key'] === undefined) return undefined
     // The key makes a second attempt safe, but its failure says nothing about the first.

@@ -17,7 +17,7 @@ const WINDOW_BYTES = 16 * 1024 * 1024
 const WINDOW_MS = 1_000
 const BATCH_CALLS_MAX = 256
 /** Well below 1 MiB, the default body limit of nginx. */
-export const BATCH_BYTES_MAX = 256 * 1024
+const BATCH_BYTES_MAX = 256 * 1024
 
 export class Lane {
   /** Oldest first. */

@@ -7,6 +7,7 @@ export {
   GRACE_MS,
   type HttpRequest,
   HttpResponse,
+  isBodyRejection,
   isRouteRejection,
   isUnavailable,
   NoResponseError,

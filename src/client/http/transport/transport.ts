@@ -396,7 +396,8 @@ export class HttpTransport {
     this.wasAuthorised ||= isResponse(attempt) && attempt.ok && request.path !== PROBE.path
     if (request.probesRoute === true && isResponse(attempt)) {
       if (attempt.ok) this.#acceptRoute(attempt.endpoint + request.path, 0)
-      else if (isRouteRejection(attempt)) this.#acceptedRoutes.delete(attempt.endpoint + request.path)
+      else if (isRouteRejection(attempt) || isBodyRejection(attempt))
+        this.#acceptedRoutes.delete(attempt.endpoint + request.path)
     }
     if (verdict === 'served') this.#health.promote(attempt.endpoint)
     else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
