@@ -9,7 +9,8 @@ import { ROOT } from '../support/places.ts'
 const PLANTED = 'any revision satisfies a condition'
 /** The trace of this seed's counterexample contains an acknowledged write. */
 const SEED = '3'
-const WORDS = ['--seed', SEED, '--ticks', '200', '--faults', 'none']
+/** A longer run also breaks transactions, whose checker reports first. */
+const WORDS = ['--seed', SEED, '--ticks', '60', '--faults', 'none']
 
 interface Run {
   readonly status: number | null
