@@ -103,7 +103,9 @@ test('both shells accept every command', async () => {
   ]
   for (const phrase of phrases) {
     const ran = await flotilla('manager', { stdin: phrase })
-    assert.deepEqual([ran.exitCode, ran.stderr], [0, ''], phrase)
+    // The cluster may have more events than the default limit.
+    const errors = ran.stderr.replace(/^warning: only the newest \d+ matching events .*\n/, '')
+    assert.deepEqual([ran.exitCode, errors], [0, ''], phrase)
     assert.ok(ran.stdout.length > 10, `${phrase} prints ${ran.stdout}`)
   }
   const counts = await flotilla('events --stats -o ndjson')
