@@ -22,12 +22,13 @@ test('the shells show events, RPCs and log entries, and the store reports its wo
     const { throughput, latencyMs, commitsPerSecond, batchSize } = (await cluster.json(leader, '/stats')) as StoreStats
     for (const figure of [throughput.writesPerSecond, latencyMs.write.p99, commitsPerSecond, batchSize])
       assert(Number(figure) > 0)
-    const type = async (stdin: string, shell = 'manager') => {
+    const type = async (stdin: string, shell = 'manager', warning = /^$/) => {
       const { stdout, stderr } = await run([shell, '-e', `http://${cluster.address(leader)}`], { stdin })
-      assert.equal(stderr, '')
+      assert.match(stderr, warning)
       return JSON.parse(stdout)
     }
-    for (const line of ['events list 5', 'log 5']) assert.equal((await type(line)).events.length, 5)
+    for (const line of ['events list 5', 'log 5'])
+      assert.equal((await type(line, 'manager', /^warning: only the newest 5 .*\n$/)).events.length, 5)
     for (const rpc of ['AppendEntries', 'RequestVote'])
       await poll(`${rpc} is logged`, 30_000, async () => (await type(`events filter ${rpc}`)).calls[0]?.type === rpc)
     const { types, rpcs } = await type('events stats')
