@@ -38,9 +38,9 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
     fork(entry, [JSON.stringify(data)], {
       env,
       execArgv,
-      serialization: 'advanced',
-      // The last is `REPORT_FD`. Inheriting the output would make the store's own descriptors blocking.
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe'],
+      // Inheriting the output would make the store's own descriptors blocking. `ipc` only signals the store's end.
+      // The last two are `REPORT_FD` and `CHANNEL_FD`.
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'overlapped'],
       // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.
       detached: process.platform !== 'win32',
     })

@@ -1,6 +1,6 @@
 /**
  * The entry point of the machine process. The modules run on a worker thread, which has a 4 MiB stack and lets a file be
- * both application and module by testing `isMainThread`. This thread watches it and relays its messages.
+ * both application and module by testing `isMainThread`. This thread watches it.
  */
 import { writeFileSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
@@ -30,8 +30,6 @@ function setKernelOption(name: string, value: string): void {
 function startThread(workerData: ThreadData): void {
   const entry = new URL(`./machine-worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url)
   const worker = new Worker(entry, { workerData })
-  process.on('message', (message) => worker.postMessage(message))
-  worker.on('message', (message) => process.send?.(message))
   worker.on('error', (error) => sendReport({ kind: 'crashed', message: `the machine process failed: ${error}` }))
   worker.on('exit', (code) => {
     const message = `the machine ended its process with exit code ${code}`

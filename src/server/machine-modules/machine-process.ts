@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, present, type Timer } from '../../base/index.ts'
 import {
   type Evaluation,
   fault,
@@ -15,6 +15,7 @@ import {
 } from '../../executor/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { type Owner, REPORT_FD, type Report } from './activity.ts'
+import { CHANNEL_FD, receiveMessages, sendMessage } from './channel.ts'
 import { forwardOutput } from './forward-output.ts'
 import type { Launcher } from './launch.ts'
 import type { FromProcess, ToProcess } from './messages.ts'
@@ -37,6 +38,7 @@ export class MachineProcess {
   readonly #groups = new Map<number, RunningGroup>()
   readonly #loadTimer: Timer
   #child: ChildProcess | undefined
+  #channel: Socket | undefined
   #settleLoad: (result: readonly string[] | Error) => void = () => {}
   #names: readonly string[] | undefined
   #blocker: Owner | undefined
@@ -64,6 +66,7 @@ export class MachineProcess {
     this.#loadTimer.cancel()
     this.#settleLoad(new Error('the machine process was terminated'))
     if (this.#child?.pid !== undefined) this.#child.kill('SIGKILL')
+    this.#channel?.destroy()
     for (const { resolve } of this.#groups.values()) resolve({ kind: 'interrupted', culprit: undefined })
     this.#groups.clear()
   }
@@ -71,11 +74,10 @@ export class MachineProcess {
   async #supervise(launch: Launcher): Promise<void> {
     const child = launch()
     this.#child = child
-    // A send fails if the process is ending, and its exit then gives the cause.
     child.on('error', () => {})
-    child.on('message', (message: FromProcess) => this.#receive(message))
     const exited = new Promise((resolve) => child.on('exit', (code, signal) => resolve(signal ?? `exit code ${code}`)))
     await once(child, 'spawn')
+    this.#openChannel(child.stdio.at(CHANNEL_FD) as Socket)
     for (const name of ['stdout', 'stderr'] as const) {
       // Unreferenced, because a process that a module has started may keep the pipe open.
       const output = child[name] as Socket
@@ -85,14 +87,27 @@ export class MachineProcess {
     this.#crash(`the machine process ran out of memory, crashed or was killed (${await exited})`)
   }
 
+  #openChannel(channel: Socket): void {
+    this.#channel = channel
+    const listener = receiveMessages<FromProcess>((message) => this.#receive(message))
+    // A send fails if the process is ending, and its exit then gives the cause.
+    channel.on('error', () => {})
+    channel.on('data', (chunk: Buffer) => {
+      try {
+        listener(chunk)
+      } catch (error) {
+        this.#crash(`the machine process sent an invalid message: ${String(error)}`)
+      }
+    })
+  }
+
   #send(message: ToProcess): void {
-    if (!this.hasExited) this.#child?.send(message)
+    if (!this.hasExited) sendMessage(present(this.#channel, 'the channel to the machine process'), message)
   }
 
   #receive(message: FromProcess): void {
     if (this.hasExited) return
-    // A module can post anything to `parentPort`.
-    switch (message?.kind) {
+    switch (message.kind) {
       case 'ready':
         this.#names = message.names
         this.#loadTimer.cancel()

@@ -1,8 +1,8 @@
 /** The worker thread of the machine process. It loads the modules, and evaluates the groups that the store sends. */
 
+import { Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
-import { parentPort, workerData } from 'node:worker_threads'
-import { present } from '../../base/index.ts'
+import { workerData } from 'node:worker_threads'
 import { type AnyMachine, invalidOption } from '../../client/index.ts'
 import {
   type GroupReads,
@@ -15,18 +15,19 @@ import {
 import { FlotillaError } from '../../protocol/index.ts'
 import { systemClock } from '../system.ts'
 import { sendReport } from './activity.ts'
+import { CHANNEL_FD, receiveMessages, sendMessage } from './channel.ts'
 import { CommandTracker } from './command-tracker.ts'
 import type { FromProcess, Read, ThreadData, ToProcess } from './messages.ts'
 
 type ResultOf<Kind extends keyof GroupReads> = Awaited<ReturnType<GroupReads[Kind]>>
 
 async function serve({ paths, activity }: ThreadData): Promise<void> {
-  const port = present(parentPort ?? undefined, 'the port to the main thread')
   const host = new LocalHost(await loadMachines(paths), systemClock)
+  const channel = new Socket({ fd: CHANNEL_FD })
   const tracker = new CommandTracker(activity)
   const pending = new Map<number, (reply: ToProcess & { kind: 'read' }) => void>()
   let lastRead = 0
-  const send = (message: FromProcess): void => port.postMessage(message)
+  const send = (message: FromProcess): void => sendMessage(channel, message)
   const request = <Result>(group: number, read: Read): Promise<Result> =>
     new Promise((resolve, reject) => {
       send({ kind: 'read', group, id: ++lastRead, read })
@@ -53,7 +54,7 @@ async function serve({ paths, activity }: ThreadData): Promise<void> {
     send({ kind: 'fault', machine: host.names[machine], stack: stackOf(error) })
   process.on('uncaughtException', (error) => report(error, tracker.current?.machine))
   process.on('unhandledRejection', (error, promise) => report(error, tracker.ownerOf(promise)?.machine))
-  port.on('message', (message: ToProcess) => {
+  const receive = (message: ToProcess): void => {
     if (message.kind === 'read') {
       pending.get(message.id)?.(message)
       pending.delete(message.id)
@@ -64,7 +65,9 @@ async function serve({ paths, activity }: ThreadData): Promise<void> {
       report(error)
       process.exit(1)
     })
-  })
+  }
+  channel.on('data', receiveMessages(receive))
+  channel.on('close', () => process.exit(1))
   send({ kind: 'ready', names: host.names })
 }
 
