@@ -1,9 +1,9 @@
 /** One request to `POST /calls`. A hedged or redirected attempt contains only the calls that have no result yet. */
-import { Encoder } from '@msgpack/msgpack'
 import { Cancellation, EMPTY_BYTES, LIMITS } from '../../../base/index.ts'
 import {
   CALLS_PATH,
   CALLS_TYPE,
+  encodeRequest,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
   joinChunks,
@@ -26,9 +26,6 @@ import {
 import type { PendingCall } from './pending-call.ts'
 
 const HEADERS = { 'content-type': CALLS_TYPE }
-/** An encoder keeps its largest buffer, so larger requests get their own. */
-const SHARED_ENCODER_BYTES_MAX = 512 * 1024
-const sharedEncoder = new Encoder()
 /** Any proxy is assumed to accept a body of this size. */
 const UNPROBED_BYTES_MAX = 8 * 1024
 /** Upper bounds on what the encoding adds. */
@@ -115,9 +112,8 @@ export class CallBatch {
       const flags = (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0)
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })
-    const encoder = this.bytes > SHARED_ENCODER_BYTES_MAX ? new Encoder() : sharedEncoder
     return {
-      body: encoder.encode(holdMs === undefined ? { calls } : { calls, holdMs }),
+      body: encodeRequest(holdMs === undefined ? { calls } : { calls, holdMs }),
       consume: (response) => this.#consume(endpoint, response, sent),
     }
   }

@@ -1,7 +1,6 @@
 /** Sends calls in batches, or on their own routes if the gateway or a proxy does not accept `POST /calls`. */
-import { encode } from '@msgpack/msgpack'
 import { utf8Encode } from '../../../base/index.ts'
-import { CALLS_TYPE } from '../../../protocol/calls/index.ts'
+import { CALLS_TYPE, encodeRequest } from '../../../protocol/calls/index.ts'
 import { randomName } from '../../web-world.ts'
 import {
   type HttpRequest,
@@ -105,7 +104,7 @@ export class CallSender {
       const post = {
         method: 'POST',
         headers: { ...headers, 'content-type': CALLS_TYPE },
-        body: encode({ value: body }),
+        body: encodeRequest({ value: body }),
       }
       return await this.#sendAlone({ ...request, ...post })
     }
