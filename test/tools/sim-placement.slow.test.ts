@@ -11,7 +11,7 @@ import { lowerBound } from '../../tools/dev/sim-placement/lower-bound.ts'
 import { middleKey } from '../../tools/dev/sim-placement/middle-key.ts'
 import { threadStopwatch } from '../../tools/dev/sim-placement/processor-time.ts'
 import { runScenario } from '../../tools/dev/sim-placement/run.ts'
-import { SCENARIO_NAMES, SCENARIOS } from '../../tools/dev/sim-placement/scenarios.ts'
+import { SCENARIOS } from '../../tools/dev/sim-placement/scenarios.ts'
 import { syntheticCluster } from '../../tools/dev/sim-placement/synthetic.ts'
 import { summarize } from '../../tools/dev/sim-placement/timing.ts'
 
@@ -34,9 +34,9 @@ test('after growing from 3 to 12 stores, the cluster is balanced without making 
   assert.ok(peers.min >= 2 && peers.mean < 10, `${peers.mean} peers`)
 })
 
-for (const name of SCENARIO_NAMES.filter((each) => each !== 'grown')) {
+for (const [name, scenario] of Object.entries(SCENARIOS).filter(([each]) => each !== 'grown')) {
   test(`${name}: converges with 50 stores and 5,000 shards`, () => {
-    const { cluster, report } = runScenario(SCENARIOS[name], SMALL)
+    const { cluster, report } = runScenario(scenario, SMALL)
     assert.ok(report.isQuiet, `${report.rounds} rounds were not enough`)
     assert.deepEqual(report.movedAgain, [])
     assert.ok(

@@ -1,7 +1,7 @@
 /**
  * `npm run sim:placement` runs the planners on synthetic clusters until they converge, and reports their moves against
- * a lower bound and the time per round. Exits with 1 if planning does not converge or repeats a move for the same
- * reason, and with 2 for invalid arguments.
+ * a lower bound and the time per round. Exits with 1 if planning does not converge, violates an invariant or repeats a
+ * move for the same reason, and with 2 for invalid arguments.
  */
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers/promises'
@@ -9,11 +9,12 @@ import { parseArgs } from 'node:util'
 import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
 import { cpuMs, threadStopwatch } from './processor-time.ts'
 import { type RunReport, runScenario, type Spread } from './run.ts'
-import { SCENARIO_NAMES, SCENARIOS } from './scenarios.ts'
+import { ALL_SCENARIOS } from './scenarios.ts'
 import { type Distribution, type Pause, type RoundSummary, summarize } from './timing.ts'
 
 const MiB = 1 << 20
 
+const SCENARIO_NAMES = ALL_SCENARIOS.map(({ name }) => name)
 const OPERATORS_PER_STORE = PLAN_SETTINGS_DEFAULT.limits.operatorsPerStore
 
 const OPTIONS = {
@@ -37,7 +38,7 @@ const USAGE = `Usage: npm run sim:placement -- [options]
   --operators-per-store N   concurrent operators per store (${OPERATORS_PER_STORE})
   --json                    print one line of JSON per scenario
 
-Exit codes: 0 success, 1 repeated move or no convergence, 2 invalid arguments.`
+Exit codes: 0 success, 1 violated invariant, repeated move or no convergence, 2 invalid arguments.`
 
 function readFlags(): ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'] | string {
   try {
@@ -65,7 +66,7 @@ async function main(): Promise<number> {
     roundsMax: Number(values.rounds),
     operatorsPerStore: Number(values['operators-per-store']),
   }
-  const names = SCENARIO_NAMES.filter((name) => values.scenario === undefined || values.scenario.includes(name))
+  const scenarios = ALL_SCENARIOS.filter(({ name }) => values.scenario === undefined || values.scenario.includes(name))
   const unknown = values.scenario?.filter((name) => !SCENARIO_NAMES.some((known) => known === name)) ?? []
   if (
     unknown.length > 0 ||
@@ -79,7 +80,7 @@ async function main(): Promise<number> {
     return 2
   }
   let isGood = true
-  for (const name of names) {
+  for (const scenario of scenarios) {
     const stopwatches = { stopwatch: () => performance.now(), cpuMs, threadMs: threadStopwatch() ?? cpuMs }
     const pauses: Pause[] = []
     const note = (entries: readonly PerformanceEntry[]): void => {
@@ -87,15 +88,16 @@ async function main(): Promise<number> {
     }
     const observer = new PerformanceObserver((list) => note(list.getEntries()))
     observer.observe({ entryTypes: ['gc'] })
-    const { report, times } = runScenario(SCENARIOS[name], { ...numbers, ...stopwatches })
+    const { report, times } = runScenario(scenario, { ...numbers, ...stopwatches })
     // Garbage collection entries are delivered only after yielding to the event loop.
     await setImmediate()
     await setImmediate()
     observer.disconnect()
     const rounds = summarize(times, pauses)
     if (values.json) console.log(JSON.stringify({ ...numbers, ...report, rounds, rssBytes: process.memoryUsage().rss }))
-    else print(report, rounds, SCENARIOS[name].description)
-    isGood &&= (report.movedAgain.length === 0 || name === 'grown') && report.isQuiet
+    else print(report, rounds, scenario.description)
+    isGood &&= (report.movedAgain.length === 0 || scenario.mayMoveAgain === true) && report.isQuiet
+    isGood &&= report.violations.length === 0
   }
   return isGood ? 0 : 1
 }
@@ -119,6 +121,7 @@ function print(report: RunReport, rounds: RoundSummary, description: string): vo
   console.log(
     `  spread: replicas ${text(report.replicas)}, MiB ${text(report.bytes, MiB)}, leaders ${text(report.leaders)}, requests/s ${text(report.ops)}, peers ${text(report.peers)}`,
   )
+  for (const violation of report.violations) console.log(`  VIOLATION in ${violation}`)
   const { outside } = report
   console.log(
     `  stores beyond the tolerance: ${outside.replicas} by replicas, ${outside.bytes} by bytes, ${outside.leaders} by leaders; hot: ${report.hot}`,

@@ -46,6 +46,7 @@ export class ModelCluster {
   #merges = 0
   readonly #arrivals = new Map<string, { readonly at: string; readonly round: number }>()
   readonly #again: string[] = []
+  readonly #listeners: ((round: number) => void)[] = []
 
   /** `durationOf` returns an operator's duration in rounds. `nextId` is the first unused id. */
   constructor(index: PlacementIndex, nextId: number, durationOf: (operator: PlannedOperator) => number) {
@@ -123,6 +124,12 @@ export class ModelCluster {
       else this.#finish(running.operator)
     }
     this.#running.length = kept
+    for (const listener of this.#listeners) listener(this.#round)
+  }
+
+  /** Calls `listener` at the start of every later round, after the operators that were due have completed. */
+  onRound(listener: (round: number) => void): void {
+    this.#listeners.push(listener)
   }
 
   #finish(operator: PlannedOperator): void {

@@ -7,7 +7,7 @@ import { planRound } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { lowerBound } from './lower-bound.ts'
 import { type ModelCluster, ROUND_MS } from './model.ts'
-import type { Scenario } from './scenarios.ts'
+import type { Checks, Scenario } from './scenario.ts'
 import { SIM_SETTINGS, syntheticCluster } from './synthetic.ts'
 import { type RoundTime, RoundTimer, type Stopwatches } from './timing.ts'
 
@@ -37,6 +37,8 @@ export interface RunReport {
   readonly merges: number
   readonly byScheduler: Readonly<Partial<Record<SchedulerName | 'by-hand', number>>>
   readonly movedAgain: readonly string[]
+  /** The first violation of each of the scenario's invariants. */
+  readonly violations: readonly string[]
   readonly replicas: Spread
   readonly bytes: Spread
   readonly leaders: Spread
@@ -63,7 +65,7 @@ export function runScenario(
   const random = new SeededRandom(options.seed)
   const builtFrom = options.stopwatch()
   const shape = { stores: options.stores, shards: options.shards, sizes: scenario.sizes, ...scenario.shape }
-  const cluster = syntheticCluster(shape, random, options.operatorsPerStore)
+  const cluster = syntheticCluster(shape, random, options.operatorsPerStore, scenario.settings)
   scenario.disturb(cluster, shape, random)
   const buildMs = options.stopwatch() - builtFrom
   const movesMin = lowerBound(cluster.index).moves
@@ -71,18 +73,31 @@ export function runScenario(
   const base = new Map([...cluster.shards].map(([id, { statistics }]) => [id, statistics.readsPerSecond]))
   const timer = new RoundTimer(options)
   const byScheduler: Partial<Record<SchedulerName | 'by-hand', number>> = {}
+  const holding = new Set(scenario.invariants?.map((invariant) => invariant(cluster)))
+  const violations: string[] = []
+  const check = (run: (checks: Checks) => string | undefined): void => {
+    for (const checks of holding) {
+      const violation = run(checks)
+      if (violation === undefined) continue
+      violations.push(`round ${cluster.round}: ${violation}`)
+      holding.delete(checks)
+    }
+  }
   let quiet = 0
-  while (quiet < QUIET_ROUNDS && cluster.round < options.roundsMax) {
+  while ((quiet < QUIET_ROUNDS || cluster.round <= (scenario.roundsMin ?? 0)) && cluster.round < options.roundsMax) {
     const { round, nowMs } = cluster
     const { operators } = timer.measure(round, (watch) => planRound(cluster.index, { nowMs, round, watch }))
     for (const operator of operators) {
+      check(({ beforeOperator }) => beforeOperator?.(operator))
       cluster.start(operator)
       byScheduler[operator.scheduler] = (byScheduler[operator.scheduler] ?? 0) + 1
     }
     quiet = operators.length === 0 && cluster.running === 0 ? quiet + 1 : 0
     drift(cluster, ids, base, random)
     cluster.advance()
+    check(({ afterRound }) => afterRound?.())
   }
+  check(({ atEnd }) => atEnd?.())
   const stores = [...cluster.index.stores()].filter(
     ({ statistics: { state, liveness } }) => state === 'up' && liveness === 'up',
   )
@@ -101,6 +116,7 @@ export function runScenario(
       merges: cluster.merges,
       byScheduler,
       movedAgain: cluster.movedAgain,
+      violations,
       replicas: spreadOf(stores, 'replicas'),
       bytes: spreadOf(stores, 'bytes'),
       leaders: spreadOf(stores, 'leaders'),

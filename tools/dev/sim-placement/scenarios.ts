@@ -2,29 +2,11 @@
 import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
 import type { ModelCluster } from './model.ts'
+import type { Scenario } from './scenario.ts'
 import { type Shape, syntheticStore } from './synthetic.ts'
 
-export interface Scenario {
-  readonly name: ScenarioName
-  readonly description: string
-  readonly sizes: Shape['sizes']
-  /** Overrides the size of the cluster. */
-  readonly shape?: Partial<Shape>
-  readonly disturb: (cluster: ModelCluster, shape: Shape, random: SeededRandom) => void
-}
-
-export const SCENARIO_NAMES = [
-  'skewed-sizes',
-  'skewed-load',
-  'rack-lost',
-  'stores-added',
-  'store-drained',
-  'emptied',
-  'grown',
-] as const
-export type ScenarioName = (typeof SCENARIO_NAMES)[number]
-
-export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
+/** The scenarios that take their size from the command line, unless they have a `shape`. */
+export const SCENARIOS = {
   'skewed-sizes': {
     name: 'skewed-sizes',
     description: 'shard sizes vary by a factor of a hundred, and one store in ten holds twice its share',
@@ -72,6 +54,7 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
     description: 'three stores with 240 shards grow to twelve, so several replicas of each shard move',
     sizes: 'even',
     shape: { stores: 12, shards: 240 },
+    mayMoveAgain: true,
     disturb: (cluster) => {
       const stores = storesOf(cluster)
       for (const store of stores) cluster.setStore({ ...store, labels: {} })
@@ -95,7 +78,9 @@ export const SCENARIOS: Readonly<Record<ScenarioName, Scenario>> = {
       }
     },
   },
-}
+} satisfies Record<string, Scenario>
+
+export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS)]
 
 function storesOf(cluster: ModelCluster): StoreStatistics[] {
   return [...cluster.index.stores()].map(({ statistics }) => statistics)

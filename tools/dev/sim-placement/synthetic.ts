@@ -20,6 +20,8 @@ import { ModelCluster } from './model.ts'
 
 const MiB = 1 << 20
 const ZONES = 5
+/** A scenario that builds its own shards can use the ids below this one. */
+const CUSTOM_IDS = 1_000_000
 const EPOCH = { membership: 1, range: 1 }
 
 export interface Shape {
@@ -55,10 +57,11 @@ export function syntheticCluster(
   shape: Shape,
   random: SeededRandom,
   operatorsPerStore = SIM_SETTINGS.limits.operatorsPerStore,
+  settings: Partial<PlanSettings> = {},
 ): ModelCluster {
   const limits = { ...SIM_SETTINGS.limits, operatorsPerStore, snapshotsPerStore: operatorsPerStore }
-  const index = new PlacementIndex({ ...SIM_SETTINGS, limits })
-  const cluster = new ModelCluster(index, 4 * shape.shards + 100, durationOf)
+  const index = new PlacementIndex({ ...SIM_SETTINGS, limits, ...settings })
+  const cluster = new ModelCluster(index, shape.shards === 0 ? CUSTOM_IDS : 4 * shape.shards + 100, durationOf)
   const zones: StoreStatistics[][] = Array.from({ length: ZONES }, () => [])
   for (let place = 0; place < shape.stores; place++) {
     const store = syntheticStore(place, shape.stores)
