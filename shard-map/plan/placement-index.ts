@@ -22,6 +22,7 @@ import { sharingOf } from './isolation.ts'
 import type { PlannedOperator } from './operators/operator.ts'
 import { countPeers } from './peers.ts'
 import { opsPerSecond, type PlanSettings, type ShardStatistics, type StoreStatistics } from './statistics.ts'
+import { votersOf } from './voters.ts'
 
 export class PlacementIndex {
   readonly settings: PlanSettings
@@ -320,8 +321,9 @@ export class PlacementIndex {
   }
 
   #classSharing(entry: ShardEntry): void {
-    const sharing = sharingOf(entry.stores)
-    const name = sharing === 0 ? undefined : sharing * REPLICAS_MAX + Math.min(REPLICAS_MAX - 1, entry.stores.length)
+    const voters = votersOf(entry)
+    const sharing = sharingOf(voters)
+    const name = sharing === 0 ? undefined : sharing * REPLICAS_MAX + Math.min(REPLICAS_MAX - 1, voters.length)
     if (name === entry.sharingClass) return
     this.#leaveSharingClass(entry)
     entry.sharingClass = name

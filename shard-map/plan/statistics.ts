@@ -47,6 +47,8 @@ export interface ShardStatistics {
   readonly lostReplicas: readonly StoreId[]
   /** Stores whose replica is far behind its leader. */
   readonly pendingReplicas: readonly StoreId[]
+  /** Stores whose replica does not respond to its leader, including those that are not yet down. */
+  readonly silentReplicas?: readonly StoreId[] | undefined
   /** Stores with a manually requested learner. Other learners are leftovers of failed operators. */
   readonly wantedLearners: readonly StoreId[]
   /** On the same clock as the round's `nowMs`. Undefined if no split is known. */

@@ -73,6 +73,7 @@ export { SeededRandom } from './seeded-random.ts'
 export { extended, joinWords, unboxed } from './shapes.ts'
 export { Shares } from './shares.ts'
 export { needsShellExpansion, urlSchemeOf } from './shell-path.ts'
+export { weightOf, weightProblem } from './store-weight.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
 export {
   type DecodedText,

@@ -8,8 +8,9 @@ import {
   type ShardId,
   type ShardMap,
   type ShardStatistics,
-  type StoreInfo,
+  type StoreId,
 } from '../../shard-map/index.ts'
+import { weightOf } from '../base/index.ts'
 import { type PlacementMachine, shardsChangedBy, shardsOf } from '../machine/index.ts'
 import type { Liveness } from './liveness.ts'
 
@@ -56,6 +57,7 @@ export class DriverIndex {
   readonly #seen = new Set<number>()
   readonly #cooldowns = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
   #learners: PlacementMachine['operators']['wantedLearners'] = []
+  readonly #learnersByShard = new Map<ShardId, readonly StoreId[]>()
 
   /** Discards all state. The next refresh rebuilds the index. */
   reset(): void {
@@ -110,7 +112,7 @@ export class DriverIndex {
         labels: info.labels,
         state: info.state,
         liveness: liveness.state(info.id, nowMs, downAfterMs),
-        weight: weightOf(info),
+        weight: weightOf(info.labels),
         capacityBytes: report?.disk?.capacityBytes ?? 0,
         availableBytes: report?.disk?.availableBytes ?? 0,
         reserveBytes: report?.disk?.reserveBytes ?? 0,
@@ -142,6 +144,9 @@ export class DriverIndex {
     if (cluster.operators.wantedLearners !== this.#learners) {
       for (const { shard } of [...this.#learners, ...cluster.operators.wantedLearners]) changed.add(shard)
       this.#learners = cluster.operators.wantedLearners
+      this.#learnersByShard.clear()
+      for (const { shard, store } of this.#learners)
+        this.#learnersByShard.set(shard, [...(this.#learnersByShard.get(shard) ?? []), store])
     }
     for (const id of liveness.degraded) changed.add(id)
     // Heartbeats do not report the placement shard, so always refresh it.
@@ -164,8 +169,9 @@ export class DriverIndex {
       writesPerSecond: led?.load.writesPerSecond ?? 0,
       downReplicas: liveness.downReplicas(shard, nowMs, downAfterMs),
       lostReplicas: liveness.lostReplicas(shard, nowMs, downAfterMs),
+      silentReplicas: led?.silent.map(({ store }) => store),
       pendingReplicas: led?.behind ?? [],
-      wantedLearners: this.#learners.filter((learner) => learner.shard === shard.id).map(({ store }) => store),
+      wantedLearners: this.#learnersByShard.get(shard.id) ?? [],
       lastSplitMs: change?.kind === 'split' ? change.atMs : undefined,
       lastMergeMs: change?.kind === 'merge' ? change.atMs : undefined,
       ...(this.#lastMoves.get(shard.id) ?? NO_MOVES),
@@ -224,10 +230,4 @@ function after(lastMoves: LastMoves, plan: PlannedOperator, endedMs: number | un
     case 'merge':
       return lastMoves
   }
-}
-
-/** Parses the store's `weight` label. A missing or invalid label means 1. */
-function weightOf({ labels }: StoreInfo): number {
-  const weight = Number(labels.weight ?? 1)
-  return Number.isFinite(weight) && weight >= 0 ? weight : 1
 }

@@ -35,7 +35,7 @@ import { HeatCopy } from './heat/heat-copy.ts'
 import { HeatHistory } from './heat/heat-history.ts'
 import { HotKeyEvents } from './heat/hot-key-events.ts'
 import { LeaderCalls } from './leader-calls.ts'
-import type { Liveness } from './liveness.ts'
+import { type Liveness, SUSPECT_AFTER_MS } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
 import { Scheduling } from './scheduling.ts'
 import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
@@ -79,6 +79,11 @@ export class Driver {
   #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
+  /**
+   * Planning pauses until this time after the replication factor was lowered. A store that failed just before would
+   * still count as up, and working voters could be removed instead of its own.
+   */
+  #livenessKnownAtMs = 0
   /** Triggers an early round after a batch of leadership transfers or an urgent copy. */
   #earlyRound: Timer | undefined
   #announceAtMs = 0
@@ -180,6 +185,8 @@ export class Driver {
     if (this.#settings?.version !== config.version) {
       const { bootstrap, defaults = PLACEMENT_DEFAULTS } = this.#context.options
       const value = driverSettings(config, defaults, bootstrap.replicas, bootstrap.shards)
+      if (value.plan.replicas < (this.#settings?.value.plan.replicas ?? 0))
+        this.#livenessKnownAtMs = this.#context.options.clock.nowMs() + SUSPECT_AFTER_MS
       this.#settings = { version: config.version, value }
     }
     return this.#settings.value
@@ -195,7 +202,9 @@ export class Driver {
     if (nowMs < this.#roundAtMs || this.#starting) return
     this.#roundAtMs = nowMs + ROUND_MS
     const atMs = this.#wallMs()
-    const planned = this.#scheduling.run(this.#refreshIndex(machine), atMs, this.#paused(machine, atMs))
+    const index = this.#refreshIndex(machine)
+    if (nowMs < this.#livenessKnownAtMs) return
+    const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
     const operators = [...this.#resumeDecommissions(machine), ...planned]
     if (operators.length === 0) return
     this.#starting = true

@@ -8,6 +8,7 @@ import type { PlacementIndex } from '../placement-index.ts'
 import { mergeInto, rightNeighbour } from '../schedulers/merge.ts'
 import { byDispensability } from '../schedulers/repair.ts'
 import { middleOfLoad, splitAt } from '../schedulers/split.ts'
+import { votersOf } from '../voters.ts'
 import { addLearner, addVoter, dropLearner, dropVoter, promoteLearner, replaceVoter, transferLeader } from './expand.ts'
 import { type Plan, refusePlan } from './operator.ts'
 
@@ -70,8 +71,8 @@ function planPromotion({ settings }: PlacementIndex, entry: IndexedShard, store:
   const plan = promoteLearner(entry, store, MANUAL)
   if (!plan.ok) return plan
   if (!isAccepting(store)) return refusePlan('store-not-up', `store ${store.id} cannot receive voters now`)
-  const voters = entry.stores.filter((_, i) => entry.shard.replicas[i]?.role === 'voter')
-  const [replaced] = voters.length < settings.replicas ? [] : byDispensability(entry, voters, [...voters, store])
+  const voters = votersOf(entry)
+  const [replaced] = voters.length < settings.replicas ? [] : byDispensability(entry, [...voters, store])
   return replaced === undefined ? plan : replaceVoter(entry, replaced, store, settings, MANUAL)
 }
 

@@ -19,6 +19,7 @@ import { replaceVoter, transferLeader } from '../operators/expand.ts'
 import { type Numbers, type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
+import { votersOf } from '../voters.ts'
 import { hotShardCandidates, reorderCandidates } from './hot-shard-candidates.ts'
 import { middleOfLoad } from './split.ts'
 
@@ -224,8 +225,8 @@ function planMove({ planning, heat, entry, from, dimension, headroom, numbers }:
     return refusePlan('too-soon', `shard ${entry.shard.id} is in cooldown after a recent replica move`, numbers)
   }
   const isLeader = entry.leader === from
-  const staying = entry.stores.filter((store) => store !== from)
-  const sharingMax = sharingOf(entry.stores) - sharingOf(staying)
+  const staying = votersOf(entry, from)
+  const sharingMax = sharingOf(votersOf(entry)) - sharingOf(staying)
   const moves = { leader: isLeader && dimension !== 'ops', replica: dimension !== 'writes' }
   let best: IndexedStore | undefined
   for (const store of headroom.byHeadroom()) {

@@ -8,6 +8,7 @@ import { type IndexedShard, type IndexedStore, isIdle, isLost } from '../index-e
 import { dropLearner, dropVoter, replaceVoter, transferLeader } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
 import { type Planning, SCANNED_MAX } from '../planning.ts'
+import { removableVoters, votersOf } from '../voters.ts'
 
 const SCHEDULER = 'drain'
 
@@ -62,11 +63,9 @@ function leavePlan(planning: Planning, entry: IndexedShard, from: IndexedStore):
   const rationale = { scheduler: SCHEDULER, reason: `store ${from.id} is decommissioning`, numbers } as const
   const role = shard.replicas[stores.indexOf(from)]?.role
   if (role === 'learner') return dropLearner(entry, from, rationale)
-  if (voters > settings.replicas) return dropVoter(entry, from, settings, rationale, chooseSuccessor(planning, entry))
-  const target = chooseTarget(
-    planning,
-    entry,
-    stores.filter((store) => store !== from),
-  )
+  // If another voter does not work, that one is the surplus, and this one needs a replacement.
+  if (voters > settings.replicas && removableVoters(entry).includes(from))
+    return dropVoter(entry, from, settings, rationale, chooseSuccessor(planning, entry))
+  const target = chooseTarget(planning, entry, votersOf(entry, from))
   return target.ok ? replaceVoter(entry, from, target.store, settings, rationale) : target
 }

@@ -9,6 +9,7 @@ import { sharingMin, sharingOf } from '../isolation.ts'
 import { replaceVoter } from '../operators/expand.ts'
 import { type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
 import { type Planning, SCANNED_MAX } from '../planning.ts'
+import { votersOf } from '../voters.ts'
 
 const SCHEDULER = 'isolation'
 
@@ -30,14 +31,14 @@ export function planIsolation(planning: Planning): void {
 export function isolationPlan(planning: Planning, entry: IndexedShard): Plan {
   const { shard, stores } = entry
   const { settings } = planning
-  const sharing = sharingOf(stores)
+  const sharing = sharingOf(votersOf(entry))
   const labels = settings.isolationLabels.join(' or ')
   if (sharing === 0) return refusePlan('nothing-to-do', `no two replicas of shard ${shard.id} share a ${labels}`)
   let best: { readonly from: IndexedStore; readonly target: Target } | undefined
   let refusal: PlanRefusal | undefined
   for (const [i, from] of stores.entries()) {
     if (shard.replicas[i]?.role !== 'voter') continue
-    const staying = stores.filter((store) => store !== from)
+    const staying = votersOf(entry, from)
     // Moving a replica that shares no failure domain cannot help.
     if (sharingOf(staying) === sharing) continue
     refusal = sourceLimit(from, settings)

@@ -11,6 +11,7 @@ import { sharingOf } from '../isolation.ts'
 import { replaceVoter, transferLeader } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
 import type { Planning } from '../planning.ts'
+import { votersOf } from '../voters.ts'
 
 /** Runs as part of replica balancing, so pausing that scheduler also pauses disk relief. */
 const SCHEDULER = 'balance-replicas'
@@ -55,9 +56,9 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
   const shards = movable(planning, from)
   const heat = new Heat(planning.index)
   for (const entry of shards.slice(0, TRIED_MAX)) {
-    const staying = entry.stores.filter((store) => store !== from)
+    const staying = votersOf(entry, from)
     const target = chooseTarget(planning, entry, staying)
-    if (!target.ok || target.sharing > sharingOf(entry.stores)) continue
+    if (!target.ok || target.sharing > sharingOf(votersOf(entry))) continue
     if (!heat.allows(target.store, entry, { leader: entry.leader === from, replica: true })) continue
     const free = Math.floor((availableBytes / capacityBytes) * 100)
     const reason = `the disk of store ${from.id} has ${free} % free, so replicas move to stores with more space`

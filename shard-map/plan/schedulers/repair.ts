@@ -23,6 +23,7 @@ import {
 } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
 import { type Planning, SCANNED_MAX } from '../planning.ts'
+import { isFailing, isWorking, removableVoters, votersOf } from '../voters.ts'
 import { rollBackOrphanedMerge } from './merge.ts'
 
 const SCHEDULER = 'repair'
@@ -47,7 +48,7 @@ function visit(planning: Planning, shards: Iterable<IndexedShard>): void {
 
 /** Plans the shard's next repair. Any further repair is planned after this one completes. */
 export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
-  const { shard, stores, leader } = entry
+  const { shard, leader } = entry
   if (leader === undefined || isLost(leader)) {
     return refusePlan(
       'no-leader',
@@ -62,7 +63,7 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   }
   if (isJoint(shard)) return leaveJoint(entry, rationaleFor('a membership change was left unfinished'))
   const leftOver = leftOverLearner(entry)
-  const voters = stores.filter((_, i) => shard.replicas[i]?.role === 'voter')
+  const voters = votersOf(entry)
   const failing = voters.filter((store) => isFailing(entry, store))
   const { replicas } = planning.settings
   if (leftOver !== undefined) return learnerPlan(entry, leftOver, voters.length < replicas)
@@ -70,14 +71,10 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
   const lost = failing[0]
   if (voters.length > replicas) {
     const reason = `${voters.length} voters instead of ${replicas}`
-    return dropOne(planning, entry, lost === undefined ? voters : failing, { scheduler: SCHEDULER, reason, numbers })
+    return dropOne(planning, entry, { scheduler: SCHEDULER, reason, numbers })
   }
   if (lost !== undefined) {
-    const target = chooseTarget(
-      planning,
-      entry,
-      stores.filter((store) => store !== lost),
-    )
+    const target = chooseTarget(planning, entry, votersOf(entry, lost))
     if (!target.ok) {
       // The same store can host the replacement, but only after the lost replica is removed.
       if (!mayRemoveFirst(entry, lost) || failing.length > 1) return target
@@ -92,7 +89,7 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
     return replaceVoter(entry, lost, target.store, planning.settings, rationale)
   }
   if (voters.length < replicas) {
-    const target = chooseTarget(planning, entry, stores)
+    const target = chooseTarget(planning, entry, voters)
     if (!target.ok) return target
     const reason = `${voters.length} voters instead of ${replicas}`
     return addVoter(entry, target.store, planning.settings, { scheduler: SCHEDULER, reason, numbers })
@@ -107,10 +104,6 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
 
 function rationaleFor(reason: string): Rationale {
   return { scheduler: SCHEDULER, reason, numbers: {} }
-}
-
-function isFailing({ statistics }: IndexedShard, store: IndexedStore): boolean {
-  return isLost(store) || statistics.downReplicas.includes(store.id)
 }
 
 /**
@@ -140,22 +133,20 @@ function leftOverLearner(entry: IndexedShard): IndexedStore | undefined {
 function learnerPlan(entry: IndexedShard, learner: IndexedStore, isNeeded: boolean): Plan {
   const reason = `the learner on store ${learner.id} is left over from an unfinished change`
   const { pendingReplicas } = entry.statistics
-  if (isNeeded && !isFailing(entry, learner) && !pendingReplicas.includes(learner.id)) {
+  if (isNeeded && isWorking(entry, learner) && !pendingReplicas.includes(learner.id)) {
     return promoteLearner(entry, learner, rationaleFor(`${reason}, and a voter is missing`))
   }
   return dropLearner(entry, learner, rationaleFor(reason))
 }
 
-/** Sorts voters so that the most dispensable for the isolation of `staying` comes first. */
-export function byDispensability(
-  entry: IndexedShard,
-  voters: readonly IndexedStore[],
-  staying = entry.stores,
-): IndexedStore[] {
+/** The removable voters, with the most dispensable for the isolation of `staying` first. */
+export function byDispensability(entry: IndexedShard, staying = votersOf(entry)): IndexedStore[] {
   const rank = (store: IndexedStore): number => sharingOf(staying.filter((other) => other !== store))
-  return [...voters].sort(
+  return removableVoters(entry).sort(
     (a, b) =>
       Number(isFailing(entry, b)) - Number(isFailing(entry, a)) ||
+      // A leader's report of a silent replica is older than the liveness of its store.
+      Number(a.statistics.liveness === 'up') - Number(b.statistics.liveness === 'up') ||
       rank(a) - rank(b) ||
       Number(isAccepting(a)) - Number(isAccepting(b)) ||
       Number(a === entry.leader) - Number(b === entry.leader) ||
@@ -163,10 +154,10 @@ export function byDispensability(
   )
 }
 
-/** Removes the most dispensable of `voters`. The leader can be removed only if it has a successor. */
-function dropOne(planning: Planning, entry: IndexedShard, voters: readonly IndexedStore[], rationale: Rationale): Plan {
+/** Removes the most dispensable voter. The leader can be removed only if it has a successor. */
+function dropOne(planning: Planning, entry: IndexedShard, rationale: Rationale): Plan {
   let refusal: Plan | undefined
-  for (const store of byDispensability(entry, voters)) {
+  for (const store of byDispensability(entry)) {
     const plan = dropVoter(entry, store, planning.settings, rationale)
     if (plan.ok) return plan
     refusal ??= plan
