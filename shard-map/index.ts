@@ -44,6 +44,7 @@ export {
   shardsOnStore,
   storeById,
 } from './map.ts'
+export { type Backlog, type BacklogSubject, backlogOf } from './plan/backlog.ts'
 export {
   type LeaderBalanceInput,
   type LeaderStore,

@@ -37,6 +37,7 @@ import { HotKeyEvents } from './heat/hot-key-events.ts'
 import { LeaderCalls } from './leader-calls.ts'
 import { type Liveness, SUSPECT_AFTER_MS } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
+import { Movements } from './progress/movements.ts'
 import { Scheduling } from './scheduling.ts'
 import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
 
@@ -73,12 +74,14 @@ export class Driver {
   readonly #executor: OperatorExecutor
   readonly #index = new DriverIndex()
   readonly #scheduling: Scheduling
+  readonly #movements = new Movements()
   readonly #heat = new HeatHistory()
   readonly #heatCopy: HeatCopy
   readonly #hotKeys: HotKeyEvents
   #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
+  #warmAtMs = 0
   /**
    * Planning pauses until this time after the replication factor was lowered. A store that failed just before would
    * still count as up, and working voters could be removed instead of its own.
@@ -149,6 +152,8 @@ export class Driver {
       propose,
       learned,
       onFinished: (operator) => {
+        const map = machine()?.map
+        if (map !== undefined) this.#movements.onFinished(operator, map)
         if (operator.state === 'failed') this.#startCooldown(operator)
         else if (isUrgentCopy(operator)) this.#scheduleEarlyRound()
         else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
@@ -172,13 +177,15 @@ export class Driver {
     this.#executor.reset()
     this.#index.reset()
     this.#scheduling.reset()
+    this.#movements.reset()
     this.#hotKeys.reset()
     this.#heat.restart()
     this.#starting = false
     this.#earlyRound?.cancel()
     this.#earlyRound = undefined
     this.#abandoned = new Set()
-    this.#roundAtMs = this.#context.options.clock.nowMs() + WARM_UP_MS
+    this.#warmAtMs = this.#context.options.clock.nowMs() + WARM_UP_MS
+    this.#roundAtMs = this.#warmAtMs
   }
 
   settings({ config }: PlacementMachine): DriverSettings {
@@ -300,6 +307,8 @@ export class Driver {
       liveness: this.#context.liveness,
       scheduling: this.#scheduling,
       executor: this.#executor,
+      movements: this.#context.options.clock.nowMs() < this.#warmAtMs ? undefined : this.#movements,
+      snapshotBytesPerSecond: this.settings(machine).snapshotBytesPerSecond,
       heat: this.#heat,
       ledNow: () => this.#context.liveness.ledNow(this.#context.options.clock.nowMs()),
       wallMs,

@@ -28,6 +28,7 @@ import { stepsDocument } from '../heat/heat-copy.ts'
 import type { HeatHistory } from '../heat/heat-history.ts'
 import { heatMapDocument, hotDocument } from '../heat/heat-responses.ts'
 import type { LeaderReport, Liveness } from '../liveness.ts'
+import type { MovementInputs, Movements } from '../progress/movements.ts'
 import type { Scheduling } from '../scheduling.ts'
 import { type ConfigureContext, configure, historyDocument, settingsDocument } from './configure.ts'
 import { decisionDocument, noOpDocument, operatorDocument, previewDocument, timeText } from './responses.ts'
@@ -42,6 +43,9 @@ export interface OperateContext extends ConfigureContext {
   readonly liveness: Liveness
   readonly scheduling: Scheduling
   readonly executor: OperatorExecutor
+  /** Undefined while a new leader collects heartbeats, because every shard would appear leaderless and empty. */
+  readonly movements: Movements | undefined
+  readonly snapshotBytesPerSecond: number
   readonly heat: HeatHistory
   /** The latest shard reports from reachable leaders. */
   readonly ledNow: () => ReadonlyMap<ShardId, LeaderReport>
@@ -68,7 +72,12 @@ type Operation<What extends OperateRequest['what']> = (
 const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> } = {
   start: startManual,
   'list-operators': (context, _, respond) =>
-    respond(success({ operators: allOperators(context).map((operator) => documentOf(context, operator)) })),
+    respond(
+      success({
+        operators: allOperators(context).map((operator) => documentOf(context, operator)),
+        movements: context.movements?.list(movementInputs(context)) ?? [],
+      }),
+    ),
   'show-operator': (context, request, respond) =>
     withOperator(context, request.operator, respond, (operator) => respond(success(documentOf(context, operator)))),
   'cancel-operator': (context, request, respond) =>
@@ -118,7 +127,12 @@ function startManual(
   else start(context, plan.operator, respond)
 }
 
-function start(context: OperateContext, operator: PlannedOperator | StoreOperator, respond: Respond): void {
+function start(
+  context: OperateContext,
+  operator: PlannedOperator | StoreOperator,
+  respond: Respond,
+  forecast: object = {},
+): void {
   const command = { kind: 'start-operators', operators: [operator], atMs: context.wallMs } as const
   context.propose(command, (result) => {
     if (result?.kind !== 'operators-started') {
@@ -130,7 +144,7 @@ function start(context: OperateContext, operator: PlannedOperator | StoreOperato
       respond(refused(errorValue('OPERATOR_CONFLICT', started?.message ?? 'the operator was not started')))
       return
     }
-    respond(success(operatorDocument(started.operator, undefined)))
+    respond(success({ ...operatorDocument(started.operator, undefined), ...forecast }))
     context.executor.begin([started.operator])
   })
 }
@@ -179,7 +193,7 @@ function leave(
   const running = storeOperator(context, store)
   // A repeated request attaches to the running operator.
   if (running?.plan.kind === kind) {
-    respond(success(operatorDocument(running, undefined)))
+    respond(success(documentOf(context, running)))
     return
   }
   const { map } = context.machine
@@ -188,14 +202,15 @@ function leave(
     respond(refused(planRejected(plan)))
     return
   }
+  const forecast = progressOf(context, plan.operator, false)
   if (dryRun) {
-    respond(success(previewDocument(plan.operator, context.wallMs)))
+    respond(success({ ...previewDocument(plan.operator, context.wallMs), ...forecast }))
     return
   }
   const state = kind === 'drain' ? 'draining' : 'decommissioning'
   const begin = (): void => {
     context.propose({ kind: 'change', change: { kind: 'set-store-state', store, state } }, (result) => {
-      if (result?.kind === 'applied') start(context, plan.operator, respond)
+      if (result?.kind === 'applied') start(context, plan.operator, respond, forecast)
       else if (result?.kind === 'refused') respond(refused(storeConflict(store, result.message)))
       else respond(refused(outcomeUnknown(`store ${store} may be ${state} now`)))
     })
@@ -311,8 +326,25 @@ function allOperators({ machine }: OperateContext): OperatorRecord[] {
   return [...running.values(), ...finished.values()].sort((a, b) => b.id - a.id)
 }
 
-function documentOf({ executor }: OperateContext, operator: OperatorRecord): object {
-  return operatorDocument(operator, operator.state === 'running' ? executor.waitReason(operator.id) : undefined)
+function documentOf(context: OperateContext, operator: OperatorRecord): object {
+  if (operator.state !== 'running') return operatorDocument(operator, undefined)
+  const document = operatorDocument(operator, context.executor.waitReason(operator.id))
+  return { ...document, ...progressOf(context, operator.plan, true) }
+}
+
+/** The progress fields of a drain or decommission. An obstacle replaces `waitsFor`, which older clients also show. */
+function progressOf(context: OperateContext, plan: PlannedOperator | StoreOperator, hasStarted: boolean): object {
+  if (plan.kind !== 'drain' && plan.kind !== 'decommission') return {}
+  const movement = context.movements?.describe({ kind: plan.kind, store: plan.store }, movementInputs(context))
+  if (movement === undefined) return { waitsFor: 'the placement driver is new and still collects heartbeats' }
+  return {
+    ...(plan.kind === 'drain' ? {} : { movement: hasStarted ? movement : { ...movement, limit: null } }),
+    ...(movement.obstacle === null ? {} : { waitsFor: movement.obstacle }),
+  }
+}
+
+function movementInputs({ machine, index, paused, snapshotBytesPerSecond, wallMs }: OperateContext): MovementInputs {
+  return { map: machine.map, running: machine.operators.running, index, paused, snapshotBytesPerSecond, wallMs }
 }
 
 function withOperator(

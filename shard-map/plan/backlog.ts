@@ -1,0 +1,146 @@
+/**
+ * Estimates the replica copies that the schedulers have yet to start, and what delays them. It uses the stores' totals
+ * and samples of their shards, so its cost does not depend on the number of shards.
+ */
+import type { StoreId } from '../types.ts'
+import { balancingLimit, isWithinLimits, sourceLimit } from './eligibility.ts'
+import { replicaIdeals } from './ideals.ts'
+import { type IndexedShard, type IndexedStore, isLost } from './index-entries.ts'
+import { bytesOf, copyObstacle, quorumObstacle, transferObstacle } from './obstacles.ts'
+import type { SchedulerName } from './operators/operator.ts'
+import type { PlacementIndex } from './placement-index.ts'
+import { Planning, SCANNED_MAX } from './planning.ts'
+import type { PlanOptions } from './round.ts'
+import { ReplicaBalance } from './schedulers/balance-replicas.ts'
+import { repairPlan } from './schedulers/repair.ts'
+
+export type BacklogSubject =
+  | { readonly kind: 'repair' | 'rebalance' }
+  | { readonly kind: 'decommission' | 'drain'; readonly store: StoreId }
+
+export interface Backlog {
+  /** Excludes running operators. A drain copies no replicas. */
+  readonly replicas: number
+  readonly bytes: number
+  /** Why the work cannot be completed in the cluster's current state. */
+  readonly obstacle?: string | undefined
+  /** Why no further copy starts for now. */
+  readonly limit?: { readonly code: 'concurrency' | 'priority'; readonly message: string } | undefined
+}
+
+const NONE: Backlog = { replicas: 0, bytes: 0 }
+
+/**
+ * Estimates the remaining work. A decommission or drain need not have started.
+ *
+ * @example
+ * const { bytes, obstacle } = backlogOf(index, { kind: 'decommission', store: 's4' }, { nowMs, round: 0 })
+ */
+export function backlogOf(index: PlacementIndex, subject: BacklogSubject, options: PlanOptions): Backlog {
+  const planning = new Planning(index, options)
+  const of = (scheduler: SchedulerName, backlog: Backlog, hasWork = backlog.replicas > 0): Backlog => {
+    if (!hasWork) return NONE
+    const pause = options.paused?.has(scheduler) ? `scheduler ${scheduler} is paused` : undefined
+    return { ...backlog, obstacle: backlog.obstacle ?? pause, limit: backlog.limit ?? concurrencyLimit(index) }
+  }
+  if (!('store' in subject)) {
+    if (subject.kind === 'repair') return of('repair', repairBacklog(planning))
+    return of('balance-replicas', balanceBacklog(planning))
+  }
+  const store = index.store(subject.store)
+  if (store === undefined) return NONE
+  if (subject.kind === 'decommission') return of(isLost(store) ? 'repair' : 'drain', evacuation(planning, [store]))
+  const obstacle = transferObstacle(store.led.some(SCANNED_MAX, options.round))
+  return of('drain', { ...NONE, obstacle }, store.led.size > 0)
+}
+
+/** The work of moving every replica off the stores. */
+function evacuation({ index, settings, round }: Planning, stores: readonly IndexedStore[]): Backlog {
+  const sampleSize = Math.ceil(SCANNED_MAX / stores.length)
+  const waiting: IndexedShard[] = []
+  const copied: IndexedShard[] = []
+  let replicas = 0
+  let bytes = 0
+  let diskBytes = 0
+  for (const store of stores) {
+    const sample = [...store.led.some(sampleSize, round), ...store.followed.some(sampleSize, round)].filter(
+      ({ operator }) => operator === undefined || operator.kind === 'transfer-leader',
+    )
+    // Learners and surplus voters are dropped without a replacement.
+    const needed = sample.filter((entry) => {
+      const voters = votersOf(entry)
+      return voters.includes(store) && voters.length <= settings.replicas
+    })
+    const share = bytesOf(sample) === 0 ? 1 : bytesOf(needed) / bytesOf(sample)
+    const storeBytes = Math.round(store.planned.bytes * share)
+    const { capacityBytes, availableBytes } = store.statistics
+    waiting.push(...sample)
+    copied.push(...needed)
+    replicas += store.planned.replicas
+    bytes += storeBytes
+    // Compressed data needs no more space than it takes now.
+    diskBytes += capacityBytes === 0 ? storeBytes : Math.min(storeBytes, capacityBytes - availableBytes)
+  }
+  return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? copyObstacle(index, copied, diskBytes) }
+}
+
+/** Covers lost stores, unless they are being decommissioned, and voters that are missing or fail on a live store. */
+function repairBacklog(planning: Planning): Backlog {
+  const { index, settings, round } = planning
+  const lost = [...index.stores()].filter(
+    (store) => isLost(store) && store.statistics.state !== 'decommissioning' && store.planned.replicas > 0,
+  )
+  let { replicas, bytes, obstacle } = evacuation(planning, lost)
+  const scale = Math.max(1, index.irregular.size / SCANNED_MAX)
+  const short: IndexedShard[] = []
+  for (const entry of index.irregular.some(SCANNED_MAX, round)) {
+    const { operator, statistics } = entry
+    if (operator !== undefined) continue
+    const counted = votersOf(entry).filter((store) => isLost(store) || !statistics.downReplicas.includes(store.id))
+    const missing = settings.replicas - counted.length
+    if (missing <= 0) continue
+    replicas += scale * missing
+    bytes += scale * missing * statistics.bytes
+    // Repair needs no other store if it can promote a learner or recreate the replica in place.
+    if (obstacle === undefined && !repairPlan(planning, entry).ok) short.push(entry)
+  }
+  obstacle ??= quorumObstacle(short) ?? copyObstacle(index, short, 0)
+  return { replicas: Math.round(replicas), bytes: Math.round(bytes), obstacle }
+}
+
+/** The sources' excess over their shares. Balancing stops within a tolerance, so it may move less. */
+function balanceBacklog(planning: Planning): Backlog {
+  const balance = new ReplicaBalance(planning)
+  const fractions = new Map<IndexedStore, number>()
+  for (const amount of ['replicas', 'bytes'] as const) {
+    const ideals = replicaIdeals(planning.shares, amount)
+    for (const store of balance.sources(amount)) {
+      const excess = store.planned[amount] - (ideals.get(store) ?? 0)
+      if (excess > 0) fractions.set(store, Math.max(fractions.get(store) ?? 0, excess / store.planned[amount]))
+    }
+  }
+  let replicas = 0
+  let bytes = 0
+  for (const [{ planned }, fraction] of fractions) {
+    replicas += fraction * planned.replicas
+    bytes += fraction * planned.bytes
+  }
+  const message = balancingLimit(planning.index)?.message
+  const limit = message === undefined ? undefined : ({ code: 'priority', message } as const)
+  return { replicas: Math.round(replicas), bytes: Math.round(bytes), limit }
+}
+
+function concurrencyLimit(index: PlacementIndex): Backlog['limit'] {
+  const { settings } = index
+  const busy = [...index.stores()].find((store) => !isLost(store) && !isWithinLimits(store, settings))
+  if (busy === undefined) return undefined
+  const limit =
+    sourceLimit(busy, settings) === undefined
+      ? `its limit of ${settings.limits.snapshotsPerStore} concurrent Raft snapshots`
+      : 'placement.limits.operatorsPerStore'
+  return { code: 'concurrency', message: `store ${busy.id} has reached ${limit}` }
+}
+
+function votersOf({ shard, stores }: IndexedShard): IndexedStore[] {
+  return stores.filter((_, i) => shard.replicas[i]?.role !== 'learner')
+}

@@ -1,0 +1,86 @@
+/**
+ * Explains why replicas or leaders cannot move. It applies the schedulers' hard constraints and ignores their
+ * concurrency limits, so a busy store is never an obstacle.
+ */
+import { hasFreeSpace, isEligibleHost, leaderProblem } from './eligibility.ts'
+import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
+import type { PlacementIndex } from './placement-index.ts'
+import type { PlanSettings } from './statistics.ts'
+
+const NAMED_STORES_MAX = 5
+const MiB = 1 << 20
+
+/** Returns the reason why the shards cannot each get a new replica, if any. They may be a sample of `totalBytes`. */
+export function copyObstacle(
+  index: PlacementIndex,
+  shards: readonly IndexedShard[],
+  totalBytes: number,
+): string | undefined {
+  const { settings } = index
+  const stores = [...index.stores()].filter(({ statistics }) => statistics.state !== 'gone')
+  const targets = stores.filter((store) => isAccepting(store) && hasFreeSpace(store, 0, settings))
+  for (const entry of shards) {
+    if (targets.some((store) => isEligibleHost(store, entry, settings))) continue
+    const others = stores.filter((store) => !entry.stores.includes(store))
+    const reason =
+      others.length === 0 ? 'every store already has one' : listRejected(others, 'has too little disk space')
+    return `no store can take a replica of shard ${entry.shard.id}: ${reason}`
+  }
+  const sampledBytes = bytesOf(shards)
+  if (sampledBytes === 0) return undefined
+  // An upper bound: each store takes as much as fits of the shards that it does not have yet.
+  let room = 0
+  for (const store of targets) {
+    const share = bytesOf(shards.filter((entry) => isEligibleHost(store, entry, settings))) / sampledBytes
+    room += fittingBytes(store, Math.ceil(share * totalBytes), settings)
+    if (room >= totalBytes) return undefined
+  }
+  return `the other stores have disk space for only ${Math.floor(room / MiB)} of ${Math.ceil(totalBytes / MiB)} MiB`
+}
+
+/** Membership changes need a leader. */
+export function quorumObstacle(shards: readonly IndexedShard[]): string | undefined {
+  const entry = shards.find(({ leader }) => leader === undefined || isLost(leader))
+  return entry === undefined ? undefined : `shard ${entry.shard.id} has no leader`
+}
+
+/** Returns the reason why the shards cannot each get another leader, if any. */
+export function transferObstacle(shards: Iterable<IndexedShard>): string | undefined {
+  for (const entry of shards) {
+    const others = entry.stores.filter((store) => store !== entry.leader)
+    if (others.some((store) => isAccepting(store) && leaderProblem(store, entry) === undefined)) continue
+    const reason = others.length === 0 ? 'it has only one replica' : listRejected(others, 'has no up-to-date voter')
+    return `no other store can lead shard ${entry.shard.id}: ${reason}`
+  }
+  return undefined
+}
+
+export function bytesOf(shards: readonly IndexedShard[]): number {
+  return shards.reduce((sum, { statistics }) => sum + statistics.bytes, 0)
+}
+
+/** The part of `bytes` that the store would accept. A binary search keeps the rule itself in `hasFreeSpace`. */
+function fittingBytes(store: IndexedStore, bytes: number, settings: PlanSettings): number {
+  let low = 0
+  let high = bytes
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2)
+    if (hasFreeSpace(store, middle, settings)) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+/** `otherwise` is the reason for a store that is in service. */
+function listRejected(stores: readonly IndexedStore[], otherwise: string): string {
+  const named = stores
+    .slice(0, NAMED_STORES_MAX)
+    .map((store) => `${store.id} ${isAccepting(store) ? otherwise : unavailability(store)}`)
+  return `${named.join(', ')}${stores.length > named.length ? `, and ${stores.length - named.length} more` : ''}`
+}
+
+function unavailability({ statistics: { state, liveness } }: IndexedStore): string {
+  if (state !== 'up') return state === 'registered' ? 'has not joined' : `is ${state}`
+  if (liveness !== 'up') return liveness === 'down' ? 'is down' : 'is unreachable'
+  return 'has weight 0'
+}

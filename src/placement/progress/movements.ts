@@ -1,0 +1,200 @@
+/**
+ * Reports the progress of repair, decommissions and rebalancing from the schedulers' backlog, the running copies and
+ * the rate of the completed ones. Rates are soft state, which a new leader measures again.
+ */
+import {
+  type Backlog,
+  type BacklogSubject,
+  backlogOf,
+  isStoreOperator,
+  type PlacementIndex,
+  type SchedulerName,
+  type ShardId,
+  type ShardMap,
+  type StoreId,
+  storeById,
+} from '../../../shard-map/index.ts'
+import type { OperatorRecord } from '../../machine/index.ts'
+import { CopyRate, type Rate } from './copy-rate.ts'
+
+/** Bounds the cost of polling, whatever the number of callers. */
+const CACHE_MS = 500
+/** Longer than the cooldowns after a move and after a failure. */
+const HISTORY_MS = 75_000
+/** The time to copy a smaller replica hardly depends on its size. */
+const SMALL_REPLICA_BYTES = 64 * 1024
+/** A store counts as throttled from this fraction of the rate limit, because a move also has steps that send nothing. */
+const THROTTLED_RATIO = 0.6
+
+export interface MovementInputs {
+  readonly map: ShardMap
+  readonly running: ReadonlyMap<number, OperatorRecord>
+  readonly index: PlacementIndex
+  readonly paused: ReadonlySet<SchedulerName>
+  readonly snapshotBytesPerSecond: number
+  readonly wallMs: number
+}
+
+/** The admin API's `Movement`. */
+export type Movement = BacklogSubject & {
+  readonly replicasLeft: number
+  readonly bytesLeft: number
+  readonly running: number
+  readonly bytesPerSecond: number | null
+  readonly secondsLeft: number | null
+  readonly limit: { readonly code: string; readonly message: string } | null
+  readonly obstacle: string | null
+}
+
+interface Copy {
+  readonly key: string
+  readonly shard: ShardId
+  readonly to: StoreId
+  readonly bytes: number
+  readonly startMs: number
+}
+
+interface History {
+  readonly rate: CopyRate
+  readonly endedMs: number
+  /** Set if the last copy failed. */
+  readonly failure: string | undefined
+}
+
+export class Movements {
+  readonly #histories = new Map<string, History>()
+  #cache: { readonly map: ShardMap; readonly wallMs: number; readonly movements: Map<string, Movement> } | undefined
+
+  reset(): void {
+    this.#histories.clear()
+    this.#cache = undefined
+  }
+
+  onFinished(operator: OperatorRecord, map: ShardMap): void {
+    const { id, state, error, endedMs } = operator
+    const copy = copyOf(operator, map)
+    if (copy === undefined || endedMs === undefined) return
+    const rate = this.#histories.get(copy.key)?.rate ?? new CopyRate()
+    if (state === 'finished') rate.record(copy.bytes, copy.startMs, endedMs)
+    const failure = state === 'failed' ? `operator ${id} has failed: ${error}` : undefined
+    this.#histories.set(copy.key, { rate, endedMs, failure })
+    const current = subjectsOf(map).map(keyOf)
+    for (const key of this.#histories.keys()) if (!current.includes(key)) this.#histories.delete(key)
+    this.#cache = undefined
+  }
+
+  /** The movements in progress, most urgent first. */
+  list(inputs: MovementInputs): Movement[] {
+    return subjectsOf(inputs.map)
+      .map((subject) => this.describe(subject, inputs))
+      .filter(({ kind, replicasLeft, running, limit }) => {
+        if (replicasLeft === 0) return false
+        // An imbalance that no move can improve is not a rebalance in progress.
+        const isActive = running > 0 || limit?.code === 'priority' || this.#recent(kind, inputs) !== undefined
+        return kind !== 'rebalance' || isActive
+      })
+  }
+
+  describe(subject: BacklogSubject, inputs: MovementInputs): Movement {
+    const { map, wallMs } = inputs
+    if (this.#cache?.map !== map || Math.abs(wallMs - this.#cache.wallMs) >= CACHE_MS)
+      this.#cache = { map, wallMs, movements: new Map() }
+    const movement = this.#cache.movements.get(keyOf(subject)) ?? this.#measure(subject, inputs)
+    this.#cache.movements.set(keyOf(subject), movement)
+    return movement
+  }
+
+  #measure(subject: BacklogSubject, inputs: MovementInputs): Movement {
+    const { map, running, index, paused, wallMs } = inputs
+    const key = keyOf(subject)
+    // A fixed sample keeps the obstacle stable. Blocked shards enter it as the others leave.
+    const backlog = backlogOf(index, subject, { nowMs: wallMs, round: 0, paused })
+    const copies = [...running.values()].flatMap((each) => copyOf(each, map) ?? []).filter((copy) => copy.key === key)
+    const copyingBytes = copies.reduce((sum, { bytes }) => sum + bytes, 0)
+    const busySinceMs = copies.reduce((first, { startMs }) => Math.min(first, startMs), wallMs)
+    const rate = this.#histories.get(key)?.rate.at(wallMs, busySinceMs)
+    const replicasLeft = backlog.replicas + copies.length
+    const bytesLeft = backlog.bytes + copyingBytes
+    const copySeconds =
+      rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
+    const isPredictable = rate !== undefined && backlog.obstacle === undefined
+    return {
+      ...subject,
+      replicasLeft,
+      bytesLeft,
+      running: copies.length,
+      bytesPerSecond: rate === undefined ? null : Math.round(rate.bytesPerSecond),
+      secondsLeft: isPredictable ? secondsFor(replicasLeft, bytesLeft, rate) : null,
+      limit:
+        copies.length === 0
+          ? idleLimit(backlog, this.#recent(key, inputs))
+          : (bandwidthLimit(copies, copySeconds, inputs) ?? backlog.limit ?? COPYING),
+      obstacle: backlog.obstacle ?? null,
+    }
+  }
+
+  #recent(key: string, { wallMs }: MovementInputs): History | undefined {
+    const history = this.#histories.get(key)
+    return history !== undefined && wallMs - history.endedMs < HISTORY_MS ? history : undefined
+  }
+}
+
+const COPYING = { code: 'copying', message: 'the speed of the disks and the network' }
+const SCHEDULING = { code: 'scheduling', message: 'the next scheduling round or the end of a cooldown' }
+
+function idleLimit({ obstacle, limit }: Backlog, history: History | undefined): Movement['limit'] {
+  if (obstacle !== undefined) return null
+  return history?.failure === undefined ? (limit ?? SCHEDULING) : { code: 'retry', message: history.failure }
+}
+
+/** Finds a store whose rate limit accounts for most of the `seconds` that the copies take. Leaders send the data. */
+function bandwidthLimit(copies: readonly Copy[], seconds: number, inputs: MovementInputs): Movement['limit'] {
+  const bytesMax = THROTTLED_RATIO * inputs.snapshotBytesPerSecond * Math.max(1, seconds)
+  const flows = new Map<string, number>()
+  for (const { shard, to, bytes } of copies) {
+    const leader = inputs.index.shard(shard)?.leader
+    if (leader === undefined) continue
+    for (const flow of [`${to} receives`, `${leader.id} sends`]) {
+      const total = (flows.get(flow) ?? 0) + bytes
+      if (total >= bytesMax)
+        return { code: 'bandwidth', message: `store ${flow} at placement.limits.snapshotBytesPerSecond` }
+      flows.set(flow, total)
+    }
+  }
+  return null
+}
+
+function isSmall({ bytesPerSecond, replicasPerSecond }: Rate): boolean {
+  return bytesPerSecond < SMALL_REPLICA_BYTES * replicasPerSecond
+}
+
+function secondsFor(replicas: number, bytes: number, rate: Rate): number | null {
+  if (bytes < SMALL_REPLICA_BYTES * replicas) return Math.ceil(replicas / rate.replicasPerSecond)
+  // Copies of empty shards say nothing about large ones.
+  return isSmall(rate) ? null : Math.ceil(bytes / rate.bytesPerSecond)
+}
+
+function subjectsOf({ stores }: ShardMap): BacklogSubject[] {
+  const leaving = stores.filter(({ state }) => state === 'decommissioning')
+  const decommissions = leaving.map(({ id }) => ({ kind: 'decommission', store: id }) as const)
+  return [{ kind: 'repair' }, ...decommissions, { kind: 'rebalance' }]
+}
+
+function keyOf(subject: BacklogSubject): string {
+  return 'store' in subject ? `${subject.kind} ${subject.store}` : subject.kind
+}
+
+/** The replica that the operator copies for a movement, if any. */
+function copyOf({ plan, createdMs }: OperatorRecord, map: ShardMap): Copy | undefined {
+  if (isStoreOperator(plan) || plan.kind === 'merge') return undefined
+  const to = plan.steps.find((step) => step.what === 'add-learner')?.store
+  if (to === undefined) return undefined
+  const copy = { shard: plan.shard, to, bytes: plan.bytesToSend, startMs: createdMs }
+  const from = plan.steps.find((step) => step.what === 'remove-learner')?.store
+  // Repair moves the replicas of a decommissioning store that is down.
+  if (from !== undefined && storeById(map, from)?.state === 'decommissioning')
+    return { ...copy, key: keyOf({ kind: 'decommission', store: from }) }
+  if (plan.scheduler === 'repair') return { ...copy, key: 'repair' }
+  const isBalancing = plan.scheduler === 'isolation' || plan.scheduler.startsWith('balance-')
+  return isBalancing ? { ...copy, key: 'rebalance' } : undefined
+}
