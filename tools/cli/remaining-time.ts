@@ -12,9 +12,12 @@ export class RemainingTime {
     const done = this.#first.left - left
     const passedMs = nowMs - this.#first.nowMs
     if (done <= 0 || left <= 0 || passedMs < OBSERVED_MS_MIN) return ''
-    const seconds = Math.ceil((left * passedMs) / done / 1000)
-    const minutes = Math.floor(seconds / 60)
-    if (minutes >= 60) return `, ${Math.floor(minutes / 60)}h${minutes % 60}m left`
-    return `, ${minutes > 0 ? `${minutes}m` : ''}${seconds % 60}s left`
+    return timeLeftSuffix(Math.ceil((left * passedMs) / done / 1000))
   }
+}
+
+export function timeLeftSuffix(seconds: number): string {
+  const minutes = Math.floor(seconds / 60)
+  if (minutes >= 60) return `, ${Math.floor(minutes / 60)}h${minutes % 60}m left`
+  return `, ${minutes > 0 ? `${minutes}m` : ''}${seconds % 60}s left`
 }

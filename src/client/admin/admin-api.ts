@@ -130,7 +130,7 @@ export class AdminApi implements Admin {
       if (leftMs <= 0)
         throw new FlotillaError({
           code: 'TIMEOUT',
-          message: `operator ${id} is still running after ${wait} ms`,
+          message: `operator ${id} is still running after ${wait} ms${operator.waitsFor ? `: ${operator.waitsFor}` : ''}`,
           ...details,
         })
       await sleep(webTimers, Math.min(pauseMs, leftMs), options.signal)

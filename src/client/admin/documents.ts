@@ -9,6 +9,20 @@ interface Load {
   readonly writesPerSecond: number | null
 }
 
+/** The estimated progress of a repair, decommission or rebalance. */
+interface Movement {
+  readonly kind: string
+  readonly store?: string
+  readonly replicasLeft: number
+  readonly bytesLeft: number
+  readonly running: number
+  readonly bytesPerSecond: number | null
+  readonly secondsLeft: number | null
+  readonly limit: { readonly code: string; readonly message: string } | null
+  /** Why it cannot be completed in the cluster's current state. */
+  readonly obstacle: string | null
+}
+
 export interface ClusterStatus {
   /** A one-sentence summary. */
   readonly health: string
@@ -26,6 +40,8 @@ export interface ClusterStatus {
   readonly leaders: Readonly<Record<string, number>>
   readonly operators: { readonly running: number | null }
   readonly placement: { readonly leader: string | null; readonly term: number | null }
+  /** The repair, decommissions and rebalance in progress. Absent before release 0.5.0. */
+  readonly movements?: readonly Movement[]
   /** The problems behind `health`. Absent before release 0.4.0. */
   readonly findings?: readonly {
     readonly code: string
@@ -143,4 +159,6 @@ export interface OperatorStatus {
   readonly error: string | null
   readonly endsAs?: 'failed' | 'cancelled'
   readonly waitsFor?: string
+  /** The remaining work of a decommission, also in a dry run. */
+  readonly movement?: Movement
 }

@@ -9,6 +9,7 @@ export type {
   HeatMapDocument as Heatmap,
   HistoryDocument as History,
   MissingStoreDocument as MissingStore,
+  MovementDocument as Movement,
   OpenSnapshotsDocument as OpenSnapshots,
   ReplicaDocument as Replica,
   SchedulerDocument as Scheduler,

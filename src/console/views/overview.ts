@@ -13,6 +13,7 @@ import { paletteOf } from '../parts/charts/palette.ts'
 import { strip } from '../parts/charts/strip.ts'
 import { eventList } from '../parts/cluster/events.ts'
 import { known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
+import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
 import { card, heading, shown, storeLink, storeState, withCommands } from '../parts/components.ts'
 import { bytes, count, plural, rate, seconds } from '../parts/format.ts'
@@ -87,6 +88,7 @@ class Overview implements Page {
     return [
       heading('Overview'),
       shown(this.#status, (status) => statusSummary(status)),
+      movementCard(this.#status.value?.movements ?? []),
       this.#figures(),
       this.#keySpace(),
       h(

@@ -1,7 +1,13 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
 import type { Condition } from '../../protocol/index.ts'
-import type { BackupDocument, FeedDocument, StoreDocument, StoreNetworkDocument } from '../documents/index.ts'
+import type {
+  BackupDocument,
+  FeedDocument,
+  MovementDocument,
+  StoreDocument,
+  StoreNetworkDocument,
+} from '../documents/index.ts'
 
 export interface ClusterState {
   readonly map: ShardMap
@@ -12,6 +18,8 @@ export interface ClusterState {
   /** Undefined if the placement driver did not respond. */
   readonly driver: { readonly replicas?: number } | undefined
   readonly network: readonly StoreNetworkDocument[]
+  /** Undefined if the placement driver did not report them. */
+  readonly movements?: readonly MovementDocument[] | undefined
   readonly backups: readonly BackupDocument[]
   readonly feeds: readonly FeedDocument[]
   readonly observer: {

@@ -4,7 +4,7 @@
  */
 import { isBelowReserve } from '../../base/index.ts'
 import type { Condition } from '../../protocol/index.ts'
-import type { FeedDocument, FindingDocument } from '../documents/index.ts'
+import type { FeedDocument, FindingDocument, MovementDocument } from '../documents/index.ts'
 import { availabilityOf } from './availability.ts'
 import { backupFindings } from './backups.ts'
 import type { ClusterState, StoreState } from './cluster-state.ts'
@@ -25,6 +25,7 @@ export function evaluateHealth(state: ClusterState) {
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
     ...state.stores.flatMap(storeFindings),
     ...conditionFindings(state.observer),
+    ...(state.movements ?? []).flatMap(decommissionFindings),
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
   ]
@@ -97,6 +98,11 @@ function networkFindings({ network }: ClusterState): FindingDocument[] {
     if (cut.length > 0) findings.push(finding('peer-unreachable', store, `${store} does not reach ${listed(cut)}`))
     return findings
   })
+}
+
+function decommissionFindings({ store, obstacle, running }: MovementDocument): FindingDocument[] {
+  if (store === undefined || obstacle === null || running > 0) return []
+  return [finding('decommission-blocked', store, `the decommission of ${store} is blocked (${obstacle})`)]
 }
 
 function feedFindings({ name, error, lagSeconds }: FeedDocument): FindingDocument[] {

@@ -16,6 +16,10 @@ export const FINDINGS = {
     'Reads and writes go on. Look again in a few seconds; if it lasts, see whether the stores that hold shard 1 reach each other.',
   ],
   'zone-majority': ['warning', 'The placement driver spreads the replicas if the other zones have space.'],
+  'decommission-blocked': [
+    'warning',
+    'It continues once the obstacle is removed, for example by adding a store. `flotilla store recommission STORE` cancels it.',
+  ],
   'disk-stalled': [
     'critical',
     'Check the volume and the kernel log. The store hands over its shards, and recovers when the disk does.',

@@ -1,7 +1,7 @@
 /** Shared code for commands that start an operator: `--dry-run`, `--wait` and output. */
 import type { Command } from 'commander'
 import type { AdminApi, ChangeOptions } from '../../../src/client/admin/index.ts'
-import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
+import type { OperatorDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
 import {
   CliError,
@@ -14,12 +14,11 @@ import {
   percentEncode,
   printable,
   type Session,
-  shortBytes,
   write,
 } from '../../cli/index.ts'
-import { RemainingTime } from '../../cli/remaining-time.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { type Registry, withSession } from '../registry.ts'
+import { movementRows, progressText } from './movement-text.ts'
 
 export const OPERATOR_COLUMNS: readonly Column<OperatorDocument>[] = [
   { name: 'id', value: (operator) => operator.id },
@@ -111,7 +110,7 @@ async function start(
   return await waitForOperator(session, operator.id, waitMs, true)
 }
 
-/** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step as it starts. */
+/** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step, and otherwise only obstacles. */
 export async function waitForOperator(
   session: Session,
   id: string,
@@ -127,7 +126,7 @@ export async function waitForOperator(
     )
   })
   const untilMs = clock.nowMs() + waitMs
-  const progress = new DecommissionProgress()
+  let lastObstacle: string | undefined
   let lastLine = ''
   const poll = () => session.getJson<OperatorDocument>(operatorPath(id))
   for (;;) {
@@ -139,10 +138,13 @@ export async function waitForOperator(
       what === undefined
         ? ''
         : `step ${running + 1} of ${operator.steps.length}: ${printable(what)}${operator.waitsFor === undefined ? '' : ` (${printable(operator.waitsFor)})`}`
-    if (line !== '' && line !== lastLine && stderr.isTTY === true) {
-      const { kind, store } = operator
-      const rest = kind === 'decommission' && store !== undefined ? await progress.describe(session, store) : ''
-      await write(stderr, `${line}${rest} ...\n`)
+    const { movement } = operator
+    if (stderr.isTTY === true) {
+      const rest = movement === undefined ? '' : `, ${progressText(movement)}`
+      if (line !== '' && line !== lastLine) await write(stderr, `${line}${rest} ...\n`)
+    } else if (movement?.running === 0 && movement.obstacle !== null && movement.obstacle !== lastObstacle) {
+      lastObstacle = movement.obstacle
+      await write(stderr, `warning: operator ${id} is blocked: ${printable(lastObstacle)}\n`)
     }
     lastLine = line
     const leftMs = untilMs - clock.nowMs()
@@ -158,7 +160,7 @@ export function operatorPath(id: string): string {
 }
 
 export function throwIfUnsuccessful(
-  { id, state, error }: OperatorDocument,
+  { id, state, error, waitsFor }: OperatorDocument,
   waitMs: number | undefined,
   inspectCommand: string,
 ): void {
@@ -173,7 +175,8 @@ export function throwIfUnsuccessful(
     )
   }
   if (state === 'running' && waitMs !== undefined) {
-    throw new CliError(EXIT.unknownOutcome, 'TIMEOUT', `operator ${id} is still running after ${waitMs} ms`, next)
+    const why = waitsFor === undefined ? '' : `: ${waitsFor}`
+    throw new CliError(EXIT.unknownOutcome, 'TIMEOUT', `operator ${id} is still running after ${waitMs} ms${why}`, next)
   }
 }
 
@@ -189,6 +192,7 @@ export function printOperator(session: Session, operator: OperatorDocument, raw:
 
 function operatorTable(operator: OperatorDocument): string {
   const isPreview = operator.id === null && operator.state === 'running'
+  const { movement, waitsFor } = operator
   const details = formatDetails([
     ['operator', operator.id ?? (isPreview ? 'none (dry run)' : 'none (no change needed)')],
     ['kind', operator.kind],
@@ -197,31 +201,11 @@ function operatorTable(operator: OperatorDocument): string {
       : ['store', printable(operator.store)],
     ['state', isPreview ? 'not started' : operator.state],
     ['reason', printable(operator.reason)],
-    ...(operator.waitsFor === undefined ? [] : [['waiting for', printable(operator.waitsFor)] as const]),
+    ...(movement === undefined ? [] : movementRows('data', movement)),
+    ...(waitsFor === undefined || waitsFor === movement?.obstacle
+      ? []
+      : [['waiting for', printable(waitsFor)] as const]),
     ...(operator.error === null ? [] : [['error', printable(operator.error)] as const]),
   ])
   return operator.steps.length === 0 ? details : `${details}\n\n${formatTable(operator.steps, STEP_COLUMNS)}`
-}
-
-/** Describes the progress of a decommission from the data that the store still holds. */
-class DecommissionProgress {
-  readonly #remaining = new RemainingTime()
-  #first: { readonly bytes: number; readonly nowMs: number } | undefined
-
-  /** Returns a suffix for the progress line, which is empty if the store's size is unknown. */
-  async describe(session: Session, store: string): Promise<string> {
-    const path = `/admin/stores/${percentEncode(Buffer.from(store, 'utf8'))}`
-    const response = await session.getJson<StoreDocument>(path).catch((error: unknown) => {
-      if (!(error instanceof CliError)) throw error
-    })
-    if (response === undefined) return ''
-    const { bytes, replicas } = response.document
-    const nowMs = session.context.clock.nowMs()
-    // An unreachable store reports no size.
-    if (bytes === null) return this.#first === undefined ? this.#remaining.describe(replicas, nowMs) : ''
-    this.#first ??= { bytes, nowMs }
-    const rate = Math.round(((this.#first.bytes - bytes) * 1000) / Math.max(1, nowMs - this.#first.nowMs))
-    const speed = rate > 0 ? `, ${shortBytes(rate)}/s` : ''
-    return `, ${shortBytes(bytes)} to move${speed}${this.#remaining.describe(bytes, nowMs)}`
-  }
 }

@@ -16,6 +16,7 @@ import {
 } from '../../cli/index.ts'
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+import { movementRows } from './movement-text.ts'
 
 /** Release 0.1.0 reports neither advice nor the missing stores. */
 type Status = Older<Omit<StatusDocument, 'stores'>, 'next'> & {
@@ -110,6 +111,9 @@ function statusTable(status: Status): string {
       placement.leader === null ? 'no answer' : `led by ${placement.leader}, term ${placement.term}`,
     ],
     ['operators', known(operators.running, (running) => `${running} running`)],
+    ...(status.movements ?? []).flatMap((movement) =>
+      movementRows(`${movement.kind} ${movement.store ?? ''}`.trim(), movement),
+    ),
     ...(status.feeds ?? []).map(({ name, error, lagSeconds }): [string, string] => [
       `feed ${printable(name)}`,
       `${error === null ? 'ok' : printable(error.code)}, lag ${lagSeconds} s`,

@@ -10,7 +10,7 @@ import { extentOf, type Span, ticksOf } from '../charts/time-shape.ts'
 import { operatorState, timeOfDay, timestampNode } from '../components.ts'
 import { zone } from '../format.ts'
 import { visible } from '../kv/keys.ts'
-import { durationText, operatorError, operatorSubject, stepMark, stepTime } from './operators.ts'
+import { durationText, operatorError, operatorSubject, operatorWait, stepMark, stepTime } from './operators.ts'
 
 /** Keeps the axis readable if all operators took only milliseconds. */
 const SPAN_MS_MIN = 10_000
@@ -84,7 +84,6 @@ function bar(tone: string, part: Span, whole: Span): VirtualNode {
 }
 
 function closer(operator: Operator, nowMs: number): Child {
-  const { waitsFor } = operator
   return [
     h(
       'p.muted',
@@ -93,7 +92,7 @@ function closer(operator: Operator, nowMs: number): Child {
       visible(operator.reason),
     ),
     stepBars(operator, nowMs),
-    waitsFor !== undefined && operator.state === 'running' && h('p', 'Waiting: ', visible(waitsFor)),
+    operatorWait(operator),
     operatorError(operator),
   ]
 }

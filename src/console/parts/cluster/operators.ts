@@ -5,6 +5,7 @@ import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { operatorState, shardLink, storeLink, timestampNode } from '../components.ts'
 import { span } from '../format.ts'
 import { visible } from '../kv/keys.ts'
+import { movementProgress } from './movements.ts'
 
 export function operatorList(operators: readonly Operator[], nowMs: number): VirtualNode {
   if (operators.length === 0) return h('p.empty', 'No recent operators.')
@@ -72,7 +73,15 @@ export function operatorPreview(response: unknown): Child {
     operators.length > 1 &&
       h('p', operator.kind, ' ', operatorSubject(operator), ' ', h('span.muted', visible(operator.reason))),
     stepList(operator.steps),
+    operatorWait(operator),
   ])
+}
+
+/** Shows what a running or planned operator has to wait for. */
+export function operatorWait({ state, movement, waitsFor }: Operator): Child {
+  if (state !== 'running') return undefined
+  if (movement !== undefined) return movementProgress(movement)
+  return waitsFor !== undefined && h('p', 'Waiting: ', visible(waitsFor))
 }
 
 /** Shows why an operator stopped. Cancellation is not styled as an error. */
@@ -91,6 +100,7 @@ export function operatorProgress(operator: Operator): VirtualNode {
       operatorState(operator.state),
     ),
     stepList(operator.steps),
+    operatorWait(operator),
     operatorError(operator),
   )
 }

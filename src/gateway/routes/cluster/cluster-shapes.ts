@@ -120,7 +120,7 @@ export function statusShape(
   placement: PlacementStatus | undefined,
   operatorsRunning: number | undefined,
 ): StatusDocument {
-  const { map, leaderless, stores: expected, observer, network, feeds, backups } = state
+  const { map, leaderless, stores: expected, observer, network, feeds, backups, movements } = state
   const { missing, underReplicated, ...health } = evaluateHealth(state)
   return {
     ...health,
@@ -130,6 +130,7 @@ export function statusShape(
     leaders: leadersPerStore(stores, shards),
     operators: { running: operatorsRunning ?? null },
     placement: { leader: placement?.leader ?? null, term: placement?.term ?? null },
+    ...(movements === undefined ? {} : { movements }),
     ...(observer.network === undefined ? {} : { network }),
     ...(backups.length === 0 ? {} : { backups }),
     ...(feeds.length === 0 ? {} : { feeds }),

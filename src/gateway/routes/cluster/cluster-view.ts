@@ -6,7 +6,7 @@
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
 import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
-import type { StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
+import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -65,7 +65,7 @@ export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreD
 
 export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
-  const [queried, shards, operators, backups = []] = await Promise.all([
+  const [queried, shards, listed, backups = []] = await Promise.all([
     Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
     findSettledLeaders(exchange, allShards(view.map), timeoutOf(view.placement)),
     view.placement === undefined
@@ -75,6 +75,8 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     fetchBackups(exchange.services.router, view.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(() => undefined),
   ])
   const stores = queried.map(({ document, conditions }) => ({ ...document, conditions }))
+  const { operators = [], movements } = (listed ?? {}) as Partial<OperatorsDocument>
+  const running = listed === undefined ? undefined : operators.filter(({ state }) => state === 'running').length
   const network = options.network?.()
   const state: ClusterState = {
     map: view.map,
@@ -82,6 +84,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
     driver: view.placement,
     network: network === undefined ? [] : await viewNetwork(exchange, stores, network),
+    movements,
     backups,
     feeds: options.feeds?.() ?? [],
     observer: {
@@ -91,7 +94,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
       conditions: options.conditions?.() ?? [],
     },
   }
-  return statusShape(options.version, state, stores, shards, view.placement, runningOf(operators))
+  return statusShape(options.version, state, stores, shards, view.placement, running)
 }
 
 /** The broker and the peers of each store that responds. `own` is the report of this process. */
@@ -128,13 +131,6 @@ async function findSettledLeaders(
     )
   }
   return [...found.values()]
-}
-
-/** Counts running operators. Undefined if the list is unavailable. */
-function runningOf(list: unknown): number | undefined {
-  if (list === undefined) return undefined
-  const { operators = [] } = list as { readonly operators?: readonly { readonly state: string }[] }
-  return operators.filter(({ state }) => state === 'running').length
 }
 
 export async function viewMap(exchange: Inquiry): Promise<ShardMap> {

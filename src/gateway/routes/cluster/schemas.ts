@@ -88,6 +88,25 @@ export const lookup = z
   .object({ key: z.string(), keyEncoding: z.literal('base64').optional(), shard })
   .meta({ id: 'Lookup' })
 
+export const movement = z
+  .object({
+    kind: z.string().describe('`repair`, `decommission` or `rebalance`.'),
+    store: z.string().optional().describe('The store of a decommission.'),
+    replicasLeft: z.int().describe('An estimate that includes the running copies, like `bytesLeft`.'),
+    bytesLeft: z.number(),
+    running: z.int().describe('The number of replicas that are being copied.'),
+    bytesPerSecond: z.number().nullable().describe('Null until a copy has completed, and while none runs.'),
+    secondsLeft: z.number().nullable().describe('Null if it cannot be estimated.'),
+    limit: z
+      .object({ code: z.string(), message: z.string() })
+      .nullable()
+      .describe('What limits the rate: `bandwidth`, `concurrency`, `copying`, `priority`, `retry` or `scheduling`.'),
+    obstacle: z.string().nullable().describe("Why it cannot be completed in the cluster's current state."),
+  })
+  .meta({ id: 'Movement' })
+
+const movements = z.array(movement).optional().describe('The data movements in progress. Absent before release 0.5.0.')
+
 export const operator = z
   .looseObject({
     id: z.string().nullable(),
@@ -115,10 +134,11 @@ export const operator = z
       .optional()
       .describe('During a rollback, the state in which the operator will end.'),
     waitsFor: z.string().optional().describe('What the current step is waiting for.'),
+    movement: movement.optional().describe('The remaining work of a decommission, also in a dry run.'),
   })
   .meta({ id: 'Operator' })
 
-export const operators = z.object({ operators: z.array(operator) }).meta({ id: 'Operators' })
+export const operators = z.object({ operators: z.array(operator), movements }).meta({ id: 'Operators' })
 
 const shardId = z.int().min(0)
 
@@ -354,6 +374,7 @@ export const status = z
     leaders: z.record(z.string(), z.int()),
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver is unreachable.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
+    movements,
     findings: z.array(finding).optional().describe('Absent before release 0.4.0.'),
     tolerance: z
       .object({ stores: z.int(), zone: z.boolean(), summary: z.string() })
