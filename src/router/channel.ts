@@ -40,6 +40,12 @@ export class Channel {
   /** Stores whose release rejects request extensions, and the number of reads until the next try. */
   readonly #plainReads = new Map<StoreId, number>()
 
+  /**
+   * Called when a request finds no leader and learns of none that is reachable. If the shard has left all stores that
+   * the router knows it on, nothing else reveals that.
+   */
+  onLeaderMissed: () => void = () => {}
+
   constructor(transport: Transport, local: LocalStore | undefined, anyStore: () => StoreId) {
     this.#transport = transport
     this.#local = local
@@ -128,10 +134,16 @@ export class Channel {
   ): void {
     this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, (response) => {
       if (typeof response === 'string') {
+        // The map refresher handles the failures of its own requests.
+        if (response !== 'closed' && (request.kind !== 'map' || request.isConfirmed === true)) this.onLeaderMissed()
         done(response)
         return
       }
       const reply = decodeReply(response)
+      if (reply.ok && reply.value.kind === 'error' && reply.value.error.code === 'NOT_LEADER') {
+        const { leader } = reply.value.error
+        if (leader === undefined || this.isAbsent(leader)) this.onLeaderMissed()
+      }
       // An undecodable reply is treated as lost, because the write may have been applied.
       done(reply.ok ? reply.value : 'no-answer')
     })

@@ -1,11 +1,11 @@
 import {
   compareEpochs,
   EMPTY_MAP,
-  PLACEMENT_SHARD,
   type Shard,
   type ShardId,
   type ShardMap,
   type StoreId,
+  shardById,
 } from '../../shard-map/index.ts'
 import { assert, LIMITS, unreachable } from '../base/index.ts'
 import {
@@ -189,11 +189,10 @@ export class ClusterAdmin implements AdminRouter {
   }
 
   async transferLeader(shard: ShardId, store: StoreId, options: CallOptions = {}): Promise<void> {
-    const map = await this.map(options)
+    await this.map(options)
     const reply = await new Promise<Reply>((resolve, reject) => {
       const target = {
-        shard: () =>
-          shard === PLACEMENT_SHARD ? map.placement : this.#context.view.map.shards.find((known) => known.id === shard),
+        shard: () => shardById(this.#context.view.map, shard),
         request: (known: Shard): Request => ({ kind: 'transfer-leader', shard: known.id, store }),
         isRead: true,
         anyReplica: false,

@@ -9,7 +9,7 @@ import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
 import { DataRouter } from './data-router.ts'
 import { ClusterTimeEstimate } from './idempotent-retry.ts'
-import { MapRefresher } from './map-refresher.ts'
+import { type Discover, MapRefresher } from './map-refresher.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { ContendedKeys } from './transactions/contended-keys.ts'
 import { RouterLockResolver } from './transactions/lock-resolver.ts'
@@ -58,6 +58,8 @@ export function createRouter(options: {
   readonly transport: Transport
   readonly local?: LocalStore
   readonly anyStore: () => string
+  /** Used without a local store, when the known stores do not respond. */
+  readonly discover?: Discover
   readonly close: () => Promise<void>
   /** The budget of the process. A client has a private one. */
   readonly memory?: MemoryBudget
@@ -66,7 +68,8 @@ export function createRouter(options: {
 }): StoreRouter {
   const view = new ClusterView()
   const channel = new Channel(options.transport, options.local, options.anyStore)
-  const refresher = new MapRefresher(options.clock, view, channel)
+  const refresher = new MapRefresher(options.clock, view, channel, options.discover)
+  channel.onLeaderMissed = () => refresher.revalidate()
   const stats = { calls: 0, attempts: 0, failures: 0 }
   const time = new ClusterTimeEstimate(options.clock)
   const lockResolver: RouterLockResolver = new RouterLockResolver(() => context)

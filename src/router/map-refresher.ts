@@ -12,20 +12,36 @@ const ATTEMPT_TIMEOUT_MS = 1_000
 /** A refresh that completed within this time satisfies new callers. */
 const FRESH_MS = 20
 const RETRY_MS = 20
+/** The minimum interval between background fetches. */
+const REVALIDATE_MS = 200
+/** After this many consecutive failures, background fetches stop retrying and discovery starts. */
+const FAILURES_MAX = 3
+/** Each discovery opens a connection to the broker, and every store responds to it. */
+const DISCOVERY_PAUSE_MS = 3_000
+
+/** Finds running stores without a shard map. */
+export type Discover = () => Promise<{ readonly stores: readonly StoreId[] }>
 
 export class MapRefresher {
   readonly #clock: Clock
   readonly #view: ClusterView
   readonly #channel: Channel
+  readonly #discover: Discover | undefined
   readonly #waiting = new Set<() => void>()
   #isFetching = false
   #next = 0
   #lastMs = Number.NEGATIVE_INFINITY
+  #sentMs = Number.NEGATIVE_INFINITY
+  #failures = 0
+  #discoverAtMs = Number.NEGATIVE_INFINITY
+  /** A store that has responded to discovery, and receives the next fetch. */
+  #discovered: StoreId | undefined
 
-  constructor(clock: Clock, view: ClusterView, channel: Channel) {
+  constructor(clock: Clock, view: ClusterView, channel: Channel, discover: Discover | undefined) {
     this.#clock = clock
     this.#view = view
     this.#channel = channel
+    this.#discover = discover
   }
 
   /**
@@ -38,23 +54,47 @@ export class MapRefresher {
       return
     }
     this.#wait(waitMs, done)
+    this.#fetch()
+  }
+
+  /** Checks for a newer map in the background, because the request that failed may not be retried. */
+  revalidate(): void {
+    if (this.#clock.nowMs() - this.#sentMs >= REVALIDATE_MS) this.#fetch()
+  }
+
+  #fetch(): void {
     if (this.#isFetching) return
     this.#isFetching = true
-    this.#channel.request(
-      this.#target(),
-      { kind: 'map', since: this.#view.map.version },
-      ATTEMPT_TIMEOUT_MS,
-      (reply) => {
-        this.#isFetching = false
-        if (typeof reply !== 'string' && reply.kind === 'map') {
+    this.#sentMs = this.#clock.nowMs()
+    const request = { kind: 'map', since: this.#view.map.version } as const
+    this.#channel.request(this.#target(), request, ATTEMPT_TIMEOUT_MS, (reply) => {
+      this.#isFetching = false
+      if (typeof reply !== 'string' && reply.kind === 'map') {
+        this.#failures = 0
+        // During an election, the store's list of leaders is older than the rejections that the router has seen.
+        if (reply.map !== undefined || this.#waiting.size > 0) {
           this.#view.learn(reply.map, reply.leaders)
           this.#lastMs = this.#clock.nowMs()
         }
-        const waiting = [...this.#waiting]
-        this.#waiting.clear()
-        for (const run of waiting) run()
-      },
-    )
+      } else if (reply !== 'closed') {
+        if (++this.#failures >= FAILURES_MAX) void this.#discoverStores()
+        else if (this.#waiting.size === 0) this.#fetch()
+      }
+      const waiting = [...this.#waiting]
+      this.#waiting.clear()
+      for (const run of waiting) run()
+    })
+  }
+
+  /** Looks for other stores, because all those in the cached map may have been replaced. */
+  async #discoverStores(): Promise<void> {
+    if (this.#discover === undefined || this.#clock.nowMs() < this.#discoverAtMs) return
+    this.#discoverAtMs = Number.POSITIVE_INFINITY
+    // If the cluster is unreachable, the requests report that themselves.
+    const found = await this.#discover().catch(() => undefined)
+    this.#discoverAtMs = this.#clock.nowMs() + DISCOVERY_PAUSE_MS
+    this.#discovered = this.#channel.pickStore(found?.stores ?? [], this.#next)
+    if (this.#discovered !== undefined) this.#fetch()
   }
 
   #wait(waitMs: number, done: () => void): void {
@@ -91,7 +131,10 @@ export class MapRefresher {
   }
 
   #target(): StoreId {
-    return this.#channel.pickStore(this.#view.allStores, this.#next++) ?? this.#channel.anyStore
+    // The local store follows the map through its heartbeats, so it needs no discovery.
+    const preferred = this.#failures > 0 ? (this.#channel.localId ?? this.#discovered) : undefined
+    this.#discovered = undefined
+    return preferred ?? this.#channel.pickStore(this.#view.allStores, this.#next++) ?? this.#channel.anyStore
   }
 }
 

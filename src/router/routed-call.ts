@@ -257,8 +257,6 @@ export class RoutedCall implements CallAccount {
       return
     }
     if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
-    // If all cached replicas are dead, no rejection will reveal their replacements, so refresh the map.
-    this.#context.refresher.refresh(0, () => {})
     if (failure === 'no-answer' && !this.#target.isRead) {
       this.#lost({
         code: 'TIMEOUT',

@@ -119,7 +119,9 @@ export class ClusterContact {
   /** Refreshes the router's map, from a store if the placement group has no leader. */
   async #fetchMap(admin: AdminRouter): Promise<void> {
     try {
-      await admin.map({ timeoutMs: REQUEST_TIMEOUT_MS })
+      const { stores } = await admin.map({ timeoutMs: REQUEST_TIMEOUT_MS })
+      const members = stores.filter(({ state }) => state !== 'gone' && state !== 'registered')
+      if (members.length > 0) this.#stores = members.map(({ id }) => id)
       this.#hasMap = true
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error

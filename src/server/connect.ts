@@ -200,6 +200,7 @@ async function connectOverNats(url: string, options: ConnectOptions): Promise<Cl
     random: systemRandom,
     transport,
     anyStore: () => found.stores[next++ % found.stores.length] ?? '',
+    discover: () => discoverCluster({ ...broker, clock: systemClock, clusterId: found.clusterId }),
     close: () => transport.close(),
   })
   const admin = new LocalAdmin(router)

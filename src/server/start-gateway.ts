@@ -142,11 +142,12 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     onRequest: () => {},
     onState: (state) => processEvents.bus.emit({ type: `transport_${state}` }),
   })
+  // The transport already logs broker problems.
+  const discover = () => discoverCluster({ ...connection, logger: silentLogger })
   const contact = new ClusterContact({
     clock,
     transport,
-    // The transport already logs broker problems.
-    discover: () => discoverCluster({ ...connection, logger: silentLogger }),
+    discover,
     likely: config.cluster.bootstrap.stores,
   })
   const memory = new MemoryBudget(clock, config.store.memoryBytes ?? defaultMemoryBytes('dedicated'))
@@ -156,6 +157,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     random,
     transport,
     anyStore: () => contact.anyStore(),
+    discover,
     close: () => transport.close(),
     tracer: tracing,
   })

@@ -6,8 +6,9 @@
  */
 import type { StoreId } from '../../types.ts'
 import { leaderProblem, replicaProblem } from '../eligibility.ts'
-import { hasOnlyVoters, type IndexedShard, type IndexedStore, isAccepting } from '../index-entries.ts'
+import { type IndexedShard, type IndexedStore, isAccepting } from '../index-entries.ts'
 import type { PlanSettings } from '../statistics.ts'
+import { votersOf } from '../voters.ts'
 import { isJoint } from './apply-step.ts'
 import {
   type Numbers,
@@ -216,18 +217,15 @@ export function alignSteps(
   const promote = anchor.stores.filter((store) => !moved.stores.includes(store))
   const demote = moved.stores.filter((store) => !anchor.stores.includes(store))
   for (const entry of [moved, anchor]) {
-    const problem = shardProblem(entry)
+    const problem = shardProblem(entry) ?? learnerProblem(entry, entry === moved ? anchor : moved)
     if (problem !== undefined) return problem
-    if (hasOnlyVoters(entry.shard)) continue
-    const { id: ineligibility } = entry.shard
-    return refusePlan('replica-unfit', `shard ${ineligibility} has non-voting replicas`, {}, ineligibility)
   }
   for (const store of promote) {
     const problem = replicaProblem(store, moved, settings)
     if (problem !== undefined) return problem
   }
-  if (demote.length > promote.length && anchor.stores.length < settings.replicas) {
-    return refusePlan('below-replication-factor', `shard ${anchor.shard.id} has only ${anchor.stores.length} replicas`)
+  if (demote.length > promote.length && votersOf(anchor).length < settings.replicas) {
+    return refusePlan('below-replication-factor', `shard ${anchor.shard.id} has only ${votersOf(anchor).length} voters`)
   }
   const leader = anchor.leader as IndexedStore
   const steps: OperatorStep[] = promote.flatMap((store) => addLearnerSteps(id, store.id))
@@ -237,6 +235,17 @@ export function alignSteps(
   steps.push(...transfer, { what: 'leave-joint', shard: id })
   for (const store of demote) steps.push({ what: 'remove-learner', shard: id, store: store.id })
   return { ok: true, steps, arriving: promote }
+}
+
+/** A merge must neither remove a learner nor extend it to a range for which it was not requested. */
+function learnerProblem(entry: IndexedShard, other: IndexedShard): PlanRefusal | undefined {
+  const isShared = (store: IndexedStore): boolean =>
+    roleOn(other, store) === 'learner' && other.statistics.wantedLearners.includes(store.id)
+  const learner = entry.stores.find((store) => roleOn(entry, store) === 'learner' && !isShared(store))
+  if (learner === undefined) return undefined
+  const { id } = entry.shard
+  const message = `shard ${id} has a learner on store ${learner.id}; remove it, or add it to shard ${other.shard.id} too`
+  return refusePlan('replica-unfit', message, {}, id)
 }
 
 function operatorOf(

@@ -17,6 +17,8 @@ export interface ClusterState {
   readonly leaderless: readonly ShardId[]
   /** Undefined if the placement driver did not respond. */
   readonly driver: { readonly replicas?: number } | undefined
+  /** The value of `placement.leaderZone` in this process. */
+  readonly leaderZone?: string | undefined
   readonly network: readonly StoreNetworkDocument[]
   /** Undefined if the placement driver did not report them. */
   readonly movements?: readonly MovementDocument[] | undefined

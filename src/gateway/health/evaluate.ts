@@ -9,6 +9,7 @@ import { availabilityOf } from './availability.ts'
 import { backupFindings } from './backups.ts'
 import type { ClusterState, StoreState } from './cluster-state.ts'
 import { finding } from './findings.ts'
+import { labelFindings } from './labels.ts'
 import { listed } from './phrases.ts'
 import { toleranceOf, zoneFindings } from './tolerance.ts'
 
@@ -28,6 +29,7 @@ export function evaluateHealth(state: ClusterState) {
     ...(state.movements ?? []).flatMap(decommissionFindings),
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
+    ...labelFindings(state),
   ]
   return {
     ...summarise(findings),

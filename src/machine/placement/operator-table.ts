@@ -247,8 +247,9 @@ export class OperatorTable {
       .flatMap(({ store }) => children.map((shard) => ({ shard, store })))
     if (inherited.length === 0) return
     // Drop the entries of shards that were merged away, or that a failed split never created.
-    const recent = new Set([...this.#running.values(), ...this.#finished.values()].flatMap(shardsChangedBy))
-    const kept = this.#wantedLearners.filter(({ shard }) => recent.has(shard) || shardById(map, shard) !== undefined)
+    const known = new Set([...this.#running.values(), ...this.#finished.values()].flatMap(shardsChangedBy))
+    for (const { id } of map.shards) known.add(id)
+    const kept = this.#wantedLearners.filter(({ shard }) => known.has(shard) || shard === map.placement?.id)
     this.#wantedLearners = [...kept, ...inherited]
   }
 

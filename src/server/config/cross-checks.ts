@@ -1,5 +1,6 @@
 /** Validates combinations of settings, and warns about valid but risky ones. */
 
+import { weightOf, weightProblem } from '../../base/index.ts'
 import { type BrokerAddress, findUnusableKey, parseBrokerAddress } from '../../transport/index.ts'
 import { isLoopbackHost, withoutCredentials } from './address.ts'
 import type { Config } from './schema.ts'
@@ -136,6 +137,10 @@ export function storeWarnings(config: Config): Finding[] {
     const message = `is ${bootstrap.replicas}; use an odd number, because one replica fewer tolerates as many failures`
     findings.push({ name: 'cluster.bootstrap.replicas', message })
   }
+  const { labels } = config.store
+  const problem = weightProblem(labels)
+  if (problem !== undefined)
+    findings.push({ name: 'store.labels', message: `has a weight that counts as ${weightOf(labels)}: ${problem}` })
   if (!bootstrap.stores.includes(config.store.id)) {
     const message = `is ${config.store.id}, which is not in cluster.bootstrap.stores, so it joins an existing cluster`
     findings.push({ name: 'store.id', message })

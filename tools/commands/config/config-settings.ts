@@ -14,6 +14,7 @@ import {
   printable,
   type Session,
   UsageError,
+  write,
 } from '../../cli/index.ts'
 import { dataShards } from '../../cli/shard-ranges.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
@@ -153,6 +154,8 @@ function addSet(config: Command, registry: Registry): void {
         )
         const { document, raw } = await patchSetting(session, name, text, isDryRun)
         await printSettings(session, document, raw, rowsOf(document), true)
+        for (const { warning } of Object.values(document))
+          if (warning !== undefined) await write(session.context.stderr, `warning: ${printable(warning)}\n`)
       }),
     )
 }

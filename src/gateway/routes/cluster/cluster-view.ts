@@ -9,6 +9,7 @@ import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
 import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
+import { leaderZoneIn } from '../../health/labels.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { GatewayOptions } from '../../options.ts'
 import { queryStores } from '../diagnostics/fan-out.ts'
@@ -83,6 +84,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     stores: stores.filter(isExpected),
     leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
     driver: view.placement,
+    leaderZone: leaderZoneIn(options.settings?.show(options.settings.cache)),
     network: network === undefined ? [] : await viewNetwork(exchange, stores, network),
     movements,
     backups,

@@ -6,6 +6,7 @@
 import { FlotillaError } from '../../../protocol/index.ts'
 import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
+import { LEADER_ZONE, leaderZoneIn, leaderZoneProblem } from '../../health/labels.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { ADMIN_BODY_BYTES_MAX } from '../../limits.ts'
 import { isTokenSetting } from '../../middleware/stored-tokens.ts'
@@ -13,7 +14,8 @@ import { dryRunParameter, json, operating } from '../../openapi/admin-definition
 import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
-import type { ClusterSettings, SettingsPlan, SettingsPort } from '../../ports/settings-port.ts'
+import type { ClusterSettings, SettingsPlan, SettingsPort, SettingsView } from '../../ports/settings-port.ts'
+import { viewMap } from './cluster-view.ts'
 import { requestFromDriver } from './driver-request.ts'
 import * as schemas from './schemas.ts'
 
@@ -87,13 +89,14 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
       const before = kept(await requestFromDriver(exchange, { what: 'show-settings' }))
       const plan = settings.plan(before.settings, patch)
       if (!plan.ok) throw invalidArgument(plan.errors.join('; '), 'GET /admin/config lists the settings.')
+      const document = await withWarnings(exchange, plan.shown)
       if (isDryRun || plan.changes.length === 0) {
-        exchange.sendJson(200, plan.shown)
+        exchange.sendJson(200, document)
         return
       }
       try {
         await change(exchange, settings, before, plan.changes)
-        exchange.sendJson(200, plan.shown)
+        exchange.sendJson(200, document)
         return
       } catch (error) {
         // After a concurrent change, retry against the new settings.
@@ -102,6 +105,15 @@ export function patchConfig(port: SettingsPort | undefined): Handler {
       }
     }
   }
+}
+
+/** An unknown leader zone is accepted, because its stores may be about to join. */
+async function withWarnings(exchange: Exchange, patched: SettingsView): Promise<SettingsView> {
+  const zone = leaderZoneIn(patched)
+  const warning = zone === undefined ? undefined : leaderZoneProblem(zone, await viewMap(exchange))
+  return warning === undefined
+    ? patched
+    : { ...patched, [LEADER_ZONE]: { ...(patched[LEADER_ZONE] as object), warning } }
 }
 
 async function change(

@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 import { type Key, SCHEDULERS, type SchedulerName } from '../../../../shard-map/index.ts'
+import { weightProblem } from '../../../base/index.ts'
 import type { Load } from '../../../protocol/index.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
 import { percentEncode } from '../../encoding/percent.ts'
@@ -221,6 +222,7 @@ export async function showHeatMap(exchange: Exchange): Promise<void> {
 
 export async function registerStore(exchange: Exchange): Promise<void> {
   const { id: store, address, labels = {} } = await validatedBody(exchange, schemas.registerRequest)
+  checkWeight(labels)
   if (exchange.query.boolean('dry_run')) {
     const info = { id: store, address, labels, incarnation: '', version: '', state: 'registered' } as const
     return tryStoreChange(exchange, store, { kind: 'register-store', store: info })
@@ -242,6 +244,7 @@ export const patchStore: Handler = async (exchange) => {
   const store = exchange.pathParameter('store')
   const { labels = {}, weight } = await validatedBody(exchange, schemas.storePatch)
   if (weight !== undefined) labels.weight = weight === null ? null : String(weight)
+  checkWeight(labels)
   if (Object.keys(labels).length === 0)
     throw invalidArgument('the body contains no changes', 'Specify labels or weight.')
   if (exchange.query.boolean('dry_run')) {
@@ -250,6 +253,11 @@ export const patchStore: Handler = async (exchange) => {
   exchange.mayHaveWritten = true
   await requestFromDriver(exchange, { what: 'label-store', store, labels })
   await sendStore(exchange, 200, store)
+}
+
+function checkWeight(labels: Readonly<Record<string, string | null>>): void {
+  const problem = weightProblem(labels)
+  if (problem !== undefined) throw invalidArgument(problem)
 }
 
 async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {

@@ -397,6 +397,7 @@ export const setting = z
     source: z.enum(['default', 'file', 'env', 'flag', 'cluster']),
     dynamic: z.boolean().describe('May be changed while the cluster runs.'),
     unit: z.enum(['bytes', 'ms']).optional(),
+    warning: z.string().optional().describe('In the response to a patch: why the value has no effect.'),
   })
   .meta({ id: 'Setting' })
 
