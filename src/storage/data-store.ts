@@ -11,7 +11,7 @@ import type { GroupId } from './log-store.ts'
  *
  * Keys are latin-1 strings, one code unit per byte, because they are map keys on the hot path. Metadata rows and the
  * expiry index sort after all user keys (see `data-keys.ts`). An unbounded range excludes them, but exporting,
- * installing or destroying a range includes the rows that belong to its keys.
+ * installing or destroying a range includes the rows that belong to its keys, except stale index entries.
  */
 export type DataKey = string
 
@@ -172,6 +172,12 @@ export interface DataStore {
   deleteLazily(group: GroupId, put: LazyPut): void
   /** Deletes the key's expiry index entry for `dueMs`. */
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void
+  /**
+   * Deletes those of the expiry index entries that match no durable record, except any that a concurrent flush or
+   * installation may write. Returns how many were checked: only the first few if their records are large. Calls must
+   * not overlap, and must end before `close`.
+   */
+  pruneExpiryIndex(entries: readonly DataKey[]): Promise<number>
   /** Returns the earliest expiry time written since the last call, or Infinity. */
   takeEarliestExpiry(): number
   /**

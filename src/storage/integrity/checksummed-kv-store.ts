@@ -41,6 +41,11 @@ export class ChecksummedKvStore implements KvStore {
     return options.keysOnly ? iterator : this.#opened(iterator)
   }
 
+  /** Returns entries with their envelopes, for a caller that must continue past corruption. See `contentOf`. */
+  iterateRaw(range: EngineRange, options: IterateOptions): EngineIterator {
+    return this.#kv.iterate(range, options)
+  }
+
   snapshot(): EngineSnapshot {
     const snapshot = this.#kv.snapshot()
     return {
@@ -91,10 +96,7 @@ export class ChecksummedKvStore implements KvStore {
     }
   }
 
-  /**
-   * Verifies an entry read from the raw engine; undefined if it is corrupt. Recovery uses it to continue past
-   * corruption.
-   */
+  /** Verifies an entry read from the raw engine; undefined if it is corrupt. */
   contentOf([key, checksummed]: EngineEntry): Uint8Array | undefined {
     return verifyChecksum(key, checksummed, this.#mayBeOld)
   }

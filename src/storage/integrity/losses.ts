@@ -1,7 +1,9 @@
 /** Reports corrupt key ranges found by the scrubber, repeating the report until every affected replica has stopped. */
 import type { Clock } from '../../base/index.ts'
+import { EXPIRY_INDEX } from '../data-keys.ts'
 import { DataStoreError, type LossListener } from '../data-store.ts'
-import type { EngineRange } from '../kv-store.ts'
+import type { EngineKey, EngineRange } from '../kv-store.ts'
+import { engineRange, userPart } from '../layout.ts'
 import type { ChecksummedKvStore } from './checksummed-kv-store.ts'
 import type { CorruptionRecord } from './corruption-record.ts'
 import type { Loss, Scrubber, ScrubberHooks } from './scrubber.ts'
@@ -17,6 +19,7 @@ export interface LossesOptions {
   readonly kv: ChecksummedKvStore
   readonly clock: Clock
   readonly flush: () => Promise<void>
+  readonly rewriteExpiry: (entry: EngineKey) => Promise<void>
 }
 
 export class Losses implements ScrubberHooks {
@@ -79,6 +82,14 @@ export class Losses implements ScrubberHooks {
       if (this.#isClosing) throw new DataStoreError('CLOSED', 'the data store is closing')
     }
     await this.#options.flush()
+  }
+
+  async settleRecord(key: EngineKey, reason: string): Promise<void> {
+    const range = userPart({ start: key, end: `${key}\0` })
+    if (range === undefined) return
+    await this.settle({ range, reason })
+    // A stale index entry outlives the replica, and would otherwise quarantine each of its successors.
+    if (key >= engineRange(EXPIRY_INDEX).start) await this.#options.rewriteExpiry(key)
   }
 
   async isDamaged(range: EngineRange): Promise<boolean> {

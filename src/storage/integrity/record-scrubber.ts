@@ -94,8 +94,7 @@ export class RecordScrubber implements Scrubber {
         this.#findings++
         const reason = 'a stored record fails its checksum'
         hooks.found(reason)
-        const range = userPart({ start: key, end: `${key}\0` })
-        if (range !== undefined) await hooks.settle({ range, reason })
+        await hooks.settleRecord(key, reason)
       }
     }
     this.#bytes += bytes

@@ -4,7 +4,7 @@
  * records of any engine.
  */
 import type { KeyRange, ScrubStats } from '../data-store.ts'
-import type { EngineRange } from '../kv-store.ts'
+import type { EngineKey, EngineRange } from '../kv-store.ts'
 
 /** A user key range whose records may be corrupt, missing or outdated. */
 export interface Loss {
@@ -21,6 +21,8 @@ export interface ScrubberHooks {
   finished(): void
   /** Resolves when all affected replicas are durably quarantined. */
   settle(loss: Loss): Promise<void>
+  /** Like `settle`, for one record that fails its checksum. */
+  settleRecord(key: EngineKey, reason: string): Promise<void>
   /** Whether reading the range through the engine encounters corruption. */
   isDamaged(range: EngineRange): Promise<boolean>
 }

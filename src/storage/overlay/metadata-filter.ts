@@ -2,10 +2,10 @@
  * A Bloom filter over the engine's metadata rows. State machines look up transaction and deduplication records for new
  * ids, which almost never exist, and the filter avoids those engine reads.
  *
- * It is built on first use and updated by flushes. Any other writer of metadata rows must call `forget`.
+ * It is built on first use and updated by flushes. Any other writer of metadata rows must call `addStored`.
  */
 import { fnv1a, isMetadataRow } from '../../base/index.ts'
-import type { DataKey } from '../data-store.ts'
+import { type DataKey, DataStoreError } from '../data-store.ts'
 import type { EngineIterator, EngineKey, EngineRange, IterateOptions } from '../kv-store.ts'
 
 /** One MiB, for a false-positive rate of about 2.5% at a million rows. */
@@ -82,16 +82,34 @@ export class MetadataFilter {
     this.#addedMax = Number.POSITIVE_INFINITY
     for (const row of pending) if (isMetadataRow(row)) this.add(row)
     // Later flushes add their own rows.
-    const rows = this.#engine.iterate(this.#range, { reverse: false, keysOnly: true, pageBytes: PAGE_BYTES })
+    await this.#scan(this.#range, bits)
+    if (this.#bits !== bits) return
+    this.#addedMax = Math.max(ADDED_MAX, 2 * this.#added)
+    this.#isComplete = true
+  }
+
+  /**
+   * Adds the rows that have been written to a range, which must not be looked up until this resolves. A filter whose
+   * building starts later finds them itself.
+   */
+  async addStored(range: EngineRange): Promise<void> {
+    if (this.#bits === undefined || range.end <= range.start) return
+    try {
+      await this.#scan(range, this.#bits)
+    } catch (error) {
+      if (!(error instanceof DataStoreError)) throw error
+      this.forget()
+    }
+  }
+
+  /** Adds the engine's rows, and stops early if `bits` is discarded. */
+  async #scan(range: EngineRange, bits: Uint32Array): Promise<void> {
+    const rows = this.#engine.iterate(range, { reverse: false, keysOnly: true, pageBytes: PAGE_BYTES })
     try {
       while (this.#bits === bits) {
         const page = await rows.next(PAGE_ITEMS)
-        if (this.#bits !== bits) return
+        if (this.#bits !== bits || page.length === 0) return
         for (const [key] of page) this.add(key)
-        if (page.length > 0) continue
-        this.#addedMax = Math.max(ADDED_MAX, 2 * this.#added)
-        this.#isComplete = true
-        return
       }
     } finally {
       await rows.close()

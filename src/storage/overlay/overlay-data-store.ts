@@ -3,7 +3,7 @@
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
 import { assert, type Clock, EMPTY_BYTES, extended, isMetadataRow, type KeyMap } from '../../base/index.ts'
-import { EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
+import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
   type DamagedGroup,
@@ -47,6 +47,7 @@ import {
 import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
 import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from '../snapshot/index.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
+import { ExpiryIndex } from './expiry-index.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
 import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
@@ -84,6 +85,7 @@ export class OverlayDataStore implements DataStore {
   readonly #overlay = new Overlay((row) => this.#lacks(row))
   readonly #readCache = new ReadCache()
   readonly #metadataFilter: MetadataFilter
+  readonly #expiryIndex: ExpiryIndex
   readonly #sizeScanner: SizeScanner
   readonly #compactor: RangeCompactor
   readonly #tombstones: TombstoneDetector
@@ -110,6 +112,7 @@ export class OverlayDataStore implements DataStore {
     this.#parts = parts
     this.#kv = parts.kv
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
+    this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
     this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'))
     this.#tombstones = new TombstoneDetector({
       ...parts,
@@ -122,7 +125,11 @@ export class OverlayDataStore implements DataStore {
     this.#sequences = new Map(parts.sequences)
     this.#damaged = new Map(parts.damaged.map((entry) => [entry.group, entry]))
     this.#stagingNumber = parts.nextStagingNumber
-    this.#losses = new Losses({ ...parts, flush: () => this.flush() })
+    this.#losses = new Losses({
+      ...parts,
+      flush: () => this.flush(),
+      rewriteExpiry: (entry) => this.#expiryIndex.rewrite(entry),
+    })
   }
 
   peek(key: DataKey): Uint8Array | null | undefined {
@@ -135,9 +142,7 @@ export class OverlayDataStore implements DataStore {
   /** Whether the Bloom filter proves that the engine lacks this metadata row. */
   #lacks(row: DataKey): boolean {
     if (this.#metadataFilter.isStarted) return this.#metadataFilter.lacks(row)
-    // Do not build the filter during an installation, which it would see only partly.
-    if (this.#busy.size === 0 && this.#failure === undefined)
-      this.#track(this.#metadataFilter.fill(this.#overlay.frozen?.keys() ?? []))
+    if (this.#failure === undefined) this.#track(this.#metadataFilter.fill(this.#overlay.frozen?.keys() ?? []))
     return false
   }
 
@@ -213,6 +218,10 @@ export class OverlayDataStore implements DataStore {
 
   forgetDue(group: GroupId, key: DataKey, dueMs: number): void {
     this.delete(group, expiryRowKey(dueMs, key))
+  }
+
+  pruneExpiryIndex(entries: readonly DataKey[]): Promise<number> {
+    return this.#failure === undefined ? this.#expiryIndex.prune(entries) : Promise.reject(this.#failure)
   }
 
   takeEarliestExpiry(): number {
@@ -330,7 +339,8 @@ export class OverlayDataStore implements DataStore {
         batch.put(stateKey(group), state)
         this.#sequenceOf(group).add(batch)
       }
-      await batch.write()
+      const isFlushed = (entry: DataKey): boolean => frozen.get(entry) !== undefined
+      await this.#expiryIndex.protect(isFlushed, () => batch.write())
     } catch (error) {
       // A failed flush is fatal and is never retried.
       throw this.#fail(error, 'flush')
@@ -434,7 +444,6 @@ export class OverlayDataStore implements DataStore {
 
   async #install(group: GroupId, range: KeyRange, state: Uint8Array, file: string): Promise<void> {
     this.#overlay.drop(group, range)
-    this.#metadataFilter.forget()
     await this.#flushing
     const marker = { range, file, state }
     try {
@@ -445,10 +454,12 @@ export class OverlayDataStore implements DataStore {
       batch.delete(destroyKey(group))
       sequence.add(batch, true)
       await batch.write()
-      this.#sequences.set(
-        group,
-        new BatchSequence(group, await this.#parts.runner.install(group, sequence.numbers, marker)),
+      const links = await this.#expiryIndex.protect(
+        (entry) => belongsTo(entry, range),
+        () => this.#parts.runner.install(group, sequence.numbers, marker),
       )
+      this.#sequences.set(group, new BatchSequence(group, links))
+      await this.#metadataFilter.addStored(engineRange(metadataRowsOf(range)))
       this.#forgetDamage(group)
     } catch (error) {
       // The range is inconsistent until the next open completes the operation.

@@ -8,10 +8,11 @@
  * detected.
  */
 import { EMPTY_BYTES } from '../../base/index.ts'
-import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
+import { belongsTo, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
 import type { BatchSequence } from '../integrity/batch-sequence.ts'
-import type { EngineBatch, EngineKey, EngineRange, KvStore } from '../kv-store.ts'
+import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
+import type { EngineBatch, EngineKey, KvStore } from '../kv-store.ts'
 import { dataKeyOf, destroyKey, engineKey, engineRange, type InstallMarker, installKey, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { damaged, rawPayload } from './format.ts'
@@ -35,7 +36,7 @@ export interface Destruction {
 
 /** Deletes the range's records and metadata rows, then the group's destroy marker. */
 export async function destroyRange(
-  kv: KvStore,
+  kv: ChecksummedKvStore,
   group: GroupId,
   sequence: BatchSequence,
   { range, keepsState }: Destruction,
@@ -51,7 +52,7 @@ export async function destroyRange(
 
 /** Replaces the range with the staged snapshot. Rejects with SNAPSHOT_DAMAGED if the file fails verification. */
 export async function installRange(
-  kv: KvStore,
+  kv: ChecksummedKvStore,
   staging: Staging,
   group: GroupId,
   sequence: BatchSequence,
@@ -97,37 +98,38 @@ export async function installRange(
   await last.write()
 }
 
-async function deleteRange(kv: KvStore, range: KeyRange, sequence: BatchSequence, pause: Pause): Promise<void> {
-  if (range.end !== undefined && range.end <= range.start) return
-  await deleteRows(kv, engineRange(range), () => true, sequence, pause)
-  await deleteRows(kv, engineRange(metadataRowsOf(range)), () => true, sequence, pause)
-  // The expiry index is ordered by time, so all of it must be scanned.
-  const isOfRange = (row: EngineKey): boolean => belongsTo(dataKeyOf(row), range)
-  await deleteRows(kv, engineRange(EXPIRY_INDEX), isOfRange, sequence, pause)
-}
-
-async function deleteRows(
-  kv: KvStore,
-  range: EngineRange,
-  isWanted: (key: EngineKey) => boolean,
+/**
+ * The expiry index is ordered by time, so a range's entries are found through its records. Stale entries and those of
+ * corrupt records remain until they are pruned.
+ */
+async function deleteRange(
+  kv: ChecksummedKvStore,
+  range: KeyRange,
   sequence: BatchSequence,
   pause: Pause,
 ): Promise<void> {
-  const iterator = kv.iterate(range, { reverse: false, keysOnly: true, pageBytes: DELETE_PAGE_BYTES })
+  if (range.end !== undefined && range.end <= range.start) return
+  await deleteRows(kv, range, sequence, pause)
+  await deleteRows(kv, metadataRowsOf(range), sequence, pause)
+}
+
+async function deleteRows(
+  kv: ChecksummedKvStore,
+  rows: KeyRange,
+  sequence: BatchSequence,
+  pause: Pause,
+): Promise<void> {
+  const writer = new BatchWriter(kv, sequence, pause)
+  const iterator = kv.iterateRaw(engineRange(rows), { reverse: false, keysOnly: false, pageBytes: DELETE_PAGE_BYTES })
   try {
     for (;;) {
       const entries = await iterator.next(BATCH_OPS_MAX)
-      if (entries.length === 0) return
-      const keys = entries.map(([key]) => key).filter(isWanted)
-      if (keys.length > 0) {
-        const batch = kv.batch()
-        for (const key of keys) batch.delete(key)
-        sequence.add(batch, true)
-        await batch.write()
-      }
+      if (entries.length === 0) return await writer.flush()
+      for (const entry of entries) if (writer.delete(entry[0], kv.contentOf(entry))) await writer.flush()
       await pause()
     }
   } finally {
+    await writer.discard()
     await iterator.close()
   }
 }
@@ -152,8 +154,22 @@ class BatchWriter {
     this.#batch.put(engineKey(key), value)
     const dueMs = expiryOf(key, value)
     if (dueMs !== undefined) this.#batch.put(engineKey(expiryRowKey(dueMs, key)), EMPTY_BYTES)
+    return this.#count(key.length + value.length)
+  }
+
+  /** The inverse of `put`. `value` is the stored value, or undefined if that is corrupt. */
+  delete(stored: EngineKey, value: Uint8Array | undefined): boolean {
+    this.#batch ??= this.#kv.batch()
+    this.#batch.delete(stored)
+    const key = dataKeyOf(stored)
+    const dueMs = value && expiryOf(key, value)
+    if (dueMs !== undefined) this.#batch.delete(engineKey(expiryRowKey(dueMs, key)))
+    return this.#count(key.length)
+  }
+
+  #count(bytes: number): boolean {
     this.#ops++
-    this.#bytes += key.length + value.length
+    this.#bytes += bytes
     return this.#ops >= BATCH_OPS_MAX || this.#bytes >= BATCH_BYTES_MAX
   }
 

@@ -6,7 +6,7 @@
 import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import type { BulkWork, KeyRange, SnapshotExport } from '../data-store.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
-import type { KvStore } from '../kv-store.ts'
+import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { InlineExport } from './inline-export.ts'
@@ -26,14 +26,14 @@ export interface SnapshotRunner extends BulkWork {
 }
 
 export class InlineRunner implements SnapshotRunner {
-  readonly #kv: KvStore
+  readonly #kv: ChecksummedKvStore
   readonly #staging: Staging
   readonly #pause: Pause
   readonly #workers: WorkerTasks | undefined
   readonly #exports = new Set<InlineExport>()
 
   /** With `workers`, backup chunks are encoded off the main thread. */
-  constructor(kv: KvStore, staging: Staging, pause: Pause, workers?: WorkerTasks) {
+  constructor(kv: ChecksummedKvStore, staging: Staging, pause: Pause, workers?: WorkerTasks) {
     this.#workers = workers
     this.#kv = kv
     this.#staging = staging

@@ -107,7 +107,7 @@ export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
 async function attempt(
   action: string,
   { level, mayBeOld }: WorkerDatabase,
-  run: (kv: KvStore) => Promise<readonly number[]>,
+  run: (kv: ChecksummedKvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
     const kv = new ChecksummedKvStore(await LevelKvStore.open(level), mayBeOld)

@@ -257,12 +257,11 @@ export class TableScrubber implements Scrubber {
 
   /** Confirms a corrupt record in a valid block. There is no block to excise. */
   async #suspect(keys: EngineRange, table: LiveTable, hooks: ScrubberHooks): Promise<void> {
-    const range = userPart(keys)
-    if (range === undefined || !(await hooks.isDamaged(keys))) return
+    if (userPart(keys) === undefined || !(await hooks.isDamaged(keys))) return
     const reason = `a record in the file ${nameOf(table)} fails its checksum`
     this.#findings++
     hooks.found(reason)
-    this.#track(hooks.settle({ range, reason }))
+    this.#track(hooks.settleRecord(keys.start, reason))
   }
 
   #found(table: LiveTable, defects: readonly Defect[], hooks: ScrubberHooks): void {
