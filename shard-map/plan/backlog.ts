@@ -13,6 +13,7 @@ import { Planning, SCANNED_MAX } from './planning.ts'
 import type { PlanOptions } from './round.ts'
 import { ReplicaBalance } from './schedulers/balance-replicas.ts'
 import { repairPlan } from './schedulers/repair.ts'
+import { removableVoters, votersOf } from './voters.ts'
 
 export type BacklogSubject =
   | { readonly kind: 'repair' | 'rebalance' }
@@ -69,7 +70,7 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
     // Learners and surplus voters are dropped without a replacement.
     const needed = sample.filter((entry) => {
       const voters = votersOf(entry)
-      return voters.includes(store) && voters.length <= settings.replicas
+      return voters.includes(store) && (voters.length <= settings.replicas || !removableVoters(entry).includes(store))
     })
     const share = bytesOf(sample) === 0 ? 1 : bytesOf(needed) / bytesOf(sample)
     const storeBytes = Math.round(store.planned.bytes * share)
@@ -139,8 +140,4 @@ function concurrencyLimit(index: PlacementIndex): Backlog['limit'] {
       ? `its limit of ${settings.limits.snapshotsPerStore} concurrent Raft snapshots`
       : 'placement.limits.operatorsPerStore'
   return { code: 'concurrency', message: `store ${busy.id} has reached ${limit}` }
-}
-
-function votersOf({ shard, stores }: IndexedShard): IndexedStore[] {
-  return stores.filter((_, i) => shard.replicas[i]?.role !== 'learner')
 }

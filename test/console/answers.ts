@@ -3,10 +3,33 @@
  * and settings of every type.
  */
 import type { Page } from 'playwright-core'
-import type { Call, EventRow, Heatmap, Operator, Setting } from '../../src/console/api/shapes.ts'
+import type { Call, EventRow, Heatmap, Movement, Operator, Setting } from '../../src/console/api/shapes.ts'
 
 const STEPS = 120
 const BUCKETS = 48
+
+const IDLE = { running: 0, bytesPerSecond: null, secondsLeft: null, limit: null, obstacle: null }
+
+export const MOVEMENTS: readonly Movement[] = [
+  {
+    kind: 'repair',
+    replicasLeft: 160,
+    bytesLeft: 12 * 2 ** 30,
+    running: 4,
+    bytesPerSecond: 80 * 2 ** 20,
+    secondsLeft: 154,
+    limit: { code: 'concurrency', message: 'store s3 has reached placement.limits.operatorsPerStore' },
+    obstacle: null,
+  },
+  {
+    ...IDLE,
+    kind: 'decommission',
+    store: 's2',
+    replicasLeft: 41,
+    bytesLeft: 3 * 2 ** 30,
+    obstacle: 'no store can take a replica of shard 7: s4 is down, s5 has too little disk space',
+  },
+]
 
 export function heatmapAnswer(nowMs: number): Heatmap {
   const start = (row: number): string => (row === 0 ? '' : `user%2F${String(row * 100).padStart(5, '0')}`)

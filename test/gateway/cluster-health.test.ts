@@ -8,6 +8,7 @@ import type { ClusterState, StoreState } from '../../src/gateway/health/cluster-
 import { evaluateHealth } from '../../src/gateway/health/evaluate.ts'
 import { FINDINGS } from '../../src/gateway/health/findings.ts'
 import { Certificates } from '../../src/server/diagnostics/certificates.ts'
+import { MOVEMENTS } from '../console/answers.ts'
 import { SERVER } from '../support/certificates.ts'
 import { ROOT } from '../support/places.ts'
 import { realClock } from './harness.ts'
@@ -67,6 +68,13 @@ function inZones(places: readonly string[], zones: string, first: Partial<StoreS
   const { findings, tolerance }: Pick<StatusDocument, 'findings' | 'tolerance'> = evaluateHealth({ ...state, stores })
   return [findings?.map(({ code }) => code), tolerance?.stores, tolerance?.zone]
 }
+
+test('a decommission is a finding once its obstacle has stopped it', () => {
+  const findings = (movements: typeof MOVEMENTS) =>
+    evaluateHealth({ ...stateOf(['abc'], 'abc', []), movements }).findings.map(({ code, subject }) => [code, subject])
+  assert.deepEqual(findings(MOVEMENTS), [['decommission-blocked', 's2']])
+  assert.deepEqual(findings(MOVEMENTS.map((movement) => ({ ...movement, running: 1 }))), [])
+})
 
 test('a complete cluster is healthy and needs no action', () => {
   assert.deepEqual(judge(['abc', 'abc'], 'abc', []), {

@@ -8,6 +8,7 @@ import {
   backlogOf,
   isStoreOperator,
   type PlacementIndex,
+  type PlannedOperator,
   type SchedulerName,
   type ShardId,
   type ShardMap,
@@ -72,10 +73,11 @@ export class Movements {
 
   onFinished(operator: OperatorRecord, map: ShardMap): void {
     const { id, state, error, endedMs } = operator
-    const copy = copyOf(operator, map)
+    const copies = copiesOf(operator, map)
+    const [copy] = copies
     if (copy === undefined || endedMs === undefined) return
     const rate = this.#histories.get(copy.key)?.rate ?? new CopyRate()
-    if (state === 'finished') rate.record(copy.bytes, copy.startMs, endedMs)
+    if (state === 'finished') for (const { bytes, startMs } of copies) rate.record(bytes, startMs, endedMs)
     const failure = state === 'failed' ? `operator ${id} has failed: ${error}` : undefined
     this.#histories.set(copy.key, { rate, endedMs, failure })
     const current = subjectsOf(map).map(keyOf)
@@ -109,7 +111,7 @@ export class Movements {
     const key = keyOf(subject)
     // A fixed sample keeps the obstacle stable. Blocked shards enter it as the others leave.
     const backlog = backlogOf(index, subject, { nowMs: wallMs, round: 0, paused })
-    const copies = [...running.values()].flatMap((each) => copyOf(each, map) ?? []).filter((copy) => copy.key === key)
+    const copies = [...running.values()].flatMap((each) => copiesOf(each, map)).filter((copy) => copy.key === key)
     const copyingBytes = copies.reduce((sum, { bytes }) => sum + bytes, 0)
     const busySinceMs = copies.reduce((first, { startMs }) => Math.min(first, startMs), wallMs)
     const rate = this.#histories.get(key)?.rate.at(wallMs, busySinceMs)
@@ -184,17 +186,19 @@ function keyOf(subject: BacklogSubject): string {
   return 'store' in subject ? `${subject.kind} ${subject.store}` : subject.kind
 }
 
-/** The replica that the operator copies for a movement, if any. */
-function copyOf({ plan, createdMs }: OperatorRecord, map: ShardMap): Copy | undefined {
-  if (isStoreOperator(plan) || plan.kind === 'merge') return undefined
-  const to = plan.steps.find((step) => step.what === 'add-learner')?.store
-  if (to === undefined) return undefined
-  const copy = { shard: plan.shard, to, bytes: plan.bytesToSend, startMs: createdMs }
-  const from = plan.steps.find((step) => step.what === 'remove-learner')?.store
+/** The replicas that the operator copies for a movement. */
+function copiesOf({ plan, createdMs }: OperatorRecord, map: ShardMap): Copy[] {
+  if (isStoreOperator(plan)) return []
+  const subject = subjectOf(plan, map)
+  if (subject === undefined) return []
+  const copy = { key: keyOf(subject), shard: plan.shard, bytes: plan.bytesToSend, startMs: createdMs }
+  return plan.steps.flatMap((step) => (step.what === 'add-learner' ? [{ ...copy, to: step.store }] : []))
+}
+
+function subjectOf({ scheduler, steps }: PlannedOperator, map: ShardMap): BacklogSubject | undefined {
+  const store = steps.find((step) => step.what === 'remove-learner')?.store
   // Repair moves the replicas of a decommissioning store that is down.
-  if (from !== undefined && storeById(map, from)?.state === 'decommissioning')
-    return { ...copy, key: keyOf({ kind: 'decommission', store: from }) }
-  if (plan.scheduler === 'repair') return { ...copy, key: 'repair' }
-  const isBalancing = plan.scheduler === 'isolation' || plan.scheduler.startsWith('balance-')
-  return isBalancing ? { ...copy, key: 'rebalance' } : undefined
+  if (store !== undefined && storeById(map, store)?.state === 'decommissioning') return { kind: 'decommission', store }
+  if (scheduler === 'repair') return { kind: 'repair' }
+  return scheduler === 'isolation' || scheduler.startsWith('balance-') ? { kind: 'rebalance' } : undefined
 }

@@ -15,8 +15,8 @@ export class SmallDisk {
   }
 
   /** Mounts on an empty directory. On failure, removes the directory and returns undefined. */
-  static mount(mountPoint: string): SmallDisk | undefined {
-    const words = ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', mountPoint]
+  static mount(mountPoint: string, sizeMiB = DISK_MIB): SmallDisk | undefined {
+    const words = ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', mountPoint]
     if (process.platform === 'linux' && spawnSync('mount', words).status === 0) return new SmallDisk(mountPoint)
     rmdirSync(mountPoint)
     return undefined
@@ -24,6 +24,11 @@ export class SmallDisk {
 
   folder(name: string): string {
     return path.join(this.#mountPoint, name)
+  }
+
+  usedPercent(): number {
+    const { bavail, blocks } = statfsSync(this.#mountPoint)
+    return 100 * (1 - bavail / blocks)
   }
 
   /** Fills the disk, leaving `leftBytes` free. */

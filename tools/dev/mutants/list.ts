@@ -15,6 +15,7 @@ import { MEMORY_MUTANTS } from './memory-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
+import { PROGRESS_MUTANTS } from './progress-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIFETIME_MUTANTS,
   ...SERVICE_MUTANTS,
   ...PLACEMENT_MUTANTS,
+  ...PROGRESS_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,
