@@ -7,8 +7,9 @@
 import type { StoreId } from '../../types.ts'
 import { leaderProblem, replicaProblem } from '../eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from '../index-entries.ts'
+import { sharingWith } from '../isolation.ts'
 import type { PlanSettings } from '../statistics.ts'
-import { votersOf } from '../voters.ts'
+import { isWorking, votersOf } from '../voters.ts'
 import { isJoint } from './apply-step.ts'
 import {
   type Numbers,
@@ -50,6 +51,12 @@ export function replaceVoter(
     shardProblem(entry) ?? voterProblem(entry, from) ?? (isPromotion ? undefined : replicaProblem(to, entry, settings))
   if (problem !== undefined) return problem
   const { shard } = entry
+  if (rationale.scheduler.startsWith('balance-') && isWorking(entry, from)) {
+    // Balancing keeps the isolation of all voters, but only the working ones would survive a further failure.
+    const working = votersOf(entry, from).filter((store) => isWorking(entry, store))
+    if (sharingWith(to, working) > sharingWith(from, working))
+      return refusePlan('worse-isolation', `the working voters of shard ${shard.id} would be less isolated`)
+  }
   const isLeader = entry.leader === from
   const steps: OperatorStep[] = [
     ...addLearnerSteps(shard.id, to.id).slice(isPromotion ? 1 : 0),

@@ -5,6 +5,7 @@
 import type { IndexedStore, PlanSettings, SchedulerName } from '../../../shard-map/index.ts'
 import { planRound } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../../src/base/index.ts'
+import { keepsFaultTolerance } from './fault-tolerance.ts'
 import { lowerBound } from './lower-bound.ts'
 import { type ModelCluster, ROUND_MS } from './model.ts'
 import type { Checks, Scenario } from './scenario.ts'
@@ -73,7 +74,7 @@ export function runScenario(
   const base = new Map([...cluster.shards].map(([id, { statistics }]) => [id, statistics.readsPerSecond]))
   const timer = new RoundTimer(options)
   const byScheduler: Partial<Record<SchedulerName | 'by-hand', number>> = {}
-  const holding = new Set(scenario.invariants?.map((invariant) => invariant(cluster)))
+  const holding = new Set([keepsFaultTolerance, ...(scenario.invariants ?? [])].map((invariant) => invariant(cluster)))
   const violations: string[] = []
   const check = (run: (checks: Checks) => string | undefined): void => {
     for (const checks of holding) {

@@ -4,6 +4,7 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import type { ModelCluster } from './model.ts'
 import type { Scenario } from './scenario.ts'
 import { type Shape, syntheticStore } from './synthetic.ts'
+import { ZONE_SCENARIOS } from './zone-scenarios.ts'
 
 /** The scenarios that take their size from the command line, unless they have a `shape`. */
 export const SCENARIOS = {
@@ -80,7 +81,7 @@ export const SCENARIOS = {
   },
 } satisfies Record<string, Scenario>
 
-export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS)]
+export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS), ...ZONE_SCENARIOS]
 
 function storesOf(cluster: ModelCluster): StoreStatistics[] {
   return [...cluster.index.stores()].map(({ statistics }) => statistics)

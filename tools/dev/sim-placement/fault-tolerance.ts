@@ -1,0 +1,41 @@
+/**
+ * An invariant of every scenario: no operator lowers the failures that a shard tolerates if another choice does not.
+ * It tries the alternatives exhaustively, and shares no ranking with the planners.
+ */
+import type { IndexedShard, IndexedStore } from '../../../shard-map/index.ts'
+import { isEligibleHost } from '../../../shard-map/plan/eligibility.ts'
+import type { Invariant } from './scenario.ts'
+
+export const keepsFaultTolerance: Invariant = ({ index }) => ({
+  beforeOperator: ({ scheduler, steps }) => {
+    const step = steps.find((each) => each.what === 'enter-joint')
+    const entry = step && index.shard(step.shard)
+    if (step === undefined || entry === undefined) return undefined
+    const before = entry.stores.filter((_, i) => entry.shard.replicas[i]?.role === 'voter')
+    const staying = before.filter(({ id }) => !step.demote.includes(id))
+    const after = [...staying, ...step.promote.flatMap((id) => index.store(id) ?? [])]
+    const isBetter = (voters: readonly IndexedStore[]): boolean =>
+      toleranceOf(entry, voters) > toleranceOf(entry, after)
+    if (!isBetter(before)) return undefined
+    const alternatives = (): IndexedStore[][] => {
+      // The other schedulers can leave the shard as it is.
+      if (scheduler !== 'repair' && scheduler !== 'drain') return [before]
+      if (step.promote.length === 0) return before.map((removed) => before.filter((store) => store !== removed))
+      return [...index.stores()].filter((to) => isEligibleHost(to, entry, index.settings)).map((to) => [...staying, to])
+    }
+    const better = alternatives().find(isBetter)
+    if (better === undefined) return undefined
+    const [chosen, best] = [after, better].map((voters) => voters.map(({ id }) => id).join(' '))
+    return `${scheduler} leaves shard ${step.shard} on ${chosen}, although ${best} tolerate more failures`
+  },
+})
+
+/** The number of stores that may fail, plus a half if any one zone may. */
+function toleranceOf({ statistics }: IndexedShard, voters: readonly IndexedStore[]): number {
+  const broken = [...statistics.downReplicas, ...(statistics.silentReplicas ?? [])]
+  const zones = voters
+    .filter(({ id, statistics: { liveness, state } }) => liveness === 'up' && state !== 'gone' && !broken.includes(id))
+    .map((store) => store.statistics.labels.zone ?? store.id)
+  const spare = zones.length - Math.floor(voters.length / 2) - 1
+  return spare + (zones.every((zone) => zones.filter((other) => other === zone).length <= spare) ? 0.5 : 0)
+}
