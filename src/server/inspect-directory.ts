@@ -26,7 +26,6 @@ export async function inspectDirectory(directory: string): Promise<DirectoryInve
     id,
     dir: directory,
     engine,
-    segmentBytes: DEFAULTS.storage.segmentBytes,
     ...world,
   })
   try {

@@ -15,13 +15,17 @@ import {
   FileRecord,
   type FormatMark,
   LOG_DIRECTORY,
+  type LogLimits,
   type LogStore,
+  logBytesFor,
   MemoryDisk,
   MemoryFormatMark,
   MemoryLog,
   NodeFiles,
   openSegmentLog,
   type SmallRecord,
+  segmentBytesFor,
+  tableBytesFor,
   withLogGeneration,
 } from '../storage/index.ts'
 import { uniqueName } from './system.ts'
@@ -36,7 +40,9 @@ export interface StorageOptions {
   readonly engine: 'classic-level' | 'rocksdb' | 'memory'
   /** Where to keep the Raft log instead of the data directory. */
   readonly logDir?: string | undefined
-  readonly segmentBytes: number
+  /** The defaults of both sizes depend on the disk. */
+  readonly logBytes?: number | undefined
+  readonly segmentBytes?: number | undefined
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -47,6 +53,8 @@ export interface NodeStorage {
   /** Identifies the data directory. A new incarnation under the same store id means that data was lost. */
   readonly incarnation: string
   openLog(): LogStore
+  /** Defaults to the limits for a large disk. */
+  readonly logLimits?: LogLimits
   readonly engine: DataEngine
   readonly formatMark: FormatMark
   /** Stores the directory generation. Absent for in-memory storage. */
@@ -66,12 +74,13 @@ export interface NodeStorage {
 }
 
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
-  const { dir, engine, id, clusterId, random, logger, segmentBytes } = options
+  const { dir, engine, id, clusterId, random, logger } = options
   if (dir === undefined || engine === 'memory') {
     return {
       // A restart loses all in-memory data, so it must produce a new incarnation.
       incarnation: uniqueName(),
       openLog: () => new MemoryLog((run) => options.clock.soon(run)),
+      logLimits: { bytes: options.logBytes ?? logBytesFor() },
       engine: { kind: 'memory', disk: new MemoryDisk() },
       formatMark: new MemoryFormatMark(),
       release: async () => {},
@@ -83,6 +92,9 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     await directory.release()
     throw error
   })
+  const [dataDisk, logDisk = dataDisk] = await spaceOfDisks(dir)
+  const { logBytes = logBytesFor(logDisk?.capacityBytes), segmentBytes = segmentBytesFor(logBytes) } = options
+  const tables = engine === 'classic-level' && { tableBytes: tableBytesFor(dataDisk?.capacityBytes) }
   const generations = new FileRecord(dir, 'stamps')
   const probes = {
     log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
@@ -91,7 +103,8 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   return {
     incarnation: directory.incarnation,
     openLog: () => openSegmentLog({ files: new NodeFiles(dir), segmentBytes, random, logger }),
-    engine: { kind: engine, directory: path.resolve(dir) },
+    logLimits: { bytes: logBytes },
+    engine: { kind: engine, directory: path.resolve(dir), ...tables },
     formatMark: directory,
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir),
     reports: new FileRecord(dir, 'recovery'),
@@ -111,7 +124,11 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
 const LOG_DISK_FREE_MIN = 0.2
 
 async function scarcerSpace(dir: string): Promise<DiskSpace | undefined> {
-  const [data, log] = await Promise.all([diskSpaceOf(dir), diskSpaceOf(path.join(dir, LOG_DIRECTORY))])
+  const [data, log] = await spaceOfDisks(dir)
   if (data === undefined || log === undefined) return data
   return log.availableBytes < Math.min(data.availableBytes, LOG_DISK_FREE_MIN * log.capacityBytes) ? log : data
+}
+
+function spaceOfDisks(dir: string): Promise<[data: DiskSpace | undefined, log: DiskSpace | undefined]> {
+  return Promise.all([diskSpaceOf(dir), diskSpaceOf(path.join(dir, LOG_DIRECTORY))])
 }

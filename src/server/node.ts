@@ -10,6 +10,7 @@ import {
   DISK_LIMITS_DEFAULT,
   type DiskLimits,
   type LogStore,
+  logBytesFor,
   openDataStore,
   wasEverWritten,
 } from '../storage/index.ts'
@@ -98,7 +99,7 @@ export interface Node {
 }
 
 /** The options of a caller that supplies its own storage. */
-type ComposeOptions = Omit<NodeOptions, 'dir' | 'engine' | 'segmentBytes'>
+type ComposeOptions = Omit<NodeOptions, 'dir' | 'engine' | 'logBytes' | 'segmentBytes'>
 
 export async function openNode(options: NodeOptions): Promise<Node> {
   return composeNode(options, await openStorage(options))
@@ -231,6 +232,7 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     rpc,
     tracer,
     createMachine,
+    logLimits: storage.logLimits ?? { bytes: logBytesFor() },
     diskSpace: storage.space,
     probeDisk: storage.probe,
     diskLimits: options.diskLimits ?? DISK_LIMITS_DEFAULT,

@@ -33,6 +33,7 @@ export {
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'
+export { logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'
 export { withLogGeneration } from './directory/log-generation.ts'
@@ -47,6 +48,7 @@ export {
   type DamagedLog,
   type GroupId,
   type GroupLog,
+  type LogLimits,
   type LogStore,
   LogStoreError,
   type LogStoreErrorCode,

@@ -43,6 +43,13 @@ export interface DamagedLog {
   readonly reason: string
 }
 
+export interface LogLimits {
+  /** `storage.logBytes`, the limit for the log files of all groups. */
+  readonly bytes: number
+  /** A group without a new entry for this long keeps only a short tail. Defaults to a minute. */
+  readonly idleMs?: number
+}
+
 export interface LogStoreStats {
   readonly segments: number
   readonly bytes: number
@@ -90,9 +97,12 @@ export interface LogStore {
    */
   sync(done: (error: LogStoreError | undefined) => void): void
   stats(): LogStoreStats
-  /** Rewrites or deletes old segments. Call it periodically between turns. Its writes require a `sync`. */
-  collectGarbage(): void
-  /** The last collection exhausted its budget and should be repeated soon. */
+  /**
+   * Rewrites or deletes old segments. Call it periodically between turns. Its writes require a `sync`. An urgent
+   * collection keeps no spare segment, and also frees the newest one.
+   */
+  collectGarbage(isUrgent?: boolean): void
+  /** The last collection is incomplete and should be repeated soon. */
   readonly hasMoreGarbage: boolean
   close(): Promise<void>
 }

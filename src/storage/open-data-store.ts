@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
+import { tableBytesFor } from './directory/file-sizes.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
@@ -35,6 +36,7 @@ export type DataEngine =
       readonly directory: string
       readonly cacheBytes?: number
       readonly writeBufferBytes?: number
+      readonly tableBytes?: number
     }
   | {
       readonly kind: 'rocksdb'
@@ -60,7 +62,6 @@ export interface DataStoreOptions {
 
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
-const WRITE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 
 /** The location of an engine. */
 interface EngineLocation {
@@ -144,10 +145,12 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
   const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
     case 'classic-level': {
+      const { tableBytes = tableBytesFor() } = engine
       const database: LevelOptions = {
         directory: path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind]),
         cacheBytes: engine.cacheBytes ?? CACHE_BYTES_DEFAULT,
-        writeBufferBytes: engine.writeBufferBytes ?? WRITE_BUFFER_BYTES_DEFAULT,
+        writeBufferBytes: engine.writeBufferBytes ?? 2 * tableBytes,
+        tableBytes,
       }
       const files = new EngineFiles(engine.directory, database.directory)
       const { corruption } = files

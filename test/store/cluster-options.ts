@@ -18,6 +18,7 @@ export interface TestClusterOptions {
   /** Stores that the test starts itself. */
   readonly late?: readonly string[]
   readonly shards?: number
+  readonly logBytes?: number
   readonly raft?: Partial<RaftSettings>
   /** Configures each store's data disk. By default, writes are durable immediately. */
   readonly disk?: (store: string) => MemoryDiskOptions

@@ -173,7 +173,9 @@ export class TestCluster {
     const onFatal = (error: Error): void => {
       if (!clock.isDead) this.failures.push(`${id}: ${error.message}`)
     }
-    const log = openSegmentLog({ files: machine.files, segmentBytes: 1 << 20, random, logger: silentLogger })
+    const { logBytes = 1 << 30 } = this.#options
+    const segmentBytes = Math.min(1 << 20, logBytes / 16)
+    const log = openSegmentLog({ files: machine.files, segmentBytes, random, logger: silentLogger })
     const data = await openDataStore({
       engine: { kind: 'memory', disk: machine.disk },
       overlayBytes: 8 << 20,
@@ -201,6 +203,7 @@ export class TestCluster {
       raft: this.#raft,
       createMachine,
       diskSpace: diskSpace === undefined ? undefined : async () => diskSpace(id),
+      logLimits: { bytes: logBytes },
       diskLimits: DISK_LIMITS_DEFAULT,
       onFatal,
     })

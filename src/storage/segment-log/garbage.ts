@@ -9,28 +9,32 @@ import type { Segment, Segments } from './segments.ts'
  * because busy groups soon compact their old records.
  */
 /** Limits one call to about ten milliseconds. */
-const BYTES_PER_CALL = 1024 * 1024
+export const BYTES_PER_CALL = 1024 * 1024
 /** The minimum cost charged per record, because most are small. */
 export const MOVE_BYTES_MIN = 4096
 
-export interface CollectionPlan {
-  readonly segment: Segment
-  readonly bytesMax: number
+/** The garbage that an urgent collection tolerates instead of a whole segment. */
+export function urgentSpareBytes(segmentBytes: number): number {
+  return Math.min(segmentBytes / 4, 1024 * 1024)
 }
 
-/** Segments from `end` onwards may have writes in flight and cannot be read. */
-export function planCollection(segments: Segments, end: number, segmentBytes: number): CollectionPlan | undefined {
-  let bytes = 0
-  let liveBytes = 0
+export function isMostlyDead({ bytes, liveBytes }: Pick<Segment, 'bytes' | 'liveBytes'>, spareBytes: number): boolean {
+  return bytes - liveBytes > Math.max(liveBytes, spareBytes)
+}
+
+/** Returns the segments to rewrite, oldest first. Those from `end` onwards may have writes in flight. */
+export function planCollection(segments: Segments, end: number, spareBytes: number): Segment[] {
+  const total = { bytes: 0, liveBytes: 0 }
   for (let sequence = segments.oldest; sequence < end; sequence++) {
     const segment = segments.get(sequence)
-    bytes += segment.bytes
-    liveBytes += segment.liveBytes
+    total.bytes += segment.bytes
+    total.liveBytes += segment.liveBytes
   }
-  if (bytes - liveBytes <= Math.max(liveBytes, segmentBytes)) return undefined
-  for (let sequence = segments.oldest; sequence < end; sequence++) {
+  const planned: Segment[] = []
+  for (let sequence = segments.oldest; sequence < end && isMostlyDead(total, spareBytes); sequence++) {
     const segment = segments.get(sequence)
-    if (segment.liveBytes > 0) return { segment, bytesMax: BYTES_PER_CALL }
+    if (segment.liveBytes > 0) planned.push(segment)
+    total.bytes -= segment.bytes - segment.liveBytes
   }
-  return undefined
+  return planned
 }

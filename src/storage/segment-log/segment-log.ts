@@ -12,7 +12,7 @@ import {
 import { BatchBuffer } from './batch-buffer.ts'
 import { DamagedLogs } from './damaged-logs.ts'
 import { type CachedLog, EntryCache } from './entry-cache.ts'
-import { planCollection } from './garbage.ts'
+import { BYTES_PER_CALL, isMostlyDead, planCollection, urgentSpareBytes } from './garbage.ts'
 import { encodeSegmentHeader, FORMAT_VERSION } from './layout.ts'
 import { decodeRunEntries, type LogStart, type RunType, type StateType } from './records.ts'
 import type { Recovered } from './recover.ts'
@@ -158,13 +158,16 @@ export class SegmentLog implements LogStore, LogHost {
     return this.#hasMoreGarbage
   }
 
-  collectGarbage(): void {
+  collectGarbage(isUrgent = false): void {
     // The originals count as live until their copies are durable.
     if (this.#status !== 'open' || this.#error !== undefined) return
     if (this.#moves.length > 0 || this.#movesWriting.length > 0) return
     const end = this.#damaged.evidenceFrom
     this.#hasMoreGarbage = false
-    this.#rewrite(end)
+    const { segmentBytes } = this.#settings
+    const spareBytes = isUrgent ? urgentSpareBytes(segmentBytes) : segmentBytes
+    if (isUrgent) this.#rollOver(end, spareBytes)
+    this.#rewrite(end, spareBytes)
     this.#dropDead(end)
     if (this.#newestBatchCounts && !this.dirty && this.#batchAtLastCollection === this.#nextBatch)
       this.#isBatchRequired = true
@@ -315,28 +318,35 @@ export class SegmentLog implements LogStore, LogHost {
     this.#whenIdle?.()
   }
 
+  /** Ends the newest segment early if it is mostly dead, so that the next collection can delete it. */
+  #rollOver(end: number, spareBytes: number): void {
+    const { oldest, newest } = this.#segments
+    if (newest < oldest || newest >= end || !isMostlyDead(this.#segments.get(newest), spareBytes)) return
+    this.#appendable = false
+    this.#isBatchRequired = true
+    this.#hasMoreGarbage = true
+  }
+
   /** Copies live records out of the oldest segments before `end`, if worthwhile. */
-  #rewrite(end: number): void {
+  #rewrite(end: number, spareBytes: number): void {
     const newest = this.#segments.newest
-    const plan = planCollection(
-      this.#segments,
-      this.#done === undefined ? newest : Math.min(newest, this.#segmentWriting),
-      this.#settings.segmentBytes,
-    )
-    if (plan === undefined || plan.segment.sequence >= end) return
-    let budget = plan.bytesMax
-    for (const group of plan.segment.groups) {
-      if (budget <= 0) break
-      try {
-        budget -= this.#groups.get(group)?.moveOutOf(plan.segment.sequence, budget) ?? 0
-      } catch (error) {
-        // A record that cannot be read stays where it is, and pins its segment; the group is listed as damaged.
-        if (!(error instanceof LogStoreError)) throw error
-        this.#logger.log('error', error.message, { group, code: error.code })
-        return
+    const readableEnd = this.#done === undefined ? newest : Math.min(newest, this.#segmentWriting)
+    let budget = BYTES_PER_CALL
+    for (const { sequence, groups } of planCollection(this.#segments, readableEnd, spareBytes)) {
+      if (sequence >= end) break
+      for (const group of groups) {
+        if (budget <= 0) break
+        try {
+          budget -= this.#groups.get(group)?.moveOutOf(sequence, budget) ?? 0
+        } catch (error) {
+          // A record that cannot be read stays where it is, and pins its segment; the group is listed as damaged.
+          if (!(error instanceof LogStoreError)) throw error
+          this.#logger.log('error', error.message, { group, code: error.code })
+          return
+        }
       }
     }
-    this.#hasMoreGarbage = budget <= 0
+    this.#hasMoreGarbage ||= budget <= 0 || this.#moves.length > 0
   }
 
   #dropDead(end: number): void {

@@ -15,7 +15,15 @@ import type {
 } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
 import type { DiagnosticsTopic, MapCache, Reply, Request, StoreInstance } from '../../protocol/index.ts'
-import type { DataStore, DiskLimits, DiskRole, DiskSpace, FormatMark, LogStore } from '../../storage/index.ts'
+import type {
+  DataStore,
+  DiskLimits,
+  DiskRole,
+  DiskSpace,
+  FormatMark,
+  LogLimits,
+  LogStore,
+} from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { DirectoryRollback } from '../replica/corruption.ts'
@@ -32,6 +40,7 @@ export interface StoreOptions {
   readonly clock: Clock
   readonly random: Random
   readonly log: LogStore
+  readonly logLimits: LogLimits
   readonly data: DataStore
   readonly transport: Transport
   readonly memory: MemoryBudget

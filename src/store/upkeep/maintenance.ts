@@ -4,11 +4,11 @@ import { DataStoreError, type RangeSize } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
 import type { Replica } from '../replica/replica.ts'
-import { appliedPosition } from '../replica/state-record.ts'
-import { isTombstone } from '../replica/tombstone.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
+import type { DiskMonitor } from './disk-monitor.ts'
+import { LogCompactor } from './log-compactor.ts'
 
 const SIZED_PER_ROUND_MAX = 64
 /** A shard that has received this many bytes since its last estimate may need a split. */
@@ -29,18 +29,12 @@ const SIZE_ESTIMATE_MS = 5_000
 /** Records counted per size estimation (about 2 µs each), shared among the changed shards, with a minimum per shard. */
 const COUNTED_ITEMS = 8_000
 const COUNTED_ITEMS_MIN = 200
-/** A log above this size is compacted regardless of its entry count. */
-const LOG_BYTES_ENOUGH = 32 * 1024 * 1024
-/**
- * A follower that lags by this multiple of `compactEntries` or of the size threshold no longer holds back compaction,
- * and gets a snapshot. With a factor of one, a follower catching up under large writes would need one snapshot after
- * another.
- */
-const LAGGARD_FACTOR = 4
+
+type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'figures'> }
 
 export class Maintenance {
-  readonly #store: StoreContext
-  readonly #sender: SnapshotSender
+  readonly #store: Host
+  readonly #logs: LogCompactor
   #timer: Timer | undefined
   #isIdle = false
   #stopped = false
@@ -57,9 +51,9 @@ export class Maintenance {
   readonly #toSize = new Set<Replica>()
   #sweep: (nowMs: number) => void = () => {}
 
-  constructor(store: StoreContext, sender: SnapshotSender) {
+  constructor(store: Host, sender: SnapshotSender) {
     this.#store = store
-    this.#sender = sender
+    this.#logs = new LogCompactor(store, sender)
   }
 
   /** Whether all replicas recovered at startup have a size estimate. */
@@ -112,7 +106,7 @@ export class Maintenance {
     const { clock, data, log } = this.#store.options
     const nowMs = clock.nowMs()
     this.#sweep(nowMs)
-    if (data.wantsFlush || nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS) this.#startFlush(nowMs)
+    if (data.wantsFlush || this.#logs.wantsFlush || nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS) this.#startFlush(nowMs)
     if (nowMs - this.#lastRollMs >= LOAD_ROLL_MS) {
       this.#round++
       let sampled = 0
@@ -134,14 +128,16 @@ export class Maintenance {
       this.#lastRollMs = nowMs
       // A new shard has no size at all, so do not wait for the regular estimate.
       if (isUnsized) this.#startEstimate(nowMs)
-      log.collectGarbage()
-      this.#store.loop.writeSoon()
-    } else if (log.hasMoreGarbage) {
-      log.collectGarbage()
-      this.#store.loop.writeSoon()
-    }
+      this.#logs.sweep(nowMs)
+      this.#collectLogGarbage()
+    } else if (log.hasMoreGarbage) this.#collectLogGarbage()
     if (nowMs - this.#lastEstimateMs >= SIZE_ESTIMATE_MS) this.#startEstimate(nowMs)
     this.#arm()
+  }
+
+  #collectLogGarbage(): void {
+    this.#store.options.log.collectGarbage(this.#logs.isUrgent)
+    this.#store.loop.writeSoon()
   }
 
   #startFlush(nowMs: number): void {
@@ -176,7 +172,7 @@ export class Maintenance {
     if (replica === undefined) return undefined
     if (replica.installing) return `the replica of shard ${compact} is receiving a snapshot`
     if (replica.merging !== undefined) return `shard ${compact} is being merged`
-    this.#shorten(replica, this.#neededAfter(replica, replica.log.flushed.index, 0))
+    this.#logs.compact(replica, 0)
     return replica.isRetired ? `the log of shard ${compact} is damaged on this store` : undefined
   }
 
@@ -184,71 +180,18 @@ export class Maintenance {
     const { clock, data, events } = this.#store.options
     const bytes = data.overlayBytes
     const startedMs = clock.nowMs()
+    const isLogGrowing = this.#logs.wantsFlush
+    this.#logs.flushStarted()
     await data.flush()
     const durationMs = clock.nowMs() - startedMs
     this.#store.loop.stats.flushSeconds.observe(durationMs / 1000)
     events.emit({ type: 'data_flushed', data: { bytes, durationMs: Math.round(durationMs * 1000) / 1000 } })
+    this.#logs.applyRules(clock.nowMs())
+    if (isLogGrowing && !this.#stopped) this.#collectLogGarbage()
     for (const replica of this.#store.replicas.values()) {
-      this.#recordFlushed(replica)
-      this.#compact(replica)
       // Resume replicas that stopped applying because the overlay was full, before or during the flush.
       if (!replica.queue.isEmpty) this.#store.loop.wake(replica)
     }
-  }
-
-  #recordFlushed(replica: Replica): void {
-    if (replica.installing) return
-    const record = this.#store.options.data.durableState(replica.group)
-    // An uninitialised replica may still have its predecessor's tombstone as its stored state.
-    if (record === undefined || isTombstone(record)) return
-    const { index, term } = appliedPosition(record)
-    if (index > replica.log.flushed.index) replica.log.flushedTo(index, term, replica.membership)
-  }
-
-  /**
-   * Compacts a log that holds twice `compactEntries` flushed entries or is too large. Retains the entries needed by
-   * slightly lagging followers and by running snapshot transfers.
-   */
-  #compact(replica: Replica): void {
-    // The commit-merge entry is built from the tail of the source's log.
-    if (replica.installing || replica.merging !== undefined) return
-    const { compactEntries } = this.#store.options.raft
-    const { log } = replica.log
-    const first = log.firstIndex()
-    const flushed = replica.log.flushed.index
-    const retained = flushed - first + 1
-    const isLarge = log.bytes > LOG_BYTES_ENOUGH
-    if (retained < 2 * compactEntries && !isLarge) return
-    const isTooLarge = log.bytes > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
-    const laggardLimit = flushed - LAGGARD_FACTOR * compactEntries
-    const wanted = isLarge ? flushed : flushed - compactEntries
-    this.#shorten(replica, isTooLarge ? flushed : this.#neededAfter(replica, wanted, laggardLimit))
-  }
-
-  /** Lowers `upTo` to the match index of the slowest responsive follower that is ahead of `laggardLimit`. */
-  #neededAfter(replica: Replica, upTo: number, laggardLimit: number): number {
-    let needed = upTo
-    if (!replica.isLeader) return needed
-    for (const [id, progress] of replica.raft.status().progress ?? []) {
-      // The snapshot sender retains the entries for followers that are receiving a snapshot.
-      const isServed = progress.heardLately && progress.state !== 'snapshot'
-      if (id !== replica.id && isServed && progress.matchIndex > laggardLimit)
-        needed = Math.min(needed, progress.matchIndex)
-    }
-    return needed
-  }
-
-  #shorten(replica: Replica, wanted: number): void {
-    const upTo = Math.min(wanted, this.#sender.retainIndex(replica))
-    if (upTo < replica.log.firstIndex()) return
-    try {
-      replica.log.compact(upTo)
-    } catch (error) {
-      // Compaction rereads a partially retained record, and may find this replica's log corrupt.
-      this.#store.loop.contain(replica, error)
-      return
-    }
-    this.#store.options.events.emit({ type: 'log_compacted', group: replica.group, index: upTo })
   }
 
   #startEstimate(nowMs: number): void {

@@ -5,7 +5,7 @@
 
 import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
 import { composeNode, type Node } from '../../server/index.ts'
-import { openSegmentLog } from '../../storage/index.ts'
+import { type LogLimits, openSegmentLog } from '../../storage/index.ts'
 import type { RaftSettings } from '../../store/index.ts'
 import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
 import { machinesOf } from '../workloads/ticket-machine.ts'
@@ -21,6 +21,7 @@ const SCARCE_MEMORY_BYTES = 8 * 1024 * 1024
 export interface StoreSettings {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
   readonly raft: RaftSettings
+  readonly logLimits: LogLimits
   readonly segmentBytes: number
   readonly overlayBytes: number
 }
@@ -148,6 +149,7 @@ export class SimulatedStore {
       {
         incarnation: disk.incarnation,
         openLog: () => openSegmentLog({ files, segmentBytes, random, logger: silentLogger }),
+        logLimits: this.#settings.logLimits,
         engine: { kind: 'memory', disk: disk.data },
         formatMark: disk.markOf(process),
         generations: disk.generationsOf(process),

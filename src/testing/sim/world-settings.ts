@@ -1,6 +1,7 @@
 /** The size, limits and load of a simulation. The seed determines those that are not specified. */
 import type { Key } from '../../../shard-map/index.ts'
 import { SeededRandom } from '../../base/index.ts'
+import { type LogLimits, logBytesFor } from '../../storage/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
 import type { WorldOverrides } from '../simulation.ts'
 import type { ClientSettings } from '../workloads/simulated-client.ts'
@@ -46,6 +47,7 @@ export function drawWorld(seed: number, overrides: WorldOverrides): WorldSetting
         maxInflight: random.between(1, 32),
         maxMessageBytes: random.between(512, 64 * 1024),
       },
+      logLimits: drawLogLimits(new SeededRandom(seed, 'log limits')),
       segmentBytes: random.between(4 * 1024, 64 * 1024),
       overlayBytes: random.between(2 * 1024, 256 * 1024),
     },
@@ -60,4 +62,10 @@ export function drawWorld(seed: number, overrides: WorldOverrides): WorldSetting
       timeoutMsMax,
     },
   }
+}
+
+/** A third of the worlds are short of log space, and treat a brief pause as idleness. */
+function drawLogLimits(random: SeededRandom): LogLimits {
+  if (!random.chance(333)) return { bytes: logBytesFor() }
+  return { bytes: random.between(16 * 1024, 128 * 1024), idleMs: random.between(500, 5_000) }
 }

@@ -136,7 +136,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
   {
     id: 'shorten the log beyond what is flushed',
     area: 'store',
-    file: 'src/store/upkeep/maintenance.ts',
+    file: 'src/store/upkeep/log-compactor.ts',
     before: 'const flushed = replica.log.flushed.index',
     after: 'const flushed = replica.appliedIndex',
     breaks: 'a crash replays what was not flushed',

@@ -10,6 +10,7 @@ import type { AbstractSnapshot } from 'abstract-level'
 import type { ClassicLevel, Iterator } from 'classic-level'
 import { extended } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
+import { tableBytesFor } from '../../directory/file-sizes.ts'
 import type {
   EngineBatch,
   EngineEntry,
@@ -25,8 +26,6 @@ import { ScanPosition } from '../scan-position.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadCheck, ReadVerifier } from './read-verifier.ts'
 
-/** The default of 2 MiB would create thousands of files per store. */
-const TABLE_BYTES = 8 * 1024 * 1024
 /**
  * LevelDB writes each block with its own system call, which also wakes the scrubber's directory watcher. Compared with
  * the default of 4 KiB, this saves a third of the engine's CPU time for writes.
@@ -46,6 +45,7 @@ export interface LevelOptions {
   readonly cacheBytes: number
   /** The memtable size; up to two may exist. Larger values reduce compactions. */
   readonly writeBufferBytes: number
+  readonly tableBytes?: number
 }
 
 /** A range that never contains keys. */
@@ -74,7 +74,7 @@ export class LevelKvStore implements KvStore {
       cacheSize: options.cacheBytes,
       writeBufferSize: options.writeBufferBytes,
       blockSize: BLOCK_BYTES,
-      maxFileSize: TABLE_BYTES,
+      maxFileSize: options.tableBytes ?? tableBytesFor(),
       maxOpenFiles: OPEN_TABLES_MAX,
       // Uncompressed tables save CPU and make size estimates reflect the data. Snapshots are compressed separately.
       compression: false,

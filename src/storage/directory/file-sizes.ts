@@ -1,0 +1,25 @@
+/** Default sizes of the log and the engine's files. They shrink with the disk, so that freeing space needs little. */
+const KiB = 1024
+const MiB = 1024 * KiB
+
+/** The default of `storage.logBytes`. */
+export function logBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number {
+  return clamp(capacityBytes / 20, MiB, 1024 * MiB)
+}
+
+/** The default of `storage.segmentBytes`. Garbage collection leaves up to two spare segments. */
+export function segmentBytesFor(logBytes: number): number {
+  return clamp(logBytes / 16, 64 * KiB, 64 * MiB)
+}
+
+/**
+ * The size of LevelDB's tables, of which a compaction writes about a dozen before it deletes any. On a large disk,
+ * LevelDB's default of 2 MiB would create thousands of files.
+ */
+export function tableBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number {
+  return clamp(capacityBytes / 400, MiB, 8 * MiB)
+}
+
+function clamp(bytes: number, min: number, max: number): number {
+  return Math.floor(Math.min(max, Math.max(min, bytes)))
+}

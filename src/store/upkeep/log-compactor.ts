@@ -1,0 +1,193 @@
+/**
+ * Decides how much of each Raft log to keep (Raft §7). A log is shortened when:
+ *
+ * 1. it exceeds `raft.compactEntries` or the size limit of one log;
+ * 2. its group is idle;
+ * 3. all logs together exceed their share of `storage.logBytes`, largest first;
+ * 4. the files exceed `storage.logBytes`, or the disk is below its reserve.
+ *
+ * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
+ * responsive follower needs, unless it lags by several times the limits of rule 1, or they fill this store's disk.
+ */
+import { isBelowReserve } from '../../base/index.ts'
+import type { Replica } from '../replica/replica.ts'
+import { appliedPosition } from '../replica/state-record.ts'
+import { isTombstone } from '../replica/tombstone.ts'
+import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
+import type { StoreContext } from '../turn/store-context.ts'
+import type { DiskMonitor } from './disk-monitor.ts'
+
+/** A log above this size is compacted regardless of its entry count. */
+const LOG_BYTES_ENOUGH = 32 * 1024 * 1024
+/**
+ * A follower that lags by this multiple of `compactEntries` or of the size threshold no longer holds back compaction,
+ * and gets a snapshot. With a factor of one, a follower catching up under large writes would need one snapshot after
+ * another.
+ */
+const LAGGARD_FACTOR = 4
+/** Shares of `storage.logBytes`. The files take up to twice their sum, plus two segments of a sixteenth each. */
+const RETAINED_SHARE = 1 / 4
+const UNFLUSHED_SHARE = 1 / 8
+/** The approximate overhead of an entry that has a record of its own. */
+const ENTRY_OVERHEAD_BYTES = 64
+const IDLE_MS = 60_000
+const PASSES_PER_IDLE_PERIOD = 4
+const URGENT_PASS_MS = 1_000
+/** A short tail spares a slightly lagging follower a snapshot after a leader change. */
+const TAIL_ENTRIES = 16
+const TAIL_BYTES_MAX = 64 * 1024
+
+type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state'> }
+
+export class LogCompactor {
+  readonly #store: Host
+  readonly #sender: Pick<SnapshotSender, 'retainIndex'>
+  /** When each log was first seen with its current last index. */
+  readonly #lastAppends = new WeakMap<Replica, { readonly index: number; readonly seenMs: number }>()
+  #lastPassMs = Number.NEGATIVE_INFINITY
+  #writtenAtFlush = 0
+
+  constructor(store: Host, sender: Pick<SnapshotSender, 'retainIndex'>) {
+    this.#store = store
+    this.#sender = sender
+  }
+
+  /** Whether rule 4 applies. */
+  get isUrgent(): boolean {
+    const { disk, options } = this.#store
+    return isBelowReserve(disk.state) || options.log.stats().bytes > options.logLimits.bytes
+  }
+
+  /** Overwrites grow the log but not the overlay, so the overlay's size alone cannot bound the unflushed entries. */
+  get wantsFlush(): boolean {
+    const { log, logLimits } = this.#store.options
+    return log.stats().bytesWritten - this.#writtenAtFlush > logLimits.bytes * UNFLUSHED_SHARE
+  }
+
+  flushStarted(): void {
+    this.#writtenAtFlush = this.#store.options.log.stats().bytesWritten
+  }
+
+  /** Applies the rules on a store that has not flushed for some time. */
+  sweep(nowMs: number): void {
+    const intervalMs = this.isUrgent ? URGENT_PASS_MS : this.#idleMs / PASSES_PER_IDLE_PERIOD
+    if (nowMs - this.#lastPassMs >= intervalMs) this.applyRules(nowMs)
+  }
+
+  /** Must be called after each flush. */
+  applyRules(nowMs: number): void {
+    const { replicas, options, disk } = this.#store
+    const { isUrgent } = this
+    this.#lastPassMs = nowMs
+    for (const replica of replicas.values()) {
+      this.#recordFlushed(replica)
+      this.#limit(replica)
+      if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica)
+    }
+    const { bytes } = options.logLimits
+    this.#shortenLargest(bytes * RETAINED_SHARE, (replica) => this.#trim(replica))
+    // A follower with a full disk responds but receives nothing. It must not stop the writes of its leader too.
+    if (isBelowReserve(disk.state))
+      this.#shortenLargest(bytes, (replica) => this.#shorten(replica, replica.log.flushed.index))
+  }
+
+  /** Discards all flushed entries that no responsive follower above `laggardLimit` needs. */
+  compact(replica: Replica, laggardLimit?: number): void {
+    this.#shorten(replica, Math.min(replica.log.flushed.index, slowestFollower(replica, laggardLimit)))
+  }
+
+  get #idleMs(): number {
+    return this.#store.options.logLimits.idleMs ?? IDLE_MS
+  }
+
+  #isIdle(replica: Replica, nowMs: number): boolean {
+    const index = replica.log.lastIndex()
+    const last = this.#lastAppends.get(replica)
+    if (last?.index === index) return nowMs - last.seenMs >= this.#idleMs
+    this.#lastAppends.set(replica, { index, seenMs: nowMs })
+    return false
+  }
+
+  #recordFlushed(replica: Replica): void {
+    if (replica.installing) return
+    const record = this.#store.options.data.durableState(replica.group)
+    // An uninitialised replica may still have its predecessor's tombstone as its stored state.
+    if (record === undefined || isTombstone(record)) return
+    const { index, term } = appliedPosition(record)
+    if (index > replica.log.flushed.index) replica.log.flushedTo(index, term, replica.membership)
+  }
+
+  /** Compacts a log that holds twice `compactEntries` flushed entries or is too large. */
+  #limit(replica: Replica): void {
+    const { compactEntries } = this.#store.options.raft
+    const { log } = replica.log
+    const flushed = replica.log.flushed.index
+    const retained = flushed - log.firstIndex() + 1
+    const isLarge = log.bytes > LOG_BYTES_ENOUGH
+    if (retained < 2 * compactEntries && !isLarge) return
+    const isTooLarge = log.bytes > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
+    const laggardLimit = flushed - LAGGARD_FACTOR * compactEntries
+    const wanted = isLarge ? flushed : flushed - compactEntries
+    this.#shorten(replica, isTooLarge ? flushed : Math.min(wanted, slowestFollower(replica, laggardLimit)))
+  }
+
+  /** Like `compact`, but keeps a short tail if every log could keep one of that size. */
+  #trim(replica: Replica): void {
+    const { replicas, options } = this.#store
+    const { log } = replica
+    const tailStart = log.flushed.index - TAIL_ENTRIES
+    if (tailStart >= log.firstIndex()) this.#shorten(replica, Math.min(tailStart, slowestFollower(replica)))
+    const tailBytesMax = Math.min(TAIL_BYTES_MAX, (options.logLimits.bytes * RETAINED_SHARE) / replicas.size)
+    if (storedBytes(replica) > tailBytesMax) this.compact(replica)
+  }
+
+  #shortenLargest(totalBytesMax: number, shorten: (replica: Replica) => void): void {
+    const { replicas } = this.#store
+    let excess = -totalBytesMax
+    for (const replica of replicas.values()) excess += storedBytes(replica)
+    if (excess <= 0) return
+    for (const replica of [...replicas.values()].sort((a, b) => storedBytes(b) - storedBytes(a))) {
+      const before = storedBytes(replica)
+      shorten(replica)
+      excess -= before - storedBytes(replica)
+      if (excess <= 0) return
+    }
+  }
+
+  #shorten(replica: Replica, wanted: number): void {
+    if (replica.isRetired || replica.installing) return
+    // The commit-merge entry is built from the tail of the source's log.
+    if (replica.merging !== undefined) return
+    const upTo = Math.min(wanted, this.#sender.retainIndex(replica))
+    if (upTo < replica.log.firstIndex()) return
+    try {
+      replica.log.compact(upTo)
+    } catch (error) {
+      // Compaction rereads a partially retained record, and may find this replica's log corrupt.
+      this.#store.loop.contain(replica, error)
+      return
+    }
+    this.#store.options.events.emit({ type: 'log_compacted', group: replica.group, index: upTo })
+  }
+}
+
+function storedBytes({ log: { log } }: Replica): number {
+  return log.bytes + (log.lastIndex() - log.firstIndex() + 1) * ENTRY_OVERHEAD_BYTES
+}
+
+/** Returns the lowest match index above `laggardLimit` among the followers that can catch up from the log. */
+function slowestFollower(replica: Replica, laggardLimit = Number.NEGATIVE_INFINITY): number {
+  let slowest = Number.POSITIVE_INFINITY
+  if (!replica.isLeader) return slowest
+  for (const [id, { state, heardLately, matchIndex, nextIndex }] of replica.raft.status().progress) {
+    // The snapshot sender retains the entries for these followers, once their transfer has started.
+    if (id === replica.id || state === 'snapshot' || nextIndex < replica.log.firstIndex()) continue
+    // A follower has not responded yet after an election, and cannot while it installs a snapshot.
+    const isAwaited =
+      state === 'probe' &&
+      nextIndex > matchIndex + 1 &&
+      !replica.members.silent.some(({ store }) => store === replica.storeOf(id))
+    if ((heardLately || isAwaited) && matchIndex > laggardLimit) slowest = Math.min(slowest, matchIndex)
+  }
+  return slowest
+}
