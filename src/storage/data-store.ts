@@ -1,5 +1,6 @@
 import type { KeyRange } from '../base/index.ts'
 import type { ChunkEncoding, EncodedChunk } from '../chunks/index.ts'
+import type { DiskSpace } from './directory/disk-space.ts'
 import type { GroupId } from './log-store.ts'
 
 /**
@@ -98,6 +99,14 @@ export interface RangeSize {
   readonly bytes: number
   readonly keys: number
   readonly isSettled: boolean
+}
+
+/** The store's current state, as far as it is needed to free space. */
+export interface SpaceContext {
+  disk(): DiskSpace | undefined
+  /** The ranges of the replicas, with the versions that `scanSize` receives. */
+  ranges(): readonly { readonly range: KeyRange; readonly version: number }[]
+  hasDamagedReplicas(): boolean
 }
 
 /** Limits a read to `bytesMax` plus `sliceKeys` values. */
@@ -223,6 +232,10 @@ export interface DataStore {
    * call. The caller changes `version` with every write; `isSettled` means that the result is final for that version.
    */
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
+  /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */
+  reclaim(context: SpaceContext): void
+  /** Compacts the whole engine. Resolves with a reason if garbage may be left. */
+  compact(context: SpaceContext): Promise<string | undefined>
   /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.
@@ -254,7 +267,7 @@ export interface SnapshotExport {
   readonly state: Promise<Uint8Array>
   /** Returns the next chunk, or undefined at the end. A slow reader applies backpressure to the worker. */
   next(): Promise<Uint8Array | undefined>
-  /** Ends the export and releases its resources. May be called at any time. */
+  /** Ends the export and releases its resources. Must be called, and may be called at any time. */
   cancel(): void
 }
 

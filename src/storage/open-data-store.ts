@@ -62,12 +62,19 @@ export interface DataStoreOptions {
 
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
+/** A LevelDB compaction merges about a dozen tables, or those of level 0 with all of level 1. */
+const LEVEL_STEP_TABLES = 12
+const LEVEL_1_BYTES = 10 * 1024 * 1024
+/** RocksDB merges level 0 with a whole base level of 256 MiB. */
+const ROCKS_STEP_BYTES = 384 * 1024 * 1024
 
 /** The location of an engine. */
 interface EngineLocation {
   readonly corruption: CorruptionRecord
   readonly scrubber: Scrubber
   readonly staging: Staging
+  /** See `SpaceReclaimerOptions`. */
+  readonly compactionStepBytes?: number
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -104,6 +111,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     scrubber: location.scrubber,
     corruption: location.corruption,
     staging: location.staging,
+    compactionStepBytes: location.compactionStepBytes,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
     clock,
@@ -161,6 +169,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         corruption,
         scrubber,
         staging: new FileStaging(files.snapshots),
+        compactionStepBytes: LEVEL_1_BYTES + LEVEL_STEP_TABLES * tableBytes,
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),
@@ -175,6 +184,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const open = (at: string): Promise<KvStore> => openRocksKvStore(at, engine.moduleDirectory)
       return {
         corruption: files.corruption,
+        compactionStepBytes: ROCKS_STEP_BYTES,
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planQuarantine: () => files.planQuarantine(),

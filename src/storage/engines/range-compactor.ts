@@ -21,21 +21,24 @@ const RANGES_MAX = 20_000
 export class RangeCompactor {
   readonly #kv: KvStore
   readonly #onWriteFailed: (error: unknown) => Error
-  /**
-   * By start key, the size after the last compaction. A Raft snapshot in progress, for example, may have retained
-   * garbage.
-   */
+  readonly #hasRoom: () => boolean
+  /** By start key, the apparent garbage that the last compaction left. */
   readonly #left = new Map<DataKey, number>()
   /** The open snapshots, numbered in ascending order. */
   readonly #snapshots = new Set<number>()
   #lastSnapshot = 0
   /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
   readonly #waiting = new Map<EngineKey, number>()
-  #isRunning = false
+  #running: Promise<void> | undefined
 
-  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error) {
+  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error, hasRoom: () => boolean) {
+    this.#hasRoom = hasRoom
     this.#onWriteFailed = onWriteFailed
     this.#kv = kv
+  }
+
+  get hasSnapshots(): boolean {
+    return this.#snapshots.size > 0
   }
 
   /** Whether the scanned part has enough garbage to justify scanning the rest. */
@@ -55,7 +58,7 @@ export class RangeCompactor {
 
   /** Returns whether the range has enough garbage to be compacted, now or later. */
   isDue({ range, bytes, engineBytes }: Walked): boolean {
-    return engineBytes > 2 * bytes + GARBAGE_BYTES_MAX && engineBytes > 2 * (this.#left.get(range.start) ?? 0)
+    return engineBytes > 2 * bytes + GARBAGE_BYTES_MAX && engineBytes - bytes > 2 * (this.#left.get(range.start) ?? 0)
   }
 
   /** Starts a compaction if one is due and need not wait. */
@@ -66,11 +69,11 @@ export class RangeCompactor {
   }
 
   /**
-   * Returns undefined while another compaction runs, or while a snapshot that was open at the first attempt would
-   * retain the garbage.
+   * Returns undefined while another compaction runs, while the disk has no room for one, or while a snapshot that was
+   * open at the first attempt would retain the garbage.
    */
   compact(range: EngineRange): Promise<void> | undefined {
-    if (this.#isRunning) return undefined
+    if (this.#running !== undefined || !this.#hasRoom()) return undefined
     const { start } = range
     const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
     const lastReader = this.#waiting.get(start) ?? this.#lastSnapshot
@@ -79,10 +82,16 @@ export class RangeCompactor {
       return undefined
     }
     this.#waiting.delete(start)
-    this.#isRunning = true
-    return this.#compact(range).finally(() => {
-      this.#isRunning = false
+    return this.compactNext(range)
+  }
+
+  /** Waits only for the running compaction. */
+  async compactNext(range: EngineRange): Promise<void> {
+    while (this.#running !== undefined) await Promise.allSettled([this.#running])
+    this.#running = this.#compact(range).finally(() => {
+      this.#running = undefined
     })
+    await this.#running
   }
 
   /**
@@ -99,10 +108,10 @@ export class RangeCompactor {
     await this.#kv.compact({ start: unusedKeyBefore(start), end })
   }
 
-  async #recordSize({ range }: Walked): Promise<void> {
+  async #recordSize({ range, bytes }: Walked): Promise<void> {
     const rows = engineRange(range)
     this.#left.delete(range.start)
-    this.#left.set(range.start, await this.#kv.approximateBytes(rows))
+    this.#left.set(range.start, (await this.#kv.approximateBytes(rows)) - bytes)
     if (this.#left.size <= RANGES_MAX) return
     for (const oldest of this.#left.keys()) {
       this.#left.delete(oldest)

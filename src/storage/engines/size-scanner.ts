@@ -4,8 +4,8 @@
  * The overlay is not counted.
  */
 import type { DataKey, KeyRange } from '../data-store.ts'
-import type { EngineRange, KvStore } from '../kv-store.ts'
-import { dataKeyOf, engineRange } from '../layout.ts'
+import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
+import { DATA_RANGE, dataKeyOf, engineRange } from '../layout.ts'
 
 /** Limits per read and per call, small enough not to delay requests. */
 const STEP_ITEMS = 256
@@ -14,6 +14,8 @@ const SCAN_BYTES_MAX = 1024 * 1024
 const COUNTED_BYTES_MAX = 64 * 1024 * 1024
 /** They are still scanned slowly, to detect garbage. */
 const LARGE_SCAN_BYTES_MAX = 64 * 1024
+/** The checksum, sequence number and lengths that a table stores with each record. */
+const RECORD_OVERHEAD_BYTES = 16
 /** The least recently used ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 
@@ -49,6 +51,9 @@ interface Pass {
   bytes: number
   keys: number
   asOf: number | undefined
+  /** The garbage found by this pass and by the previous one. It is measured per slice, so later writes do not count. */
+  garbageBytes: number
+  lastGarbageBytes: number
   last: (Count & { readonly asOf: number | undefined }) | undefined
 }
 
@@ -56,26 +61,62 @@ export class SizeScanner {
   readonly #kv: KvStore
   readonly #scanner: Pick<KvStore, 'iterate'>
   readonly #passes = new Map<DataKey, Pass>()
+  #scans = 0
 
   constructor(kv: KvStore, scanner: Pick<KvStore, 'iterate'>) {
     this.#scanner = scanner
     this.#kv = kv
   }
 
+  /** The number of completed calls of `advance`. */
+  get scans(): number {
+    return this.#scans
+  }
+
+  /** Whether a whole pass has counted this version of the range. */
+  isCounted({ start, end }: KeyRange, version: number | undefined): boolean {
+    const pass = this.#passes.get(start)
+    return version !== undefined && pass?.end === end && pass?.last?.asOf === version
+  }
+
+  /** Estimates how much of the range's `engineBytes` is garbage. Data that no pass has reached counts as live. */
+  garbageIn({ start, end }: KeyRange, engineBytes: number, isCounted: boolean): number {
+    const pass = this.#passes.get(start)
+    if (pass === undefined || pass.end !== end) return 0
+    const uncounted = engineBytes - storedBytes(pass.last ?? pass)
+    if (isCounted) return Math.max(0, uncounted)
+    const found = Math.min(pass.garbageBytes, engineBytes - storedBytes(pass))
+    return Math.max(0, found, Math.min(pass.lastGarbageBytes, uncounted))
+  }
+
+  /** Records that the range with this first key has been compacted. */
+  forgetGarbage(start: EngineKey): void {
+    const pass = start < DATA_RANGE.start ? undefined : this.#passes.get(dataKeyOf(start))
+    if (pass === undefined) return
+    pass.garbageBytes = 0
+    pass.lastGarbageBytes = 0
+  }
+
   /**
    * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
-   * overlap.
+   * overlap. With `isThorough`, a large range is scanned as fast as a small one.
    */
-  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<SizeScan> {
+  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined, isThorough = false): Promise<SizeScan> {
     const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
     const pass = this.#passOf(range, asOf)
-    const isThrough = await this.#walk(pass, range, itemsMax, isLarge ? LARGE_SCAN_BYTES_MAX : SCAN_BYTES_MAX)
-    if (isThrough) {
-      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf }
-      this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last })
-    }
+    const before = { next: pass.next, bytes: storedBytes(pass) }
+    const bytesMax = isLarge && !isThorough ? LARGE_SCAN_BYTES_MAX : SCAN_BYTES_MAX
+    const isThrough = await this.#walk(pass, range, itemsMax, bytesMax)
     const part = { start: range.start, end: isThrough ? range.end : pass.next }
     const engineBytes = await this.#kv.approximateBytes(engineRange(part))
+    const slice = engineRange({ start: before.next, end: part.end })
+    const sliceBytes = before.next === range.start ? engineBytes : await this.#kv.approximateBytes(slice)
+    pass.garbageBytes += sliceBytes - (storedBytes(pass) - before.bytes)
+    if (isThrough) {
+      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf }
+      this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last, lastGarbageBytes: pass.garbageBytes })
+    }
+    this.#scans++
     const walked = { range: part, bytes: pass.bytes, engineBytes }
     const { last } = pass
     if (last === undefined) return { count: pass, isWhole: false, asOf: undefined, isLarge, walked }
@@ -127,5 +168,9 @@ export class SizeScanner {
 }
 
 function begin({ start, end }: KeyRange, asOf: number | undefined): Pass {
-  return { end, next: start, bytes: 0, keys: 0, asOf, last: undefined }
+  return { end, next: start, bytes: 0, keys: 0, asOf, garbageBytes: 0, lastGarbageBytes: 0, last: undefined }
+}
+
+function storedBytes({ bytes, keys }: Count): number {
+  return bytes + keys * RECORD_OVERHEAD_BYTES
 }

@@ -23,10 +23,12 @@ import {
   type ScrubStats,
   type SnapshotExport,
   type SnapshotImport,
+  type SpaceContext,
 } from '../data-store.ts'
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
 import { SizeScanner } from '../engines/size-scanner.ts'
+import { SpaceReclaimer } from '../engines/space-reclaimer.ts'
 import { TombstoneDetector } from '../engines/tombstone-detector.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
@@ -74,6 +76,7 @@ export interface OverlayDataStoreParts {
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
+  readonly compactionStepBytes: number | undefined
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void
@@ -88,6 +91,7 @@ export class OverlayDataStore implements DataStore {
   readonly #expiryIndex: ExpiryIndex
   readonly #sizeScanner: SizeScanner
   readonly #compactor: RangeCompactor
+  readonly #reclaimer: SpaceReclaimer
   readonly #tombstones: TombstoneDetector
   readonly #states: Map<GroupId, GroupState>
   readonly #durableStates: Map<GroupId, Uint8Array>
@@ -113,13 +117,18 @@ export class OverlayDataStore implements DataStore {
     this.#kv = parts.kv
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
-    this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'))
+    this.#compactor = new RangeCompactor(
+      parts.kv,
+      (error) => this.#fail(error, 'compact a range'),
+      () => this.#reclaimer.hasRoom,
+    )
     this.#tombstones = new TombstoneDetector({
       ...parts,
       compact: (range) => this.#compactor.compact(range),
       track: (work) => this.#track(work),
     })
     this.#sizeScanner = new SizeScanner(parts.kv, this.#tombstones)
+    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner: this.#sizeScanner, compactor: this.#compactor })
     this.#states = new Map(parts.states)
     this.#durableStates = new Map(parts.states)
     this.#sequences = new Map(parts.sequences)
@@ -350,6 +359,7 @@ export class OverlayDataStore implements DataStore {
       // Replace the lazy encoder with its result.
       if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
     }
+    this.#reclaimer.changed()
     const isRead = this.#overlay.thaw()
     for (const part of frozen.parts()) this.#readCache.update(part, isRead)
     this.#flushing = undefined
@@ -398,7 +408,8 @@ export class OverlayDataStore implements DataStore {
     const pending = estimateOverlay(this.#overlay, range)
     // Unflushed writes could land behind the scan position, so the count is final only without them.
     const asOf = pending.keys === 0 ? version : undefined
-    const scan = await this.#sizeScanner.advance(range, itemsMax, asOf)
+    const { isShort } = this.#reclaimer
+    const scan = await this.#sizeScanner.advance(range, itemsMax, asOf, isShort)
     const compaction = this.#compactor.consider(scan.walked)
     if (compaction !== undefined) this.#track(compaction)
     if (scan.isWhole && !scan.isLarge) {
@@ -407,10 +418,24 @@ export class OverlayDataStore implements DataStore {
       return { bytes: Math.round(bytes + pending.bytes), keys: Math.round(keys + pending.keys), isSettled }
     }
     const size = await estimateSize(this.#kv, this.#overlay, range)
-    if (scan.isLarge) return { ...size, isSettled: pending.keys === 0 && !this.#compactor.isSuspicious(scan.walked) }
+    if (scan.isLarge) {
+      const mayHaveGarbage = this.#compactor.isSuspicious(scan.walked) || (isShort && scan.asOf !== version)
+      return { ...size, isSettled: pending.keys === 0 && !mayHaveGarbage }
+    }
     const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))
     const keys = Math.max(size.keys, Math.round(scan.count.keys + pending.keys))
     return { bytes, keys, isSettled: false }
+  }
+
+  reclaim(context: SpaceContext): void {
+    const round = this.#reclaimer.reclaim(context)
+    if (round !== undefined) this.#track(round)
+  }
+
+  compact(context: SpaceContext): Promise<string | undefined> {
+    const compaction = this.#reclaimer.compactAll(context)
+    this.#track(compaction)
+    return compaction
   }
 
   get bulk(): BulkWork {
@@ -422,7 +447,16 @@ export class OverlayDataStore implements DataStore {
     const ready = this.flush().then(() =>
       this.#parts.scrubber.verify?.([range, metadataRowsOf(range)].map(engineRange)),
     )
-    return this.#parts.runner.startExport(group, range, ready)
+    const source = this.#parts.runner.startExport(group, range, ready)
+    const untrack = this.#compactor.trackSnapshot()
+    return {
+      state: source.state,
+      next: () => source.next(),
+      cancel: () => {
+        source.cancel()
+        untrack()
+      },
+    }
   }
 
   importSnapshot(group: GroupId): SnapshotImport {
@@ -433,7 +467,8 @@ export class OverlayDataStore implements DataStore {
       finish: () => receiver.finish(),
       install: (range, state) => {
         this.#imports.delete(receiver)
-        return this.#exclusively(group, () => this.#install(group, range, state, receiver.release()))
+        const install = (): Promise<void> => this.#install(group, range, state, receiver.release())
+        return this.#exclusively(group, () => this.#reclaimer.whileInstalling(range, install))
       },
       cancel: () => {
         this.#imports.delete(receiver)
@@ -513,6 +548,7 @@ export class OverlayDataStore implements DataStore {
 
   async close(): Promise<void> {
     this.#tombstones.stop()
+    this.#reclaimer.stop()
     try {
       if (this.#failure === undefined) await this.flush()
     } finally {
@@ -534,7 +570,11 @@ export class OverlayDataStore implements DataStore {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
     this.#readCache.clear()
+    // The iterator that deletes the range holds an engine snapshot.
+    const untrack = this.#compactor.trackSnapshot()
     const work = run().finally(() => {
+      untrack()
+      this.#reclaimer.changed()
       this.#busy.delete(group)
       this.#work.delete(work)
     })
@@ -543,7 +583,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   /** Tracks background work for `close`. Storage errors are ignored here, because the next write reports them. */
-  #track(running: Promise<void>): void {
+  #track(running: Promise<unknown>): void {
     const work = running
       .catch((error: unknown) => {
         if (!(error instanceof DataStoreError)) throw error
@@ -560,6 +600,7 @@ export class OverlayDataStore implements DataStore {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, action)
     this.#tombstones.stop()
+    this.#reclaimer.stop()
     // Request a full scrub at the next open.
     if (this.#failure.code === 'DAMAGED') {
       this.#parts.corruption.setSuspect(true)

@@ -1,6 +1,6 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { alignedDelayMs, type Timer } from '../../base/index.ts'
-import { DataStoreError, type RangeSize } from '../../storage/index.ts'
+import { DataStoreError, type RangeSize, type SpaceContext } from '../../storage/index.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import { SamplingThreshold } from '../replica/load-meter.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -35,6 +35,7 @@ type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'figures
 export class Maintenance {
   readonly #store: Host
   readonly #logs: LogCompactor
+  readonly #space: SpaceContext
   #timer: Timer | undefined
   #isIdle = false
   #stopped = false
@@ -54,6 +55,14 @@ export class Maintenance {
   constructor(store: Host, sender: SnapshotSender) {
     this.#store = store
     this.#logs = new LogCompactor(store, sender)
+    this.#space = {
+      disk: () => store.disk.figures,
+      ranges: () =>
+        [...store.replicas.values()]
+          .filter(({ group, isInitialised }) => group !== PLACEMENT_SHARD && isInitialised)
+          .map(({ shard, changedIndex }) => ({ range: shard, version: changedIndex })),
+      hasDamagedReplicas: () => store.damaged.size > 0,
+    }
   }
 
   /** Whether all replicas recovered at startup have a size estimate. */
@@ -128,6 +137,7 @@ export class Maintenance {
       this.#lastRollMs = nowMs
       // A new shard has no size at all, so do not wait for the regular estimate.
       if (isUnsized) this.#startEstimate(nowMs)
+      data.reclaim(this.#space)
       this.#logs.sweep(nowMs)
       this.#collectLogGarbage()
     } else if (log.hasMoreGarbage) this.#collectLogGarbage()
