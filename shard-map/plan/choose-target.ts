@@ -1,7 +1,8 @@
 /**
- * Target selection for mandatory moves such as repair and drain: the store with the best isolation, then the emptiest.
- * The balancing schedulers choose their own targets.
+ * Target selection for mandatory moves such as repair and drain: the store with the best isolation, then one with room
+ * on its disk, then the emptiest. The balancing schedulers choose their own targets.
  */
+import { USAGE_MARGIN } from './disk-usage.ts'
 import { canTakeLeader, canTakeReplica, isEligibleHost, isLowOnDisk, leaderWeight } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { sharingOf, sharingWith } from './isolation.ts'
@@ -23,40 +24,61 @@ export function chooseTarget(
   planning: Planning,
   entry: IndexedShard,
   staying: readonly IndexedStore[],
+  isAllowed: (store: IndexedStore) => boolean = () => true,
 ): Target | PlanRefusal {
-  const { settings } = planning
-  let best: IndexedStore | undefined
-  let bestSharing = Number.POSITIVE_INFINITY
-  let leastSharing = Number.POSITIVE_INFINITY
+  const { settings, disks } = planning
+  /** The best store that can start now, and the best one regardless of limits. */
+  let best: Candidate | undefined
+  let ideal: Candidate | undefined
   for (const store of planning.targets) {
-    if (!isEligibleHost(store, entry, settings)) continue
-    const sharing = sharingWith(store, staying)
-    leastSharing = Math.min(leastSharing, sharing)
-    if (sharing >= bestSharing || !canTakeReplica(store, entry, settings)) continue
-    best = store
-    bestSharing = sharing
-    if (sharing === 0) break
+    if (!isEligibleHost(store, entry, settings) || !isAllowed(store)) continue
+    const candidate = {
+      store,
+      sharing: sharingWith(store, staying),
+      overflow: disks.overflow(store, entry.statistics.bytes),
+    }
+    if (isBetter(candidate, ideal)) ideal = candidate
+    if (!isBetter(candidate, best) || !canTakeReplica(store, entry, settings)) continue
+    best = candidate
+    if (best.sharing === 0 && best.overflow === 0) break
   }
-  if (best === undefined) return noTarget(planning, entry)
-  if (bestSharing > leastSharing) {
+  if (best === undefined || ideal === undefined) return noTarget(planning, entry)
+  if (best.sharing > ideal.sharing) {
     // Wait for the better store. Using this one would weaken isolation and require a second move.
     const message = `the stores that best isolate the replicas of shard ${entry.shard.id} are busy with other operators`
-    return refusePlan('store-limit', message, { sharing: bestSharing, sharingMin: leastSharing })
+    return refusePlan('store-limit', message, { sharing: best.sharing, sharingMin: ideal.sharing })
   }
-  return { ok: true, store: preferPeer(planning, entry, staying, best), sharing: sharingOf(staying) + bestSharing }
+  if (best.overflow > ideal.overflow + USAGE_MARGIN) {
+    return refusePlan('store-limit', `the stores with room for shard ${entry.shard.id} are busy with other operators`)
+  }
+  const store = preferPeer(planning, entry, staying, best.store)
+  return { ok: true, store: isAllowed(store) ? store : best.store, sharing: sharingOf(staying) + best.sharing }
+}
+
+interface Candidate {
+  readonly store: IndexedStore
+  readonly sharing: number
+  /** See `DiskUsage.overflow`. */
+  readonly overflow: number
+}
+
+function isBetter({ sharing, overflow }: Candidate, other: Candidate | undefined): boolean {
+  return other === undefined || sharing < other.sharing || (sharing === other.sharing && overflow < other.overflow)
 }
 
 /** Among the stores that isolate as well as `emptiest` and are about as empty, returns the closest peer. */
 function preferPeer(
-  { targets, settings }: Planning,
+  { targets, settings, disks }: Planning,
   entry: IndexedShard,
   staying: readonly IndexedStore[],
   emptiest: IndexedStore,
 ): IndexedStore {
-  const { toleranceRatio, bytesToleranceMin } = settings.balance
+  const { toleranceRatio } = settings.balance
+  const bytesToleranceMin = disks.bytesToleranceMin(emptiest)
   const first = targets.indexOf(emptiest)
   let best = emptiest
   for (const store of targets.slice(first + 1, first + PEER_CANDIDATES)) {
+    if (!disks.hasRoom(store, entry.statistics.bytes)) continue
     const scale = ((1 + toleranceRatio / 2) * store.statistics.weight) / emptiest.statistics.weight
     const { replicas, bytes } = store.planned
     if (replicas > scale * emptiest.planned.replicas || bytes > scale * emptiest.planned.bytes + bytesToleranceMin)

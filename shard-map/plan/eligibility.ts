@@ -34,24 +34,32 @@ export function replicaProblem(
   return undefined
 }
 
-/** Whether the store keeps its minimum free space after receiving `bytes` and all replicas in transit. */
+/**
+ * Whether the store keeps its minimum free space after receiving `bytes` and all replicas in transit, and its reserve
+ * while it holds both their staging files and the installed data.
+ */
 export function hasFreeSpace(store: IndexedStore, bytes: number, settings: PlanSettings): boolean {
   const { availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
   if (capacityBytes === 0) return true
-  return (
-    availableBytes - store.receivingBytes - bytes >= Math.max(capacityBytes * settings.freeRatioMin, 2 * reserveBytes)
-  )
+  return bytes <= spareBytes(store, settings) && availableBytes - 2 * (store.receivingBytes + bytes) >= reserveBytes
+}
+
+/** The free space above the minimum, after all replicas in transit have arrived. Negative below the minimum. */
+export function spareBytes(store: IndexedStore, settings: PlanSettings): number {
+  const { availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
+  if (capacityBytes === 0) return Number.POSITIVE_INFINITY
+  return availableBytes - store.receivingBytes - Math.max(capacityBytes * settings.freeRatioMin, 2 * reserveBytes)
 }
 
 /**
- * Whether replicas should move off the store to free disk space. The threshold lies between the reserve at which writes
- * are rejected and the threshold of `hasFreeSpace`, which provides hysteresis. Departing replicas count as freed.
+ * Whether the store is about to reject writes. The threshold lies between its reserve and the threshold of
+ * `hasFreeSpace`, which provides hysteresis. Departing replicas and `returningBytes` count as free.
  */
-export function isLowOnDisk(store: IndexedStore, settings: PlanSettings): boolean {
+export function isLowOnDisk(store: IndexedStore, settings: PlanSettings, returningBytes = 0): boolean {
   const { state, liveness, availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
   if (capacityBytes === 0 || state !== 'up' || liveness !== 'up') return false
   const line = Math.max((capacityBytes * settings.freeRatioMin) / 2, 1.5 * reserveBytes)
-  return availableBytes + store.leavingBytes < line
+  return availableBytes + store.leavingBytes + returningBytes < line
 }
 
 /** Returns a rejection if the store's operator limit prevents moving another replica off it. */
@@ -109,7 +117,8 @@ export function isWithinLimits(store: IndexedStore, { limits }: PlanSettings): b
 }
 
 export function canTakeReplica(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
-  return isWithinLimits(store, settings) && isEligibleHost(store, shard, settings)
+  if (!isWithinLimits(store, settings) || !isEligibleHost(store, shard, settings)) return false
+  return shard.statistics.bytes + (store.disk?.unmeasuredBytes ?? 0) <= spareBytes(store, settings)
 }
 
 /** Whether a scheduler may transfer leadership to the store, considering both constraints and limits. */
@@ -120,11 +129,6 @@ export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings
     store !== shard.leader &&
     leaderProblem(store, shard) === undefined
   )
-}
-
-/** Whether the store takes part in balancing: it accepts replicas and has free space. */
-export function participatesInBalancing(store: IndexedStore, settings: PlanSettings): boolean {
-  return isAccepting(store) && hasFreeSpace(store, 0, settings)
 }
 
 /**

@@ -3,7 +3,6 @@
  * decision with the reason. The placement driver keeps the history of past decisions.
  */
 import type { ShardId, StoreId } from '../types.ts'
-import { hasFreeSpace, isLowOnDisk } from './eligibility.ts'
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
 import { type Decision, type Plan, refusePlan, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
@@ -108,18 +107,18 @@ function unavailabilityText({ statistics: { state, liveness } }: IndexedStore): 
   return liveness === 'up' ? `is ${state}` : `is ${state} and ${livenessText}`
 }
 
-/** Explains replica balancing for a store. Stores low on disk space are excluded from it. */
 function replicasOf(planning: Planning, store: IndexedStore): readonly Plan[] {
-  const { settings } = planning
-  if (isLowOnDisk(store, settings)) return [reliefPlan(planning, store)]
-  if (!hasFreeSpace(store, 0, settings)) return [lowDiskReason(store)]
+  const { disks } = planning
   const balance = new ReplicaBalance(planning)
-  return [nextMoveFrom(balance, store, 'replicas'), nextMoveFrom(balance, store, 'bytes')]
+  const moves = [nextMoveFrom(balance, store, 'replicas'), nextMoveFrom(balance, store, 'bytes')]
+  const needsRelief = disks.needsRelief(store)
+  if (!needsRelief && disks.roomBytes(store) > 0) return moves
+  return [needsRelief ? reliefPlan(planning, store) : lowDiskReason(store), ...moves.filter(({ ok }) => ok)]
 }
 
 function lowDiskReason({ id, statistics: { availableBytes, capacityBytes } }: IndexedStore): Plan {
   const free = Math.floor((availableBytes / capacityBytes) * 100)
-  const message = `the disk of store ${id} has ${free} % free: it keeps its replicas but receives no new ones`
+  const message = `the disk of store ${id} has ${free} % free, so balancing moves no replica to it`
   return refusePlan('no-room', message, { availableBytes, capacityBytes })
 }
 
@@ -141,8 +140,9 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
   for (const store of stores) {
     for (const amount of ['replicas', 'bytes'] as const) {
       const { state, liveness } = store.statistics
-      if (state !== 'up' || liveness !== 'up' || !hasFreeSpace(store, 0, planning.settings)) continue
-      const plan = balance.plan(store, amount, 'trade')
+      if (state !== 'up' || liveness !== 'up') continue
+      const relief = planning.disks.needsRelief(store) ? reliefPlan(planning, store) : undefined
+      const plan = relief?.ok ? relief : balance.plan(store, amount, 'trade')
       if (plan.ok && plan.operator.shard === shard.id) return plan
       if (plan.ok)
         return refusePlan('nothing-to-do', `shard ${plan.operator.shard} will be moved off store ${store.id} first`)

@@ -1,19 +1,39 @@
 /**
  * Computes each store's ideal share. Shares are proportional to weights but capped by isolation. For example, with
  * three replicas in three zones, each zone holds one replica of every shard, however many stores it has. Without the
- * caps, balancing would aim for a distribution that isolation forbids.
+ * caps, balancing would aim for a distribution that isolation forbids. Disks cap the shares in the same way: a store's
+ * share is at most its current replicas plus its remaining room, so it declines gradually as the disk fills.
  */
-import { leaderWeight, participatesInBalancing, writeWeight } from './eligibility.ts'
+import type { DiskUsage } from './disk-usage.ts'
+import { leaderWeight, writeWeight } from './eligibility.ts'
 import { type Dimension, type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 
 /** The ideal replicas per shard for each store in balancing. The sum is the replication factor where possible. */
-export function replicaShares(index: PlacementIndex): ReadonlyMap<IndexedStore, number> {
+export function replicaShares(
+  index: PlacementIndex,
+  disks: DiskUsage,
+  amount: 'replicas' | 'bytes',
+): ReadonlyMap<IndexedStore, number> {
   const { settings } = index
-  const stores = [...index.stores()].filter((store) => participatesInBalancing(store, settings))
+  const stores = [...index.stores()].filter(isAccepting)
+  const totals = {
+    replicas: sumOf(stores, ({ planned }) => planned.replicas),
+    bytes: sumOf(stores, ({ planned }) => planned.bytes),
+  }
+  const replicaBytes = Math.max(1, totals.bytes / Math.max(1, totals.replicas))
   const shares = new Map<IndexedStore, number>()
+  for (const store of stores) {
+    const fitting = Math.floor(disks.roomBytes(store) / replicaBytes)
+    const most = store.planned[amount] + fitting * (amount === 'bytes' ? replicaBytes : 1)
+    shares.set(store, Math.min(1, (settings.replicas * most) / Math.max(1, totals[amount])))
+  }
   share(stores, settings.replicas, settings.replicas, 0, settings.isolationLabels.length, shares)
   return shares
+}
+
+function sumOf(stores: readonly IndexedStore[], amountOf: (store: IndexedStore) => number): number {
+  return stores.reduce((sum, store) => sum + amountOf(store), 0)
 }
 
 /** Distributes the stores' current total of a dimension according to their replica shares. */
@@ -46,7 +66,7 @@ function spread(shares: ReadonlyMap<IndexedStore, number>, dimension: Dimension)
 
 /**
  * Recursively distributes `amount` replicas per shard over the label hierarchy. These stores can hold at most
- * `together` replicas of any one shard.
+ * `together` replicas of any one shard. `shares` holds each store's cap, which is replaced by its share.
  */
 function share(
   stores: readonly IndexedStore[],
@@ -59,16 +79,18 @@ function share(
   const groups = groupsAt(stores, level, levels)
   // The largest number per group when `together` replicas are spread evenly.
   const each = Math.max(1, Math.ceil(together / groups.length))
-  const caps = groups.map((group) => Math.min(each, group.length))
-  const parts = waterFill(
-    amount,
-    groups.map((group) => group.reduce((sum, store) => sum + store.statistics.weight, 0)),
-    caps,
+  const caps = groups.map((group) =>
+    Math.min(
+      each,
+      sumOf(group, (store) => shares.get(store) ?? 0),
+    ),
   )
+  const weights = groups.map((group) => sumOf(group, ({ statistics }) => statistics.weight))
+  const parts = waterFill(amount, weights, caps)
   for (const [i, group] of groups.entries()) {
     const part = parts[i] as number
     if (level >= levels) shares.set(group[0] as IndexedStore, part)
-    else share(group, part, caps[i] as number, level + 1, levels, shares)
+    else share(group, part, Math.min(each, group.length), level + 1, levels, shares)
   }
 }
 

@@ -3,6 +3,7 @@
  * Schedulers use the read-only interfaces `IndexedShard` and `IndexedStore`.
  */
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../types.ts'
+import { DiskObserver, type DiskTrend } from './disk-trend.ts'
 import { IndexedSet } from './indexed-set.ts'
 import { isJoint } from './operators/apply-step.ts'
 import type { PlannedOperator } from './operators/operator.ts'
@@ -148,6 +149,8 @@ export interface IndexedStore {
   readonly receivingBytes: number
   /** The size of the replicas that running operators are moving away. */
   readonly leavingBytes: number
+  /** Corrections to the measured free space, as of the last `observeDisks`. */
+  readonly disk?: DiskTrend
   /** The interned value of each isolation label, or 0 if the store lacks the label. */
   readonly labelValues: readonly number[]
   /** True if another zone is preferred for leaders, and has a healthy store. */
@@ -181,6 +184,7 @@ export class StoreLoad implements IndexedStore {
   receiving = 0
   receivingBytes = 0
   leavingBytes = 0
+  readonly disk = new DiskObserver()
   labelValues: readonly number[] = []
   isOutsideLeaderZone = false
   readonly peers = new Map<StoreId, number>()

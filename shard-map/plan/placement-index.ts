@@ -130,6 +130,15 @@ export class PlacementIndex {
     }
   }
 
+  /**
+   * Compares each store's free space with its replicas, to estimate the space that recent moves have yet to free or use.
+   * Call it before each round, after all updates, with a monotonic time.
+   */
+  observeDisks(nowMs: number): void {
+    for (const { disk, statistics, planned, leavingBytes, receivingBytes } of this.#stores.values())
+      disk.observe(statistics, planned.replicas, Math.max(0, planned.bytes + leavingBytes - receivingBytes), nowMs)
+  }
+
   /** Removes a store. If shards still refer to it, it is reset to a placeholder instead. */
   removeStore(id: StoreId): void {
     const store = this.#stores.get(id)

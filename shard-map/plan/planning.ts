@@ -4,6 +4,7 @@
  * operators that it actually starts.
  */
 import type { ShardId, StoreId } from '../types.ts'
+import { DiskUsage } from './disk-usage.ts'
 import { Heat } from './heat.ts'
 import type { HotSpells } from './hot-spells.ts'
 import { replicaIdeals, replicaShares } from './ideals.ts'
@@ -38,6 +39,7 @@ export class Planning {
   readonly index: PlacementIndex
   readonly nowMs: number
   readonly round: number
+  readonly disks: DiskUsage
   readonly #hotSpells: PlanClock['hotSpells']
   readonly #operators: PlannedOperator[] = []
   readonly #decisions: Decision[] = []
@@ -45,6 +47,7 @@ export class Planning {
   readonly #declined = new Map<SchedulerName, number>()
   readonly #orders: StoreOrder[] = []
   #shares: ReadonlyMap<IndexedStore, number> | undefined
+  #byteShares: ReadonlyMap<IndexedStore, number> | undefined
   #targets: StoreOrder | undefined
   #heat: Heat | undefined
 
@@ -52,6 +55,7 @@ export class Planning {
     this.index = index
     this.nowMs = clock.nowMs
     this.round = clock.round
+    this.disks = new DiskUsage(index)
     this.#hotSpells = clock.hotSpells
   }
 
@@ -65,8 +69,14 @@ export class Planning {
 
   /** Replicas per shard that each store should hold. */
   get shares(): ReadonlyMap<IndexedStore, number> {
-    this.#shares ??= replicaShares(this.index)
+    this.#shares ??= replicaShares(this.index, this.disks, 'replicas')
     return this.#shares
+  }
+
+  /** Like `shares`, for bytes. They differ only if a disk caps them. */
+  get byteShares(): ReadonlyMap<IndexedStore, number> {
+    this.#byteShares ??= replicaShares(this.index, this.disks, 'bytes')
+    return this.#byteShares
   }
 
   /** The hot thresholds, computed on first use in this round. */
@@ -84,14 +94,13 @@ export class Planning {
   get targets(): readonly IndexedStore[] {
     if (this.#targets === undefined) {
       const replicas = replicaIdeals(this.shares, 'replicas')
-      const bytes = replicaIdeals(this.shares, 'bytes')
-      const { bytesToleranceMin } = this.settings.balance
+      const bytes = replicaIdeals(this.byteShares, 'bytes')
       const accepting = [...this.index.stores()].filter(isAccepting)
       this.#targets = this.order(
         accepting,
         (store) =>
           store.planned.replicas / Math.max(1, replicas.get(store) ?? 0) +
-          store.planned.bytes / Math.max(bytesToleranceMin, bytes.get(store) ?? 0),
+          store.planned.bytes / Math.max(this.disks.bytesToleranceMin(store), bytes.get(store) ?? 0),
       )
     }
     return this.#targets.ascending

@@ -82,6 +82,7 @@ export class DriverIndex {
     this.#syncHistory(cluster, changed)
     this.#syncShards(index, cluster, changed)
     this.#syncOperators(index, cluster)
+    index.observeDisks(cluster.nowMs)
     for (const [shard, { hold, untilMs }] of this.#cooldowns) {
       const isHeld = untilMs > cluster.nowMs
       index.hold(shard, isHeld ? hold : undefined)

@@ -232,7 +232,7 @@ function planMove({ planning, heat, entry, from, dimension, headroom, numbers }:
   for (const store of headroom.byHeadroom()) {
     if (headroom.of(store) < entry[dimension]) break
     if (!canTakeReplica(store, entry, settings) || sharingWith(store, staying) > sharingMax) continue
-    if (!heat.allows(store, entry, moves)) continue
+    if (!heat.allows(store, entry, moves) || !planning.disks.hasRoom(store, entry.statistics.bytes)) continue
     best = store
     break
   }

@@ -2,19 +2,20 @@
  * The replica balancing scheduler, which evens out replica counts and bytes. A move requires a store that deviates from
  * its ideal by more than the tolerance, and must not overshoot the tolerance on either store. A move that improves one
  * dimension may worsen the other by at most half of its gain, so each move lowers the sum of squared deviations and
- * balancing converges. No move worsens isolation or makes a store hot.
+ * balancing converges. No move worsens isolation, makes a store hot or fills a disk.
  */
 
-import { canTakeReplica, participatesInBalancing, sourceLimit } from '../eligibility.ts'
+import { canTakeReplica, sourceLimit } from '../eligibility.ts'
 import { Heat } from '../heat.ts'
 import { replicaIdeals } from '../ideals.ts'
-import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown, isMovable } from '../index-entries.ts'
+import { type IndexedShard, type IndexedStore, isInCooldown, isMovable } from '../index-entries.ts'
 import { sharingWith } from '../isolation.ts'
 import { replaceVoter } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
 import { peerCost } from '../peers.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
+import { votersOf } from '../voters.ts'
 import { type Amount, type BalanceGoal, Exchange, WEIGHT_MIN } from './exchange.ts'
 
 const SCHEDULER = 'balance-replicas'
@@ -100,14 +101,13 @@ export class ReplicaBalance {
     const { settings } = planning
     this.#goals = { replicas: goalsOf(planning, 'replicas'), bytes: goalsOf(planning, 'bytes') }
     // Include stores of weight 0: their ideal is zero, so all their replicas are moved away.
-    const stores = [...planning.index.stores()].filter(
-      (store) => participatesInBalancing(store, settings) || (isUp(store) && store.statistics.weight <= 0),
-    )
+    const stores = [...planning.index.stores()].filter(isUp)
     this.#orders = {
       replicas: planning.order(stores, (store) => this.#relative(store, 'replicas')),
       bytes: planning.order(stores, (store) => this.#relative(store, 'bytes')),
     }
-    const { replicasToleranceMin, bytesToleranceMin } = settings.balance
+    const { replicasToleranceMin } = settings.balance
+    const bytesToleranceMin = stores.reduce((most, store) => Math.max(most, planning.disks.bytesToleranceMin(store)), 1)
     this.#scale = {
       replicas: 1 / Math.max(replicasToleranceMin, this.#meanIdeal('replicas')),
       bytes: 1 / Math.max(bytesToleranceMin, this.#meanIdeal('bytes')),
@@ -186,7 +186,7 @@ export class ReplicaBalance {
     const reason =
       shards.length === 0
         ? `no shard of store ${from.id} can move now`
-        : `no store can take a replica from ${from.id} without worsening isolation, load or balance`
+        : `no store can take a replica from ${from.id} without filling its disk or worsening isolation, load or balance`
     return refusePlan('no-target', reason, { ...numbers, targetsTried: tried })
   }
 
@@ -213,7 +213,7 @@ export class ReplicaBalance {
         const { lastMoveMs } = entry.statistics
         if (isFirst && lastMoveMs !== undefined && nowMs - lastMoveMs < RECENT_MOVE_MS) continue
         if (!isMovable(entry) || isInCooldown(entry, 'replica', nowMs, settings)) continue
-        const staying = entry.stores.filter((store) => store !== from)
+        const staying = votersOf(entry, from)
         shards.push({ entry, staying, sharingMax: sharingWith(from, staying) })
       }
       if (shards.length >= CANDIDATES_MAX / 2) break
@@ -260,6 +260,7 @@ export class ReplicaBalance {
 
   #isEligibleTarget({ entry, staying, sharingMax }: Movable, from: IndexedStore, to: IndexedStore): boolean {
     if (!canTakeReplica(to, entry, this.#planning.settings)) return false
+    if (!this.#planning.disks.hasRoom(to, entry.statistics.bytes)) return false
     if (!this.#heat.allows(to, entry, { leader: entry.leader === from, replica: true })) return false
     return sharingWith(to, staying) <= sharingMax
   }
@@ -294,13 +295,15 @@ export class ReplicaBalance {
 }
 
 /** Includes stores that are excluded from balancing, because `explain` can be called for any store. */
-function goalsOf({ index, shares, settings }: Planning, amount: Amount): ReadonlyMap<IndexedStore, BalanceGoal> {
-  const { balance } = settings
-  const least = amount === 'replicas' ? balance.replicasToleranceMin : balance.bytesToleranceMin
+function goalsOf(planning: Planning, amount: Amount): ReadonlyMap<IndexedStore, BalanceGoal> {
+  const { index, disks } = planning
+  const { balance } = planning.settings
+  const shares = amount === 'replicas' ? planning.shares : planning.byteShares
   const ideals = replicaIdeals(shares, amount)
   const goals = new Map<IndexedStore, BalanceGoal>()
   for (const store of index.stores()) {
     const ideal = ideals.get(store) ?? 0
+    const least = amount === 'replicas' ? balance.replicasToleranceMin : disks.bytesToleranceMin(store)
     const tolerance = store.statistics.weight > 0 ? Math.max(least, ideal * balance.toleranceRatio) : 0
     const share = shares.get(store) ?? 0
     goals.set(store, { ideal, tolerance, weight: share > 0 ? share * shares.size : WEIGHT_MIN })
@@ -318,5 +321,5 @@ function gainOf(exchange: Exchange, moved: number, other: Exchange, otherMoved: 
 }
 
 function isUp(store: IndexedStore): boolean {
-  return store.statistics.state === 'up' && store.statistics.liveness === 'up' && !isAccepting(store)
+  return store.statistics.state === 'up' && store.statistics.liveness === 'up'
 }

@@ -1,11 +1,10 @@
 /**
- * Moves the largest shards and the leaders off stores whose disk is nearly full, without worsening isolation. It starts
- * well below the free space at which a store accepts replicas, so the shards do not move back. If all stores share one
- * disk, there is no target and nothing moves.
+ * Moves the largest shards off disks above the high watermark (see `disk-usage.ts`), and the leaders off nearly full
+ * ones. It never worsens isolation, but ignores load and cooldowns, because a full disk stops writes.
  */
 import { chooseSuccessor, chooseTarget } from '../choose-target.ts'
+import { sourceUsage } from '../disk-usage.ts'
 import { isLowOnDisk, sourceLimit } from '../eligibility.ts'
-import { Heat } from '../heat.ts'
 import { type IndexedShard, type IndexedStore, isMovable } from '../index-entries.ts'
 import { sharingOf } from '../isolation.ts'
 import { replaceVoter, transferLeader } from '../operators/expand.ts'
@@ -17,20 +16,29 @@ import { votersOf } from '../voters.ts'
 const SCHEDULER = 'balance-replicas'
 /** Candidate shards sampled per move. */
 const CANDIDATES_MAX = 64
-/** A target is sought for this many of the largest candidates. */
+/** A target is sought for about this many candidates, from the largest to the smallest. */
 const TRIED_MAX = 8
-/** Smaller shards free too little space to justify a move. */
+/** Sources per round. The window rotates, so that sources without a possible move cannot starve the others. */
+const SOURCES_MAX = 16
+/** A shard below both this size and this fraction of the disk frees too little space to justify a move. */
 const WORTHWHILE_BYTES = 1 << 20
+const WORTHWHILE_SHARE = 0.0001
 
 export function planDiskRelief(planning: Planning): void {
-  const { index, settings } = planning
-  for (const store of index.stores()) {
-    const wasLowOnDisk = isLowOnDisk(store, settings)
-    while (isLowOnDisk(store, settings) && planning.hasBudget(SCHEDULER)) {
-      if (!planning.record(SCHEDULER, { store: store.id }, reliefPlan(planning, store))) break
-    }
-    if (wasLowOnDisk) evictLeaders(planning, store)
+  const { index, settings, disks, round } = planning
+  const stores = [...index.stores()]
+  const nearlyFull = stores.filter((store) => isLowOnDisk(store, settings))
+  const all = stores.filter((store) => disks.needsRelief(store))
+  const start = (round * SOURCES_MAX) % Math.max(1, all.length)
+  const sources = [...all.slice(start), ...all.slice(0, start)].slice(0, SOURCES_MAX)
+  while (planning.hasBudget(SCHEDULER)) {
+    // The sources compete for the same targets, so each move relieves the fullest one.
+    const store = sources.sort((a, b) => sourceUsage(a) - sourceUsage(b)).pop()
+    if (store === undefined) break
+    const isPlanned = planning.record(SCHEDULER, { store: store.id }, reliefPlan(planning, store))
+    if (isPlanned && disks.needsRelief(store)) sources.push(store)
   }
+  for (const store of nearlyFull) evictLeaders(planning, store)
 }
 
 /** A leader with a full disk rejects writes, even if its followers have space. */
@@ -48,18 +56,17 @@ function evictLeaders(planning: Planning, store: IndexedStore): void {
 
 /** Returns the move that frees the most space on the store, or the reason why there is none. */
 export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
-  const { settings } = planning
+  const { settings, disks } = planning
   const { availableBytes, capacityBytes } = from.statistics
   const numbers = { availableBytes, capacityBytes, leavingBytes: from.leavingBytes }
   const limit = sourceLimit(from, settings)
   if (limit !== undefined) return limit
   const shards = movable(planning, from)
-  const heat = new Heat(planning.index)
-  for (const entry of shards.slice(0, TRIED_MAX)) {
-    const staying = votersOf(entry, from)
-    const target = chooseTarget(planning, entry, staying)
+  const stride = Math.ceil(shards.length / TRIED_MAX)
+  for (const entry of shards.filter((_, i) => i % stride === 0 || i === shards.length - 1)) {
+    const relieves = (to: IndexedStore): boolean => disks.relieves(from, to, entry.statistics.bytes)
+    const target = chooseTarget(planning, entry, votersOf(entry, from), relieves)
     if (!target.ok || target.sharing > sharingOf(votersOf(entry))) continue
-    if (!heat.allows(target.store, entry, { leader: entry.leader === from, replica: true })) continue
     const free = Math.floor((availableBytes / capacityBytes) * 100)
     const reason = `the disk of store ${from.id} has ${free} % free, so replicas move to stores with more space`
     const rationale = { scheduler: SCHEDULER, reason, numbers: { ...numbers, bytes: entry.statistics.bytes } } as const
@@ -75,8 +82,9 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
 /** Candidates by descending size. Ties prefer followers, which need no leadership transfer. */
 function movable({ index, round }: Planning, from: IndexedStore): readonly IndexedShard[] {
   const turn = round + index.shardCount + from.planned.replicas
+  const bytesMin = Math.min(WORTHWHILE_BYTES, WORTHWHILE_SHARE * from.statistics.capacityBytes)
   return [from.followed, from.led]
     .flatMap((set) => [...set.some(CANDIDATES_MAX, turn)])
-    .filter((entry) => isMovable(entry) && entry.statistics.bytes >= WORTHWHILE_BYTES)
+    .filter((entry) => isMovable(entry) && entry.statistics.bytes >= bytesMin && votersOf(entry).includes(from))
     .sort((a, b) => b.statistics.bytes - a.statistics.bytes)
 }

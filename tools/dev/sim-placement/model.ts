@@ -125,6 +125,7 @@ export class ModelCluster {
     }
     this.#running.length = kept
     for (const listener of this.#listeners) listener(this.#round)
+    this.index.observeDisks(this.nowMs)
   }
 
   /** Calls `listener` at the start of every later round, after the operators that were due have completed. */

@@ -1,0 +1,116 @@
+/**
+ * The disk watermarks of one planning round. Optional moves fill a disk up to the low watermark, and replicas move off
+ * a disk above the high one. Both rise with the emptiest disk, so that equally full disks are balanced as usual.
+ *
+ * A source is judged by the least space that it will use, and a target by the most. Stores that share a file system
+ * therefore never look like a way to relieve each other. `eligibility.ts` has the limits that apply to every move.
+ */
+import { isLowOnDisk, spareBytes } from './eligibility.ts'
+import { type IndexedStore, isAccepting } from './index-entries.ts'
+import type { PlacementIndex } from './placement-index.ts'
+import type { PlanSettings } from './statistics.ts'
+
+/** Like the other constants, a fraction of the disk. */
+const LOW_WATERMARK = 0.7
+/** The hysteresis between the watermarks, and the smallest difference between disks that matters. */
+export const USAGE_MARGIN = 0.05
+/** A store may hold this much on a disk that other programs have filled, because moving it away would not help. */
+const NEGLIGIBLE = 0.01
+/** The largest deviation from a store's share of bytes that a rebalancing leaves. */
+const DEVIATION_MAX = 0.04
+
+export class DiskUsage {
+  readonly #settings: PlanSettings
+  readonly #low: number
+  readonly #isChanging: boolean
+
+  constructor(index: PlacementIndex) {
+    this.#settings = index.settings
+    let emptiest = 1
+    let isChanging = false
+    for (const store of index.stores()) {
+      isChanging ||= store.disk?.isChanging === true
+      if (isAccepting(store) && isMeasured(store)) emptiest = Math.min(emptiest, usageWith(store, 0))
+    }
+    this.#low = Math.max(LOW_WATERMARK, emptiest + USAGE_MARGIN)
+    this.#isChanging = isChanging
+  }
+
+  /** Whether an optional move may add `bytes` to the store. Even its staging file stays below the high watermark. */
+  hasRoom(store: IndexedStore, bytes: number): boolean {
+    return this.overflow(store, bytes) === 0 && this.overflow(store, 2 * bytes) <= USAGE_MARGIN
+  }
+
+  /** The fraction of its disk by which `bytes` more would take the store above the low watermark, or 0. */
+  overflow(store: IndexedStore, bytes: number): number {
+    if (store.planned.bytes + bytes <= NEGLIGIBLE * store.statistics.capacityBytes) return 0
+    return Math.max(0, targetUsage(store, bytes) - this.#low)
+  }
+
+  /** The bytes that optional moves can add after the running operators and compaction. It caps the store's share. */
+  roomBytes(store: IndexedStore): number {
+    const { capacityBytes } = store.statistics
+    const returning = store.leavingBytes + unreclaimedBytes(store)
+    const spare = spareBytes(store, this.#settings) + returning
+    if (!isMeasured(store)) return spare < 0 ? 0 : Number.POSITIVE_INFINITY
+    const belowWatermark = (this.#low - usageWith(store, store.receivingBytes - returning)) * capacityBytes
+    return Math.max(0, Math.min(spare, Math.max(belowWatermark, NEGLIGIBLE * capacityBytes - store.planned.bytes)))
+  }
+
+  /** The bytes that must still move off the store to bring its disk down to the high watermark. */
+  excessBytes(store: IndexedStore): number {
+    const { state, liveness, capacityBytes } = store.statistics
+    if (state !== 'up' || liveness !== 'up') return 0
+    const aboveWatermark = (sourceUsage(store) - this.#low - USAGE_MARGIN) * capacityBytes
+    return Math.max(0, Math.min(aboveWatermark, store.planned.bytes - 2 * NEGLIGIBLE * capacityBytes))
+  }
+
+  needsRelief(store: IndexedStore): boolean {
+    return this.excessBytes(store) > 0 || this.#isCritical(store)
+  }
+
+  /** Whether the target is so much emptier than a store that needs relief that `bytes` will not move back. */
+  relieves(from: IndexedStore, to: IndexedStore, bytes: number): boolean {
+    if (this.#isCritical(from)) return true
+    const limit = sourceUsage(from) - USAGE_MARGIN
+    return targetUsage(to, 0) <= limit - USAGE_MARGIN && targetUsage(to, bytes) <= limit
+  }
+
+  /**
+   * The minimum tolerance around the store's share of bytes. The configured one can be most of a small disk. The
+   * narrower one applies only once replicas have changed, so that it never starts moves in a settled cluster.
+   */
+  bytesToleranceMin(store: IndexedStore): number {
+    const { bytesToleranceMin } = this.#settings.balance
+    if (!this.#isChanging || !isMeasured(store)) return bytesToleranceMin
+    return Math.min(bytesToleranceMin, DEVIATION_MAX * store.statistics.capacityBytes)
+  }
+
+  #isCritical(store: IndexedStore): boolean {
+    return isLowOnDisk(store, this.#settings, unreclaimedBytes(store))
+  }
+}
+
+/** The used fraction of the disk, once departing replicas, garbage and staging files are gone. */
+export function sourceUsage(store: IndexedStore): number {
+  return usageWith(store, -store.leavingBytes - unreclaimedBytes(store) - store.receivingBytes)
+}
+
+/** The used fraction of the disk with `bytes` more. A replica in transit counts twice, because it is staged first. */
+function targetUsage(store: IndexedStore, bytes: number): number {
+  return usageWith(store, (store.disk?.unmeasuredBytes ?? 0) + 2 * store.receivingBytes + bytes)
+}
+
+function usageWith(store: IndexedStore, bytes: number): number {
+  const { capacityBytes, availableBytes } = store.statistics
+  return isMeasured(store) ? (capacityBytes - availableBytes + bytes) / capacityBytes : 0
+}
+
+function unreclaimedBytes({ disk }: IndexedStore): number {
+  return disk?.unreclaimedBytes ?? 0
+}
+
+/** Whether the store reports the disk that holds its data. The watermarks do not apply otherwise. */
+function isMeasured({ statistics }: IndexedStore): boolean {
+  return statistics.capacityBytes > 0 && statistics.isLogDisk !== true
+}
