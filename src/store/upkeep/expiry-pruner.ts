@@ -62,7 +62,11 @@ export class ExpiryPruner {
     if (lowMs === undefined) return this.#position
     const overdue = await this.#read(expiryRowsFrom(Math.max(0, lowMs - OVERDUE_MS)).start, PAGE_ENTRIES)
     if (overdue.length === 0) return undefined
-    const checked = await options.data.pruneExpiryIndex(overdue)
+    const checked = await options.data.pruneExpiryIndex(overdue).catch((error: unknown) => {
+      if (!(error instanceof DataStoreError) || error.code !== 'DAMAGED') throw error
+      // The scrubber reports a corrupt record. It must not block the rest of the pass.
+      return overdue.length
+    })
     return `${overdue[checked - 1]}\0`
   }
 

@@ -14,6 +14,7 @@ import {
 } from '../../../src/storage/data-keys.ts'
 import type { DataEngine, DataKey, DataStore, KeyRange } from '../../../src/storage/index.ts'
 import { DATA_RANGE, dataKeyOf, engineKey, engineRange, userPart } from '../../../src/storage/layout.ts'
+import { expiring, transfer } from './records.ts'
 import { bytes, engines, openKv, openStore, text } from './support.ts'
 
 /** Keys that are prefixes of each other and contain escaped bytes. */
@@ -83,14 +84,6 @@ test('a lost engine range maps to at least the affected user keys', () => {
   assert.equal(userPart({ start: '\x01', end: '\x05' }), undefined)
 })
 
-/** As machines write it: format, revision, the moment, value. */
-function limited(dueMs: number, value: string): Uint8Array {
-  const head = Buffer.alloc(14)
-  head[0] = 2
-  head.writeUIntBE(dueMs, 8, 6)
-  return Buffer.concat([head, bytes(value)])
-}
-
 async function rowsIn(store: DataStore, range: KeyRange): Promise<DataKey[]> {
   const page = await store.scan({ ...range, reverse: false, itemsMax: 1000, bytesMax: 1 << 20, keysOnly: true })
   return page.items.map((item) => item.key)
@@ -100,22 +93,10 @@ const EVERYTHING: KeyRange = { start: '', end: undefined }
 
 function fill(store: DataStore, group: number, owners: readonly string[]): void {
   for (const owner of owners) {
-    store.put(group, owner, limited(1000 + owner.charCodeAt(0), owner))
+    store.put(group, owner, expiring(1000 + owner.charCodeAt(0), owner))
     store.put(group, sideRow(owner), bytes(`beside ${owner}`))
   }
   store.setState(group, bytes(`state of ${group}`))
-}
-
-async function transfer(from: DataStore, to: DataStore, group: number, range: KeyRange): Promise<Uint8Array[]> {
-  const snapshot = from.exportSnapshot(group, range)
-  const receiving = to.importSnapshot(group)
-  const chunks: Uint8Array[] = []
-  for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next()) {
-    chunks.push(chunk)
-    await receiving.write(chunk)
-  }
-  await receiving.install(range, await receiving.finish())
-  return chunks
 }
 
 for (const engine of engines) {
@@ -227,9 +208,9 @@ for (const engine of engines) {
       const from = await open(t)
       fill(from, 7, ['a', 'k', 'k\0', 'l', 'm'])
       // Stale index entries are not transferred.
-      from.put(7, 'k', limited(5000, 'k'))
+      from.put(7, 'k', expiring(5000, 'k'))
       const outcome = sideRow('l', 2, 'id')
-      from.put(7, outcome, limited(6000, 'what became of a write'))
+      from.put(7, outcome, expiring(6000, 'what became of a write'))
       from.setState(7, bytes('later'))
       const place = engine.place()
       const to = await open(t, place)
@@ -285,9 +266,9 @@ for (const engine of engines) {
       const store = await open(t)
       store.put(7, 'a', bytes('stays'))
       assert.equal(store.takeEarliestExpiry(), Number.POSITIVE_INFINITY)
-      store.put(7, 'b', limited(3000, ''))
-      store.put(7, 'c', limited(2000, ''))
-      store.put(7, 'd', limited(4000, ''))
+      store.put(7, 'b', expiring(3000, ''))
+      store.put(7, 'c', expiring(2000, ''))
+      store.put(7, 'd', expiring(4000, ''))
       assert.equal(store.takeEarliestExpiry(), 2000)
       assert.equal(store.takeEarliestExpiry(), Number.POSITIVE_INFINITY)
     })
