@@ -100,15 +100,17 @@ export interface PlanSettings {
     readonly sparedStoreShare?: number
     /** The minimum fraction of requests that each side of a load split must receive. */
     readonly sideShareMin: number
-    /** Cooldown after a split, during which size and load are measured again. */
+    /** Cooldown after a split or merge, during which size and load are measured again. */
     readonly pauseMs: number
   }
   readonly merge: {
     /** The maximum size of each shard in a merge. 0 disables merging. */
     readonly bytes: number
     readonly opsPerSecond: number
-    /** The minimum time since either shard was last split or merged. */
+    /** The minimum time since either shard was last split. */
     readonly afterSplitMs: number
+    /** The boundaries from `first` to `last`, inclusive, are not merged before `untilMs` on the clock of `nowMs`. */
+    readonly kept?: readonly { readonly first: Key; readonly last: Key; readonly untilMs: number }[]
     /** The minimum number of data shards, which keeps a new, empty cluster from shrinking to one. */
     readonly shardsMin: number
   }

@@ -11,7 +11,7 @@ export {
   withLargerSlice,
   withTouchRevision,
 } from './kv/command.ts'
-export { commandKeys, commandSpan } from './kv/command-keys.ts'
+export { commandFootprint, commandKeys, type Footprint } from './kv/command-keys.ts'
 export { hasTouchRevision } from './kv/extended-commands.ts'
 export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'

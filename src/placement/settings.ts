@@ -1,6 +1,7 @@
 import { PLAN_SETTINGS_DEFAULT, type PlanSettings } from '../../shard-map/index.ts'
 import { DEFAULTS } from '../base/index.ts'
 import type { ClusterConfig } from '../machine/index.ts'
+import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
 
 /**
  * The placement driver's effective settings: dynamic cluster settings override the process configuration. Sizes are in
@@ -15,7 +16,7 @@ export interface PlacementDefaults {
   /** True if `splitOpsPerSecond` was set explicitly, even to its default value. */
   readonly isSplitOpsSet?: boolean
   readonly mergeBytes: number
-  /** The merge cooldown after a split or merge. */
+  /** The merge cooldown after a split. */
   readonly mergeAfterSplitMs: number
   readonly downAfterMs: number
   readonly operatorsPerStore: number
@@ -59,7 +60,7 @@ const EXEMPT_STORE_SHARE = 0.5
 
 /** Whether the driver itself uses this setting. This is the default for `acceptsSetting`. */
 export function isDriverSetting(name: string): boolean {
-  return name === LEADER_ZONE || Object.hasOwn(NAMES, name)
+  return name === LEADER_ZONE || Object.hasOwn(NAMES, name) || isKeptRangeSetting(name)
 }
 
 /** `shardsMin` is the bootstrap shard count. Automatic merges never go below it. */
@@ -98,6 +99,7 @@ export function driverSettings(
         ...base.merge,
         bytes: values.mergeBytes,
         afterSplitMs: values.mergeAfterSplitMs,
+        kept: keptRangesIn(config.settings),
         shardsMin,
       },
       limits: { ...base.limits, operatorsPerStore: values.operatorsPerStore },

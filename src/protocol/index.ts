@@ -1,6 +1,7 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
 export { callStore } from './call-store.ts'
 export { DIAGNOSTICS_TOPICS, type DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
+export { isKeptRangeSetting, type KeptRange, keptRangeChange, keptRangesIn } from './cluster/kept-ranges.ts'
 export { MapCache } from './cluster/map-cache.ts'
 export type { OperateRequest, OperateResponse } from './cluster/operate.ts'
 export type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './cluster/recovery.ts'

@@ -235,7 +235,7 @@ function encodePlain(request: Request): Uint8Array {
     case 'locks':
       return cold(request.kind, [request.shard, request.rangeEpoch])
     case 'admit-ingest':
-      return cold(request.kind, [request.bytes])
+      return cold(request.kind, [request.bytes, request.shard ?? null])
     default:
       return cold(request.kind, viewRequestToPlain(request))
   }
@@ -470,8 +470,13 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
     case 'usage':
       return readUsageRequest(fields)
     case 'admit-ingest':
-      return { kind, bytes: Math.min(fields.count(), LIMITS.batchBytesMax) }
+      return readAdmitIngest(fields)
     default:
       return readViewRequest(kind, fields)
   }
+}
+
+function readAdmitIngest(fields: FieldReader): Request {
+  const bytes = Math.min(fields.count(), LIMITS.batchBytesMax)
+  return { kind: 'admit-ingest', bytes, ...fields.optional(() => ({ shard: fields.count() })) }
 }

@@ -99,7 +99,7 @@ export type ShardRequest =
 export interface Voucher {
   readonly replica: ReplicaId
   readonly term: number
-  /** Reads that the follower served itself since it last forwarded one. They count towards the shard's load. */
+  /** Read operations that the follower served itself since it last forwarded a read. They count as the shard's load. */
   readonly unseen?: number
 }
 

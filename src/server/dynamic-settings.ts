@@ -5,6 +5,7 @@
 import type { EventSink } from '../base/index.ts'
 import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
 import { FORMATS_SETTING, type JsonValue } from '../machine/index.ts'
+import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import {
   type ClusterSettings,
@@ -45,7 +46,7 @@ export class DynamicSettings implements SettingsPort {
       const data = {
         version,
         settings: [...settings.keys()]
-          .filter((name) => !isTokenSetting(name))
+          .filter((name) => !isTokenSetting(name) && !isKeptRangeSetting(name))
           .sort()
           .join(', '),
       }
@@ -96,6 +97,9 @@ export class DynamicSettings implements SettingsPort {
   display(name: string, value: unknown): unknown {
     // The format version is not a user setting, but its upgrades appear in the settings history.
     if (name === FORMATS_SETTING) return value
+    // A kept range is shown by its end time, because its bounds are user keys.
+    const [kept] = keptRangesIn([[name, value]])
+    if (kept !== undefined) return new Date(kept.untilMs).toISOString()
     const setting = SETTINGS.get(name)
     // Hide an unknown setting from a newer release, because it could be a secret.
     return setting === undefined ? null : shownAs(setting, value)

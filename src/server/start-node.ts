@@ -1,6 +1,7 @@
 import { invalidOption } from '../client/index.ts'
 import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
+import { isKeptRangeSetting } from '../protocol/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
 import { Certificates } from './diagnostics/certificates.ts'
@@ -153,7 +154,7 @@ function serviceOptions(
     ...world,
     events: withSpans(events, tracing, systemClock, systemRandom),
     tracer: tracing,
-    acceptsSetting: (name, value) => isTokenSetting(name) || acceptsSetting(name, value),
+    acceptsSetting: (name, value) => isTokenSetting(name) || isKeptRangeSetting(name) || acceptsSetting(name, value),
     startsWithNewestFormat: true,
     queryDiagnostics: diagnostics.query,
     openRpcLog: async () => {

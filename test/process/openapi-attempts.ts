@@ -156,6 +156,11 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
       '/admin/revisions?dry_run=true',
       { body: { above: 'five' }, ...INVALID },
     ),
+    listKeptRanges: always('/admin/kept-ranges'),
+    keepRange: pair('/admin/kept-ranges', { body: { first: 'a', last: 'b', seconds: 1 } }, '/admin/kept-ranges', {
+      body: { first: 'b', last: 'a', seconds: 1 },
+      ...INVALID,
+    }),
     reportRestore: pair(
       '/admin/restores',
       { status: 204, body: { phase: 'started', takenAt: '2026-01-31T12:00:00Z', mode: 'empty', keys: 1 } },

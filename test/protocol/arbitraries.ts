@@ -287,7 +287,10 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     start: key,
     end: fc.option(key, { nil: undefined }),
   }),
-  fc.record({ kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000) }),
+  fc.record(
+    { kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000), shard: fc.nat(1_000) },
+    { requiredKeys: ['kind', 'bytes'] },
+  ),
   fc.record({
     kind: fc.constant('revisions' as const),
     shards: fc.array(fc.record({ shard: fc.nat(), rangeEpoch: fc.nat() })),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { middleOfLoad, PLAN_SETTINGS_DEFAULT, type Shard } from '../../shard-map/index.ts'
 import { SeededRandom } from '../../src/base/index.ts'
-import { encodeKvCommand } from '../../src/machine/index.ts'
+import { encodeKvCommand, type KvResult } from '../../src/machine/index.ts'
 import { KeySampler } from '../../src/store/replica/key-sampler.ts'
 import { LoadMeter, SamplingThreshold } from '../../src/store/replica/load-meter.ts'
 
@@ -18,7 +18,7 @@ function sampled(seed: number, perSecond: number, seconds: number, draw: (random
   sampler.expect(perSecond)
   for (let i = 0; i < perSecond * seconds; i++) {
     const key = draw(random)
-    if (sampler.isDue()) sampler.take(key, i % 4 === 0 ? 'write' : 'read')
+    if (sampler.due() > 0) sampler.take(key, i % 4 === 0 ? 'write' : 'read')
   }
   return sampler
 }
@@ -59,7 +59,7 @@ test('old samples decay', () => {
   const random = new SeededRandom(3)
   const sampler = new KeySampler(random)
   sampler.expect(1_000)
-  for (let i = 0; i < 60_000; i++) if (sampler.isDue()) sampler.take(i < 30_000 ? 'before' : 'after', 'read')
+  for (let i = 0; i < 60_000; i++) if (sampler.due() > 0) sampler.take(i < 30_000 ? 'before' : 'after', 'read')
   const [first, second] = sampler.parts(64)
   assert.equal(first?.key, 'after')
   assert.ok((first?.hits ?? 0) > 250 && (second?.hits ?? 0) < 6)
@@ -71,7 +71,7 @@ test('hot keys are reported with their rates, and scan start keys are not hot', 
     const sampler = new KeySampler(random)
     sampler.expect(2_000)
     for (let i = 0; i < 24_000; i++) {
-      if (!sampler.isDue()) continue
+      if (sampler.due() === 0) continue
       const place = random.below(10)
       if (place < 4) sampler.take('hot', 'read')
       else if (place < 6) sampler.take(name(random.below(10_000)), 'write')
@@ -105,13 +105,13 @@ test('split keys avoid creating cross-shard transactions', () => {
       for (let i = 0; i < 500; i++) {
         const keys = written(random)
         busy.read(keys)
-        busy.wrote(transaction(keys))
+        busy.wrote(transaction(keys), applied(keys.length))
       }
       busy.roll(1_000)
     }
     return busy
   }
-  const cutOf = (busy: LoadMeter) => middleOfLoad(SHARD, busy.sampler?.parts(64) ?? [], PLAN_SETTINGS_DEFAULT)
+  const cutOf = (busy: LoadMeter) => middleOfLoad(SHARD, busy.sampler?.stableParts() ?? [], PLAN_SETTINGS_DEFAULT)
   const account = (random: SeededRandom): string => name(random.below(1_000))
   const central = cutOf(meter((random) => [name(0), account(random)]))
   assert.equal(central.ok ? central.key : central.code, 'single-hot-key')
@@ -132,6 +132,11 @@ test('too few samples yield no buckets', () => {
   assert.deepEqual(sampler.parts(64), [])
   assert.deepEqual(sampler.hotKeys({ readsPerSecond: 1, writesPerSecond: 1 }), [])
   assert.ok(sampler.parts(1).length > 0)
+})
+
+const applied = (puts: number): KvResult => ({
+  kind: 'operations',
+  results: Array(puts).fill({ kind: 'put', revision: 1 }),
 })
 
 const put = (key: string): Uint8Array =>
@@ -155,7 +160,7 @@ const transaction = (keys: readonly string[]): Uint8Array =>
 function busy(meter: LoadMeter, random: SeededRandom, seconds: number, reads: number, writes: number): void {
   for (let second = 0; second < seconds; second++) {
     for (let i = 0; i < reads; i++) meter.read([name(random.below(100))])
-    for (let i = 0; i < writes; i++) meter.wrote(put(name(random.below(100))))
+    for (let i = 0; i < writes; i++) meter.wrote(put(name(random.below(100))), applied(1))
     meter.roll(1_000)
   }
 }
@@ -198,15 +203,15 @@ test('only the busiest shards are sampled', () => {
   assert.equal(quiet.requestsPerSecond, 10)
 })
 
-test('scans and range deletes are sampled by start key, batches by a random key', () => {
+test('empty scans and range deletes are sampled by start key, batches by a random key', () => {
   const meter = new LoadMeter(new SeededRandom(2))
   const range = encodeKvCommand({ kind: 'delete-range', rangeEpoch: 1, start: 'm', end: undefined, keysMax: 5 })
   for (let second = 0; second < 10; second++) {
     for (let i = 0; i < 10; i++) {
-      meter.scanned('s')
-      meter.wrote(range)
+      meter.scanned('s', [], 0)
+      meter.wrote(range, { kind: 'delete-range', deleted: 5, more: false })
       meter.read(['x', 'y', 'z'])
-      meter.wrote(new Uint8Array([9, 9]))
+      meter.wrote(new Uint8Array([9, 9]), { kind: 'malformed', reason: '' })
     }
     meter.roll(1_000)
   }
@@ -260,4 +265,38 @@ test('an overloaded store with late timers reports its actual rate', () => {
     meter.roll(3_000)
   }
   assert.equal(meter.rates.readsPerSecond, 500)
+})
+
+test('keys are sampled in proportion to their operations, across and within requests', () => {
+  const meter = new LoadMeter(new SeededRandom(1))
+  const batch = Array.from({ length: 500 }, (_, i) => `a${i}`)
+  const large = { revision: 1, value: new Uint8Array(250 * 4096) }
+  for (let second = 0; second < 30; second++) {
+    for (let i = 0; i < 2; i++) meter.read(batch)
+    for (let i = 0; i < 1_000; i++) meter.read([`b${i}`])
+    for (let i = 0; i < 4; i++) meter.read(['c', 'd'], 0, [large, undefined])
+    meter.roll(1_000)
+  }
+  const thirds = meter.sampler?.divided(['b', 'c', 'd']).map(({ size }) => Math.round(size / (256 / 3)))
+  assert.deepEqual(thirds, [1, 1, 1, 0])
+})
+
+test('sequential keys yield no split key, except between two sequences', () => {
+  /** The outcome of each second. */
+  const cuts = (batchKeys: number, keyOf: (count: number) => string): string[] => {
+    const meter = new LoadMeter(new SeededRandom(batchKeys))
+    let count = 0
+    return Array.from({ length: 20 }, () => {
+      for (let i = 0; i < 1_000; i += batchKeys) meter.read(Array.from({ length: batchKeys }, () => keyOf(count++)))
+      meter.roll(1_000)
+      const middle = middleOfLoad(SHARD, meter.sampler?.stableParts() ?? [], PLAN_SETTINGS_DEFAULT)
+      return middle.ok ? middle.key.charAt(0) : middle.code
+    })
+  }
+  for (const batchKeys of [1, 50, 1_000]) {
+    assert.deepEqual(new Set(cuts(batchKeys, name)), new Set(['no-samples']))
+    assert.deepEqual(new Set(cuts(batchKeys, (count) => name(999_999 - count))), new Set(['no-samples']))
+    const two = cuts(batchKeys, (count) => (count % 7 < 4 ? 'a' : 'b') + name(count))
+    assert.deepEqual(new Set(two), new Set(['no-samples', 'b']))
+  }
 })

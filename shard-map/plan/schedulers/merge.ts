@@ -42,6 +42,8 @@ export function mergePlan(planning: Planning, left: IndexedShard): Plan {
   }
   const right = rightNeighbour(index, left)
   if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
+  const kept = keptProblem(right, settings, nowMs)
+  if (kept !== undefined) return kept
   for (const entry of [left, right]) {
     const problem = smallProblem(entry, settings, nowMs)
     if (problem !== undefined) return problem
@@ -148,6 +150,15 @@ export function rightNeighbour(index: PlacementIndex, left: IndexedShard): Index
   return end === undefined || !isDataShard(id) ? undefined : index.shardFrom(end)
 }
 
+/** Rejects a merge that would remove the start of `right` while that boundary is kept. */
+function keptProblem({ shard }: IndexedShard, { merge }: PlanSettings, nowMs: number): PlanRefusal | undefined {
+  let keptMs = 0
+  for (const { first, last, untilMs } of merge.kept ?? [])
+    if (first <= shard.start && shard.start <= last) keptMs = Math.max(keptMs, untilMs - nowMs)
+  if (keptMs === 0) return undefined
+  return refusePlan('too-soon', `the boundary with shard ${shard.id} is kept by a pre-split`, { keptMs })
+}
+
 /** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `SPLIT_FRACTION_MAX`. */
 function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
   const { shard, statistics } = entry
@@ -163,18 +174,21 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
   const ops = opsPerSecond(statistics)
   const opsMax = Math.min(merge.opsPerSecond, (split.opsPerSecond * SPLIT_FRACTION_MAX) / 2)
   if (ops > opsMax) {
-    return refusePlan('too-busy', `shard ${shard.id} serves ${ops} requests per second; the merge limit is ${opsMax}`, {
-      opsPerSecond: ops,
-      opsPerSecondMax: opsMax,
-    })
+    return refusePlan(
+      'too-busy',
+      `shard ${shard.id} serves ${ops} operations per second; the merge limit is ${opsMax}`,
+      {
+        opsPerSecond: ops,
+        opsPerSecondMax: opsMax,
+      },
+    )
   }
-  const lastMs = Math.max(statistics.lastSplitMs ?? -Infinity, statistics.lastMergeMs ?? -Infinity)
-  if (nowMs - lastMs < merge.afterSplitMs) {
-    return refusePlan('too-soon', `shard ${shard.id} was split or merged recently`, {
-      sinceMs: nowMs - lastMs,
-      afterSplitMs: merge.afterSplitMs,
-    })
-  }
+  const sinceMs = nowMs - (statistics.lastSplitMs ?? -Infinity)
+  if (sinceMs < merge.afterSplitMs)
+    return refusePlan('too-soon', `shard ${shard.id} was split recently`, { sinceMs, afterSplitMs: merge.afterSplitMs })
+  // Another merge undoes nothing, so it waits only until the combined load has been measured.
+  if (nowMs - (statistics.lastMergeMs ?? -Infinity) < Math.min(split.pauseMs, merge.afterSplitMs))
+    return refusePlan('too-soon', `shard ${shard.id} has just been merged, and its load is being measured`)
   if (statistics.isTentative === true)
     return refusePlan('too-soon', `the leader of shard ${shard.id} has not measured its size and load yet`)
   if (!isHealthy(entry) || shard.replicas.length !== settings.replicas) {

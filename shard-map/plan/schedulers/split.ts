@@ -65,7 +65,7 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
     const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests, so a split would not improve balance`
     return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
   }
-  const reason = `${ops} requests per second reach the split threshold of ${settings.split.opsPerSecond}`
+  const reason = `${ops} operations per second reach the split threshold of ${settings.split.opsPerSecond}`
   return splitAt(
     index,
     entry,
@@ -131,7 +131,10 @@ export type LoadMiddle = { readonly ok: true; readonly key: Key; readonly leftSh
 export function middleOfLoad(shard: Shard, samples: readonly KeySample[], settings: PlanSettings): LoadMiddle {
   const inside = samples.filter(({ key, hits }) => hits > 0 && shardCovers(shard, key))
   if (inside.length === 0) {
-    return refusePlan('no-samples', `cannot choose a split key: no keys of shard ${shard.id} have been sampled yet`)
+    return refusePlan(
+      'no-samples',
+      `cannot choose a split key: no keys of shard ${shard.id} have been sampled yet, or they are accessed in sequence, which a split cannot spread`,
+    )
   }
   const sorted = [...inside].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
   const total = sorted.reduce((sum, { hits }) => sum + hits, 0)

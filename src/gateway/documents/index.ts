@@ -59,3 +59,11 @@ export interface TokenDocument {
   readonly createdBy: string | null
   readonly expiresAt: string | null
 }
+
+/** An entry of `GET /admin/kept-ranges`. The bounds are inclusive and percent-encoded. */
+export interface KeptRangeDocument {
+  readonly id: string
+  readonly first: string
+  readonly last: string
+  readonly keptUntil: string
+}

@@ -14,6 +14,7 @@ import { callsRoute } from './calls/calls.ts'
 import { clusterRoutes } from './cluster/cluster.ts'
 import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
+import { keptRangeRoutes } from './cluster/kept-ranges.ts'
 import { operatorRoutes } from './cluster/operator.ts'
 import { recoveryRoutes } from './cluster/recovery.ts'
 import { tokenRoutes } from './cluster/tokens.ts'
@@ -58,6 +59,7 @@ export function routeTable(
     ...clusterRoutes(options),
     ...operatorRoutes(),
     ...driverRoutes(),
+    ...keptRangeRoutes(),
     ...recoveryRoutes(),
     ...configRoutes(options),
     ...tokenRoutes(options),

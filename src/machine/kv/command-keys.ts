@@ -2,25 +2,37 @@ import type { Key } from '../../../shard-map/index.ts'
 import { decodeKvCommand, operationsOf, transactionOf } from './command.ts'
 import type { KvCommand } from './types.ts'
 
-/**
- * Returns a command's keys for load sampling. It decodes the command, so call it only for sampled commands. A range
- * delete is represented by its start key, and a malformed command has no keys.
- */
+/** Decodes a command's keys. A range delete is represented by its start key, and a malformed command has no keys. */
 export function commandKeys(bytes: Uint8Array): readonly Key[] {
-  const command = decodeKvCommand(bytes)
-  if (command.kind === 'malformed') return []
-  const inner = command.kind === 'once' ? command.command : command
-  return inner.kind === 'delete-range' ? [inner.start] : operationsOf(inner).map(({ key }) => key)
+  const command = unwrapped(bytes)
+  return command === undefined ? [] : itemsOf(command).map(({ key }) => key)
 }
 
-/**
- * Returns the key span of an atomic multi-key command. A split inside that span would turn the command into a
- * cross-shard transaction. Returns undefined for other commands. Costs as much as `commandKeys`.
- */
-export function commandSpan(bytes: Uint8Array): { readonly first: Key; readonly last: Key } | undefined {
+export interface Footprint {
+  /** The keys of `commandKeys`, with the values of puts. */
+  readonly items: readonly { readonly key: Key; readonly value?: Uint8Array | undefined }[]
+  /** Set for an atomic multi-key command. A split inside the span would turn it into a cross-shard transaction. */
+  readonly span?: { readonly first: Key; readonly last: Key } | undefined
+}
+
+/** Describes a command for load sampling. It decodes the command, so call it only for sampled commands. */
+export function commandFootprint(bytes: Uint8Array): Footprint {
+  const command = unwrapped(bytes)
+  return command === undefined ? { items: [] } : { items: itemsOf(command), span: spanOf(command) }
+}
+
+function unwrapped(bytes: Uint8Array): KvCommand | undefined {
   const command = decodeKvCommand(bytes)
   if (command.kind === 'malformed') return undefined
-  const keys = keysTogether(command.kind === 'once' ? command.command : command).sort()
+  return command.kind === 'once' ? command.command : command
+}
+
+function itemsOf(command: KvCommand): Footprint['items'] {
+  return command.kind === 'delete-range' ? [{ key: command.start }] : operationsOf(command)
+}
+
+function spanOf(command: KvCommand): Footprint['span'] {
+  const keys = keysTogether(command).sort()
   const [first] = keys
   const last = keys.at(-1)
   return first === undefined || last === undefined || first === last ? undefined : { first, last }

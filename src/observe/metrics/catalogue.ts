@@ -52,8 +52,15 @@ export const METRICS = {
   raft_applied_index: gauges('raft', 'Highest index applied', 'none', ['group']),
   raft_log_length: gauges('raft', 'Entries kept in the log of the replica', 'entries', ['group']),
   flotilla_shard_size_bytes: gauges('storage', 'Estimated size of the shard', 'bytes', ['group']),
-  flotilla_shard_reads_per_second: gauges('client', 'Reads served by this replica', 'none', ['group']),
-  flotilla_shard_writes_per_second: gauges('client', 'Writes applied by this replica', 'none', ['group']),
+  flotilla_shard_reads_per_second: gauges('client', 'Reads served by this replica, in keys or units of 4 KiB', 'none', [
+    'group',
+  ]),
+  flotilla_shard_writes_per_second: gauges(
+    'client',
+    'Writes applied by this replica, in keys or units of 4 KiB',
+    'none',
+    ['group'],
+  ),
 
   // Raft, over all groups of the store.
   raft_log_entries_total: counter('raft', 'Entries appended to the logs of this store', 'entries'),

@@ -78,6 +78,8 @@ export type ViewRequest =
 export interface AdmitIngestRequest {
   readonly kind: 'admit-ingest'
   readonly bytes: number
+  /** The shard that will receive them. Releases up to 0.4.0 neither send nor read it. */
+  readonly shard?: ShardId
 }
 
 /** Encoded records; see `src/chunks/encode.ts`. */

@@ -61,9 +61,9 @@ async function admit(context: RoutingContext, key: Key, bytes: number, deadlineM
   for (;;) {
     const shard = view.locate(key)
     const leader = shard && view.leaderOf(shard.id)
-    if (leader === undefined) return
+    if (shard === undefined || leader === undefined) return
     const timeoutMs = Math.min(ADMISSION_MS, deadlineMs - clock.nowMs())
-    const reply = await send(context, leader, { kind: 'admit-ingest', bytes }, timeoutMs)
+    const reply = await send(context, leader, { kind: 'admit-ingest', bytes, shard: shard.id }, timeoutMs)
     if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'OVERLOADED') return
     if (clock.nowMs() + ADMISSION_MS >= deadlineMs) throw new FlotillaError(reply.error)
     await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))

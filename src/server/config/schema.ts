@@ -274,7 +274,7 @@ const placement = z.strictObject({
     }),
     opsPerSecond: setting(
       whole(1, 10_000_000),
-      'request rate above which a shard is split. Unless set explicitly, it applies only if a split helps to balance the load',
+      'load above which a shard is split, counting each key or each 4 KiB of a request. Unless set explicitly, it applies only if a split helps to balance the load',
       {
         default: PLAN_SETTINGS_DEFAULT.split.opsPerSecond,
         dynamic: true,
@@ -289,7 +289,7 @@ const placement = z.strictObject({
     ),
     afterSplit: setting(
       duration(SECOND_MS, 30 * DAY_MS),
-      'cooldown after a split or merge, during which a shard is not merged',
+      'cooldown after a split, during which a shard is not merged',
       { default: PLAN_SETTINGS_DEFAULT.merge.afterSplitMs, dynamic: true },
     ),
   }),

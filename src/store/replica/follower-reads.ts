@@ -8,7 +8,7 @@ import type { ReplicaId } from '../../raft/index.ts'
  * each travel to the leader. A sample is still forwarded, so that the leader knows the shard's load.
  */
 
-/** One read per interval, and one in `FORWARD_ONE_IN`, is forwarded with the count of reads served locally. */
+/** One read per interval, and one in `FORWARD_ONE_IN`, is forwarded with the load of the reads served locally. */
 const FORWARD_EVERY_MS = 200
 const FORWARD_ONE_IN = 64
 /**
@@ -18,6 +18,8 @@ const FORWARD_ONE_IN = 64
 const WAIT_MS_MAX = 200
 /** After such a timeout, all reads go to the leader for this long. */
 const COOLDOWN_MS = 5_000
+/** The limit of the field on the wire. */
+const UNSEEN_MAX = 2 ** 32 - 1
 
 /** The subset of `Replica` used here. */
 interface Reader {
@@ -33,6 +35,8 @@ interface Reader {
 
 export class FollowerReads {
   #unseen = 0
+  /** The operations of those reads beyond one each, which are known only once they are served. */
+  #extraOperations = 0
   #forwardedMs = Number.NEGATIVE_INFINITY
   #cooldownUntilMs = Number.NEGATIVE_INFINITY
 
@@ -56,10 +60,16 @@ export class FollowerReads {
     return true
   }
 
+  /** Records the operations of a read that `accept` has counted as one. */
+  served(operations: number): void {
+    this.#extraOperations += operations - 1
+  }
+
   /** Returns the voucher for a read that is forwarded to the leader, and resets the local count. */
   forward(replica: Reader, nowMs: number): Voucher {
-    const unseen = this.#unseen
+    const unseen = Math.min(UNSEEN_MAX, this.#unseen + this.#extraOperations)
     this.#unseen = 0
+    this.#extraOperations = 0
     this.#forwardedMs = nowMs
     const { id, raft } = replica
     return unseen === 0 ? { replica: id, term: raft.vouchingTerm } : { replica: id, term: raft.vouchingTerm, unseen }

@@ -1,11 +1,11 @@
-import type { Key, KeySample } from '../../../shard-map/index.ts'
+import { type Key, type KeySample, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
 import type { Random } from '../../base/index.ts'
 import type { HotKey } from '../../protocol/index.ts'
 
 /**
  * Biased reservoir sampling of the keys requested in a busy shard, used to find load-based split keys and hot keys. It
  * costs one counter update per request and about 64 slot replacements per second at any load. `LoadMeter` owns the
- * sampler and supplies the request rate.
+ * sampler and supplies the rate.
  *
  * Each sample replaces a random slot, so old samples decay exponentially and no sliding window is needed (Aggarwal
  * 2006, "On biased reservoir sampling in the presence of stream evolution").
@@ -28,7 +28,7 @@ const HOT_KEYS_MAX = 8
  */
 const CUT_SHARE_MAX = 0.25
 
-/** A scan is sampled by its start key, but does not make that key hot. */
+/** The keys of a scan are sampled, but are not reported as hot. */
 export type SampleKind = 'read' | 'write' | 'scan'
 
 /** The key range of an atomic write. A split inside it would turn the write into a cross-shard transaction. */
@@ -41,46 +41,50 @@ interface Slot {
   readonly key: Key
   readonly kind: SampleKind
   readonly span?: SampleSpan | undefined
+  /** Increases with each sample. */
+  readonly sequence: number
 }
 
 export class KeySampler {
   readonly #random: Random
   readonly #slots: Slot[]
-  /** On average, one in this many requests is sampled. */
+  /** On average, one in this many operations is sampled. */
   #period = 1
   #skip = 0
+  #sequence: number
 
   constructor(random: Random, slots: readonly Slot[] = []) {
     this.#random = random
     this.#slots = [...slots]
+    this.#sequence = Math.max(0, ...slots.map(({ sequence }) => sequence))
   }
 
   get size(): number {
     return this.#slots.length
   }
 
-  /** Adapts the sampling period to the recent request rate. */
-  expect(requestsPerSecond: number): void {
-    this.#period = Math.max(1, Math.round(requestsPerSecond / SAMPLES_PER_SECOND))
+  /** Adapts the sampling period to the recent rate. */
+  expect(opsPerSecond: number): void {
+    this.#period = Math.max(1, Math.round(opsPerSecond / SAMPLES_PER_SECOND))
     this.#skip = Math.min(this.#skip, 2 * this.#period)
   }
 
-  /** Counts `count` requests and returns whether the current one should be sampled. */
-  isDue(count = 1): boolean {
-    this.#skip -= count
-    return this.#skip < 0
+  /** Counts a request of `operations`, and returns how many samples to take from it: at most those of a second. */
+  due(operations = 1): number {
+    this.#skip -= operations
+    let count = 0
+    for (; this.#skip < 0 && count < SAMPLES_PER_SECOND; count++) {
+      // Randomise the interval to avoid aliasing with periodic workloads.
+      this.#skip += this.#period === 1 ? 1 : 1 + this.#random.below(2 * this.#period - 1)
+    }
+    if (this.#skip < 0) this.#skip = 0
+    return count
   }
 
   take(key: Key, kind: SampleKind, span?: SampleSpan): void {
-    // Randomise the interval to avoid aliasing with periodic workloads.
-    this.#skip = this.#period === 1 ? 0 : this.#random.below(2 * this.#period - 1)
-    if (this.#slots.length < SLOTS) this.#slots.push({ key, kind, span })
-    else this.#slots[this.#random.below(SLOTS)] = { key, kind, span }
-  }
-
-  /** Picks a random element, or undefined from an empty list. */
-  anyOf<T>(keys: readonly T[]): T | undefined {
-    return keys.length <= 1 ? keys[0] : keys[this.#random.below(keys.length)]
+    const slot = { key, kind, span, sequence: ++this.#sequence }
+    if (this.#slots.length < SLOTS) this.#slots.push(slot)
+    else this.#slots[this.#random.below(SLOTS)] = slot
   }
 
   /** Partitions the samples at the ascending split keys, and returns one sampler per resulting shard. */
@@ -97,10 +101,37 @@ export class KeySampler {
    * bucket, and keys that transactions use together share one. Returns nothing below `samplesMin` samples.
    */
   parts(samplesMin: number): readonly KeySample[] {
-    if (this.#slots.length < Math.max(1, samplesMin)) return []
+    return this.#slots.length < Math.max(1, samplesMin) ? [] : this.#buckets(this.#cuts())
+  }
+
+  /**
+   * Like `parts`, but a possible split key starts a bucket only if it divides the load over time: it occurs in the
+   * oldest half of the samples, and also divides the newest quarter. Returns nothing if that rules out all of them, as
+   * for ascending keys, whose load would all go to one side of any split.
+   */
+  stableParts(): readonly KeySample[] {
+    const { size } = this
+    if (size < SAMPLES_MIN) return []
+    const keys = this.#slots.toSorted((a, b) => a.sequence - b.sequence).map(({ key }) => key)
+    const oldest = new Set(keys.slice(0, size >> 1))
+    const newest = keys.slice(-(size >> 2))
+    const keepsTransactions = this.#cuts()
+    let candidates = 0
+    let stable = 0
+    const parts = this.#buckets((key, left) => {
+      if (!keepsTransactions(key, left)) return false
+      if (!divides(left, size)) return true
+      candidates++
+      if (!oldest.has(key) || !divides(newest.filter((each) => each < key).length, newest.length)) return false
+      stable++
+      return true
+    })
+    return candidates > 0 && stable === 0 ? [] : parts
+  }
+
+  #buckets(mayCut: (key: Key, left: number) => boolean): readonly KeySample[] {
     const hitsMin = this.#slots.length / PARTS
     const parts: { readonly key: Key; hits: number }[] = []
-    const mayCut = this.#cuts()
     let isOpen = false
     let left = 0
     for (const { key, hits } of countKeys(this.#slots)) {
@@ -149,6 +180,11 @@ export class KeySampler {
     const busy = ({ readsPerSecond, writesPerSecond }: HotKey): number => readsPerSecond + writesPerSecond
     return keys.sort((a, b) => busy(b) - busy(a) || (a.key < b.key ? -1 : 1)).slice(0, HOT_KEYS_MAX)
   }
+}
+
+/** Whether the split scheduler accepts a key that has `left` of `total` samples below it. */
+function divides(left: number, total: number): boolean {
+  return Math.min(left, total - left) / total >= PLAN_SETTINGS_DEFAULT.split.sideShareMin
 }
 
 /** Counts the samples per key, in key order. */

@@ -1,14 +1,19 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Random } from '../../base/index.ts'
-import { commandKeys, commandSpan } from '../../machine/index.ts'
+import { commandFootprint, type Footprint, type KvRecord, type KvResult } from '../../machine/index.ts'
 import type { Load } from '../../protocol/index.ts'
-import { KeySampler } from './key-sampler.ts'
+import { KeySampler, type SampleKind } from './key-sampler.ts'
 
 /**
  * Measures a shard's read and write rates as exponential moving averages over about ten seconds, and samples its keys
  * while it is busy. Recording a request only updates counters; the store calls `roll` about once per second.
+ *
+ * The unit is the operation. A request counts one for each key or one for each `OPERATION_BYTES`, whichever is more.
  */
 
+const OPERATION_BYTES = 4096
+/** Covers the pacer's delay between the admission of ingested records and their write. */
+const INGEST_MS = 5_000
 const SMOOTHING_MS = 5_000
 /**
  * Caps the weight of one interval. A longer one means that the process stalled, which must not make a busy shard look
@@ -16,13 +21,13 @@ const SMOOTHING_MS = 5_000
  */
 const WEIGHED_MS_MAX = 1_500
 const SAMPLED_FROM_LEAST = 10
-/** Below this many requests per second, a shard is idle. */
+/** Below this many operations per second, a shard is idle. */
 const IDLE_RATE = 0.01
 /** Target limit on sampled shards per store. Further samples would use memory without being reported. */
 const SAMPLED_SHARDS_MAX = 64
 
 /**
- * The request rate at which sampling of a shard starts; it stops at half that rate. The threshold rises while too many
+ * The rate at which sampling of a shard starts; it stops at half that rate. The threshold rises while too many
  * shards are sampled.
  */
 export class SamplingThreshold {
@@ -51,6 +56,8 @@ export class LoadMeter {
   #sampler: KeySampler | undefined
   /** Time left until the averages are representative. */
   #warmUpMs = 0
+  /** Time left during which writes are attributed to ingestion. */
+  #ingestMs = 0
 
   constructor(random: Random) {
     this.#random = random
@@ -70,26 +77,57 @@ export class LoadMeter {
     return this.#warmUpMs > 0
   }
 
-  /** `elsewhere` is the number of follower reads reported with this one. */
-  read(keys: readonly Key[], elsewhere = 0): void {
-    this.#reads += 1 + elsewhere
-    this.#elsewhere += elsewhere
-    if (this.#sampler?.isDue(1 + elsewhere) !== true) return
-    const key = this.#sampler.anyOf(keys)
-    if (key !== undefined) this.#sampler.take(key, 'read')
+  /**
+   * Announces the writes of a restore or import, which count one operation per command. Their shards are pre-split and
+   * busy only briefly, so splitting or moving them would only slow the load.
+   */
+  expectIngest(): void {
+    this.#ingestMs = INGEST_MS
   }
 
-  scanned(start: Key, elsewhere = 0): void {
-    this.#reads += 1 + elsewhere
-    this.#elsewhere += elsewhere
-    if (this.#sampler?.isDue(1 + elsewhere) === true) this.#sampler.take(start, 'scan')
+  /** Returns the operations of this read. `elsewhere` are those of the follower reads that were reported with it. */
+  read(keys: readonly Key[], elsewhere = 0, records?: readonly (KvRecord | undefined)[]): number {
+    let bytes = 0
+    if (records !== undefined) for (const record of records) bytes += record?.value.length ?? 0
+    const operations = operationsOf(keys.length, bytes)
+    const due = this.#countRead(operations, elsewhere)
+    if (due > 0) this.#sample(due, 'read', footprintOfRead(keys, records))
+    return operations
   }
 
-  wrote(command: Uint8Array): void {
-    this.#writes++
-    if (this.#sampler?.isDue() !== true) return
-    const key = this.#sampler.anyOf(commandKeys(command))
-    if (key !== undefined) this.#sampler.take(key, 'write', commandSpan(command))
+  /** Like `read`, for a page of `bytes`. An empty page is attributed to `start`. */
+  scanned(start: Key, items: Footprint['items'], bytes: number, elsewhere = 0): number {
+    const operations = operationsOf(items.length, bytes)
+    const due = this.#countRead(operations, elsewhere)
+    if (due > 0) this.#sample(due, 'scan', { items: items.length === 0 ? [{ key: start }] : items })
+    return operations
+  }
+
+  wrote(command: Uint8Array, result: KvResult): void {
+    const operations = this.#ingestMs > 0 ? 1 : operationsOfWrite(command, result)
+    this.#writes += operations
+    const due = this.#sampler?.due(operations) ?? 0
+    if (due > 0) this.#sample(due, 'write', commandFootprint(command))
+  }
+
+  /** Returns the samples that are due. A small read must not appear hot because it reports large follower reads. */
+  #countRead(operations: number, elsewhere: number): number {
+    this.#reads += operations + elsewhere
+    this.#elsewhere += elsewhere
+    return Math.min(operations, this.#sampler?.due(operations + elsewhere) ?? 0)
+  }
+
+  /** Systematic sampling, weighted by size. It keeps the order of the keys, which reveals sequential access. */
+  #sample(count: number, kind: SampleKind, { items, span }: Footprint): void {
+    let total = 0
+    for (const { value } of items) total += operationsOf(1, value?.length ?? 0)
+    // Positions are scaled by `count`, so that they are integers.
+    let next = items.length > 1 ? this.#random.below(total) : 0
+    let position = 0
+    for (const { key, value } of items) {
+      position += count * operationsOf(1, value?.length ?? 0)
+      for (; next < position; next += total) this.#sampler?.take(key, kind, span)
+    }
   }
 
   /** Folds the counts of the last `elapsedMs` into the averages. `sampledFrom` is the sampling threshold. */
@@ -98,6 +136,7 @@ export class LoadMeter {
     const weighedMs = Math.min(elapsedMs, WEIGHED_MS_MAX)
     const weight = weighedMs / SMOOTHING_MS
     if (this.isWarmingUp) this.#warmUpMs -= Math.ceil(weighedMs)
+    this.#ingestMs = Math.max(0, this.#ingestMs - Math.ceil(weighedMs))
     const reads = (this.#reads * 1000) / elapsedMs
     const writes = (this.#writes * 1000) / elapsedMs
     this.#readsPerSecond += weight * (reads - this.#readsPerSecond)
@@ -116,13 +155,14 @@ export class LoadMeter {
   get isIdle(): boolean {
     return (
       !this.isWarmingUp &&
+      this.#ingestMs === 0 &&
       this.#reads + this.#writes === 0 &&
       this.#readsPerSecond + this.#writesPerSecond < IDLE_RATE &&
       this.#sampler === undefined
     )
   }
 
-  /** Rounded to whole requests, so that a decaying average reaches zero. */
+  /** Rounded to whole operations, so that a decaying average reaches zero. */
   get rates(): Load {
     return { readsPerSecond: Math.round(this.#readsPerSecond), writesPerSecond: Math.round(this.#writesPerSecond) }
   }
@@ -164,4 +204,24 @@ export class LoadMeter {
   #scaled(share: number): Load {
     return { readsPerSecond: this.#readsPerSecond * share, writesPerSecond: this.#writesPerSecond * share }
   }
+}
+
+function operationsOf(keys: number, bytes: number): number {
+  return Math.max(1, keys, Math.floor(bytes / OPERATION_BYTES))
+}
+
+/**
+ * Counts from the result, which saves decoding the command again. The keys of a range delete do not count, because no
+ * split or move would help a shard that is being emptied.
+ */
+function operationsOfWrite(command: Uint8Array, result: KvResult): number {
+  let bytes = command.length
+  if (result.kind !== 'operations' && result.kind !== 'prepared' && result.kind !== 'decided')
+    return operationsOf(1, bytes)
+  for (const each of result.results) if (each.kind === 'get' && each.found) bytes += each.value.length
+  return operationsOf(result.results.length, bytes)
+}
+
+function footprintOfRead(keys: readonly Key[], records?: readonly (KvRecord | undefined)[]): Footprint {
+  return { items: keys.map((key, i) => ({ key, value: records?.[i]?.value })) }
 }

@@ -118,6 +118,7 @@ export class RequestHandler {
         this.#snapshot(call, request)
         return
       case 'admit-ingest':
+        if (request.shard !== undefined) this.#store.replicas.get(request.shard)?.load.expectIngest()
         this.#store.bulk.admit(call, request.bytes)
         return
       case 'describe':

@@ -232,7 +232,7 @@ export class Applier {
       return
     }
     if (result.kind === 'conflict') this.#contention.conflictApplied(replica)
-    replica.load.wrote(entry.data)
+    replica.load.wrote(entry.data, result)
     const committedMs = replica.queue.committedMs
     const { request } = call
     if (request.kind === 'write' && request.trace !== undefined)

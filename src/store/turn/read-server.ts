@@ -137,7 +137,6 @@ export class ReadServer {
       }
       asOfMs = Number.NEGATIVE_INFINITY
     }
-    replica.load.read(keys, request.voucher?.unseen)
     if (cost === 0) this.#respondToGet(replica, call, values, confirmedMs, asOfMs)
     else this.#fetch(replica, call, keys, cost, confirmedMs, asOfMs)
   }
@@ -207,6 +206,8 @@ export class ReadServer {
     asOfMs: number,
   ): void {
     const { request } = call
+    if (request.kind === 'get')
+      countFollowerRead(replica, call, replica.load.read(request.keys, request.voucher?.unseen, records))
     if (request.kind === 'get' && request.trace !== undefined) this.#traces.read(replica, call, confirmedMs)
     const wantsTtls = request.kind === 'get' && request.withTtls === true
     const values = wantsTtls ? this.#withTtls(replica, records) : records
@@ -326,7 +327,6 @@ export class ReadServer {
     this.#scheduler.start(cost)
     const { shard } = replica
     const start = request.start > shard.start ? request.start : shard.start
-    replica.load.scanned(start, unseen)
     const end =
       shard.end === undefined || (request.end !== undefined && request.end < shard.end) ? request.end : shard.end
     const { reverse, itemsMax, bytesMax } = request
@@ -334,7 +334,9 @@ export class ReadServer {
     const locked = replica.machine.locks?.within({ start, end }, 'read') ?? []
     this.#data.scan({ start, end, reverse, keysOnly: false, itemsMax, bytesMax }).then(
       (page) => {
-        this.#scheduler.finish(cost, bytesOfItems(page.items))
+        const bytes = bytesOfItems(page.items)
+        this.#scheduler.finish(cost, bytes)
+        countFollowerRead(replica, call, replica.load.scanned(start, page.items, bytes, unseen))
         const conflict = locked.find(({ key }) => isOnPage(key, page, reverse))
         if (replica.dataGeneration === dataGeneration) respond(page, conflict)
         else respondWithError(call, replicaReplaced(replica.group))
@@ -358,6 +360,12 @@ type DataRead = Request & { readonly kind: 'get' | 'scan' | 'list' | 'decision' 
 function isDataRead(request: Request): request is DataRead {
   const { kind } = request
   return kind === 'get' || kind === 'scan' || kind === 'list' || kind === 'decision' || kind === 'locks'
+}
+
+/** A follower reports the load of its linearizable reads to the leader. */
+function countFollowerRead(replica: Replica, { request }: Call, operations: number): void {
+  if (operations > 1 && !replica.isLeader && 'consistency' in request && request.consistency === 'linearizable')
+    replica.followerReads.served(operations)
 }
 
 type PageRequest = Pick<ScanOptions, 'start' | 'end' | 'reverse' | 'itemsMax' | 'bytesMax'>

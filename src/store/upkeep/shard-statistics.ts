@@ -33,7 +33,7 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
   let bytes = 0
   for (const replica of busiest.slice(0, SAMPLED_SHARDS_MAX)) {
     const { load, group } = replica
-    const samples = load.sampler?.parts(SAMPLES_MIN) ?? []
+    const samples = load.sampler?.stableParts() ?? []
     const hotKeys = load.sampler?.hotKeys(load.rates) ?? []
     for (const { key } of [...samples, ...hotKeys]) bytes += key.length
     if (bytes > SAMPLE_BYTES_MAX) break
@@ -51,18 +51,18 @@ export function isUnchanged({ bytes, keys, isSized, load, members, merging }: Re
     keys === known.keys &&
     known.load.readsPerSecond + known.load.writesPerSecond === 0 &&
     members.silent.length + members.behind.length + known.silent.length + known.behind.length === 0 &&
-    known.samples.length === 0 &&
+    known.samples.length + known.hotKeys.length === 0 &&
     merging?.target.id === known.mergingInto
   )
 }
 
 /** Whether the statistics differ enough from the last report to affect scheduling. */
 export function isSignificant(figures: ShardStats, known: ShardStats): boolean {
-  const { bytes, keys, load, silent, behind, samples } = figures
+  const { bytes, keys, load, silent, behind, samples, hotKeys } = figures
   return (
     // Samples age quickly, and reported ones must be cleared when the shard is no longer busy.
-    samples.length > 0 ||
-    known.samples.length > 0 ||
+    samples.length + hotKeys.length > 0 ||
+    known.samples.length + known.hotKeys.length > 0 ||
     figures.mergingInto !== known.mergingInto ||
     figures.isTentative !== known.isTentative ||
     differs(bytes, known.bytes, 4096) ||

@@ -19,6 +19,7 @@ import { parseShardId } from '../../cli/shard-id.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { addShardChanges } from './shard-changes.ts'
 import { shardMapText } from './shard-map-text.ts'
+import { addShardPresplit } from './shard-presplit.ts'
 
 const COLUMNS: readonly Column<ShardDocument>[] = [
   { name: 'id', value: (shard) => shard.id, align: 'right' },
@@ -105,6 +106,7 @@ export function addShard(parent: Command, registry: Registry): void {
       withSession(registry, command, (session) => listShards(session, shardMapText)),
     )
   addShardChanges(shard, registry)
+  addShardPresplit(shard, registry)
 }
 
 async function listShards(session: Session, draw: (shards: readonly ShardDocument[]) => string): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Pre-splits and scatters the target of a bulk load. Empty shards move almost for free, whereas loaded ones would first
- * fill the same few stores and then be copied. It is only an optimisation, so a failure causes a warning.
+ * fill the same few stores and then be copied.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
@@ -17,15 +17,15 @@ export const SHARD_BYTES = 72 * 1024 * 1024
 const EMPTY_BYTES_MAX = 1024 * 1024
 const CONCURRENCY = 8
 const WAIT_MS = 30_000
-/** The schedulers also act on the new shards, so an operator may conflict with one of theirs. */
+/** Consecutive rounds without progress. The schedulers also act on the new shards, so operators may conflict. */
 const FAILED_ROUNDS_MAX = 4
 const RETRY_MS = 500
 
-/** `cuts` must be in ascending order. Does nothing without the `admin` role. */
+/** `splitAndScatter` as an optimisation: a failure causes a warning, and it does nothing without the `admin` role. */
 export async function presplit(session: Session, cuts: readonly Key[], interrupted = (): void => {}): Promise<void> {
   if (cuts.length === 0) return
   try {
-    for (const round of [splitRound, scatterRound]) await repeat(session, () => round(session, cuts, interrupted))
+    await splitAndScatter(session, cuts, interrupted)
   } catch (error) {
     if (!(error instanceof CliError) || error.exitCode === EXIT.interrupted) throw error
     if (error.code === 'PERMISSION_DENIED') return
@@ -33,35 +33,60 @@ export async function presplit(session: Session, cuts: readonly Key[], interrupt
   }
 }
 
-/** Repeats `round` until it returns true. */
-async function repeat({ context }: Session, round: () => Promise<boolean>): Promise<void> {
+/** `cuts` must be in ascending order. Repeating it after a failure continues the work. */
+export async function splitAndScatter(
+  session: Session,
+  cuts: readonly Key[],
+  interrupted = (): void => {},
+): Promise<void> {
+  await repeat<Key>(session, (done) => splitRound(session, cuts, done, interrupted))
+  await repeat<number>(session, (done) => scatterRound(session, cuts, done, interrupted))
+}
+
+/** Repeats `round` until it returns true. A round makes progress by adding to `done`. */
+async function repeat<Item>({ context }: Session, round: (done: Set<Item>) => Promise<boolean>): Promise<void> {
+  const done = new Set<Item>()
   for (let failures = 0; ; ) {
+    const before = done.size
     try {
-      if (await round()) return
+      if (await round(done)) return
+      if (done.size === before) throw new CliError(EXIT.failed, 'ABORTED', 'the new shards are merged again at once')
     } catch (error) {
       if (!(error instanceof CliError) || error.exitCode === EXIT.interrupted) throw error
-      if (error.code === 'PERMISSION_DENIED' || ++failures === FAILED_ROUNDS_MAX) throw error
+      if (error.code === 'PERMISSION_DENIED' || (done.size === before && ++failures === FAILED_ROUNDS_MAX)) throw error
       await pause(context, RETRY_MS)
     }
+    if (done.size > before) failures = 0
   }
 }
 
 /** Splits each shard at its median cut, so the number of rounds is logarithmic. */
-async function splitRound(session: Session, cuts: readonly Key[], interrupted: () => void): Promise<boolean> {
+async function splitRound(
+  session: Session,
+  cuts: readonly Key[],
+  done: Set<Key>,
+  interrupted: () => void,
+): Promise<boolean> {
   const splits = (await dataShards(session)).flatMap((shard) => {
     const [start, end] = boundsOfShard(shard)
     const inside = cuts.filter((cut) => cut > start && (end === undefined || cut < end))
     const key = inside[inside.length >> 1]
     return key === undefined ? [] : [{ shard: shard.id, key }]
   })
-  await inParallel(session, splits, CONCURRENCY, ({ shard, key }, { client }) => {
+  await inParallel(session, splits, CONCURRENCY, async ({ shard, key }, { client }) => {
     interrupted()
-    return operate(client, shard, 'split', jsonKeyOf(key))
+    await operate(client, shard, 'split', jsonKeyOf(key))
+    done.add(key)
   })
   return splits.length === 0
 }
 
-async function scatterRound(session: Session, cuts: readonly Key[], interrupted: () => void): Promise<boolean> {
+async function scatterRound(
+  session: Session,
+  cuts: readonly Key[],
+  done: Set<number>,
+  interrupted: () => void,
+): Promise<boolean> {
   const { stores } = (await session.getJson<{ stores: readonly StoreDocument[] }>('/admin/stores')).document
   const bounds = new Set<Key | undefined>(cuts)
   const shards = (await dataShards(session))
@@ -71,10 +96,12 @@ async function scatterRound(session: Session, cuts: readonly Key[], interrupted:
       voters: replicas.flatMap(({ store, role }) => (role === 'voter' ? [store] : [])),
     }))
   const usable = stores.filter(({ state, disk }) => state === 'up' && (disk?.state ?? 'ample') === 'ample')
-  await inParallel(session, planScatter(shards, usable), CONCURRENCY, async ({ shard, moves, leader }, { client }) => {
+  const placements = planScatter(shards, usable).filter(({ shard }) => !done.has(shard))
+  await inParallel(session, placements, CONCURRENCY, async ({ shard, moves, leader }, { client }) => {
     interrupted()
     for (const move of moves) await operate(client, shard, 'move', move)
     await operate(client, shard, 'transfer-leader', { store: leader })
+    done.add(shard)
   })
   return true
 }
