@@ -6,6 +6,7 @@ import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
+import { EXPIRY_INDEX_MUTANTS } from './expiry-index-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
   ...LIFETIME_MUTANTS,
+  ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,
   ...PLACEMENT_MUTANTS,
   ...PROGRESS_MUTANTS,
