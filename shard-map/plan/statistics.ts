@@ -19,6 +19,8 @@ export interface StoreStatistics {
   readonly availableBytes: number
   /** Below this free space the store rejects writes that add data. Defaults to 0. */
   readonly reserveBytes?: number
+  /** True if these figures describe a separate disk for the Raft log, which is reported only while it is nearly full. */
+  readonly isLogDisk?: boolean | undefined
   /** The number of Raft snapshots that the store reports to be sending or receiving. */
   readonly snapshots: number
   /** The log write latency. Set only if the disk is so much slower than the others that its leaders should move. */
@@ -141,7 +143,7 @@ export interface PlanSettings {
     /** The full map is sent in one message. If it exceeded that size, stores and routers could not be updated. */
     readonly mapBytesMax: number
   }
-  /** The fraction of a disk that must stay free after adding a replica. Below half of it, replicas are moved away. */
+  /** The fraction of a disk that must stay free after adding a replica. Below half of it, leaders are moved away. */
   readonly freeRatioMin: number
 }
 

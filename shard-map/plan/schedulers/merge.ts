@@ -5,6 +5,7 @@
  */
 
 import type { ShardId } from '../../types.ts'
+import { USAGE_MARGIN } from '../disk-usage.ts'
 import { canTakeReplica, sourceLimit } from '../eligibility.ts'
 import { type IndexedShard, isDataShard, isHealthy, isIdle } from '../index-entries.ts'
 import { sharingOf } from '../isolation.ts'
@@ -61,7 +62,9 @@ export function mergePlan(planning: Planning, left: IndexedShard): Plan {
     )
   }
   for (const store of anchor.stores) {
-    if (moved.stores.includes(store) || canTakeReplica(store, moved, settings)) continue
+    // A merge is never undone, so it may fill a disk up to the high watermark.
+    const fits = planning.disks.overflow(store, moved.statistics.bytes) <= USAGE_MARGIN
+    if (moved.stores.includes(store) || (fits && canTakeReplica(store, moved, settings))) continue
     return refusePlan('store-limit', `store ${store.id} cannot receive a replica of shard ${moved.shard.id} now`)
   }
   for (const store of moved.stores) {
