@@ -73,6 +73,12 @@ export function isMovable(entry: IndexedShard): boolean {
   return isIdle(entry) && isHealthy(entry) && isDataShard(entry.shard.id)
 }
 
+/**
+ * The cooldown of a transfer whose target has since lost leadership, as in a rolling restart. No placement is left to
+ * protect, so it only paces the transfers to a store that cannot keep its leaders.
+ */
+const UNDONE_TRANSFER_COOLDOWN_MS = 10_000
+
 /** Whether the shard is in the cooldown that follows a replica move or leadership transfer. */
 export function isInCooldown(
   { statistics }: IndexedShard,
@@ -81,7 +87,9 @@ export function isInCooldown(
   { balance }: PlanSettings,
 ): boolean {
   const lastMs = kind === 'replica' ? statistics.lastMoveMs : statistics.lastTransferMs
-  return lastMs !== undefined && nowMs - lastMs < balance.restMs
+  if (lastMs === undefined || nowMs - lastMs >= balance.restMs) return false
+  const { leader, transferredTo = leader } = statistics
+  return kind === 'replica' || transferredTo === leader || nowMs - lastMs < UNDONE_TRANSFER_COOLDOWN_MS
 }
 
 /**

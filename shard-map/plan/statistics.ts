@@ -59,6 +59,8 @@ export interface ShardStatistics {
   /** The time of the last replica move, which starts a balancing cooldown. `lastTransferMs` is the same for leaders. */
   readonly lastMoveMs: number | undefined
   readonly lastTransferMs: number | undefined
+  /** The target of the transfer at `lastTransferMs`. */
+  readonly transferredTo?: StoreId | undefined
   /** Unordered. Empty unless the shard is busy. */
   readonly keySamples: readonly KeySample[]
   /** The merge target, set once the shard has been frozen for so long that, without an operator, it is orphaned. */

@@ -29,6 +29,7 @@ const FAILURE_COOLDOWN_MS = 30_000
 interface LastMoves {
   lastMoveMs: number | undefined
   lastTransferMs: number | undefined
+  transferredTo?: StoreId | undefined
 }
 
 const NO_MOVES: LastMoves = { lastMoveMs: undefined, lastTransferMs: undefined }
@@ -221,7 +222,9 @@ function after(lastMoves: LastMoves, plan: PlannedOperator, endedMs: number | un
     case 'move':
       return startsCooldown ? { ...lastMoves, lastMoveMs: endedMs } : lastMoves
     case 'transfer-leader':
-      return startsCooldown ? { ...lastMoves, lastTransferMs: endedMs } : lastMoves
+      return startsCooldown
+        ? { ...lastMoves, lastTransferMs: endedMs, transferredTo: plan.influence[0]?.leader }
+        : lastMoves
     case 'add-replica':
     case 'remove-replica':
     case 'remove-learner':

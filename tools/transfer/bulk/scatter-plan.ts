@@ -1,5 +1,6 @@
 /** Plans how to spread the shards that are about to be loaded evenly over the stores. */
 import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
+import { weightOf } from '../../../src/base/index.ts'
 
 export interface ScatterStore {
   readonly id: string
@@ -20,7 +21,7 @@ export interface Placement {
 /** `stores` are those that may receive replicas and leaders. A move never weakens the isolation of a shard. */
 export function planScatter(shards: readonly ScatterShard[], stores: readonly ScatterStore[]): Placement[] {
   const loads = stores
-    .map((store) => ({ ...store, weight: Number(store.labels.weight ?? 1), replicas: 0, leaders: 0 }))
+    .map((store) => ({ ...store, weight: weightOf(store.labels), replicas: 0, leaders: 0 }))
     .filter(({ weight }) => weight > 0)
   type Load = (typeof loads)[number]
   // The first candidate wins a tie.

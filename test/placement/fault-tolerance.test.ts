@@ -1,0 +1,88 @@
+/** The driver keeps working voters and requested learners, and evens out leaders after a rolling restart. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { systemClock } from '../../src/server/system.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { TestCluster, WAIT_MS } from '../store/cluster.ts'
+import { ask, ended, onlyShard, start, votersOf } from './admin.ts'
+
+const pause = (ms: number) => new Promise<void>((resolve) => void systemClock.after(ms, resolve))
+const shardsOf = async (cluster: TestCluster) => (await cluster.router.admin.map()).shards.map(({ id }) => id)
+
+test('lowering the replication factor just after a zone has failed removes the voters of that zone', async () => {
+  await TestCluster.with(
+    { stores: 5, founders: 5, shards: 3, placement: { schedulers: ['repair'] } },
+    async (cluster) => {
+      for (const [i, zone] of [...'aabcc'].entries())
+        await ask(cluster, { what: 'label-store', store: `s${i + 1}`, labels: { zone } })
+      const groups = [1, ...(await shardsOf(cluster))]
+      // An election would delay the driver until it has noticed the failure.
+      for (const group of groups) await cluster.router.admin.transferLeader(group, 's3')
+      await pause(4_000)
+      for (const id of ['s4', 's5']) cluster.crash(id)
+      await ask(cluster, { what: 'configure', settings: [['placement.replicas', 3]] })
+      for (const group of groups) {
+        await poll('three replicas', WAIT_MS, async () => (await votersOf(cluster, group)).length === 3)
+        assert.deepEqual(await votersOf(cluster, group), ['s1', 's2', 's3'])
+      }
+    },
+  )
+})
+
+test('a requested learner survives splits, a new driver and a merge', async () => {
+  await TestCluster.with({ stores: 4, placement: { schedulers: ['repair'] } }, async (cluster) => {
+    const run = async (request: Parameters<typeof start>[1]) =>
+      assert.equal((await ended(cluster, (await start(cluster, request)).id)).state, 'finished')
+    const expectLearners = async (shards: number) => {
+      await pause(6_000)
+      const members = await Promise.all((await shardsOf(cluster)).map((id) => votersOf(cluster, id)))
+      assert.deepEqual(members, new Array(shards).fill(['s1', 's2', 's3', 's4 learner']))
+    }
+    const shard = await onlyShard(cluster)
+    await cluster.client.put('z', 'Z')
+    await run({ kind: 'add-replica', shard, store: 's4', role: 'learner' })
+    await run({ kind: 'split', shard, key: 'g' })
+    const [, right = 0] = await shardsOf(cluster)
+    await run({ kind: 'split', shard: right, key: 'p' })
+    await cluster.restart(await cluster.leaderStore(1))
+    await expectLearners(3)
+    await run({ kind: 'merge', shard: right })
+    await expectLearners(2)
+    await cluster.agree(right)
+  })
+})
+
+test('leaders even out within 30 s of a rolling restart', async () => {
+  await TestCluster.with({ shards: 24, placement: {} }, async (cluster) => {
+    const counts = () =>
+      cluster.runningStores().map(({ replicas }) => [...replicas.values()].filter(({ isLeader }) => isLeader).length)
+    for (const id of ['s1', 's2', 's3']) {
+      // Leaders return to the previous store meanwhile, which starts their cooldown.
+      await pause(8_000)
+      await cluster.stop(id)
+      await pause(4_000)
+      await cluster.start(id)
+    }
+    assert.equal(counts()[2], 0)
+    await pause(30_000)
+    assert.ok(
+      counts().every((count) => count >= 7 && count <= 10),
+      `leaders per store: ${counts()}`,
+    )
+  })
+})
+
+test('a store that is registered in advance joins after all initial members have been replaced', async () => {
+  await TestCluster.with({ stores: 3, founders: 1, late: ['s3'], placement: {} }, async (cluster) => {
+    await cluster.client.put('a', 'A')
+    const { id } = await ask(cluster, { what: 'decommission', store: 's1', dryRun: false })
+    assert.equal((await ended(cluster, id)).state, 'finished')
+    await cluster.stop('s1')
+    assert.equal(await cluster.client.text().get('a'), 'A')
+    await ask(cluster, { what: 'register-store', store: 's3', address: 's3:8080', labels: {} })
+    await cluster.start('s3')
+    await poll('the join', WAIT_MS, () =>
+      cluster.store('s3').map.map.stores.some((store) => store.id === 's3' && store.state === 'up'),
+    )
+  })
+})

@@ -1,0 +1,97 @@
+/** Every kind of call finds its shard after all stores that the client knew have been replaced. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
+import { defineMachine } from '../../src/client/index.ts'
+import { RouterClient } from '../../src/client/router-client.ts'
+import { Queue } from '../../src/recipes/index.ts'
+import { type AdminRouter, createRouter } from '../../src/router/index.ts'
+import { newClientWorld, systemClock } from '../../src/server/system.ts'
+import { openMemoryTransport } from '../../src/transport/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { TestCluster, WAIT_MS } from '../store/cluster.ts'
+
+const OLD = ['s1', 's2', 's3']
+const NEW = ['s4', 's5', 's6']
+
+type Call = (db: RouterClient, admin: AdminRouter) => Promise<unknown>
+
+async function firstValue(items: AsyncIterable<object>): Promise<unknown> {
+  for await (const item of items) if ('value' in item) return item.value
+  return undefined
+}
+
+/** Each call with its expected result. */
+const CALLS: Readonly<Record<string, readonly [Call, unknown]>> = {
+  get: [(db) => db.text().get('a'), 'A'],
+  stale: [(db) => db.text().get('a', { consistency: 'stale' }), 'A'],
+  getMany: [(db) => db.text().getMany(['a', '~']), ['A', undefined]],
+  scan: [(db) => firstValue(db.text().scan({ prefix: 'a' })), 'A'],
+  staleScan: [(db) => firstValue(db.text().scan({ prefix: 'a', consistency: 'stale' })), 'A'],
+  count: [(db) => db.count({ prefix: 'a' }), 1],
+  snapshot: [async (db) => (await db.snapshot()).text().get('a'), 'A'],
+  watch: [(db) => firstValue(db.text().watch({ prefix: 'a', initial: true })), 'A'],
+  increment: [(db) => db.increment('counter', 2, { idempotencyKey: 'once' }), 2],
+  machine: [(db) => db.execute('echo', 'm', 7, { idempotencyKey: 'once' }), 7],
+  lock: [async (db) => (await db.lock('lock', { ttl: 30 })).release(), undefined],
+  queue: [(db) => new Queue(db, 'jobs').push('x', { id: 'j' }), { id: 'j', added: true }],
+  transaction: [
+    (db) =>
+      db.text().transact(async (tx) => {
+        for (const key of ['!t', '~t']) tx.put(key, 'T')
+        return await tx.get('a')
+      }),
+    'A',
+  ],
+  status: [async (_, admin) => NEW.includes((await admin.placementStatus()).leader), true],
+  operators: [(_, admin) => admin.operate({ what: 'list-operators' }), { operators: [] }],
+  transfer: [(_, admin) => admin.transferLeader(PLACEMENT_SHARD, 's5'), undefined],
+}
+
+/** Opens a client with its own copy of the current map. */
+async function connect(cluster: TestCluster, address: string) {
+  const system = { clock: systemClock, random: cluster.random }
+  const transport = openMemoryTransport(cluster.hub, { ...system, clusterId: 'test', address, incarnation: '' })
+  const router = createRouter({
+    ...system,
+    transport,
+    anyStore: () => 's1',
+    discover: async () => ({ stores: cluster.runningStores().map(({ id }) => id) }),
+    close: () => transport.close(),
+  })
+  await router.admin.map()
+  return { db: new RouterClient(router, () => router.close(), undefined, newClientWorld()), admin: router.admin }
+}
+
+for (const end of ['keep running', 'stop', 'lose power'] as const) {
+  test(`every kind of call finds the new stores when the old ones ${end}`, async () => {
+    const machines = () => [defineMachine({ name: 'echo', apply: (_tx, _key, command: number) => command })]
+    const options = { stores: 6, late: NEW, shards: 2, machines, placement: { schedulers: [] } }
+    await TestCluster.with({ ...options, startsWithNewestFormat: true }, async (cluster) => {
+      await cluster.client.put('a', 'A')
+      const clients = await Promise.all(
+        Object.entries(CALLS).map(async ([name, call]) => ({ name, call, ...(await connect(cluster, name)) })),
+      )
+      for (const id of NEW) await cluster.start(id)
+      await poll('six stores', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 6)
+      for (const shard of [...cluster.store('s1').map.map.shards.map(({ id }) => id), PLACEMENT_SHARD]) {
+        for (const [i, from] of OLD.entries()) await cluster.move(shard, from, NEW[i] as string)
+        await cluster.mapped(shard)
+      }
+      for (const id of end === 'keep running' ? [] : OLD) {
+        // Without a network, the store cannot announce that it is leaving.
+        if (end === 'lose power') cluster.hub.partition([id], Object.keys(CALLS))
+        await cluster.stop(id)
+      }
+      const results = []
+      for (const { name, call, db, admin } of clients) {
+        results.push([name, await call[0](db, admin).catch(String)])
+        await db.close()
+      }
+      assert.deepEqual(
+        results,
+        clients.map(({ name, call }) => [name, call[1]]),
+      )
+    })
+  })
+}
