@@ -74,13 +74,14 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
     })
     const share = bytesOf(sample) === 0 ? 1 : bytesOf(needed) / bytesOf(sample)
     const storeBytes = Math.round(store.planned.bytes * share)
-    const { capacityBytes, availableBytes } = store.statistics
+    const { capacityBytes, availableBytes, isLogDisk } = store.statistics
     waiting.push(...sample)
     copied.push(...needed)
     replicas += store.planned.replicas
     bytes += storeBytes
     // Compressed data needs no more space than it takes now.
-    diskBytes += capacityBytes === 0 ? storeBytes : Math.min(storeBytes, capacityBytes - availableBytes)
+    diskBytes +=
+      capacityBytes === 0 || isLogDisk === true ? storeBytes : Math.min(storeBytes, capacityBytes - availableBytes)
   }
   return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? copyObstacle(index, copied, diskBytes) }
 }
@@ -109,12 +110,16 @@ function repairBacklog(planning: Planning): Backlog {
   return { replicas: Math.round(replicas), bytes: Math.round(bytes), obstacle }
 }
 
-/** The sources' excess over their shares. Balancing stops within a tolerance, so it may move less. */
+/** The sources' excess over their shares or disk watermarks. Balancing has a tolerance, so it may move less. */
 function balanceBacklog(planning: Planning): Backlog {
   const balance = new ReplicaBalance(planning)
   const fractions = new Map<IndexedStore, number>()
+  for (const store of planning.index.stores()) {
+    const excess = planning.disks.excessBytes(store)
+    if (excess > 0) fractions.set(store, excess / store.planned.bytes)
+  }
   for (const amount of ['replicas', 'bytes'] as const) {
-    const ideals = replicaIdeals(planning.shares, amount)
+    const ideals = replicaIdeals(amount === 'bytes' ? planning.byteShares : planning.shares, amount)
     for (const store of balance.sources(amount)) {
       const excess = store.planned[amount] - (ideals.get(store) ?? 0)
       if (excess > 0) fractions.set(store, Math.max(fractions.get(store) ?? 0, excess / store.planned[amount]))

@@ -2,7 +2,7 @@
  * Explains why replicas or leaders cannot move. It applies the schedulers' hard constraints and ignores their
  * concurrency limits, so a busy store is never an obstacle.
  */
-import { hasFreeSpace, isEligibleHost, leaderProblem } from './eligibility.ts'
+import { isEligibleHost, leaderProblem, spareBytes } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import type { PlanSettings } from './statistics.ts'
@@ -18,9 +18,9 @@ export function copyObstacle(
 ): string | undefined {
   const { settings } = index
   const stores = [...index.stores()].filter(({ statistics }) => statistics.state !== 'gone')
-  const targets = stores.filter((store) => isAccepting(store) && hasFreeSpace(store, 0, settings))
+  const targets = stores.filter((store) => isAccepting(store) && spareBytes(store, settings) >= 0)
   for (const entry of shards) {
-    if (targets.some((store) => isEligibleHost(store, entry, settings))) continue
+    if (targets.some((store) => mayHost(store, entry, settings))) continue
     const others = stores.filter((store) => !entry.stores.includes(store))
     const reason =
       others.length === 0 ? 'every store already has one' : listRejected(others, 'has too little disk space')
@@ -31,8 +31,8 @@ export function copyObstacle(
   // An upper bound: each store takes as much as fits of the shards that it does not have yet.
   let room = 0
   for (const store of targets) {
-    const share = bytesOf(shards.filter((entry) => isEligibleHost(store, entry, settings))) / sampledBytes
-    room += fittingBytes(store, Math.ceil(share * totalBytes), settings)
+    const share = bytesOf(shards.filter((entry) => mayHost(store, entry, settings))) / sampledBytes
+    room += Math.min(spareBytes(store, settings), Math.ceil(share * totalBytes))
     if (room >= totalBytes) return undefined
   }
   return `the other stores have disk space for only ${Math.floor(room / MiB)} of ${Math.ceil(totalBytes / MiB)} MiB`
@@ -59,16 +59,10 @@ export function bytesOf(shards: readonly IndexedShard[]): number {
   return shards.reduce((sum, { statistics }) => sum + statistics.bytes, 0)
 }
 
-/** The part of `bytes` that the store would accept. A binary search keeps the rule itself in `hasFreeSpace`. */
-function fittingBytes(store: IndexedStore, bytes: number, settings: PlanSettings): number {
-  let low = 0
-  let high = bytes
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2)
-    if (hasFreeSpace(store, middle, settings)) low = middle
-    else high = middle - 1
-  }
-  return low
+/** The staging files of running copies only delay the next one. */
+function mayHost(store: IndexedStore, entry: IndexedShard, settings: PlanSettings): boolean {
+  if (store.receiving === 0) return isEligibleHost(store, entry, settings)
+  return !entry.stores.includes(store) && entry.statistics.bytes <= spareBytes(store, settings)
 }
 
 /** `otherwise` is the reason for a store that is in service. */

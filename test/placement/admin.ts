@@ -1,6 +1,7 @@
 /** Test helpers for the placement driver's admin API. */
 import assert from 'node:assert/strict'
 import type { HandRequest } from '../../shard-map/index.ts'
+import type { MovementDocument, OperatorsDocument } from '../../src/gateway/documents/index.ts'
 import type { OperateRequest } from '../../src/protocol/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { type TestCluster, WAIT_MS } from '../store/cluster.ts'
@@ -38,6 +39,10 @@ export async function ended(cluster: TestCluster, id: string | null, waitMs = WA
     if (shown.state === 'running') throw new Error(JSON.stringify(shown))
     return shown
   })
+}
+
+export async function movements(cluster: TestCluster): Promise<readonly MovementDocument[]> {
+  return (await ask<OperatorsDocument>(cluster, { what: 'list-operators' })).movements ?? assert.fail()
 }
 
 export async function onlyShard(cluster: TestCluster): Promise<number> {

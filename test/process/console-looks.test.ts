@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Page } from 'playwright-core'
-import { heatmapAnswer, mockElection, operatorsAnswer } from '../console/answers.ts'
+import { heatmapAnswer, MOVEMENTS, mockElection, operatorsAnswer } from '../console/answers.ts'
 import { consoleStory } from '../console/story.ts'
 import { assertFits, CHROMIUM_ABSENT, findChromium, openViewer, picture, type Viewer } from '../support/browser.ts'
 import { contrast, faintTexts, parseColour } from '../support/contrast.ts'
@@ -90,6 +90,8 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       const viewer = await openViewer(story.browser(), options)
       const { page } = viewer
       await page.route('**/admin/heatmap', (route) => route.fulfill({ json: heatmapAnswer(Date.now()) }))
+      const status = { ...((await story.cluster().json('s1', '/admin/status')) as object), movements: MOVEMENTS }
+      await page.route('**/admin/status', (route) => route.fulfill({ json: status }))
       const operators = operatorsAnswer(Date.now())
       await page.route('**/admin/operators', (route) => route.fulfill({ json: operators }))
       await page.route('**/admin/operators/60', (route) => route.fulfill({ json: operators.operators[0] }))
@@ -97,6 +99,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       for (const route of PAGES) {
         await story.visit(viewer, route)
         await waitUntilShown(viewer, route)
+        if (route === '') await page.getByText('80 MiB/s · about 2 min 34 s left').waitFor()
         // Operator steps are visible only when expanded.
         for (const id of route === 'operators' ? [60, 58] : []) {
           await page.getByRole('button', { name: `Steps of operator ${id}` }).click()

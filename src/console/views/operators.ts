@@ -8,7 +8,7 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { act } from '../parts/actions/action.ts'
 import { cancelAction, pauseAction, rebalanceAction, resumeAction } from '../parts/actions/operator-actions.ts'
 import { operatorBars, stepBars } from '../parts/cluster/operator-bars.ts'
-import { operatorError, operatorSubject } from '../parts/cluster/operators.ts'
+import { operatorError, operatorSubject, operatorWait } from '../parts/cluster/operators.ts'
 import {
   badge,
   button,
@@ -164,6 +164,6 @@ function operatorCards(operator: Operator, context: Context): Child {
       ),
       operatorError(operator),
     ),
-    card('Steps', stepBars(operator, nowMs)),
+    card('Steps', stepBars(operator, nowMs), operatorWait(operator)),
   ]
 }

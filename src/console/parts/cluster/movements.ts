@@ -21,7 +21,7 @@ export function movementCard(movements: readonly Movement[]): Child {
 export function movementProgress(movement: Movement): Child {
   const { bytesLeft, replicasLeft, bytesPerSecond, secondsLeft, limit, obstacle } = movement
   return h(
-    'div',
+    'div.movement-progress',
     h(
       'p',
       `${bytes(bytesLeft)} in ${plural(replicasLeft, 'replica')} to move`,
