@@ -34,6 +34,7 @@ export interface StoreReport {
   readonly snapshots: number
   /** Undefined if the store cannot measure its disk. */
   readonly disk: DiskStats | undefined
+  readonly isLogDisk: boolean | undefined
   /** Shards whose replica on this store is corrupt. */
   readonly damaged: readonly ShardId[]
 }
@@ -129,6 +130,7 @@ export class Liveness {
       sequence: heartbeat.sequence,
       snapshots,
       disk: diskOf(heartbeat),
+      isLogDisk: heartbeat.isLogDisk,
       damaged,
       replicas: heartbeat.replicas,
       bytes: heartbeat.bytes,

@@ -126,7 +126,9 @@ const LOG_DISK_FREE_MIN = 0.2
 async function scarcerSpace(dir: string): Promise<DiskSpace | undefined> {
   const [data, log] = await spaceOfDisks(dir)
   if (data === undefined || log === undefined) return data
-  return log.availableBytes < Math.min(data.availableBytes, LOG_DISK_FREE_MIN * log.capacityBytes) ? log : data
+  return log.availableBytes < Math.min(data.availableBytes, LOG_DISK_FREE_MIN * log.capacityBytes)
+    ? { ...log, isLogDisk: true }
+    : data
 }
 
 function spaceOfDisks(dir: string): Promise<[data: DiskSpace | undefined, log: DiskSpace | undefined]> {

@@ -389,6 +389,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
         fc.record({ reads: fc.nat(), marked: fc.nat(), wanted: fc.option(fc.nat(), { nil: undefined }) }),
         { nil: undefined },
       ),
+      isLogDisk: fc.option(fc.boolean(), { nil: undefined }),
       syncMs: fc.option(fc.float({ min: 0, max: 1e6, noNaN: true }), { nil: undefined }),
       time: fc.option(
         fc.record({

@@ -3,7 +3,8 @@
  *
  *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...],
  *               [id of a shard no longer led, ...], snapshots, capacityBytes, availableBytes,
- *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null]
+ *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null,
+ *               isLogDisk or null]
  *   formats    [newest supported, marked in the directory, requested or null]
  *   time       [isUsed] or [isUsed, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
@@ -67,6 +68,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
     formatsToPlain(heartbeat.formats),
     timeToPlain(heartbeat.time),
     heartbeat.syncMs ?? null,
+    heartbeat.isLogDisk ?? null,
   ]
 }
 
@@ -137,6 +139,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
     formats: fields.optional(() => fields.nested(readFormats)),
     time: fields.optional(() => fields.nested(readTime)),
     syncMs: fields.optional(() => fields.measure()),
+    isLogDisk: fields.optional(() => fields.flag()),
   }
 }
 

@@ -101,6 +101,8 @@ export interface StoreHeartbeat {
   /** The free space below which the store rejects writes that add data, or 0 if unknown. */
   readonly reserveBytes?: number
   readonly diskState?: DiskState
+  /** True if the disk figures describe a separate disk for the Raft log. */
+  readonly isLogDisk?: boolean | undefined
   /** Omitted by older releases. */
   readonly formats?: StoreFormats | undefined
   /** Omitted by older releases. */

@@ -28,6 +28,7 @@ export class DiskMonitor {
   readonly #stalls: StallDetector
   #figures: DiskStats | undefined
   #assessment: DiskAssessment = UNKNOWN_DISK
+  #isLogDisk: boolean | undefined
   #timer: Timer | undefined
   #stopped = false
 
@@ -45,6 +46,11 @@ export class DiskMonitor {
   /** The last successful measurement, if any. */
   get figures(): DiskStats | undefined {
     return this.#figures
+  }
+
+  /** True if `figures` describe a separate disk for the Raft log. */
+  get isLogDisk(): boolean | undefined {
+    return this.#isLogDisk
   }
 
   get state(): DiskState {
@@ -79,8 +85,10 @@ export class DiskMonitor {
     const before = this.#assessment
     const now = assessDisk(space, diskLimits, before)
     this.#assessment = now
+    this.#isLogDisk = space.isLogDisk
     this.#figures = {
-      ...space,
+      capacityBytes: space.capacityBytes,
+      availableBytes: space.availableBytes,
       reserveBytes: Math.round(reserveBytes(diskLimits, space.capacityBytes)),
       state: now.state,
     }

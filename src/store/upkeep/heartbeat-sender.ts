@@ -23,7 +23,7 @@ const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
 interface Host extends StoreContext {
-  readonly disk: Pick<DiskMonitor, 'figures' | 'state'>
+  readonly disk: Pick<DiskMonitor, 'figures' | 'state' | 'isLogDisk'>
   readonly settings: SettingsCache
   readonly formats: Formats
   readonly time: ClusterClock
@@ -205,6 +205,7 @@ export class HeartbeatSender {
       damaged: [...store.damaged.keys()],
       configVersion: store.settings.config.version,
       reserveBytes: disk?.reserveBytes ?? 0,
+      isLogDisk: store.disk.isLogDisk,
       diskState: store.disk.state,
       formats: store.formats.report,
       time: store.time.report,
