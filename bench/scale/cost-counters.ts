@@ -8,6 +8,7 @@ export type Costs = Readonly<Record<CostName, number>>
 
 const COST_NAMES = [
   'storeUs',
+  'mainThreadUs',
   'brokerUs',
   'brokerBytes',
   'raftMessages',
@@ -48,8 +49,9 @@ function processCounters({ stores, brokers }: RunningFlotilla) {
   const read = (path: string): string => readFileSync(`/proc/${path}`, 'latin1')
   const threads = stores.flatMap(({ pid }) => readdirSync(`/proc/${pid}/task`).map((id) => `${pid}/task/${id}/status`))
   return {
-    storeUs: cpuUs(stores),
-    brokerUs: cpuUs(brokers),
+    storeUs: cpuUs(stores, 'all'),
+    mainThreadUs: cpuUs(stores, 'main'),
+    brokerUs: cpuUs(brokers, 'all'),
     brokerBytes: total(
       brokers.map(({ pid }) => read(`${pid}/io`)),
       'wchar:',
@@ -58,8 +60,11 @@ function processCounters({ stores, brokers }: RunningFlotilla) {
   }
 }
 
-function cpuUs(children: RunningFlotilla['stores']): number {
-  const ms = cpuMsOf(children.map(({ pid }) => pid))
+function cpuUs(children: RunningFlotilla['stores'], threads: 'all' | 'main'): number {
+  const ms = cpuMsOf(
+    children.map(({ pid }) => pid),
+    threads,
+  )
   if (ms === undefined) throw new OperatingError('cannot read the CPU time of a server from /proc')
   return ms * 1000
 }

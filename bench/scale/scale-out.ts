@@ -11,14 +11,15 @@ import { OperatingError } from '../operating-error.ts'
 import { createDataSet, type DataSet, type LoadShape, measure, preload } from '../run/index.ts'
 import { type ChildProcesses, FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
 import { type Costs, costsOf, mapCosts } from './cost-counters.ts'
+import { peersOnceBalanced } from './shard-layout.ts'
 
 export interface ScaleOutOptions {
-  /** In ascending order. The first is the baseline. */
+  /** In ascending order. The first is the baseline, and is also grown to the size of the last. */
   readonly storeCounts: readonly number[]
   readonly brokerCounts: readonly number[]
   readonly rounds: number
   readonly durationMs: number
-  /** For the largest cluster. Others get a share by size, so that V8 sees as many puts in each store. */
+  /** For the smallest cluster. The others run until each of their stores has served as many puts. */
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
@@ -28,13 +29,17 @@ export interface ScaleOutOptions {
 export interface ScaleOutSample {
   readonly round: number
   readonly stores: number
+  /** Whether the cluster was bootstrapped with fewer stores. */
+  readonly isGrown: boolean
+  /** The mean number of stores with which a store shares a shard. */
+  readonly peers: number
   readonly brokers: number
   readonly lanes: number
   readonly putsPerSecond: number
   readonly perPut: Costs
 }
 
-interface Cluster {
+interface Cluster extends Pick<ScaleOutSample, 'isGrown' | 'peers'> {
   readonly running: RunningFlotilla
   readonly data: DataSet
   readonly clock: Clock
@@ -46,6 +51,7 @@ const LANES_PER_STORE = 64 / 3
 const RESUME_MS = 1_000
 const TIMEOUT_MS = 10_000
 const READ_BACK_MS_MAX = 600_000
+const WARM_UP_MS_MAX = 3_600_000
 
 /** The number of puts in flight when the load grows with the cluster. */
 export function proportionalLanes(stores: number): number {
@@ -64,10 +70,15 @@ export async function measureScaleOut(
   const samples: ScaleOutSample[] = []
   for (const brokers of options.brokerCounts) {
     const clusters: Cluster[] = []
-    for (const stores of options.storeCounts) {
-      print(`  starting and warming up: stores ${stores}, brokers ${brokers}`)
-      const shape = { stores, brokers, shards: Math.round(stores * SHARDS_PER_STORE), splitsByLoad: false }
-      clusters.push(await start(new FlotillaSystem(children, shape), options, clock))
+    let putsPerStore: number | undefined
+    for (const size of clusterSizes(options.storeCounts)) {
+      print(`  starting and warming up: stores ${size.stores}, initially ${size.initialStores}, brokers ${brokers}`)
+      const shape = { ...size, brokers, shards: Math.round(size.stores * SHARDS_PER_STORE), splitsByLoad: false }
+      const cluster = await start(new FlotillaSystem(children, shape), options, clock)
+      const served = await warmUp(cluster, putsPerStore, options.runInMs)
+      print(`    ${Math.round(served)} puts per store`)
+      putsPerStore ??= served
+      clusters.push(cluster)
     }
     for (let round = 0; round < options.rounds; round++)
       for (const cluster of rotated(clusters, round)) samples.push(...(await measureRound(cluster, round, options)))
@@ -76,19 +87,37 @@ export async function measureScaleOut(
   return samples
 }
 
+function clusterSizes(storeCounts: readonly number[]): { stores: number; initialStores: number }[] {
+  const bootstrapped = storeCounts.map((stores) => ({ stores, initialStores: stores }))
+  const grown = { stores: Math.max(...storeCounts), initialStores: Math.min(...storeCounts) }
+  return storeCounts.length > 1 ? [...bootstrapped, grown] : bootstrapped
+}
+
 async function start(system: FlotillaSystem, options: ScaleOutOptions, clock: Clock): Promise<Cluster> {
   const running = await system.start(mkdtempSync(join(options.directory, 'cluster-')))
-  const cluster = { running, clock, data: createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1) }
-  const stores = running.stores.length
-  const durationMs = (options.runInMs * stores) / Math.max(...options.storeCounts)
-  await preload(present(running.target('native'), 'the native target'), cluster.data, TIMEOUT_MS, clock)
-  await load(cluster, { lanes: proportionalLanes(stores), durationMs })
-  running.pause()
-  return cluster
+  const peers = await peersOnceBalanced(running)
+  const data = createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1)
+  await preload(present(running.target('native'), 'the native target'), data, TIMEOUT_MS, clock)
+  return { running, clock, data, peers, isGrown: running.launcher.ids.length < running.stores.length }
+}
+
+/**
+ * Runs `putsPerStore` puts per store, or else runs for `runInMs`, and returns the puts per store. V8 optimises each
+ * process by its own call counts, so equal times would leave the stores of a larger cluster colder.
+ */
+async function warmUp(cluster: Cluster, putsPerStore: number | undefined, runInMs: number): Promise<number> {
+  const stores = cluster.running.stores.length
+  const length =
+    putsPerStore === undefined
+      ? { durationMs: runInMs }
+      : { durationMs: WARM_UP_MS_MAX, operationsMax: Math.max(1, Math.ceil(putsPerStore * stores)) }
+  const { putLatency } = await load(cluster, { lanes: proportionalLanes(stores), ...length })
+  cluster.running.pause()
+  return putLatency.count / stores
 }
 
 async function measureRound(cluster: Cluster, round: number, options: ScaleOutOptions): Promise<ScaleOutSample[]> {
-  const { running } = cluster
+  const { running, isGrown, peers } = cluster
   const stores = running.stores.length
   const samples: ScaleOutSample[] = []
   running.resume()
@@ -101,6 +130,8 @@ async function measureRound(cluster: Cluster, round: number, options: ScaleOutOp
     samples.push({
       round,
       stores,
+      isGrown,
+      peers,
       brokers: running.brokers.length,
       lanes,
       putsPerSecond: result.operationsPerSecond,

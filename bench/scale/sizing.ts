@@ -11,7 +11,7 @@ interface ScaleOutRow extends Omit<ScaleOutSample, 'round'> {
   readonly growth: number
 }
 
-const GROWTH_MAX = 1.3
+const GROWTH_MAX = 1.2
 const US_PER_SECOND = 1e6
 const LINK_BYTES_PER_SECOND = 1e9 / 8
 
@@ -26,14 +26,17 @@ export function scaleOutRows(samples: readonly ScaleOutSample[]): ScaleOutRow[] 
   }
   return samples
     .filter(({ round }) => round === 0)
-    .map(({ stores, brokers, lanes }) => {
+    .map(({ stores, isGrown, peers, brokers, lanes }) => {
       const rounds = samples.filter(
-        (other) => other.stores === stores && other.brokers === brokers && other.lanes === lanes,
+        (other) =>
+          other.stores === stores && other.isGrown === isGrown && other.brokers === brokers && other.lanes === lanes,
       )
       const middle = (pick: (sample: ScaleOutSample) => number): number => present(median(rounds.map(pick)), 'a round')
       const perPut = mapCosts((name) => middle((sample) => sample.perPut[name]))
       return {
         stores,
+        isGrown,
+        peers,
         brokers,
         lanes,
         perPut,
@@ -57,13 +60,14 @@ export function scaleOutVerdicts(rows: readonly ScaleOutRow[]): Verdict[] {
   const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)]
   return rows
     .filter(({ stores }) => stores === largest && stores > smallest)
-    .map(({ brokers, lanes, growth }) => ({
-      what: `a put costs ${growth.toFixed(2)} times as much with ${largest} stores as with ${smallest} (brokers: ${brokers}, in flight: ${lanes}, goal: ${GROWTH_MAX})`,
+    .map(({ isGrown, brokers, lanes, growth }) => ({
+      what: `a put costs ${growth.toFixed(2)} times as much with ${largest} ${isGrown ? 'grown' : 'bootstrapped'} stores as with ${smallest} (brokers: ${brokers}, in flight: ${lanes}, goal: ${GROWTH_MAX})`,
       reached: growth <= GROWTH_MAX,
     }))
 }
 
 export function scaleOutTables(rows: readonly ScaleOutRow[]): string[] {
+  const costs = ['store us', 'ratio', 'main thread us', 'broker us', 'broker bytes']
   const counts = ['Raft messages', 'frames', 'turns', 'fsyncs', 'wake-ups']
   const limits = ['store CPU limit', 'broker CPU limit', 'broker network limit', 'projected puts/s']
   return [
@@ -71,7 +75,7 @@ export function scaleOutTables(rows: readonly ScaleOutRow[]): string[] {
     'Measured per put, summed over all stores or brokers:',
     '',
     ...markdownTable([
-      ['stores', 'brokers', 'in flight', 'puts/s', 'store us', 'ratio', 'broker us', 'broker bytes', ...counts],
+      ['stores', 'peers', 'brokers', 'in flight', 'puts/s', ...costs, ...counts],
       ...rows.map(measuredCells),
     ]),
     '',
@@ -85,12 +89,19 @@ export function scaleOutTables(rows: readonly ScaleOutRow[]): string[] {
   ]
 }
 
-function measuredCells({ stores, brokers, lanes, putsPerSecond, growth, perPut }: ScaleOutRow): string[] {
-  const { storeUs, brokerUs, brokerBytes, raftMessages, frames, turns, syncs, wakeUps } = perPut
+function storesCell({ stores, isGrown }: ScaleOutRow): string {
+  return isGrown ? `${stores}, grown` : String(stores)
+}
+
+function measuredCells(row: ScaleOutRow): string[] {
+  const { peers, brokers, lanes, putsPerSecond, growth, perPut } = row
+  const { storeUs, mainThreadUs, brokerUs, brokerBytes, raftMessages, frames, turns, syncs, wakeUps } = perPut
   return [
-    ...[stores, brokers, lanes, putsPerSecond, storeUs].map((value) => value.toFixed(0)),
+    storesCell(row),
+    peers.toFixed(1),
+    ...[brokers, lanes, putsPerSecond, storeUs].map((value) => value.toFixed(0)),
     growth.toFixed(2),
-    ...[brokerUs, brokerBytes].map((value) => value.toFixed(0)),
+    ...[mainThreadUs, brokerUs, brokerBytes].map((value) => value.toFixed(0)),
     ...[raftMessages, frames, turns, syncs, wakeUps].map((value) => value.toFixed(2)),
   ]
 }
@@ -100,5 +111,5 @@ function projectedCells(row: ScaleOutRow): string[] {
   const rates = [...limits, Math.min(...limits)].map((rate) =>
     rate.toLocaleString('en-US', { maximumSignificantDigits: 2 }),
   )
-  return [String(row.stores), String(row.brokers), ...rates, (row.perPut.storeUs / row.perPut.brokerUs).toFixed(1)]
+  return [storesCell(row), String(row.brokers), ...rates, (row.perPut.storeUs / row.perPut.brokerUs).toFixed(1)]
 }

@@ -30,6 +30,8 @@ export interface FlotillaShape {
   readonly name?: SystemName
   /** Defaults to 3. */
   readonly stores?: number
+  /** The number of stores that bootstrap the cluster. The others join it. Defaults to all. */
+  readonly initialStores?: number
   /** Defaults to 1. Stores are assigned round-robin, and native clients use the first. */
   readonly brokers?: number
   /** Defaults to true. */
@@ -94,16 +96,17 @@ export class FlotillaSystem implements System {
     const brokers = await startBrokers(this.#children, this.#broker, ports, directory)
     const brokerUrlOf = (i: number): string => `nats://127.0.0.1:${ports.clients[i % brokerCount]}`
     const brokerUrl = brokerUrlOf(0)
+    const ids = Array.from({ length: storeCount }, (_, i) => `s${i + 1}`)
     const launcher: ClusterLauncher<Child> = new ClusterLauncher({
       clusterId: 'bench',
       root: directory,
-      stores: storeCount,
+      stores: this.#shape.initialStores ?? storeCount,
       shards,
-      // A store that joins later uses the first broker.
-      brokerUrlOf: (id) => brokerUrlOf(Math.max(0, launcher.ids.indexOf(id))),
+      // A store that the caller adds uses the first broker.
+      brokerUrlOf: (id) => brokerUrlOf(Math.max(0, ids.indexOf(id))),
       sectionsOf: () => sectionsOf(this.#shape),
       spawn: (id, file) => {
-        const flags = id === launcher.ids.at(-1) ? slowDiskFlags(this.#shape) : []
+        const flags = id === ids.at(-1) ? slowDiskFlags(this.#shape) : []
         return this.#children.start(
           `store ${id}`,
           process.execPath,
@@ -112,11 +115,13 @@ export class FlotillaSystem implements System {
         )
       },
     })
-    const { ids } = launcher
     for (const id of ids) await launcher.reserve(id)
-    const stores = ids.map((id) => launcher.start(id))
+    const stores = launcher.ids.map((id) => launcher.start(id))
     const readyMs = this.#shape.readyMs ?? READY_MS_PER_STORE * storeCount + READY_MS_PER_SHARD * (shards ?? 0)
-    await launcher.waitReady(ids, readyMs, brokers)
+    await launcher.waitReady(launcher.ids, readyMs, brokers)
+    const joining = ids.slice(stores.length)
+    stores.push(...joining.map((id) => launcher.start(id)))
+    await launcher.waitReady(joining, readyMs, brokers)
     const endpoints = ids.map((id) => launcher.endpoint(id))
     return {
       launcher,

@@ -49,12 +49,12 @@ function difference(end: number | undefined, start: number | undefined): number 
   return end === undefined || start === undefined ? undefined : end - start
 }
 
-export function cpuMsOf(pids: readonly number[]): number | undefined {
+export function cpuMsOf(pids: readonly number[], threads: 'all' | 'main' = 'all'): number | undefined {
   if (pids.length === 0) return undefined
   let ticks = 0
   for (const pid of pids) {
     try {
-      const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
+      const stat = readFileSync(threads === 'all' ? `/proc/${pid}/stat` : `/proc/${pid}/task/${pid}/stat`, 'latin1')
       // The name in parentheses may hold spaces; user and system time are the 12th and 13th fields after it.
       const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
       ticks += Number(fields[11]) + Number(fields[12])

@@ -249,14 +249,15 @@ test('without etcd3, etcd skips only the client workloads', {
   assert.match(ended.stdout, /^skipping etcd in the client workloads: etcd3 is not installed/m)
 })
 
-test('scale-out reports every cost of a cluster with three brokers', {
+test('scale-out reports every cost of bootstrapped and grown clusters with three brokers', {
   skip: missingFlotilla ?? (process.platform !== 'linux' && 'requires /proc'),
 }, async () => {
   const file = join(directory, 'scale-out.json')
-  const words = ['scale', '--parts', 'scale-out', '--stores', '3', '--brokers', '3', '-k', '500']
+  const words = ['scale', '--parts', 'scale-out', '--stores', '3,4', '--brokers', '3', '-k', '500']
   const ended = await bench(...words, '--rounds', '1', '-d', '1s', '--run-in', '0', '--dir', directory, '--json', file)
   assert.equal(ended.code, 0, ended.stderr + ended.stdout)
-  const [{ perPut }] = JSON.parse(readFileSync(file, 'utf8')).parts[0].figures.medians
+  const { perPut, stores, isGrown, peers } = JSON.parse(readFileSync(file, 'utf8')).parts[0].figures.medians.at(-1)
+  assert.deepEqual({ stores, isGrown, peers }, { stores: 4, isGrown: true, peers: 3 })
   for (const [name, cost] of Object.entries(perPut)) assert.ok(Number(cost) > 0, name)
   assert.ok(perPut.brokerBytes > 5 * 256, 'a value reaches three stores and crosses at least two routes')
 })
