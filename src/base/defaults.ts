@@ -7,7 +7,7 @@ const MiB = 1024 * KiB
 
 export const DEFAULTS = {
   bootstrap: { shards: 8, replicas: 3 },
-  storage: { segmentBytes: 64 * MiB, overlayBytes: 32 * MiB },
+  storage: { overlayBytes: 32 * MiB },
   raft: {
     tickMs: 50,
     electionTicks: 10,

@@ -35,6 +35,7 @@ export function nodeSettings(
     dir: store.dir,
     engine: storage.engine,
     logDir: storage.logDir,
+    logBytes: storage.logBytes,
     segmentBytes: storage.segmentBytes,
     overlayBytes: storage.overlayBytes,
     diskLimits: storage.disk,

@@ -1,17 +1,16 @@
 /** Logs are compacted up to the flushed index, never up to a later applied index. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentEvents } from '../../src/base/index.ts'
+import { type DiskState, silentEvents } from '../../src/base/index.ts'
 import type { Entry, MembershipState, ProgressStatus } from '../../src/raft/index.ts'
 import { MemoryLog } from '../../src/storage/index.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { ReplicaLog } from '../../src/store/replica/replica-log.ts'
 import { encodeStateRecord } from '../../src/store/replica/state-record.ts'
-import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
 import type { Store } from '../../src/store/store.ts'
-import { Maintenance } from '../../src/store/upkeep/maintenance.ts'
+import { LogCompactor } from '../../src/store/upkeep/log-compactor.ts'
 
-const GROUP = 7
+const KiB = 1024
 const MEMBERSHIP: MembershipState = {
   voters: [1],
   votersOutgoing: [],
@@ -21,81 +20,152 @@ const MEMBERSHIP: MembershipState = {
 }
 const NO_BYTES = new Uint8Array(0)
 
-type Follower = Pick<ProgressStatus, 'matchIndex' | 'state' | 'heardLately'>
+type Follower = Pick<ProgressStatus, 'matchIndex' | 'nextIndex' | 'state' | 'heardLately'>
 
-/**
- * Runs one flush that covers `flushedIndex` while the replica advances to `appliedIndex`. The log has 100 entries of
- * the given size. The replica is the leader if followers are given.
- */
-async function flush(
-  flushedIndex: number,
-  appliedIndex: number,
-  compactEntries: number,
-  entryBytes = 0,
-  followers: readonly Follower[] = [],
-): Promise<ReplicaLog> {
-  const log = new MemoryLog(() => {}).create(GROUP, 1, { index: 0, term: 0 })
-  const data = new Uint8Array(entryBytes)
-  log.append(
-    Array.from({ length: 100 }, (_, i): Entry => ({ index: i + 1, term: 2, type: 'normal', data })),
-    undefined,
-  )
-  const replicaLog = new ReplicaLog(log, { index: 0, term: 0, membership: MEMBERSHIP })
-  const replica = {
-    group: GROUP,
-    appliedIndex,
-    membership: MEMBERSHIP,
-    log: replicaLog,
-    id: 1,
-    isLeader: followers.length > 0,
-    raft: { status: () => ({ progress: new Map(followers.map((follower, i) => [i + 2, follower])) }) },
-    queue: { isEmpty: true },
-  }
-  const record = encodeStateRecord(flushedIndex, 2, NO_BYTES, NO_BYTES)
+interface Setup {
+  /** One log of 100 entries for each size. */
+  readonly entryBytes?: readonly number[]
+  readonly flushedIndex?: number
+  readonly compactEntries?: number
+  readonly logBytes?: number
+  readonly fileBytes?: number
+  readonly disk?: DiskState
+  readonly retainIndex?: number
+  /** The replicas lead if there are any. */
+  readonly followers?: readonly Follower[]
+  readonly replica?: object
+}
+
+/** The replicas have applied 95 entries, and by default flushed 60. */
+function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] } {
+  const { entryBytes = [10 * KiB], followers = [], flushedIndex = 60, compactEntries = 1_000 } = setup
+  const replicas = entryBytes.map((bytes, position) => {
+    const log = new MemoryLog(() => {}).create(position + 2, 1, { index: 0, term: 0 })
+    const data = new Uint8Array(bytes)
+    log.append(
+      Array.from({ length: 100 }, (_, i): Entry => ({ index: i + 1, term: 2, type: 'normal', data })),
+      undefined,
+    )
+    return {
+      group: log.group,
+      appliedIndex: 95,
+      membership: MEMBERSHIP,
+      log: new ReplicaLog(log, { index: 0, term: 0, membership: MEMBERSHIP }),
+      id: 1,
+      isLeader: followers.length > 0,
+      raft: { status: () => ({ progress: new Map(followers.map((follower, i) => [i + 2, follower])) }) },
+      members: { silent: [] },
+      storeOf: (id: number) => `s${id}`,
+      ...setup.replica,
+    } as unknown as Replica
+  })
   const store = {
     options: {
-      clock: { nowMs: () => 0 },
-      data: { wantsFlush: false, overlayBytes: 1, flush: async () => {}, durableState: () => record },
+      data: { durableState: () => encodeStateRecord(flushedIndex, 2, NO_BYTES, NO_BYTES) },
+      log: { stats: () => ({ bytes: setup.fileBytes ?? 0 }) },
+      logLimits: { bytes: setup.logBytes ?? 2 ** 30 },
       events: silentEvents,
       raft: { compactEntries },
     },
-    loop: { stats: { flushSeconds: { observe: () => {} } } },
-    replicas: new Map([[GROUP, replica as unknown as Replica]]),
+    disk: { state: setup.disk ?? 'ample' },
+    replicas: new Map(replicas.map((replica) => [replica.group, replica])),
   } as unknown as Store
-  const sender = { retainIndex: () => Number.POSITIVE_INFINITY } as unknown as SnapshotSender
-  await new Maintenance(store, sender).stop(true)
-  return replicaLog
+  const compactor = new LogCompactor(store, { retainIndex: () => setup.retainIndex ?? Number.POSITIVE_INFINITY })
+  return { compactor, logs: replicas.map(({ log }) => log) }
 }
 
-test('compaction retains entries applied during the flush, plus the configured tail', async () => {
-  const log = await flush(60, 95, 10)
+function flush(
+  flushedIndex: number,
+  compactEntries: number,
+  bytes = 0,
+  followers: readonly Follower[] = [],
+): ReplicaLog {
+  const { compactor, logs } = storeWith({ flushedIndex, compactEntries, entryBytes: [bytes], followers })
+  compactor.applyRules(0)
+  return logs[0] ?? assert.fail()
+}
+
+function firstIndexes(setup: Setup, idleMs = 0): number[] {
+  const { compactor, logs } = storeWith(setup)
+  compactor.sweep(0)
+  compactor.sweep(idleMs)
+  return logs.map((log) => log.firstIndex())
+}
+
+test('compaction retains entries applied during the flush, plus the configured tail', () => {
+  const log = flush(60, 10)
   assert.deepEqual([log.flushed.index, log.flushed.term], [60, 2])
   assert.equal(log.firstIndex(), 51)
   assert.equal(log.lastIndex(), 100)
 })
 
-test('a short log is not compacted', async () => {
-  const log = await flush(19, 95, 10)
+test('a short log is not compacted', () => {
+  const log = flush(19, 10)
   assert.equal(log.flushed.index, 19)
   assert.equal(log.firstIndex(), 1)
 })
 
-const KiB = 1024
-const FOLLOWING: Follower = { matchIndex: 40, state: 'replicate', heardLately: true }
+const FOLLOWING: Follower = { matchIndex: 40, nextIndex: 41, state: 'replicate', heardLately: true }
 
-test('a large log with few entries is compacted, but not past a follower that is catching up', async () => {
-  assert.equal((await flush(60, 95, 1_000, 300 * KiB)).firstIndex(), 1, 'below the size threshold')
-  assert.equal((await flush(60, 95, 1_000, 400 * KiB)).firstIndex(), 61, 'no follower needs the entries')
-  assert.equal((await flush(60, 95, 1_000, 400 * KiB, [FOLLOWING, { ...FOLLOWING, matchIndex: 90 }])).firstIndex(), 41)
+test('a large log with few entries is compacted, but not past a follower that is catching up', () => {
+  assert.equal(flush(60, 1_000, 300 * KiB).firstIndex(), 1, 'below the size threshold')
+  assert.equal(flush(60, 1_000, 400 * KiB).firstIndex(), 61, 'no follower needs the entries')
+  assert.equal(flush(60, 1_000, 400 * KiB, [FOLLOWING, { ...FOLLOWING, matchIndex: 90 }]).firstIndex(), 41)
   const others: Follower[] = [
     { ...FOLLOWING, heardLately: false },
     { ...FOLLOWING, state: 'snapshot' },
   ]
-  for (const other of others) assert.equal((await flush(60, 95, 1_000, 400 * KiB, [other])).firstIndex(), 61)
+  for (const other of others) assert.equal(flush(60, 1_000, 400 * KiB, [other]).firstIndex(), 61)
 })
 
-test('retention for a lagging follower is bounded in bytes and entries', async () => {
-  assert.equal((await flush(60, 95, 1_000, 1_400 * KiB, [FOLLOWING])).firstIndex(), 61)
-  assert.equal((await flush(60, 95, 10, 0, [{ ...FOLLOWING, matchIndex: 15 }])).firstIndex(), 51)
-  assert.equal((await flush(60, 95, 10, 0, [FOLLOWING])).firstIndex(), 41)
+test('retention for a lagging follower is bounded in bytes and entries', () => {
+  assert.equal(flush(60, 1_000, 1_400 * KiB, [FOLLOWING]).firstIndex(), 61)
+  assert.equal(flush(60, 10, 0, [{ ...FOLLOWING, matchIndex: 15 }]).firstIndex(), 51)
+  assert.equal(flush(60, 10, 0, [FOLLOWING]).firstIndex(), 41)
+})
+
+test('above the limit of the store, the largest logs are compacted first', () => {
+  const entryBytes = [10 * KiB, 30 * KiB, 20 * KiB]
+  assert.deepEqual(firstIndexes({ entryBytes, logBytes: 28_000 * KiB }), [1, 1, 1])
+  assert.deepEqual(firstIndexes({ entryBytes, logBytes: 20_000 * KiB }), [1, 61, 1])
+  assert.deepEqual(firstIndexes({ entryBytes, logBytes: 14_000 * KiB }), [1, 61, 61])
+})
+
+test('an idle group keeps a few entries, and only small ones', () => {
+  const setup = { entryBytes: [100, 10 * KiB], flushedIndex: 95 }
+  assert.deepEqual(firstIndexes(setup, 59_000), [1, 1])
+  assert.deepEqual(firstIndexes(setup, 60_000), [80, 96])
+  const { compactor, logs } = storeWith(setup)
+  compactor.sweep(0)
+  logs[0]?.log.append([{ index: 101, term: 2, type: 'normal', data: NO_BYTES }], undefined)
+  compactor.sweep(60_000)
+  assert.deepEqual(
+    logs.map((log) => log.firstIndex()),
+    [1, 96],
+  )
+})
+
+const TRIGGERS: readonly (readonly [name: string, setup: Setup, idleMs: number])[] = [
+  ['idleness', {}, 60_000],
+  ['too many entries', { logBytes: 64 * KiB }, 0],
+  ['oversized files', { fileBytes: 2 ** 31 }, 0],
+  ['a full disk', { disk: 'full' }, 0],
+]
+
+for (const [name, trigger, idleMs] of TRIGGERS) {
+  test(`compaction for ${name} keeps the entries that are still needed`, () => {
+    const first = (setup: Setup) => firstIndexes({ ...trigger, ...setup }, idleMs)[0]
+    assert.equal(first({}), 61, 'unflushed entries')
+    assert.equal(first({ replica: { merging: {} } }), 1, 'the tail of a merge')
+    assert.equal(first({ retainIndex: 30 }), 31, 'a running snapshot')
+    assert.equal(first({ followers: [FOLLOWING] }), 41, 'a responsive follower')
+    assert.equal(first({ followers: [{ ...FOLLOWING, heardLately: false }] }), 61, 'an unreachable follower')
+    const followers: Follower[] = [{ state: 'probe', matchIndex: 0, nextIndex: 31, heardLately: false }]
+    assert.equal(first({ followers }), 1, 'a follower that installs a snapshot')
+    assert.equal(first({ followers, replica: { members: { silent: [{ store: 's2' }] } } }), 61, 'and never responds')
+  })
+}
+
+test('entries for a follower do not fill the disk of its leader', () => {
+  assert.deepEqual(firstIndexes({ disk: 'full', logBytes: 64 * KiB, followers: [FOLLOWING] }), [61])
 })

@@ -15,16 +15,28 @@ interface Estimate {
   readonly refuse: (error: Error) => void
 }
 
+function logOf(flushedIndex: number, onCompact: (index: number) => void) {
+  let first = 1
+  const bounds = { firstIndex: () => first, lastIndex: () => flushedIndex }
+  const compact = (index: number): void => {
+    onCompact(index)
+    first = index + 1
+  }
+  return { ...bounds, flushed: { index: flushedIndex }, log: { ...bounds, bytes: 0 }, compact }
+}
+
 /** A store with one shard, whose size requests are collected in `estimates`. */
 function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store: Store; readonly replica: Replica } {
   const data = {
     overlayBytes: 0,
+    reclaim: () => {},
+    durableState: () => undefined,
     scanSize: () =>
       new Promise((answer, refuse) => {
         estimates.push({ answer, refuse })
       }),
   }
-  const log = { collectGarbage: () => {} }
+  const log = { collectGarbage: () => {}, stats: () => ({ bytes: 0, bytesWritten: 0 }) }
   const replica = {
     group: 7,
     changedIndex: 5,
@@ -33,11 +45,21 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
     bytes: 1,
     keys: 1,
     shard: { start: '', end: undefined },
+    log: logOf(0, () => {}),
     load: { roll: () => {} },
     members: { observe: () => {} },
   } as unknown as Replica
   const store = {
-    options: { clock, data, log, events: silentEvents, logger: silentLogger },
+    options: {
+      clock,
+      data,
+      log,
+      events: silentEvents,
+      logger: silentLogger,
+      raft: { compactEntries: 100 },
+      logLimits: { bytes: 2 ** 30 },
+    },
+    disk: { state: 'ample' },
     replicas: new Map([[7, replica]]),
     loop: { writeSoon: () => {}, active: new Set(), recentlyActive: new RecentlyActive() },
   } as unknown as Store
@@ -100,17 +122,11 @@ test('corruption found during compaction stops that replica, and other logs are 
   const shortened: number[] = []
   const contained: unknown[] = []
   const rotten = new LogStoreError('DAMAGED', 'the log of group 7 is damaged')
-  const logOf = (compact: (index: number) => void) => ({
-    flushed: { index: 90_000 },
-    log: { bytes: 0, firstIndex: () => 1 },
-    firstIndex: () => 1,
-    compact,
-  })
   const fail = (): never => {
     throw rotten
   }
-  const healthy = { ...damaged, group: 8, log: logOf((index) => shortened.push(index)) }
-  Object.assign(damaged, { log: logOf(fail) })
+  const healthy = { ...damaged, group: 8, log: logOf(90_000, (index) => shortened.push(index)) }
+  Object.assign(damaged, { log: logOf(90_000, fail) })
   for (const each of [damaged, healthy]) Object.assign(each, { queue: { isEmpty: true }, isLeader: false })
   Object.assign(store, {
     replicas: new Map([
@@ -118,16 +134,17 @@ test('corruption found during compaction stops that replica, and other logs are 
       [8, healthy],
     ]),
   })
-  Object.assign(store.options, { raft: { compactEntries: 100 } })
   Object.assign(store.options.data, {
     scanSize: () => Promise.resolve({ bytes: 0, keys: 0, isSettled: true }),
     overlayBytes: 1,
     flush: () => Promise.resolve(),
-    durableState: () => undefined,
   })
   Object.assign(store.loop, {
     stats: { flushSeconds: { observe: () => {} } },
-    contain: (replica: Replica, error: unknown) => contained.push(replica.group, error),
+    contain: (replica: Replica, error: unknown) => {
+      contained.push(replica.group, error)
+      Object.assign(replica, { isRetired: true })
+    },
   })
   const retainIndex = (): number => Number.MAX_SAFE_INTEGER
   const maintenance = new Maintenance(store, { retainIndex } as unknown as SnapshotSender)

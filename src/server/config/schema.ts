@@ -182,7 +182,14 @@ const storage = z.strictObject({
     optionalPath('a directory'),
     'an existing directory for the Raft log, normally on its own disk. See [deployment.md](../operations/deployment.md#a-separate-log-disk)',
   ),
-  segmentBytes: setting(size(4 * KiB, GiB), 'size of a log segment', { default: DEFAULTS.storage.segmentBytes }),
+  logBytes: setting(
+    optional(size(MiB, 1024 * GiB)),
+    'size limit for the Raft log files of the whole store. Entries that a responsive follower needs may exceed it. Defaults to 5% of the disk, up to 1GiB',
+  ),
+  segmentBytes: setting(
+    optional(size(4 * KiB, GiB)),
+    'size of a log segment. Defaults to a sixteenth of `storage.logBytes`, up to 64MiB',
+  ),
   overlayBytes: setting(
     size(64 * KiB, 16 * GiB),
     'memory limit for applied writes that are durable in the log but not yet flushed to the engine',
@@ -249,7 +256,7 @@ const raft = z.strictObject({
   ),
   compactEntries: setting(
     whole(1, 100_000_000),
-    'log entries retained for lagging followers; a follower that is further behind receives a snapshot',
+    'log entries that an active shard retains for lagging followers, as far as `storage.logBytes` allows; a follower that is further behind receives a snapshot',
     {
       default: DEFAULTS.raft.compactEntries,
     },

@@ -32,6 +32,7 @@ export interface StoreSettings {
   readonly storage?: Section<{
     engine: 'classic-level' | 'rocksdb' | 'memory'
     logDir: string
+    logBytes: Size
     segmentBytes: Size
     overlayBytes: Size
     scrubBytesPerSecond: Size

@@ -27,7 +27,8 @@ test('the defaults match the documentation', () => {
     storage: {
       engine: 'classic-level',
       logDir: undefined,
-      segmentBytes: 64 * MiB,
+      logBytes: undefined,
+      segmentBytes: undefined,
       overlayBytes: 32 * MiB,
       scrubBytesPerSecond: 4 * MiB,
       disk: { reserve: undefined, warnAt: [0.8, 0.9, 0.95] },

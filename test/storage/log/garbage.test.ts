@@ -310,3 +310,24 @@ test('thousands of small records are moved over several calls', async () => {
   assert.equal(before[1]?.entries.length, 600)
   assert.deepEqual(pictures(openLog(files.copy(), SEGMENT_BYTES)), before)
 })
+
+test('an urgent collection frees the newest segment, and loses nothing in a crash after any step', async () => {
+  for (let steps = 1; steps <= 4; steps++) {
+    const files = memoryFiles(steps)
+    const log = openLog(files, 64 * 1024)
+    const group = log.create(1, 1, { index: 0, term: 0 })
+    group.append(entriesOf(1, 40, 1, 1_000), hardState(1, 1, 40))
+    group.append(entriesOf(41, 42), undefined)
+    group.compact(40)
+    await sync(log)
+    const expected = pictures(log)
+    for (let step = 0; step < steps; step++) {
+      log.collectGarbage(true)
+      await sync(log)
+    }
+    assert.equal(log.hasMoreGarbage, steps < 3)
+    assert.equal(log.stats().bytes > 40_000, steps < 3)
+    files.crash()
+    assert.deepEqual(pictures(openLog(files)), expected)
+  }
+})

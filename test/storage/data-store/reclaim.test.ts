@@ -1,0 +1,105 @@
+/** The engines return the space of deleted data without further writes. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { describe, type TestContext, test } from 'node:test'
+import { metadataRowKey } from '../../../src/storage/data-keys.ts'
+import { type DataStore, metadataRowsOf, type SpaceContext } from '../../../src/storage/index.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
+import { bytes, engines, openStore } from './support.ts'
+
+const MiB = 1024 * 1024
+const ALL = { start: '', end: undefined }
+const LEFT = { start: '', end: 'm' }
+const RIGHT = { start: 'm', end: undefined }
+const VALUE = randomBytes(16 * 1024)
+/** One MiB of values. */
+const KEYS = 64
+
+function contextOf(ranges: readonly (typeof LEFT | typeof RIGHT)[], availableBytes = 15 * MiB): SpaceContext {
+  return {
+    disk: () => ({ capacityBytes: 20 * MiB, availableBytes }),
+    ranges: () => ranges.map((range) => ({ range, version: 1 })),
+    hasDamagedReplicas: () => false,
+  }
+}
+
+async function write(store: DataStore, group: number, prefix: string, value: Uint8Array | undefined, step = 1) {
+  for (let i = 0; i < KEYS; i += step) {
+    if (value === undefined) store.delete(group, `${prefix}${i}`)
+    else store.put(group, `${prefix}${i}`, value)
+  }
+  store.setState(group, bytes('state'))
+  await store.flush()
+}
+
+function reclaimed(store: DataStore, context: SpaceContext, isDone: () => Promise<boolean>): Promise<unknown> {
+  return poll('the space to return', 20_000, async () => {
+    for (const { range, version } of context.ranges()) await store.scanSize(range, version, 1_000)
+    store.reclaim(context)
+    return await isDone()
+  })
+}
+
+for (const engine of engines.filter(({ name }) => name === 'classic-level' || name === 'rocksdb')) {
+  /** Two groups with one MiB each, in tables. */
+  async function filled(t: TestContext, place = engine.place()): Promise<DataStore> {
+    const store = await openStore(place)
+    t.after(() => store.close().catch(() => {}))
+    await write(store, 2, 'a', VALUE)
+    await write(store, 3, 'x', VALUE)
+    assert.equal(await store.compact(contextOf([LEFT, RIGHT])), undefined)
+    assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
+    return store
+  }
+
+  describe(engine.name, () => {
+    test('the space of a removed replica returns after a restart', async (t) => {
+      const place = engine.place()
+      const before = await filled(t, place)
+      await before.destroyGroup(2, LEFT)
+      await before.close()
+      const store = await openStore(place)
+      t.after(() => store.close())
+      await reclaimed(store, contextOf([RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
+      assert.deepEqual(await store.getMany(['a1', 'x1']), [undefined, VALUE])
+    })
+
+    test('the space of deleted keys and metadata rows returns', async (t) => {
+      const store = await filled(t)
+      const context = contextOf([LEFT, RIGHT])
+      const row = metadataRowKey('a\0\x01')
+      await write(store, 2, row, VALUE)
+      await store.compact(context)
+      await write(store, 2, row, undefined)
+      await write(store, 3, 'x', undefined)
+      const used = async () => (await store.diskBytes(ALL)) + (await store.diskBytes(metadataRowsOf(ALL)))
+      await reclaimed(store, context, async () => (await used()) < 1.1 * MiB)
+    })
+
+    test('on a nearly full disk, a range is compacted although most of it is live', async (t) => {
+      const store = await filled(t)
+      await write(store, 2, 'a', undefined, 3)
+      await reclaimed(store, contextOf([LEFT, RIGHT], 5 * MiB), async () => (await store.diskBytes(ALL)) < 1.8 * MiB)
+    })
+
+    test('a compaction that would fill the disk does not start', async (t) => {
+      const store = await filled(t)
+      await store.destroyGroup(2, LEFT)
+      const full = contextOf([RIGHT], 2.5 * MiB)
+      store.reclaim(full)
+      assert.notEqual(await store.compact(full), undefined)
+      assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
+      assert.equal(await store.compact(contextOf([RIGHT], 3.5 * MiB)), undefined)
+      assert.ok((await store.diskBytes(ALL)) < 1.1 * MiB)
+    })
+
+    test('space that a view retained during a compaction returns when it closes', async (t) => {
+      const store = await filled(t)
+      const view = store.pin(RIGHT)
+      await store.destroyGroup(2, LEFT)
+      assert.notEqual(await store.compact(contextOf([RIGHT])), undefined)
+      await view.close()
+      await reclaimed(store, contextOf([RIGHT]), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
+    })
+  })
+}
