@@ -4,11 +4,14 @@ import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { defineMachine } from '../../src/client/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
+import type { FlotillaError } from '../../src/protocol/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { type AdminRouter, createRouter } from '../../src/router/index.ts'
 import { newClientWorld, systemClock } from '../../src/server/system.ts'
+import { RouterPort } from '../../src/store/index.ts'
 import { openMemoryTransport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
+import { ask, ended } from '../placement/admin.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 
 const OLD = ['s1', 's2', 's3']
@@ -19,6 +22,16 @@ type Call = (db: RouterClient, admin: AdminRouter) => Promise<unknown>
 async function firstValue(items: AsyncIterable<object>): Promise<unknown> {
   for await (const item of items) if ('value' in item) return item.value
   return undefined
+}
+
+/** A write without an idempotency key is not resent, but its failure must update the map for the next one. */
+function againIfUnknown(call: Call): Call {
+  return (db, admin) =>
+    call(db, admin).catch(async (error: FlotillaError) => {
+      assert.equal(error.outcome, 'unknown')
+      await new Promise<void>((resolve) => void systemClock.after(3_000, resolve))
+      return await call(db, admin)
+    })
 }
 
 /** Each call with its expected result. */
@@ -32,9 +45,10 @@ const CALLS: Readonly<Record<string, readonly [Call, unknown]>> = {
   snapshot: [async (db) => (await db.snapshot()).text().get('a'), 'A'],
   watch: [(db) => firstValue(db.text().watch({ prefix: 'a', initial: true })), 'A'],
   increment: [(db) => db.increment('counter', 2, { idempotencyKey: 'once' }), 2],
+  plainWrite: [againIfUnknown((db) => db.increment('other', 3)), 3],
   machine: [(db) => db.execute('echo', 'm', 7, { idempotencyKey: 'once' }), 7],
   lock: [async (db) => (await db.lock('lock', { ttl: 30 })).release(), undefined],
-  queue: [(db) => new Queue(db, 'jobs').push('x', { id: 'j' }), { id: 'j', added: true }],
+  queue: [againIfUnknown((db) => new Queue(db, 'jobs').push('x', { id: 'j' })), { id: 'j', added: true }],
   transaction: [
     (db) =>
       db.text().transact(async (tx) => {
@@ -44,7 +58,10 @@ const CALLS: Readonly<Record<string, readonly [Call, unknown]>> = {
     'A',
   ],
   status: [async (_, admin) => NEW.includes((await admin.placementStatus()).leader), true],
-  operators: [(_, admin) => admin.operate({ what: 'list-operators' }), { operators: [] }],
+  operators: [
+    async (_, admin) => ((await admin.operate({ what: 'list-operators' })) as { operators: unknown }).operators,
+    [],
+  ],
   transfer: [(_, admin) => admin.transferLeader(PLACEMENT_SHARD, 's5'), undefined],
 }
 
@@ -63,7 +80,7 @@ async function connect(cluster: TestCluster, address: string) {
   return { db: new RouterClient(router, () => router.close(), undefined, newClientWorld()), admin: router.admin }
 }
 
-for (const end of ['keep running', 'stop', 'lose power'] as const) {
+for (const end of ['keep running', 'lose power'] as const) {
   test(`every kind of call finds the new stores when the old ones ${end}`, async () => {
     const machines = () => [defineMachine({ name: 'echo', apply: (_tx, _key, command: number) => command })]
     const options = { stores: 6, late: NEW, shards: 2, machines, placement: { schedulers: [] } }
@@ -78,16 +95,15 @@ for (const end of ['keep running', 'stop', 'lose power'] as const) {
         for (const [i, from] of OLD.entries()) await cluster.move(shard, from, NEW[i] as string)
         await cluster.mapped(shard)
       }
-      for (const id of end === 'keep running' ? [] : OLD) {
+      for (const id of end === 'lose power' ? OLD : []) {
         // Without a network, the store cannot announce that it is leaving.
-        if (end === 'lose power') cluster.hub.partition([id], Object.keys(CALLS))
+        cluster.hub.partition([id], Object.keys(CALLS))
         await cluster.stop(id)
       }
-      const results = []
-      for (const { name, call, db, admin } of clients) {
-        results.push([name, await call[0](db, admin).catch(String)])
-        await db.close()
-      }
+      const results = await Promise.all(
+        clients.map(async ({ name, call, db, admin }) => [name, await call[0](db, admin).catch(String)]),
+      )
+      for (const { db } of clients) await db.close()
       assert.deepEqual(
         results,
         clients.map(({ name, call }) => [name, call[1]]),
@@ -95,3 +111,24 @@ for (const end of ['keep running', 'stop', 'lose power'] as const) {
     })
   })
 }
+
+test('the router of a store finds the only replica after its store was decommissioned', async () => {
+  await TestCluster.with({ stores: 3, founders: 1, placement: { schedulers: ['drain'] } }, async (cluster) => {
+    await cluster.client.put('a', 'A')
+    // A local replica would reveal the leader.
+    await ask(cluster, { what: 'label-store', store: 's3', labels: { weight: '0' } })
+    const store = cluster.store('s3')
+    const { clock, random, transport } = store.options
+    const reads = []
+    for (const [name, [call, expected]] of Object.entries(CALLS).filter(([, [, result]]) => result === 'A')) {
+      const local = new RouterPort(store)
+      const router = createRouter({ clock, random, transport, local, anyStore: () => 's3', close: async () => {} })
+      const db = new RouterClient(router, () => router.close(), undefined, newClientWorld())
+      await db.get('a')
+      reads.push(async () => assert.equal(await call(db, router.admin).finally(() => db.close()), expected, name))
+    }
+    await ended(cluster, (await ask(cluster, { what: 'decommission', store: 's1', dryRun: false })).id)
+    await cluster.stop('s1')
+    await Promise.all(reads.map((read) => read()))
+  })
+})

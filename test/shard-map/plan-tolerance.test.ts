@@ -28,7 +28,14 @@ function settledOn(model: ReturnType<typeof cluster>): string[] {
 
 for (const scenario of ZONE_SCENARIOS) {
   test(`the invariants hold when ${scenario.description}`, () => {
-    const { report } = runScenario(scenario, { stores: 0, shards: 0, seed: 1, roundsMax: 1000, stopwatch: () => 0 })
+    const { report } = runScenario(scenario, {
+      stores: 0,
+      shards: 0,
+      seed: 1,
+      roundsMax: 1000,
+      stopwatch: () => 0,
+      cpuMs: () => 0,
+    })
     assert.deepEqual([report.violations, report.isQuiet], [[], true])
   })
 }

@@ -14,6 +14,7 @@ import { type Influence, type Plan, type PlanRefusal, refusePlan } from '../oper
 import type { PlacementIndex } from '../placement-index.ts'
 import { type Planning, SCANNED_MAX } from '../planning.ts'
 import { opsPerSecond, type PlanSettings } from '../statistics.ts'
+import { votersOf } from '../voters.ts'
 
 const SCHEDULER = 'merge'
 /** A merged shard may reach at most this fraction of the split thresholds. */
@@ -55,7 +56,7 @@ export function mergePlan(planning: Planning, left: IndexedShard): Plan {
   if (!plan.ok) return plan
   const moved = plan.operator.steps[0]?.shard === left.shard.id ? left : right
   const anchor = moved === left ? right : left
-  if (sharingOf(anchor.stores) > sharingOf(moved.stores)) {
+  if (sharingOf(votersOf(anchor)) > sharingOf(votersOf(moved))) {
     return refusePlan(
       'worse-isolation',
       `shard ${anchor.shard.id} is less isolated than ${moved.shard.id}; isolation comes first`,
@@ -194,7 +195,7 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
     return refusePlan('too-soon', `shard ${shard.id} has just been merged, and its load is being measured`)
   if (statistics.isTentative === true)
     return refusePlan('too-soon', `the leader of shard ${shard.id} has not measured its size and load yet`)
-  if (!isHealthy(entry) || shard.replicas.length !== settings.replicas) {
+  if (!isHealthy(entry) || votersOf(entry).length !== settings.replicas) {
     return refusePlan('replica-unfit', `shard ${shard.id} does not have exactly ${settings.replicas} healthy voters`)
   }
   return undefined

@@ -22,6 +22,7 @@ import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
 import { STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TENANT_MUTANTS } from './tenant-mutants.ts'
+import { TOLERANCE_MUTANTS } from './tolerance-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
 import { TRANSFER_MUTANTS } from './transfer-mutants.ts'
 import { WATCH_MUTANTS } from './watch-mutants.ts'
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,
   ...PLACEMENT_MUTANTS,
+  ...TOLERANCE_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...FORMAT_MUTANTS,
