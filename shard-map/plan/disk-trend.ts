@@ -34,11 +34,11 @@ export class DiskObserver implements DiskTrend {
   unmeasuredBytes = 0
   isChanging = false
   #capacityBytes = 0
-  /** The last sample before the store's data began to shrink. */
-  #peak: Sample | undefined
-  #lastRemoval: Sample | undefined
-  /** The lowest measurement since `#peak`. */
-  #usedBytesMin = 0
+  /** The last sample without unreclaimed space. */
+  #base: Sample | undefined
+  #removedMs = 0
+  /** The bytes removed since `#removedMs`. */
+  #removedBytes = 0
   /** The samples of the last `MEASURE_MS`, oldest first. */
   #recent: Sample[] = []
   #replicas: number | undefined
@@ -56,30 +56,35 @@ export class DiskObserver implements DiskTrend {
     this.isChanging = nowMs - this.#changedMs < CHANGING_MS
     // Samples of a different disk are not comparable. Some file systems, such as ZFS, vary their capacity slightly.
     if (Math.abs(capacityBytes - this.#capacityBytes) > REMOVAL_MIN * capacityBytes) {
-      this.#peak = undefined
+      this.#base = undefined
       this.#recent = []
     }
     this.#capacityBytes = capacityBytes
     if (capacityBytes === 0) return
     const sample = { atMs: nowMs, shardBytes, usedBytes: capacityBytes - availableBytes }
     this.unreclaimedBytes = this.#unreclaimed(sample)
+    if (this.unreclaimedBytes === 0) {
+      this.#base = sample
+      this.#removedMs = nowMs
+      this.#removedBytes = 0
+    }
     this.unmeasuredBytes = this.#unmeasured(sample)
   }
 
   #unreclaimed(now: Sample): number {
-    const peak = this.#peak
-    const removal = this.#lastRemoval ?? now
-    if (peak === undefined || now.shardBytes >= peak.shardBytes || now.atMs - removal.atMs > RECLAIM_MS) {
-      this.#peak = now
-      this.#lastRemoval = now
-      this.#usedBytesMin = now.usedBytes
-      return 0
-    }
-    if (removal.shardBytes - now.shardBytes >= REMOVAL_MIN * this.#capacityBytes) this.#lastRemoval = now
-    this.#usedBytesMin = Math.min(this.#usedBytesMin, now.usedBytes)
+    const base = this.#base
+    if (base === undefined || now.atMs - this.#removedMs > RECLAIM_MS) return 0
     // Shards that are larger than the used space are stored compressed.
-    const removed = (peak.shardBytes - now.shardBytes) * Math.min(1, peak.usedBytes / peak.shardBytes)
-    return Math.max(0, removed - (peak.usedBytes - this.#usedBytesMin))
+    const scale = Math.min(1, base.usedBytes / Math.max(1, base.shardBytes))
+    const removed = scale * Math.max(0, (this.#recent.at(-1) ?? now).shardBytes - now.shardBytes)
+    this.#removedBytes += removed
+    if (this.#removedBytes >= REMOVAL_MIN * this.#capacityBytes) {
+      this.#removedMs = now.atMs
+      this.#removedBytes = 0
+    }
+    // Only removals raise the estimate, so that it never excuses space that another program takes.
+    const unexplained = now.usedBytes - base.usedBytes - scale * (now.shardBytes - base.shardBytes)
+    return Math.max(0, Math.min(this.unreclaimedBytes + removed, unexplained))
   }
 
   #unmeasured(now: Sample): number {

@@ -16,8 +16,10 @@ const LOW_WATERMARK = 0.7
 export const USAGE_MARGIN = 0.05
 /** A store may hold this much on a disk that other programs have filled, because moving it away would not help. */
 const NEGLIGIBLE = 0.01
-/** The largest deviation from a store's share of bytes that a rebalancing leaves. */
-const DEVIATION_MAX = 0.04
+/** The tolerance around a store's share of bytes on a small disk. Recently moved shards stay until twice as much. */
+const TOLERANCE = 0.025
+/** The free space that compaction needs. Disks below 128 MiB get lower watermarks to keep it, by up to 25 points. */
+const WORKING_BYTES = 32 << 20
 
 export class DiskUsage {
   readonly #settings: PlanSettings
@@ -30,7 +32,8 @@ export class DiskUsage {
     let isChanging = false
     for (const store of index.stores()) {
       isChanging ||= store.disk?.isChanging === true
-      if (isAccepting(store) && isMeasured(store)) emptiest = Math.min(emptiest, usageWith(store, 0))
+      if (!isAccepting(store) || !isMeasured(store)) continue
+      emptiest = Math.min(emptiest, usageWith(store, 0))
     }
     this.#low = Math.max(LOW_WATERMARK, emptiest + USAGE_MARGIN)
     this.#isChanging = isChanging
@@ -83,7 +86,7 @@ export class DiskUsage {
   bytesToleranceMin(store: IndexedStore): number {
     const { bytesToleranceMin } = this.#settings.balance
     if (!this.#isChanging || !isMeasured(store)) return bytesToleranceMin
-    return Math.min(bytesToleranceMin, DEVIATION_MAX * store.statistics.capacityBytes)
+    return Math.min(bytesToleranceMin, TOLERANCE * store.statistics.capacityBytes)
   }
 
   #isCritical(store: IndexedStore): boolean {
@@ -103,7 +106,10 @@ function targetUsage(store: IndexedStore, bytes: number): number {
 
 function usageWith(store: IndexedStore, bytes: number): number {
   const { capacityBytes, availableBytes } = store.statistics
-  return isMeasured(store) ? (capacityBytes - availableBytes + bytes) / capacityBytes : 0
+  if (!isMeasured(store)) return 0
+  const aboveWatermarks = (1 - LOW_WATERMARK - USAGE_MARGIN) * capacityBytes
+  const workingBytes = Math.max(0, Math.min(aboveWatermarks, WORKING_BYTES - aboveWatermarks))
+  return (capacityBytes - availableBytes + workingBytes + bytes) / capacityBytes
 }
 
 function unreclaimedBytes({ disk }: IndexedStore): number {

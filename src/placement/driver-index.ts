@@ -118,6 +118,7 @@ export class DriverIndex {
         capacityBytes: report?.disk?.capacityBytes ?? 0,
         availableBytes: report?.disk?.availableBytes ?? 0,
         reserveBytes: report?.disk?.reserveBytes ?? 0,
+        isLogDisk: report?.isLogDisk,
         snapshots: report?.snapshots ?? 0,
         slowSyncMs: liveness.slowSyncMs(info.id),
       })

@@ -106,8 +106,7 @@ export class ReplicaBalance {
       replicas: planning.order(stores, (store) => this.#relative(store, 'replicas')),
       bytes: planning.order(stores, (store) => this.#relative(store, 'bytes')),
     }
-    const { replicasToleranceMin } = settings.balance
-    const bytesToleranceMin = stores.reduce((most, store) => Math.max(most, planning.disks.bytesToleranceMin(store)), 1)
+    const { replicasToleranceMin, bytesToleranceMin } = settings.balance
     this.#scale = {
       replicas: 1 / Math.max(replicasToleranceMin, this.#meanIdeal('replicas')),
       bytes: 1 / Math.max(bytesToleranceMin, this.#meanIdeal('bytes')),
