@@ -36,3 +36,13 @@ test('running merges count towards the minimum number of shards', () => {
   model.index.removeShard(first.other.shard)
   assert.equal(planned(model, 'merge').length, 1, 'a committed merge counts once while its operator finishes')
 })
+
+test('a merged shard waits for its load to be measured, but not for another cooldown', () => {
+  const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 3_600_000, shardsMin: 1 }
+  const { nowMs } = cluster(stores(3), [])
+  const merges = (sinceMs: number): number => {
+    const shard = { on: 's1 s2 s3', statistics: { bytes: MiB, lastMergeMs: nowMs - sinceMs } }
+    return planned(cluster(stores(3), [shard, shard], { merge }), 'merge').length
+  }
+  assert.deepEqual([merges(9_999), merges(10_000)], [0, 1])
+})

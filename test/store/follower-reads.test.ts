@@ -7,6 +7,7 @@ import { createRouter } from '../../src/router/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { RouterPort } from '../../src/store/index.ts'
 import { LoadMeter } from '../../src/store/replica/load-meter.ts'
+import { delay } from '../../tools/dev/cluster/poll.ts'
 import { scaled } from '../support/scale.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -81,4 +82,20 @@ test('follower reads count towards the load of the shard, but not of the leaderâ
   assert.deepEqual(meter.rates, { readsPerSecond: 640, writesPerSecond: 0 })
   assert.deepEqual(meter.servedHere, { readsPerSecond: 10, writesPerSecond: 0 })
   assert.ok((meter.sampler?.size ?? 0) > 64, 'its key is sampled as often as it was read')
+})
+
+test('a follower reports every key that it served to the leader', async () => {
+  await TestCluster.with({ placement: { schedulers: [] } }, async (cluster) => {
+    const { shard, client } = await atFollower(cluster)
+    const { load } = await cluster.leader(shard)
+    const keys = Array.from({ length: 100 }, (_, i) => `k${i}`)
+    for (let second = 0; second < 15; second++) {
+      // The first read after a pause goes to the leader, and the second stays on the follower.
+      await client.get('k')
+      await client.getMany(keys)
+      await delay(1_000)
+    }
+    assert.ok(load.servedHere.readsPerSecond < 10)
+    assert.equal(Math.round(load.rates.readsPerSecond / 100), 1)
+  })
 })

@@ -237,7 +237,7 @@ function planMove({ planning, heat, entry, from, dimension, headroom, numbers }:
     break
   }
   if (best === undefined) {
-    const message = `no store has spare capacity for shard ${entry.shard.id} (${entry[dimension]} requests per second)`
+    const message = `no store has spare capacity for shard ${entry.shard.id} (${entry[dimension]} operations per second)`
     return refusePlan('no-target', message, numbers)
   }
   const reason = `store ${from.id} ${dimension === 'ops' ? 'serves' : 'writes'} more than its share, and ${best.id} has spare capacity`

@@ -11,6 +11,7 @@ import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
+import { LOAD_MUTANTS } from './load-mutants.ts'
 import { LOCK_MUTANTS } from './lock-mutants.ts'
 import { MEMORY_MUTANTS } from './memory-mutants.ts'
 import type { Mutant } from './mutant.ts'
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PLACEMENT_MUTANTS,
   ...TOLERANCE_MUTANTS,
   ...PROGRESS_MUTANTS,
+  ...LOAD_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,

@@ -24,6 +24,7 @@ export type Area =
   | 'transport'
   | 'store'
   | 'placement'
+  | 'load'
   | 'router'
   | 'watches'
   | 'checker'
@@ -63,6 +64,11 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/server',
     'test/store',
     'test/placement',
+  ],
+  load: [
+    'test/shard-map/plan-load.test.ts',
+    'test/placement/batched-load.test.ts',
+    'test/placement/kept-ranges.test.ts',
   ],
   watches: [
     'test/store/change-buffer.test.ts',

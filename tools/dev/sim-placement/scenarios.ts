@@ -1,6 +1,7 @@
 /** The simulation scenarios. Each introduces a failure or an imbalance into a synthetic cluster. */
 import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
+import { LOAD_SCENARIOS } from './load-scenarios.ts'
 import type { ModelCluster } from './model.ts'
 import type { Scenario } from './scenario.ts'
 import { type Shape, syntheticStore } from './synthetic.ts'
@@ -81,7 +82,7 @@ export const SCENARIOS = {
   },
 } satisfies Record<string, Scenario>
 
-export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS), ...ZONE_SCENARIOS]
+export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS), ...LOAD_SCENARIOS, ...ZONE_SCENARIOS]
 
 function storesOf(cluster: ModelCluster): StoreStatistics[] {
   return [...cluster.index.stores()].map(({ statistics }) => statistics)

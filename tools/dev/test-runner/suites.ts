@@ -10,6 +10,8 @@ export const LISTED = {
     'client/batching.test.',
     'client/views.test.',
     'level/level.test.',
+    'placement/batched-load.test.',
+    'placement/kept-ranges.test.',
     'recipes/leader-locks.test.',
     'recipes/queue.test.',
     'server/client-arguments.test.',

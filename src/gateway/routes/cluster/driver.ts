@@ -55,7 +55,7 @@ export function driverRoutes(): RouteDefinition[] {
       handler: showHot,
       operationId: 'showHot',
       summary: 'List hot shards and keys',
-      responses: [json(schemas.hot, 'Shards and keys by requests per second')],
+      responses: [json(schemas.hot, 'Shards and keys by operations per second')],
     }),
     operating({
       path: '/admin/heatmap',

@@ -1,0 +1,70 @@
+/** The split keys of `flotilla shard presplit`, and its handling of conflicts, against a scripted gateway. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { ALPHABETS } from '../../tools/transfer/bulk/split-keys.ts'
+import { type FakeGateway, sendJson, startFakeGateway } from './fake-gateway.ts'
+import { run } from './run.ts'
+
+let gateway: FakeGateway
+before(async () => {
+  gateway = await startFakeGateway()
+})
+after(() => gateway.close())
+
+const presplit = (line: string, stdin: string | Uint8Array = '') =>
+  run(['-e', gateway.endpoint, 'shard', 'presplit', ...line.split(' ')], { stdin })
+
+async function boundaries(line: string, stdin?: string | Uint8Array): Promise<string> {
+  const { exitCode, stdout, stderr } = await presplit(`${line} --dry-run`, stdin)
+  assert.equal(exitCode, 0, stderr)
+  return JSON.parse(stdout)
+    .boundaries.map(({ start }: { start: string }) => start)
+    .join(' ')
+}
+
+test('a prefix is divided evenly and separated from its neighbours', async () => {
+  assert.equal(await boundaries('--prefix u --count 4 --alphabet hex'), 'u u4 u8 uc v')
+  assert.equal(await boundaries('--prefix= --count 3 --alphabet decimal'), '33 66')
+  assert.equal(await boundaries('--prefix /w== --key-base64 --count 2 --alphabet bytes'), '%FF %FF%80')
+  for (const suffixes of Object.values(ALPHABETS))
+    for (const count of [1, 7, 1000, 1024]) assert.equal(new Set(['', ...suffixes(count)]).size, count)
+})
+
+test('a file yields the same keys however it was saved', async () => {
+  const utf16 = (): Buffer => Buffer.from('\ufeffa,b\r\né\r\n', 'utf16le')
+  for (const file of [
+    'é\na,b\né',
+    '\ufeffa,b\r\n\r\né\r\n\x1a',
+    'a,b\ré\r',
+    ' "a,b"\t\né \n',
+    utf16(),
+    utf16().swap16(),
+  ])
+    assert.equal(await boundaries('--file -', file), 'a%2Cb %C3%A9')
+})
+
+test('ambiguous files and arguments are usage errors', async () => {
+  for (const file of ['a\nb\tc', 'a\n{"key":"b"}', 'a\n"b","c"', Buffer.from('a\né', 'latin1')]) {
+    const { exitCode, stderr } = await presplit('--file -', file)
+    assert.deepEqual([exitCode, stderr.includes('line 2')], [2, true], stderr)
+  }
+  for (const line of ['--file -', '--keep 1h', '--prefix a', 'a --count 2', 'a --prefix b --count 2', 'a --keep 24'])
+    assert.equal((await presplit(line)).exitCode, 2, line)
+})
+
+test('a boundary that a running merge removes is split again', async () => {
+  let starts = ['', 'm']
+  let polls = 0
+  let splits = 0
+  gateway.misbehaviour = ({ method, url }, response) => {
+    if (url === '/admin/operators' && ++polls === 2) starts = ['']
+    if (method === 'POST' && ++splits === 1) starts = ['', 'm']
+    const shards = starts.map((start, i) => ({ id: 2 + i, start, end: starts[i + 1] ?? null, replicas: [] }))
+    const operators = [{ id: '1', with: 3, state: polls < 2 ? 'running' : 'finished' }]
+    // One document serves as the response of every route.
+    sendJson(response, 200, { shards, next: null, operators, stores: [], state: 'finished' })
+    return true
+  }
+  const { exitCode, stderr } = await presplit('m')
+  assert.deepEqual([exitCode, splits], [0, 1], stderr)
+})
