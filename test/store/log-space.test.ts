@@ -6,7 +6,7 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from './cluster.ts'
 
 const MiB = 1024 * 1024
-const VALUE = 'v'.repeat(16 * 1024)
+const VALUE = Buffer.alloc(16 * 1024, 'v')
 const KEYS = ['0', 'K', 'a', 'z']
 
 function fileBytes(cluster: TestCluster): number {
@@ -29,7 +29,7 @@ test('overwrites keep the log files within storage.logBytes, and survive a crash
     const largest = await overwrite(cluster, 4 * MiB)
     assert.ok(largest <= MiB, `${largest} bytes`)
     await cluster.restart('s1')
-    for (const key of KEYS) assert.equal(String(await cluster.client.get(key)), VALUE)
+    for (const key of KEYS) assert.ok(VALUE.equals((await cluster.client.get(key)) ?? assert.fail(key)))
   })
 })
 
