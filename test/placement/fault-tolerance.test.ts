@@ -66,7 +66,7 @@ test('leaders even out within 30 s of a rolling restart', async () => {
     assert.equal(counts()[2], 0)
     await pause(30_000)
     assert.ok(
-      counts().every((count) => count >= 7 && count <= 10),
+      counts().every((count) => count === 8 || count === 9),
       `leaders per store: ${counts()}`,
     )
   })

@@ -35,6 +35,7 @@ for (const scenario of ZONE_SCENARIOS) {
       roundsMax: 1000,
       stopwatch: () => 0,
       cpuMs: () => 0,
+      threadMs: () => 0,
     })
     assert.deepEqual([report.violations, report.isQuiet], [[], true])
   })
