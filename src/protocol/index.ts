@@ -24,6 +24,7 @@ export type {
   StoreTime,
 } from './cluster/reports.ts'
 export { mapTagOf } from './cluster/reports.ts'
+export type { CompactStoreReply } from './cluster/store-compaction.ts'
 export {
   decodeAnnouncement,
   encodeAnnouncement,

@@ -43,6 +43,7 @@ import {
 import { operateResponseToPlain, readOperateResponse } from './cluster/operate-codec.ts'
 import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
 import { readKey } from './cluster/shard-request-codec.ts'
+import { compactionToPlain, readCompaction } from './cluster/store-compaction.ts'
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
@@ -103,6 +104,7 @@ const KINDS = [
   'view-chunk',
   'execute',
   'usage',
+  'compact-store',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -168,6 +170,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return cold(reply.kind, [reply.first])
     case 'operate':
       return cold(reply.kind, operateResponseToPlain(reply.answer))
+    case 'compact-store':
+      return cold(reply.kind, compactionToPlain(reply))
     case 'recall':
       return cold(reply.kind, [reply.document])
     case 'identity':
@@ -354,6 +358,8 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
       return { kind, first: fields.count() }
     case 'operate':
       return { kind, answer: readOperateResponse(fields) }
+    case 'compact-store':
+      return readCompaction(fields)
     case 'recall':
       return { kind, document: fields.any() ?? null }
     case 'identity':

@@ -86,6 +86,7 @@ const KINDS = [
   'execute',
   'revisions',
   'usage',
+  'compact-store',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -234,6 +235,8 @@ function encodePlain(request: Request): Uint8Array {
       return cold(request.kind, decisionRequestToPlain(request))
     case 'locks':
       return cold(request.kind, [request.shard, request.rangeEpoch])
+    case 'compact-store':
+      return cold(request.kind, [request.starts])
     case 'admit-ingest':
       return cold(request.kind, [request.bytes, request.shard ?? null])
     default:
@@ -443,12 +446,7 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
     case 'store-leaves':
       return { kind, store: fields.text(), isBack: fields.flag() }
     case 'store-room':
-      return {
-        kind,
-        store: fields.text(),
-        state: fields.choice(DISK_STATES),
-        bytes: fields.flat(2, (pair) => [pair.count(), pair.measure()] as const),
-      }
+      return readStoreRoom(fields)
     case 'identify':
       return { kind, store: fields.text() }
     case 'changes':
@@ -467,6 +465,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readDecisionRequest(fields)
     case 'locks':
       return readLocksRequest(fields)
+    case 'compact-store':
+      return { kind, starts: fields.flag() }
     case 'usage':
       return readUsageRequest(fields)
     case 'admit-ingest':
@@ -479,4 +479,13 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
 function readAdmitIngest(fields: FieldReader): Request {
   const bytes = Math.min(fields.count(), LIMITS.batchBytesMax)
   return { kind: 'admit-ingest', bytes, ...fields.optional(() => ({ shard: fields.count() })) }
+}
+
+function readStoreRoom(fields: FieldReader): Request {
+  return {
+    kind: 'store-room',
+    store: fields.text(),
+    state: fields.choice(DISK_STATES),
+    bytes: fields.flat(2, (pair) => [pair.count(), pair.measure()] as const),
+  }
 }

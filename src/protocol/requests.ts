@@ -16,6 +16,7 @@ import type {
   StoreHeartbeat,
   StoreHeartbeatResponse,
 } from './cluster/reports.ts'
+import type { CompactStoreReply, CompactStoreRequest } from './cluster/store-compaction.ts'
 import type { StoreInstance } from './cluster/store-instance.ts'
 import type { ErrorValue } from './errors/errors.ts'
 import type { DeleteOrigin } from './kv/delete-origin.ts'
@@ -258,6 +259,7 @@ export type Request =
   | { readonly kind: 'identify'; readonly store: StoreId }
   /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   | { readonly kind: 'upkeep'; readonly compact: ShardId | undefined }
+  | CompactStoreRequest
   /** A diagnostics query in JSON. Older stores reject it. */
   | { readonly kind: 'recall'; readonly what: DiagnosticsTopic; readonly query: unknown }
   | ExecuteRequest
@@ -354,6 +356,7 @@ export type Reply =
   /** `key` is undefined if the shard has no suitable split key. */
   | { readonly kind: 'middle'; readonly key: Key | undefined }
   | UsageReply
+  | CompactStoreReply
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatResponse }
   | { readonly kind: 'placement-status'; readonly status: PlacementStatusReply }
   | { readonly kind: 'allocate-ids'; readonly first: number }

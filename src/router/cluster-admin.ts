@@ -9,6 +9,7 @@ import {
 } from '../../shard-map/index.ts'
 import { assert, LIMITS, unreachable } from '../base/index.ts'
 import {
+  type CompactStoreReply,
   type DiagnosticsTopic,
   FlotillaError,
   mapTagOf,
@@ -19,6 +20,7 @@ import {
   type ShardDescription,
   type StoreDescription,
 } from '../protocol/index.ts'
+import { isFromOlderStore, namingOlderStore } from './older-store.ts'
 import { Recovery } from './recovery/recovery.ts'
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 import { RoutedCall } from './routed-call.ts'
@@ -166,6 +168,16 @@ export class ClusterAdmin implements AdminRouter {
     const reply = await this.#query(store, { kind: 'describe-replica', shard }, options.timeoutMs)
     assert(reply.kind === 'describe-replica', `unexpected reply ${reply.kind} to describe-replica`)
     return reply.replica
+  }
+
+  async compactStore(store: StoreId, starts: boolean, options: CallOptions = {}): Promise<CompactStoreReply> {
+    const reply = await this.#query(store, { kind: 'compact-store', starts }, options.timeoutMs).catch(
+      (error: FlotillaError) => {
+        throw isFromOlderStore(error) ? new FlotillaError(namingOlderStore(error, store)) : error
+      },
+    )
+    assert(reply.kind === 'compact-store', `unexpected reply ${reply.kind} to compact-store`)
+    return reply
   }
 
   async queryDiagnostics(

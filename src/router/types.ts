@@ -12,6 +12,7 @@ import type {
 import type { OperationName } from '../protocol/coordination/index.ts'
 import type {
   Change,
+  CompactStoreReply,
   Consistency,
   DiagnosticsTopic,
   ErrorValue,
@@ -211,6 +212,8 @@ export interface AdminRouter {
   findLeaders(shards: readonly Shard[], options?: CallOptions): Promise<ShardLeadership[]>
   describeStore(store: StoreId, options?: CallOptions): Promise<StoreDescription>
   describeReplica(store: StoreId, shard: ShardId, options?: CallOptions): Promise<unknown>
+  /** See `CompactStoreRequest`. Rejects with NOT_READY if the store runs an older release. */
+  compactStore(store: StoreId, starts: boolean, options?: CallOptions): Promise<CompactStoreReply>
   /** Sends a JSON diagnostics query. Rejects with INVALID_ARGUMENT if the store does not support it. */
   queryDiagnostics(store: StoreId, topic: DiagnosticsTopic, query: unknown, options?: CallOptions): Promise<unknown>
   /** Sends an admin request to the placement driver and resolves with its response body. */

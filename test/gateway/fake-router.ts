@@ -99,6 +99,15 @@ export class FakeRouter implements Router {
     describeShards: (shards, options) =>
       this.#call('describeShards', options, () => shards.map((s) => this.#describeShard(s))),
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),
+    compactStore: (_store, starts, options) =>
+      this.#call('compactStore', options, () => ({
+        kind: 'compact-store' as const,
+        state: starts ? ('running' as const) : ('finished' as const),
+        startedAtMs: 0,
+        bytesBefore: 9_000,
+        bytes: starts ? 9_000 : 1_000,
+        reason: undefined,
+      })),
     describeReplica: (store, shardId, options) =>
       this.#call('describeReplica', options, () => ({ store, shard: shardId })),
     queryDiagnostics: (store, what, query, options) =>

@@ -200,6 +200,8 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     showNodes: pair('/nodes/s1', {}, '/nodes/s9', NO_STORE),
     ...storeAttempts('stores', 'Store', 's8', 's1'),
     ...storeAttempts('nodes', 'Node', 's7', 's2'),
+    compactStore: pair('/admin/stores/s1/compact', { status: 202 }, '/admin/stores/s9/compact', NO_STORE),
+    showStoreCompaction: pair('/admin/stores/s1/compact', {}, '/admin/stores/s9/compact', NO_STORE),
     listShards: pair('/admin/shards?limit=2', {}, '/admin/shards?limit=0', INVALID),
     lookupShard: pair('/admin/shards/lookup?key=a', {}, '/admin/shards/lookup', INVALID),
     showShard: pair(`/admin/shards/${shard.id}`, {}, '/admin/shards/999', NO_SHARD),

@@ -291,6 +291,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     { kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000), shard: fc.nat(1_000) },
     { requiredKeys: ['kind', 'bytes'] },
   ),
+  fc.record({ kind: fc.constant('compact-store' as const), starts: fc.boolean() }),
   fc.record({
     kind: fc.constant('revisions' as const),
     shards: fc.array(fc.record({ shard: fc.nat(), rangeEpoch: fc.nat() })),
@@ -636,6 +637,14 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
     .chain(({ terms, ...reply }) => fc.constantFrom<Reply>(reply, { ...reply, terms })),
   fc.record({ kind: fc.constant('shards' as const), shards }),
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
+  fc.record({
+    kind: fc.constant('compact-store' as const),
+    state: fc.constantFrom('idle', 'running', 'finished', 'incomplete'),
+    startedAtMs: fc.option(fc.maxSafeNat(), { nil: undefined }),
+    bytesBefore: fc.option(fc.maxSafeNat(), { nil: undefined }),
+    bytes: fc.maxSafeNat(),
+    reason: fc.option(fc.string(), { nil: undefined }),
+  }),
   fc.record({
     kind: fc.constant('usage' as const),
     prefixes: fc.array(fc.record({ prefix: key, keys: u48, bytes: u48, isEstimate: fc.boolean() })),

@@ -22,6 +22,7 @@ type Readable<Value> = Value extends readonly (infer Item)[]
 type Named<Value> = { [Name in keyof Value as string extends Name ? never : Name]: Value[Name] }
 
 export type StoreDocument = Given<typeof cluster.store>
+export type StoreCompactionDocument = Given<typeof cluster.storeCompaction>
 export type ShardDocument = Given<typeof cluster.shard>
 export type ReplicaDocument = ShardDocument['replicas'][number]
 export type StatusDocument = Given<typeof cluster.status>

@@ -17,6 +17,7 @@ import { driverRoutes } from './cluster/driver.ts'
 import { keptRangeRoutes } from './cluster/kept-ranges.ts'
 import { operatorRoutes } from './cluster/operator.ts'
 import { recoveryRoutes } from './cluster/recovery.ts'
+import { storeCompactionRoutes } from './cluster/store-compaction.ts'
 import { tokenRoutes } from './cluster/tokens.ts'
 import { consoleRoutes } from './console/console.ts'
 import { coordinationRoutes } from './coordination/routes.ts'
@@ -58,6 +59,7 @@ export function routeTable(
     ...watchRoutes(),
     ...clusterRoutes(options),
     ...operatorRoutes(),
+    ...storeCompactionRoutes(),
     ...driverRoutes(),
     ...keptRangeRoutes(),
     ...recoveryRoutes(),

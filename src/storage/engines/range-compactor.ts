@@ -30,6 +30,7 @@ export class RangeCompactor {
   /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
   readonly #waiting = new Map<EngineKey, number>()
   #running: Promise<void> | undefined
+  #mayHaveObsoleteTables = false
 
   constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error, hasRoom: () => boolean) {
     this.#hasRoom = hasRoom
@@ -90,8 +91,16 @@ export class RangeCompactor {
     while (this.#running !== undefined) await Promise.allSettled([this.#running])
     this.#running = this.#compact(range).finally(() => {
       this.#running = undefined
+      this.#mayHaveObsoleteTables = true
     })
     await this.#running
+  }
+
+  /** LevelDB deletes the tables that were being read during their compaction only when it next writes a table. */
+  async deleteObsoleteTables(): Promise<void> {
+    if (!this.#mayHaveObsoleteTables || this.#running !== undefined || this.hasSnapshots || !this.#hasRoom()) return
+    this.#mayHaveObsoleteTables = false
+    await this.#kv.settle()
   }
 
   /**

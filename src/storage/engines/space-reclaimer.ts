@@ -63,8 +63,6 @@ export class SpaceReclaimer {
   #version = 0
   /** Identifies the inputs of the last survey, if that left nothing to do. */
   #idleAt: string | undefined
-  /** LevelDB deletes tables that were being read during their compaction only when it writes the next one. */
-  #mayHaveObsoleteTables = false
   #nextRoundMs = 0
   #round: Promise<unknown> | undefined
   #stopped = false
@@ -126,11 +124,8 @@ export class SpaceReclaimer {
   }
 
   async #reclaim(context: SpaceContext): Promise<void> {
-    const { kv, clock, scanner, compactor } = this.#options
-    if (this.#mayHaveObsoleteTables && !compactor.hasSnapshots && this.hasRoom) {
-      this.#mayHaveObsoleteTables = false
-      await kv.settle()
-    }
+    const { clock, scanner, compactor } = this.#options
+    await compactor.deleteObsoleteTables()
     const { isShort } = this
     const inputs = [this.#version, scanner.scans, isShort].join()
     if (inputs === this.#idleAt) return
@@ -174,7 +169,6 @@ export class SpaceReclaimer {
   async #recordCompacted(run: readonly Extent[], isPinned: boolean): Promise<void> {
     const { kv, scanner } = this.#options
     this.changed()
-    this.#mayHaveObsoleteTables = true
     for (const extent of run) {
       scanner.forgetGarbage(extent.start)
       if (isPinned || !extent.isSettled) continue

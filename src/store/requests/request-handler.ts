@@ -40,6 +40,7 @@ import { LeadershipTransfers } from './leadership-transfers.ts'
 import { serveUsage } from './prefix-usage.ts'
 import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
+import { StoreCompaction } from './store-compaction.ts'
 
 /** A group without a leader for this long is reported as having lost its quorum. Elections are much shorter. */
 export const QUORUM_LOST_AFTER_MS = 3_000
@@ -59,6 +60,7 @@ type ClusterRequest = Extract<
       | 'store-room'
       | 'identify'
       | 'recover'
+      | 'compact-store'
       | 'recall'
       | 'store-heartbeat'
       | 'placement-status'
@@ -72,12 +74,14 @@ export class RequestHandler {
   readonly #maintenance: Pick<Maintenance, 'flushAndCompact'>
   readonly #shardRequests: ShardRequests
   readonly #transfers: LeadershipTransfers
+  readonly #compaction: StoreCompaction
   #splitKeySearches = 0
   #closed = false
 
-  constructor(store: RequestContext, maintenance: Pick<Maintenance, 'flushAndCompact'>) {
+  constructor(store: RequestContext, maintenance: Pick<Maintenance, 'flushAndCompact' | 'compactStore'>) {
     this.#store = store
     this.#maintenance = maintenance
+    this.#compaction = new StoreCompaction(store, maintenance)
     this.#transfers = new LeadershipTransfers(store)
     this.#shardRequests = new ShardRequests({
       storeId: store.id,
@@ -173,6 +177,9 @@ export class RequestHandler {
       case 'identify':
       case 'recover':
         this.#storeRequest(call, request)
+        return
+      case 'compact-store':
+        this.#compaction.handle(call, request.starts)
         return
       case 'recall':
         this.#diagnostics(call, request)

@@ -29,6 +29,9 @@ const SIZE_ESTIMATE_MS = 5_000
 /** Records counted per size estimation (about 2 µs each), shared among the changed shards, with a minimum per shard. */
 const COUNTED_ITEMS = 8_000
 const COUNTED_ITEMS_MIN = 200
+/** Ends a requested collection of the log while writes keep adding garbage. */
+const LOG_COLLECTION_MS_MAX = 60_000
+const STOPPING = 'the store is stopping'
 
 type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'figures'> }
 
@@ -174,7 +177,7 @@ export class Maintenance {
    */
   async flushAndCompact(compact: number | undefined): Promise<string | undefined> {
     await this.#flushing
-    if (this.#stopped) return 'the store is stopping'
+    if (this.#stopped) return STOPPING
     const flush = this.#flush()
     this.#track(flush)
     await flush
@@ -184,6 +187,23 @@ export class Maintenance {
     if (replica.merging !== undefined) return `shard ${compact} is being merged`
     this.#logs.compact(replica, 0)
     return replica.isRetired ? `the log of shard ${compact} is damaged on this store` : undefined
+  }
+
+  /** Frees all log and engine space that nothing needs. Resolves with a reason if garbage may be left. */
+  async compactStore(): Promise<string | undefined> {
+    const { options, replicas, loop } = this.#store
+    const { clock, data, log } = options
+    await this.flushAndCompact(undefined)
+    if (this.#stopped) return STOPPING
+    for (const replica of replicas.values()) this.#logs.compact(replica)
+    // The log comes first, because the engine needs free space to compact.
+    const untilMs = clock.nowMs() + LOG_COLLECTION_MS_MAX
+    for (let hasMore = true; hasMore && !this.#stopped && clock.nowMs() < untilMs; ) {
+      log.collectGarbage(true)
+      hasMore = log.hasMoreGarbage
+      await new Promise<void>((written) => loop.writeSoon(written))
+    }
+    return this.#stopped ? STOPPING : await data.compact(this.#space)
   }
 
   async #flush(): Promise<void> {

@@ -1,4 +1,4 @@
-/** `flotilla store ls|show`. Commands that modify stores are in store-changes.ts. */
+/** `flotilla store ls|show`. Commands that modify stores have their own files. */
 import type { Command } from 'commander'
 import type { StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
@@ -17,6 +17,7 @@ import {
 import type { Older } from '../../cli/older.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { addStoreChanges } from './store-changes.ts'
+import { addStoreCompact } from './store-compact.ts'
 
 /** Older releases do not report reachability or disk usage. */
 type Store = Older<StoreDocument, 'answers' | 'disk'>
@@ -112,6 +113,7 @@ export function addStore(parent: Command, registry: Registry): void {
       }),
     )
   addStoreChanges(store, registry, printStore)
+  addStoreCompact(store, registry)
 }
 
 function printStore(session: Session, document: Store, raw: string): Promise<void> {

@@ -21,6 +21,7 @@ import { PROGRESS_MUTANTS } from './progress-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
+import { SPACE_MUTANTS } from './space-mutants.ts'
 import { STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TENANT_MUTANTS } from './tenant-mutants.ts'
 import { TOLERANCE_MUTANTS } from './tolerance-mutants.ts'
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...SPACE_MUTANTS,
   ...LIFETIME_MUTANTS,
   ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,

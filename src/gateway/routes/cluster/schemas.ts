@@ -417,3 +417,14 @@ export const settingsHistory = z
     ),
   })
   .meta({ id: 'SettingsHistory' })
+
+export const storeCompaction = z.object({
+  store: z.string(),
+  state: z
+    .enum(['idle', 'running', 'finished', 'incomplete'])
+    .describe('`idle` if none has been requested since the store started'),
+  startedAt: z.string().nullable(),
+  bytesBefore: z.int().nullable().describe('The value of `bytes` at the start'),
+  bytes: z.int().describe("The current size of the Raft log and of the user data in the engine's tables"),
+  reason: z.string().nullable().describe('Why the compaction is incomplete'),
+})

@@ -123,7 +123,7 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
     steps: [
       'Remove unrelated files from the disk. **Delete nothing in the data directory**, except `level.damaged-*` once the store is ready.',
       'Enlarge the disk or add a store. Replicas move automatically; follow them with `flotilla explain STORE`.',
-      'Deleting keys frees space within minutes, after compaction.',
+      'Deleting keys frees space in the background. `flotilla store compact STORE --wait` frees it now.',
     ],
   },
   FlotillaDiskFilling: {
