@@ -60,6 +60,7 @@ export {
   planPlacementShard,
 } from './plan/bootstrap.ts'
 export { planBoundaries } from './plan/boundaries.ts'
+export type { DiskTrend } from './plan/disk-trend.ts'
 export { explainShard, explainStore } from './plan/explain.ts'
 export { HotSpells } from './plan/hot-spells.ts'
 export type { Hold, IndexedShard } from './plan/index-entries.ts'

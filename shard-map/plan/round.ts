@@ -64,7 +64,8 @@ const PLANNERS: Readonly<Record<SchedulerName, (planning: Planning) => void>> = 
   merge: planMerges,
   'balance-load': planLoadBalance,
   'balance-replicas': (planning) => {
-    planDiskRelief(planning)
+    // Relief keeps changing the shares, so balancing beside it would move replicas twice.
+    if (planDiskRelief(planning)) return
     const waiting = balancingLimit(planning.index)
     if (waiting === undefined) planReplicaBalance(planning)
     else planning.record('balance-replicas', {}, waiting)

@@ -1,9 +1,15 @@
 /** As a disk fills up, its store first stops receiving replicas and then sheds them, without oscillating. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { explainStore, type PlannedOperator, planRound } from '../../shard-map/index.ts'
+import {
+  explainStore,
+  PLAN_SETTINGS_DEFAULT,
+  type PlannedOperator,
+  planRound,
+  QUIET_SHARD,
+} from '../../shard-map/index.ts'
 import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
-import { cluster, MiB, planned, settle, stores } from './plan-clusters.ts'
+import { cluster, MiB, planned, settle, shardOn, stores } from './plan-clusters.ts'
 
 const GiB = 1024 * MiB
 const CLOCK = { nowMs: 10_000_000, round: 0 }
@@ -48,7 +54,7 @@ test('a nearly full store sheds its largest shards until it has room, and receiv
   assert.deepEqual(arrivals, [])
 })
 
-test('a store between the two free-space thresholds neither sheds nor receives replicas', () => {
+test('a nearly full store with little data and less than its share neither sheds nor receives replicas', () => {
   const model = cluster(
     stores(4, (i) => ({ capacityBytes: 100 * GiB, availableBytes: (i === 0 ? 7 : 60) * GiB })),
     Array.from({ length: 9 }, (_, i) => ({ on: i % 2 === 0 ? 's1 s2 s3' : 's2 s3 s4' })),
@@ -115,4 +121,98 @@ test('a draining store transfers its leaders even if all disks are full', () => 
   )
   settle(model)
   assert.equal(model.index.store('s1')?.planned.leaders, 0)
+})
+
+/** Four stores with 24 replicas each, on disks with the given usage in percent. */
+function balanced(usage: readonly number[], bytes = 10 * MiB): ModelCluster {
+  return cluster(
+    stores(4, (i) => ({ capacityBytes: 1000 * MiB, availableBytes: (100 - (usage[i] ?? 0)) * 10 * MiB })),
+    Array.from({ length: 32 }, (_, i) => ({
+      on: [0, 1, 2].map((r) => `s${((i + r) % 4) + 1}`).join(' '),
+      statistics: { bytes },
+    })),
+    { merge: { ...PLAN_SETTINGS_DEFAULT.merge, bytes: 0 } },
+  )
+}
+
+test('replicas leave a disk above 75% only for a clearly emptier one, and only if that frees noticeable space', () => {
+  const moves = (model: ModelCluster): number => planned(model, 'balance-replicas').length
+  assert.equal(moves(balanced([74, 30, 50, 69])), 0)
+  assert.equal(moves(balanced([77.5, 30, 50, 69])), 3)
+  assert.equal(moves(balanced([85, 78, 80, 82])), 0)
+  assert.equal(moves(balanced([85, 30, 30, 30], MiB / 2)), 0)
+})
+
+test('space that has not returned after two minutes counts as used', () => {
+  const model = balanced([77.5, 30, 30, 30])
+  model.advance()
+  settle(model)
+  assert.equal(model.index.store('s1')?.planned.replicas, 21)
+  while (model.round < 115) model.advance()
+  assert.equal(planned(model, 'balance-replicas').length, 0)
+  while (model.round < 125) model.advance()
+  assert.equal(planned(model, 'balance-replicas').length, 3)
+})
+
+test('bytes are evened out on small disks after a change of replicas, but not in a settled cluster', () => {
+  const model = cluster(
+    stores(2, () => ({ capacityBytes: 200 * MiB, availableBytes: 100 * MiB })),
+    Array.from({ length: 20 }, (_, i) => ({ on: i < 10 ? 's1' : 's2', statistics: { bytes: (i < 10 ? 8 : 3) * MiB } })),
+    { replicas: 1, merge: { ...PLAN_SETTINGS_DEFAULT.merge, bytes: 0 } },
+  )
+  assert.deepEqual(settle(model), [])
+  model.put(shardOn(22, 20, 21, 's2'), { ...QUIET_SHARD, leader: 's2' })
+  settle(model)
+  const [first = 0, second = 0] = [...model.index.stores()].map(({ planned }) => planned.bytes / MiB)
+  assert.ok(Math.abs(first - second) <= 20, `${first} and ${second} MiB`)
+})
+
+test('weights apply to the stores whose disks have room', () => {
+  const model = cluster(
+    stores(3, (i) => ({ weight: i + 1, capacityBytes: 100 * GiB, availableBytes: (i === 2 ? 8 : 90) * GiB })),
+    Array.from({ length: 30 }, () => ({ on: 's1' })),
+    { replicas: 1 },
+  )
+  settle(model)
+  const [, second = 0, third] = [...model.index.stores()].map(({ planned }) => planned.replicas)
+  assert.ok(Math.abs(second - 20) <= 1, `${second} replicas`)
+  assert.equal(third, 0)
+})
+
+/** Shards of `bytes` that can only be repaired on s4, which has 1,000 MiB and a reserve of 50. */
+function repairedOnOneStore(shards: number, bytes: number, availableBytes: number): ModelCluster {
+  return cluster(
+    [
+      ...stores(2),
+      { id: 's3', liveness: 'down' },
+      { id: 's4', capacityBytes: 1000 * MiB, availableBytes, reserveBytes: 50 * MiB },
+    ],
+    Array.from({ length: shards }, () => ({ on: 's1 s2 s3', statistics: { bytes } })),
+  )
+}
+
+test('the staging files of concurrent copies must fit above the reserve', () => {
+  assert.equal(planned(repairedOnOneStore(4, 90 * MiB, 500 * MiB), 'repair').length, 2)
+})
+
+test('a replica that has arrived counts before the disk is measured again', () => {
+  const model = repairedOnOneStore(4, 30 * MiB, 140 * MiB)
+  model.advance()
+  const first = planned(model, 'repair')
+  assert.equal(first.length, 1)
+  for (const operator of first) model.start(operator)
+  model.advance()
+  assert.deepEqual(planned(model, 'repair'), [])
+})
+
+test('a merge does not take a disk above 75%', () => {
+  const merges = (availableMiB: number): number => {
+    const model = cluster(
+      stores(2, (i) => ({ capacityBytes: 200 * MiB, availableBytes: (i === 0 ? availableMiB : 150) * MiB })),
+      ['s1', 's2'].map((on) => ({ on, statistics: { bytes: 10 * MiB } })),
+      { replicas: 1, merge: { ...PLAN_SETTINGS_DEFAULT.merge, shardsMin: 1 } },
+    )
+    return planned(model, 'merge').length
+  }
+  assert.deepEqual([merges(62), merges(58)], [1, 0])
 })

@@ -24,7 +24,8 @@ const SOURCES_MAX = 16
 const WORTHWHILE_BYTES = 1 << 20
 const WORTHWHILE_SHARE = 0.0001
 
-export function planDiskRelief(planning: Planning): void {
+/** Returns whether replicas are leaving a disk that needed relief. */
+export function planDiskRelief(planning: Planning): boolean {
   const { index, settings, disks, round } = planning
   const stores = [...index.stores()]
   const nearlyFull = stores.filter((store) => isLowOnDisk(store, settings))
@@ -39,6 +40,7 @@ export function planDiskRelief(planning: Planning): void {
     if (isPlanned && disks.needsRelief(store)) sources.push(store)
   }
   for (const store of nearlyFull) evictLeaders(planning, store)
+  return all.some(({ leavingBytes }) => leavingBytes > 0)
 }
 
 /** A leader with a full disk rejects writes, even if its followers have space. */

@@ -5,6 +5,7 @@ import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
+import { DISK_PLACEMENT_MUTANTS } from './disk-placement-mutants.ts'
 import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
 import { EXPIRY_INDEX_MUTANTS } from './expiry-index-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,
   ...PLACEMENT_MUTANTS,
+  ...DISK_PLACEMENT_MUTANTS,
   ...TOLERANCE_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...LOAD_MUTANTS,

@@ -1,0 +1,34 @@
+/** Disk measurements reach the schedulers through heartbeats. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { shardsOnStore } from '../../shard-map/index.ts'
+import { TestCluster } from '../store/cluster.ts'
+
+const CAPACITY = 1_000_000
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+test('a filling data disk sheds only its excess while compaction is pending, and a log disk sheds nothing', async () => {
+  const empty = { capacityBytes: CAPACITY, availableBytes: CAPACITY, isLogDisk: false }
+  let first = empty
+  const diskSpace = (store: string) => (store === 's1' ? first : empty)
+  await TestCluster.with(
+    { stores: 4, shards: 6, placement: { schedulers: ['balance-replicas'] }, diskSpace },
+    async (cluster) => {
+      const held = (): number => shardsOnStore(cluster.store('s2').map.map, 's1').length
+      for (const { start } of cluster.store('s1').map.map.shards)
+        await cluster.client.put(`${start}0`, 'x'.repeat(50_000))
+      await sleep(20_000)
+      const before = held()
+      // The high watermark of so small a disk is 50%, and each shard takes 5%.
+      first = { ...empty, availableBytes: 0.42 * CAPACITY, isLogDisk: true }
+      await sleep(5_000)
+      assert.equal(held(), before)
+      first = { ...first, isLogDisk: false }
+      await sleep(15_000)
+      assert.equal(held(), before - 2)
+    },
+  )
+})
