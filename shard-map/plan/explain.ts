@@ -124,7 +124,7 @@ function lowDiskReason({ id, statistics: { availableBytes, capacityBytes } }: In
 
 /** Returns the next move off a store, with a specific reason for a store that is at or below its share. */
 function nextMoveFrom(balance: ReplicaBalance, store: IndexedStore, amount: 'replicas' | 'bytes'): Plan {
-  const plan = balance.plan(store, amount, 'trade')
+  const plan = balance.preview(store, amount)
   const has = store.planned[amount]
   if (plan.ok || plan.code !== 'nothing-to-do' || has > (plan.numbers.ideal ?? has)) return plan
   return refusePlan(
@@ -142,7 +142,7 @@ function replicaBalanceOf(planning: Planning, { shard, stores }: IndexedShard): 
       const { state, liveness } = store.statistics
       if (state !== 'up' || liveness !== 'up') continue
       const relief = planning.disks.needsRelief(store) ? reliefPlan(planning, store) : undefined
-      const plan = relief?.ok ? relief : balance.plan(store, amount, 'trade')
+      const plan = relief?.ok ? relief : balance.preview(store, amount)
       if (plan.ok && plan.operator.shard === shard.id) return plan
       if (plan.ok)
         return refusePlan('nothing-to-do', `shard ${plan.operator.shard} will be moved off store ${store.id} first`)

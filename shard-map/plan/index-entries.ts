@@ -92,6 +92,11 @@ export function isInCooldown(
   return kind === 'replica' || transferredTo === leader || nowMs - lastMs < UNDONE_TRANSFER_COOLDOWN_MS
 }
 
+/** Whether the cooldown lets replica balancing move one of the shard's replicas to the store. */
+export function mayMoveTo(entry: IndexedShard, to: IndexedStore, nowMs: number, settings: PlanSettings): boolean {
+  return !isInCooldown(entry, 'replica', nowMs, settings) || entry.statistics.movedFrom?.includes(to.id) === false
+}
+
 /**
  * Whether the shard needs repair regardless of store health. `wanted` is the required number of voters, or undefined to
  * accept any number.

@@ -4,6 +4,7 @@
  * operators that it actually starts.
  */
 import type { ShardId, StoreId } from '../types.ts'
+import { type Copyset, groupIntoCopysets } from './copysets.ts'
 import { DiskUsage } from './disk-usage.ts'
 import { Heat } from './heat.ts'
 import type { HotSpells } from './hot-spells.ts'
@@ -50,6 +51,7 @@ export class Planning {
   #byteShares: ReadonlyMap<IndexedStore, number> | undefined
   #targets: StoreOrder | undefined
   #heat: Heat | undefined
+  #copysets: readonly Copyset[] | undefined
 
   constructor(index: PlacementIndex, clock: PlanClock) {
     this.index = index
@@ -77,6 +79,11 @@ export class Planning {
   get byteShares(): ReadonlyMap<IndexedStore, number> {
     this.#byteShares ??= replicaShares(this.index, this.disks, 'bytes')
     return this.#byteShares
+  }
+
+  get copysets(): readonly Copyset[] {
+    this.#copysets ??= groupIntoCopysets(this.index)
+    return this.#copysets
   }
 
   /** The hot thresholds, computed on first use in this round. */

@@ -59,6 +59,11 @@ export interface ShardStatistics {
   /** The time of the last replica move, which starts a balancing cooldown. `lastTransferMs` is the same for leaders. */
   readonly lastMoveMs: number | undefined
   readonly lastTransferMs: number | undefined
+  /**
+   * The stores that the shard left in its last move, if that was for balance. Replica balancing then applies the
+   * cooldown only to moves back to them.
+   */
+  readonly movedFrom?: readonly StoreId[] | undefined
   /** The target of the transfer at `lastTransferMs`. */
   readonly transferredTo?: StoreId | undefined
   /** Unordered. Empty unless the shard is busy. */

@@ -28,6 +28,7 @@ const FAILURE_COOLDOWN_MS = 30_000
  */
 interface LastMoves {
   lastMoveMs: number | undefined
+  movedFrom?: readonly StoreId[] | undefined
   lastTransferMs: number | undefined
   transferredTo?: StoreId | undefined
 }
@@ -62,25 +63,33 @@ export class DriverIndex {
 
   /** Discards all state. The next refresh rebuilds the index. */
   reset(): void {
-    this.#index = undefined
-    this.#map = undefined
-    this.#shards.clear()
+    this.#resetExceptCooldowns()
     this.#stores.clear()
-    this.#started.clear()
     this.#lastMoves.clear()
     this.#seen.clear()
     this.#cooldowns.clear()
+  }
+
+  /** A settings change requires a new index, but cooldowns must survive it. */
+  #resetExceptCooldowns(): void {
+    this.#index = undefined
+    this.#map = undefined
+    this.#shards.clear()
+    this.#started.clear()
     this.#learners = []
   }
 
   /** Brings the index up to date and returns it. */
   refresh(cluster: ClusterState): PlacementIndex {
+    const isFirst = this.#index === undefined
+    const hasGrown = !isFirst && cluster.map.stores.some(({ id }) => !this.#stores.has(id))
     if (this.#index?.settings !== cluster.settings) this.#resetExceptCooldowns()
     this.#index ??= new PlacementIndex(cluster.settings)
     const index = this.#index
     this.#syncStores(index, cluster)
     const changed = cluster.liveness.takeChanged()
-    this.#syncHistory(cluster, changed)
+    this.#syncHistory(cluster, changed, isFirst)
+    if (hasGrown) this.#endBalancingCooldowns(changed)
     this.#syncShards(index, cluster, changed)
     this.#syncOperators(index, cluster)
     index.observeDisks(cluster.nowMs)
@@ -97,11 +106,13 @@ export class DriverIndex {
     for (const shard of shards) this.#cooldowns.set(shard, { hold, untilMs: nowMs + FAILURE_COOLDOWN_MS })
   }
 
-  /** A settings change requires a new index, but cooldowns must survive it. */
-  #resetExceptCooldowns(): void {
-    const cooldowns = [...this.#cooldowns]
-    this.reset()
-    for (const [shard, held] of cooldowns) this.#cooldowns.set(shard, held)
+  /** A new store changes every share, so undoing an earlier balancing move is no oscillation. */
+  #endBalancingCooldowns(changed: Set<ShardId>): void {
+    for (const [shard, last] of this.#lastMoves) {
+      if (last.movedFrom === undefined) continue
+      this.#lastMoves.set(shard, { ...last, movedFrom: [] })
+      changed.add(shard)
+    }
   }
 
   #syncStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs }: ClusterState): void {
@@ -184,14 +195,16 @@ export class DriverIndex {
     }
   }
 
-  #syncHistory({ operators }: ClusterState, changed: Set<ShardId>): void {
+  /** Moves inherited from an earlier leader permit no regrouping, because its release may not have formed copysets. */
+  #syncHistory({ operators }: ClusterState, changed: Set<ShardId>, isInherited: boolean): void {
     for (const [id, operator] of operators.finished) {
       if (this.#seen.has(id)) continue
       this.#seen.add(id)
       const { plan, state, endedMs } = operator
       if (isStoreOperator(plan) || state !== 'finished') continue
       for (const shard of shardsOf(plan)) {
-        this.#lastMoves.set(shard, after(this.#lastMoves.get(shard) ?? NO_MOVES, plan, endedMs))
+        const last = after(this.#lastMoves.get(shard) ?? NO_MOVES, plan, endedMs)
+        this.#lastMoves.set(shard, isInherited ? { ...last, movedFrom: undefined } : last)
         changed.add(shard)
       }
       for (const shard of shardsChangedBy(operator)) changed.add(shard)
@@ -218,10 +231,14 @@ export class DriverIndex {
  * Shards that moved for other reasons can be balanced at once.
  */
 function after(lastMoves: LastMoves, plan: PlannedOperator, endedMs: number | undefined): LastMoves {
-  const startsCooldown = plan.scheduler === 'by-hand' || plan.scheduler.startsWith('balance-')
+  const isManual = plan.scheduler === 'by-hand'
+  const movedFrom = isManual
+    ? undefined
+    : plan.steps.flatMap((step) => (step.what === 'enter-joint' ? step.demote : []))
+  const startsCooldown = isManual || plan.scheduler.startsWith('balance-')
   switch (plan.kind) {
     case 'move':
-      return startsCooldown ? { ...lastMoves, lastMoveMs: endedMs } : lastMoves
+      return startsCooldown ? { ...lastMoves, lastMoveMs: endedMs, movedFrom } : lastMoves
     case 'transfer-leader':
       return startsCooldown
         ? { ...lastMoves, lastTransferMs: endedMs, transferredTo: plan.influence[0]?.leader }

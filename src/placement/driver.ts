@@ -87,7 +87,7 @@ export class Driver {
    * still count as up, and working voters could be removed instead of its own.
    */
   #livenessKnownAtMs = 0
-  /** Triggers an early round after a batch of leadership transfers or an urgent copy. */
+  /** Triggers an early round after a batch of leadership transfers, an urgent copy or the move of an empty shard. */
   #earlyRound: Timer | undefined
   #announceAtMs = 0
   #starting = false
@@ -155,7 +155,7 @@ export class Driver {
         const map = machine()?.map
         if (map !== undefined) this.#movements.onFinished(operator, map)
         if (operator.state === 'failed') this.#startCooldown(operator)
-        else if (isUrgentCopy(operator)) this.#scheduleEarlyRound()
+        else if (isUrgentCopy(operator) || isEmptyMove(operator)) this.#scheduleEarlyRound()
         else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
       },
     })
@@ -419,6 +419,11 @@ function isScheduled({ operators }: PlacementMachine, shard: ShardId): boolean {
 function isUrgentCopy({ plan, state }: OperatorRecord): boolean {
   if (state !== 'finished' || isStoreOperator(plan)) return false
   return plan.bytesToSend > 0 && ['repair', 'drain'].includes(plan.scheduler)
+}
+
+/** An empty shard moves in milliseconds, and changes no disk usage that the next round should wait for. */
+function isEmptyMove({ plan, state }: OperatorRecord): boolean {
+  return state === 'finished' && plan.kind === 'move' && plan.scheduler === 'balance-replicas' && plan.bytesToSend === 0
 }
 
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */

@@ -314,7 +314,7 @@ test('a round restores the index, so a dry run matches the real run', () => {
     Array.from({ length: 40 }, (_, i) => ({ on: i % 2 === 0 ? 's1 s2 s3' : 's2 s3 s1' })),
   )
   const dry = planRound(model.index, { nowMs: 1, round: 7 })
-  assert.ok(dry.operators.length > 5)
+  assert.equal(dry.operators.filter(({ kind }) => kind === 'move').length, 4)
   assert.deepEqual(planRound(model.index, { nowMs: 1, round: 7 }), dry)
   for (const { stores, steps } of dry.operators.map(({ steps, influence }) => ({
     steps,
@@ -326,7 +326,7 @@ test('a round restores the index, so a dry run matches the real run', () => {
 
 test('planning respects operator limits, snapshot limits and paused schedulers', () => {
   const words = Array.from({ length: 60 }, () => ({ on: 's1 s2 s3' }))
-  const all = stores(6).map((store) => (store.id === 's6' ? { ...store, snapshots: 4 } : store))
+  const all = stores(9).map((store) => (store.id === 's6' ? { ...store, snapshots: 4 } : store))
   const model = cluster(all, words)
   const { operators } = round(model)
   const moves = operators.filter(({ kind }) => kind === 'move')

@@ -28,13 +28,7 @@ const SMALL = {
 /** The scenarios that need only moves, with the allowed excess over the minimum. */
 const MOVES_RATIO_MAX = 1.5
 
-test('after growing from 3 to 12 stores, the cluster is balanced without making all stores peers', () => {
-  const { isQuiet, peers, replicas, moves, movesMin } = runScenario(SCENARIOS.grown, SMALL).report
-  assert.ok(isQuiet && replicas.max - replicas.min <= 4 && moves <= 1.1 * movesMin)
-  assert.ok(peers.min >= 2 && peers.mean < 10, `${peers.mean} peers`)
-})
-
-for (const [name, scenario] of Object.entries(SCENARIOS).filter(([each]) => each !== 'grown')) {
+for (const [name, scenario] of Object.entries(SCENARIOS)) {
   test(`${name}: converges with 50 stores and 5,000 shards`, () => {
     const { cluster, report } = runScenario(scenario, SMALL)
     assert.ok(report.isQuiet, `${report.rounds} rounds were not enough`)

@@ -70,6 +70,37 @@ export function replaceVoter(
   return operatorOf(entry, 'move', rationale, steps, replicas, isLeader ? to.id : entry.leader?.id)
 }
 
+export interface Replacement {
+  readonly from: IndexedStore
+  readonly to: IndexedStore
+}
+
+/** Moves several voters in one joint change, after copying them in parallel. `leader` must be a voter afterwards. */
+export function replaceVoters(
+  entry: IndexedShard,
+  replacements: readonly Replacement[],
+  leader: IndexedStore,
+  settings: PlanSettings,
+  rationale: Rationale,
+): Plan {
+  let problem = shardProblem(entry)
+  for (const { from, to } of replacements) problem ??= voterProblem(entry, from) ?? replicaProblem(to, entry, settings)
+  if (problem !== undefined) return problem
+  const shard = entry.shard.id
+  const promote = replacements.map(({ to }) => to.id)
+  const demote = replacements.map(({ from }) => from.id)
+  const steps: OperatorStep[] = [
+    ...promote.map((store) => ({ what: 'add-learner', shard, store }) as const),
+    ...promote.map((store) => ({ what: 'wait-caught-up', shard, store }) as const),
+    { what: 'enter-joint', shard, promote, demote },
+    ...(leader === entry.leader ? [] : [{ what: 'transfer-leader', shard, to: leader.id } as const]),
+    { what: 'leave-joint', shard },
+    ...demote.map((store) => ({ what: 'remove-learner', shard, store }) as const),
+  ]
+  const replicas = entry.stores.map(({ id }) => promote[demote.indexOf(id)] ?? id)
+  return operatorOf(entry, 'move', rationale, steps, replicas, leader.id)
+}
+
 export function addVoter(entry: IndexedShard, to: IndexedStore, settings: PlanSettings, rationale: Rationale): Plan {
   const problem = shardProblem(entry) ?? replicaProblem(to, entry, settings)
   if (problem !== undefined) return problem

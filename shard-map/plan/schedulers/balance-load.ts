@@ -15,11 +15,12 @@ import {
 import { Heat, type HeatDimension } from '../heat.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isInCooldown } from '../index-entries.ts'
 import { sharingOf, sharingWith } from '../isolation.ts'
-import { replaceVoter, transferLeader } from '../operators/expand.ts'
+import { type Rationale, replaceVoter, replaceVoters, transferLeader } from '../operators/expand.ts'
 import { type Numbers, type Plan, type PlanRefusal, refusePlan } from '../operators/operator.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
 import { votersOf } from '../voters.ts'
+import { isAllowed, isThrottled, leaderAfter, replacementsInto } from './copyset-move.ts'
 import { hotShardCandidates, reorderCandidates } from './hot-shard-candidates.ts'
 import { middleOfLoad } from './split.ts'
 
@@ -241,5 +242,28 @@ function planMove({ planning, heat, entry, from, dimension, headroom, numbers }:
     return refusePlan('no-target', message, numbers)
   }
   const reason = `store ${from.id} ${dimension === 'ops' ? 'serves' : 'writes'} more than its share, and ${best.id} has spare capacity`
-  return replaceVoter(entry, from, best, settings, { scheduler: SCHEDULER, reason, numbers })
+  const rationale: Rationale = { scheduler: SCHEDULER, reason, numbers }
+  return planCopysetMove(planning, entry, from, best, rationale) ?? replaceVoter(entry, from, best, settings, rationale)
+}
+
+/** Extends a move to the target's whole copyset if that is still being filled, so that the copies are needed anyway. */
+function planCopysetMove(
+  planning: Planning,
+  entry: IndexedShard,
+  source: IndexedStore,
+  target: IndexedStore,
+  rationale: Rationale,
+): Plan | undefined {
+  const { copysets, shares, index, settings } = planning
+  const surplus = (store: IndexedStore): number => store.planned.replicas - (shares.get(store) ?? 0) * index.shardCount
+  const replacements = replacementsInto(copysets.find((set) => set.includes(target)) ?? [], entry, (store) =>
+    store === source ? Number.MAX_VALUE : surplus(store),
+  )
+  if (replacements.length < 2 || !replacements.some(({ from }) => from === source)) return undefined
+  if (!replacements.every(({ from, to }) => surplus(from) >= 1 && surplus(to) <= -1)) return undefined
+  const leader = leaderAfter(planning, entry, replacements)
+  if (leader === undefined || !isAllowed(planning, entry, replacements)) return undefined
+  return isThrottled(planning, replacements)
+    ? refusePlan('store-limit', `the move of shard ${entry.shard.id} into a copyset waits for running operators`)
+    : replaceVoters(entry, replacements, leader, settings, rationale)
 }

@@ -8,7 +8,7 @@
 import { canTakeReplica, sourceLimit } from '../eligibility.ts'
 import { Heat } from '../heat.ts'
 import { replicaIdeals } from '../ideals.ts'
-import { type IndexedShard, type IndexedStore, isInCooldown, isMovable } from '../index-entries.ts'
+import { type IndexedShard, type IndexedStore, isInCooldown, isMovable, mayMoveTo } from '../index-entries.ts'
 import { sharingWith } from '../isolation.ts'
 import { replaceVoter } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
@@ -16,6 +16,7 @@ import { peerCost } from '../peers.ts'
 import type { Planning } from '../planning.ts'
 import type { StoreOrder } from '../store-order.ts'
 import { votersOf } from '../voters.ts'
+import { CopysetBalance } from './balance-copysets.ts'
 import { type Amount, type BalanceGoal, Exchange, WEIGHT_MIN } from './exchange.ts'
 
 const SCHEDULER = 'balance-replicas'
@@ -47,6 +48,8 @@ type Strategy = (typeof STRATEGIES)[number]
 
 export function planReplicaBalance(planning: Planning): void {
   const balance = new ReplicaBalance(planning)
+  const copysets = new CopysetBalance(planning, balance)
+  if (copysets.run('replicas') || copysets.run('bytes')) return
   for (const amount of ['replicas', 'bytes'] as const) {
     for (const strategy of STRATEGIES) {
       if (strategy !== 'first' && [...planning.index.stores()].some(({ receiving }) => receiving > 0)) break
@@ -103,8 +106,8 @@ export class ReplicaBalance {
     // Include stores of weight 0: their ideal is zero, so all their replicas are moved away.
     const stores = [...planning.index.stores()].filter(isUp)
     this.#orders = {
-      replicas: planning.order(stores, (store) => this.#relative(store, 'replicas')),
-      bytes: planning.order(stores, (store) => this.#relative(store, 'bytes')),
+      replicas: planning.order(stores, (store) => this.fullness(store, 'replicas')),
+      bytes: planning.order(stores, (store) => this.fullness(store, 'bytes')),
     }
     const { replicasToleranceMin, bytesToleranceMin } = settings.balance
     this.#scale = {
@@ -156,7 +159,12 @@ export class ReplicaBalance {
     return store.planned[amount] - this.#goal(store, amount).ideal
   }
 
-  /** Returns the best move off a store, or the reason why there is none. */
+  /** The next move off a store in either stage, for `explain`. */
+  preview(from: IndexedStore, amount: Amount): Plan {
+    return new CopysetBalance(this.#planning, this).planFrom(from, amount) ?? this.plan(from, amount, 'trade')
+  }
+
+  /** Returns the best single move off a store, or the reason why there is none. */
   plan(from: IndexedStore, amount: Amount, strategy: Strategy): Plan {
     const numbers = {
       [amount]: from.planned[amount],
@@ -171,12 +179,12 @@ export class ReplicaBalance {
     const shards = this.#movable(from, strategy === 'first' || !this.#mayMoveAgain(from, amount))
     let tried = 0
     const { operatorsPerStore } = settings.limits
-    const fullness = this.#relative(from, amount)
+    const fullness = this.fullness(from, amount)
     for (const to of this.#orders[amount].ascending) {
       // During heavy rebalancing this skips most stores, so check it first.
       if (to.replicaOperators >= operatorsPerStore) continue
-      const exchange = this.#exchange(from, to, amount)
-      if (to === from || !exchange.helps || fullness <= this.#relative(to, amount)) break
+      const exchange = this.exchange(from, to, amount)
+      if (to === from || !exchange.helps || fullness <= this.fullness(to, amount)) break
       this.#pairs += shards.length
       const entry = this.#best(shards, from, to, amount, exchange, strategy)
       if (entry !== undefined) return this.#move(entry, from, to, amount)
@@ -209,9 +217,9 @@ export class ReplicaBalance {
       // Vary the sample between successive moves in one round.
       const turn = round + index.shardCount + from.planned.replicas
       for (const entry of set.some(CANDIDATES_MAX, turn)) {
-        const { lastMoveMs } = entry.statistics
+        const { lastMoveMs, movedFrom } = entry.statistics
         if (isFirst && lastMoveMs !== undefined && nowMs - lastMoveMs < RECENT_MOVE_MS) continue
-        if (!isMovable(entry) || isInCooldown(entry, 'replica', nowMs, settings)) continue
+        if (!isMovable(entry) || (movedFrom === undefined && isInCooldown(entry, 'replica', nowMs, settings))) continue
         const staying = votersOf(entry, from)
         shards.push({ entry, staying, sharingMax: sharingWith(from, staying) })
       }
@@ -228,7 +236,7 @@ export class ReplicaBalance {
     exchange: Exchange,
     strategy: Strategy,
   ): IndexedShard | undefined {
-    const otherExchange = this.#exchange(from, to, amount === 'replicas' ? 'bytes' : 'replicas')
+    const otherExchange = this.exchange(from, to, amount === 'replicas' ? 'bytes' : 'replicas')
     // Prefer the shard size that closes both gaps together. Taking the largest first would reach the target's byte
     // share before its replica share.
     const bytesWanted = otherExchange.gap / Math.max(1, exchange.gap)
@@ -251,7 +259,7 @@ export class ReplicaBalance {
     return best
   }
 
-  #exchange(from: IndexedStore, to: IndexedStore, amount: Amount): Exchange {
+  exchange(from: IndexedStore, to: IndexedStore, amount: Amount): Exchange {
     const source = this.#goal(from, amount)
     const target = this.#goal(to, amount)
     return new Exchange(from.planned[amount], source, to.planned[amount], target, this.#scale[amount])
@@ -260,6 +268,7 @@ export class ReplicaBalance {
   #isEligibleTarget({ entry, staying, sharingMax }: Movable, from: IndexedStore, to: IndexedStore): boolean {
     if (!canTakeReplica(to, entry, this.#planning.settings)) return false
     if (!this.#planning.disks.hasRoom(to, entry.statistics.bytes)) return false
+    if (!mayMoveTo(entry, to, this.#planning.nowMs, this.#planning.settings)) return false
     if (!this.#heat.allows(to, entry, { leader: entry.leader === from, replica: true })) return false
     return sharingWith(to, staying) <= sharingMax
   }
@@ -279,7 +288,8 @@ export class ReplicaBalance {
     return replaceVoter(entry, from, to, this.#planning.settings, { scheduler: SCHEDULER, reason, numbers })
   }
 
-  #relative(store: IndexedStore, amount: Amount): number {
+  /** The deviation from the ideal, relative to the store's share. */
+  fullness(store: IndexedStore, amount: Amount): number {
     const { ideal, weight } = this.#goal(store, amount)
     const deviation = store.planned[amount] - ideal
     return ideal > 0 ? deviation / weight : deviation > 0 ? Number.MAX_VALUE : 0

@@ -97,6 +97,13 @@ export class ModelCluster {
     this.index.setStore(statistics)
   }
 
+  /** Adds a store. As in the placement driver, this ends the cooldowns of balancing moves. */
+  join(store: StoreStatistics): void {
+    this.setStore(store)
+    for (const { shard, statistics } of this.shards.values())
+      this.put(shard, { ...statistics, movedFrom: statistics.movedFrom && [] })
+  }
+
   /** Elects a new leader for each shard whose leader is unavailable, if it has a live quorum. */
   elect(): void {
     for (const { shard, statistics } of [...this.shards.values()]) {
@@ -138,8 +145,10 @@ export class ModelCluster {
     this.index.end(operator)
     const moved = this.shards.get(operator.shard)
     if (moved === undefined || !operator.scheduler.startsWith('balance-')) return
-    const isTransfer = operator.kind === 'transfer-leader'
-    this.put(moved.shard, { ...moved.statistics, [isTransfer ? 'lastTransferMs' : 'lastMoveMs']: this.nowMs })
+    const movedFrom = operator.steps.flatMap((step) => (step.what === 'enter-joint' ? step.demote : []))
+    const cooldown =
+      operator.kind === 'transfer-leader' ? { lastTransferMs: this.nowMs } : { lastMoveMs: this.nowMs, movedFrom }
+    this.put(moved.shard, { ...moved.statistics, ...cooldown })
   }
 
   #carryOut(step: OperatorStep, operator: PlannedOperator): void {
@@ -238,7 +247,7 @@ export class ModelCluster {
     const from = steps.find((step) => step.what === 'remove-learner')?.store
     const to = steps.find((step) => step.what === 'add-learner')?.store
     if (to === undefined || kind === 'merge') return
-    this.#replicaMoves++
+    this.#replicaMoves += steps.filter(({ what }) => what === 'add-learner').length
     if (from !== undefined)
       this.#note(`${scheduler}/replica/${shard}/${from}`, to, from, `${scheduler}/replica/${shard}/${to}`)
   }

@@ -1,6 +1,7 @@
 /** The simulation scenarios. Each introduces a failure or an imbalance into a synthetic cluster. */
 import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
+import { GROWTH_SCENARIOS } from './growth-scenarios.ts'
 import { LOAD_SCENARIOS } from './load-scenarios.ts'
 import type { ModelCluster } from './model.ts'
 import type { Scenario } from './scenario.ts'
@@ -51,24 +52,6 @@ export const SCENARIOS = {
       if (second !== undefined) cluster.setStore({ ...second, state: 'draining' })
     },
   },
-  grown: {
-    name: 'grown',
-    description: 'three stores with 240 shards grow to twelve, so several replicas of each shard move',
-    sizes: 'even',
-    shape: { stores: 12, shards: 240 },
-    mayMoveAgain: true,
-    disturb: (cluster) => {
-      const stores = storesOf(cluster)
-      for (const store of stores) cluster.setStore({ ...store, labels: {} })
-      for (const { shard, statistics } of [...cluster.shards.values()]) {
-        const replicas = shard.replicas.map((replica, i) => ({ ...replica, store: stores[i]?.id ?? '' }))
-        cluster.put(
-          { ...shard, replicas },
-          { ...statistics, readsPerSecond: 0, writesPerSecond: 0, leader: replicas[shard.id % 3]?.store },
-        )
-      }
-    },
-  },
   emptied: {
     name: 'emptied',
     description: 'one shard in a hundred is almost empty, in runs of adjacent shards',
@@ -82,7 +65,12 @@ export const SCENARIOS = {
   },
 } satisfies Record<string, Scenario>
 
-export const ALL_SCENARIOS: readonly Scenario[] = [...Object.values(SCENARIOS), ...LOAD_SCENARIOS, ...ZONE_SCENARIOS]
+export const ALL_SCENARIOS: readonly Scenario[] = [
+  ...Object.values(SCENARIOS),
+  ...GROWTH_SCENARIOS,
+  ...LOAD_SCENARIOS,
+  ...ZONE_SCENARIOS,
+]
 
 function storesOf(cluster: ModelCluster): StoreStatistics[] {
   return [...cluster.index.stores()].map(({ statistics }) => statistics)
