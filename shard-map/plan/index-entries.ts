@@ -74,10 +74,10 @@ export function isMovable(entry: IndexedShard): boolean {
 }
 
 /**
- * The cooldown of a transfer whose target has since lost leadership, as in a rolling restart. No placement is left to
- * protect, so it only paces the transfers to a store that cannot keep its leaders.
+ * The cooldown of a transfer by leader count. Counts are exact, so it only paces the transfers to a store that keeps
+ * losing its leaders. A rolling restart moves most leaders, and a long cooldown would leave none for the last store.
  */
-const UNDONE_TRANSFER_COOLDOWN_MS = 10_000
+const COUNT_TRANSFER_COOLDOWN_MS = 10_000
 
 /** Whether the shard is in the cooldown that follows a replica move or leadership transfer. */
 export function isInCooldown(
@@ -88,8 +88,7 @@ export function isInCooldown(
 ): boolean {
   const lastMs = kind === 'replica' ? statistics.lastMoveMs : statistics.lastTransferMs
   if (lastMs === undefined || nowMs - lastMs >= balance.restMs) return false
-  const { leader, transferredTo = leader } = statistics
-  return kind === 'replica' || transferredTo === leader || nowMs - lastMs < UNDONE_TRANSFER_COOLDOWN_MS
+  return kind === 'replica' || statistics.isLastTransferByCount !== true || nowMs - lastMs < COUNT_TRANSFER_COOLDOWN_MS
 }
 
 /** Whether the cooldown lets replica balancing move one of the shard's replicas to the store. */

@@ -30,7 +30,7 @@ interface LastMoves {
   lastMoveMs: number | undefined
   movedFrom?: readonly StoreId[] | undefined
   lastTransferMs: number | undefined
-  transferredTo?: StoreId | undefined
+  isLastTransferByCount?: boolean
 }
 
 const NO_MOVES: LastMoves = { lastMoveMs: undefined, lastTransferMs: undefined }
@@ -241,7 +241,7 @@ function after(lastMoves: LastMoves, plan: PlannedOperator, endedMs: number | un
       return startsCooldown ? { ...lastMoves, lastMoveMs: endedMs, movedFrom } : lastMoves
     case 'transfer-leader':
       return startsCooldown
-        ? { ...lastMoves, lastTransferMs: endedMs, transferredTo: plan.influence[0]?.leader }
+        ? { ...lastMoves, lastTransferMs: endedMs, isLastTransferByCount: plan.scheduler === 'balance-leaders' }
         : lastMoves
     case 'add-replica':
     case 'remove-replica':
