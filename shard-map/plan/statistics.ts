@@ -64,8 +64,8 @@ export interface ShardStatistics {
    * cooldown only to moves back to them.
    */
   readonly movedFrom?: readonly StoreId[] | undefined
-  /** The target of the transfer at `lastTransferMs`. */
-  readonly transferredTo?: StoreId | undefined
+  /** Whether that transfer came from leader balancing, as opposed to load balancing or a manual request. */
+  readonly isLastTransferByCount?: boolean | undefined
   /** Unordered. Empty unless the shard is busy. */
   readonly keySamples: readonly KeySample[]
   /** The merge target, set once the shard has been frozen for so long that, without an operator, it is orphaned. */

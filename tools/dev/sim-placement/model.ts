@@ -147,7 +147,9 @@ export class ModelCluster {
     if (moved === undefined || !operator.scheduler.startsWith('balance-')) return
     const movedFrom = operator.steps.flatMap((step) => (step.what === 'enter-joint' ? step.demote : []))
     const cooldown =
-      operator.kind === 'transfer-leader' ? { lastTransferMs: this.nowMs } : { lastMoveMs: this.nowMs, movedFrom }
+      operator.kind === 'transfer-leader'
+        ? { lastTransferMs: this.nowMs, isLastTransferByCount: operator.scheduler === 'balance-leaders' }
+        : { lastMoveMs: this.nowMs, movedFrom }
     this.put(moved.shard, { ...moved.statistics, ...cooldown })
   }
 
