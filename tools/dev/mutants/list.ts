@@ -10,6 +10,7 @@ import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
 import { EXPIRY_INDEX_MUTANTS } from './expiry-index-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
+import { GROWTH_MUTANTS } from './growth-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
 import { LOAD_MUTANTS } from './load-mutants.ts'
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DISK_PLACEMENT_MUTANTS,
   ...TOLERANCE_MUTANTS,
   ...PROGRESS_MUTANTS,
+  ...GROWTH_MUTANTS,
   ...LOAD_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...FORMAT_MUTANTS,

@@ -24,6 +24,7 @@ export type Area =
   | 'transport'
   | 'store'
   | 'placement'
+  | 'growth'
   | 'load'
   | 'router'
   | 'watches'
@@ -65,6 +66,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store',
     'test/placement',
   ],
+  growth: ['test/shard-map/plan-growth.test.ts'],
   load: [
     'test/shard-map/plan-load.test.ts',
     'test/placement/batched-load.test.ts',
