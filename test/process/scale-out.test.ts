@@ -8,10 +8,10 @@ import { test } from 'node:test'
 import { type Client, connect, FlotillaError } from '../../src/index.ts'
 import { NO_SMALL_DISK, SmallDisk } from '../../tools/dev/chaos/small-disk.ts'
 import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
-import { delay, poll } from '../../tools/dev/cluster/poll.ts'
+import { delay, FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import { ProcessCluster } from '../../tools/dev/cluster/process-cluster.ts'
 
-/** The smallest disk on which LevelDB can still compact at 85%. */
+/** At 85%, this leaves the 24 MiB that a compaction of LevelDB can need. */
 const DISK_MIB = 160
 /** One replica takes under three points of a disk. */
 const SHARDS = 32
@@ -85,9 +85,11 @@ class BatchWorkload {
 }
 
 /** Repeats `check` until it passes, at a pace that leaves the processors to the stores. */
-async function eventually(what: string, check: () => Promise<void> | void): Promise<void> {
+async function eventually(cluster: ProcessCluster, what: string, check: () => Promise<void> | void): Promise<void> {
   await poll(what, WAIT_MS, async () => {
     await delay(500)
+    const stopped = REMAINING.filter((id) => !cluster.running.includes(id))
+    if (stopped.length > 0) throw new FatalPollError(`${stopped.join(', ')} stopped before ${what}`)
     await check()
     return true
   })
@@ -131,7 +133,7 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     await Promise.all(JOINING.map((id) => cluster.restart(id)))
     load.diskFull = 0
     await load.during(() =>
-      eventually('the new stores fill', () => assert.ok(Math.min(...used(JOINING)) > 15, usage())),
+      eventually(cluster, 'the new stores fill', () => assert.ok(Math.min(...used(JOINING)) > 15, usage())),
     )
     report('joined')
 
@@ -140,7 +142,7 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
       assert.ok(!stores.includes(id), JSON.stringify((await db.admin.status()).movements))
     }
     await cluster.kill9(DEAD)
-    await load.during(() => eventually('the dead store is replaced', () => assertVacated(DEAD)))
+    await load.during(() => eventually(cluster, 'the dead store is replaced', () => assertVacated(DEAD)))
     report('repaired')
 
     await load.during(() => db.admin.decommission(LEAVING, { wait: WAIT_MS }))
@@ -148,12 +150,11 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     await cluster.stop(LEAVING)
     report('decommissioned')
 
-    const assertEven = (): void => assert.ok(Math.max(...used(REMAINING)) - Math.min(...used(REMAINING)) <= 15, usage())
     await load.during(() =>
-      eventually('balancing ends with even disks', async () => {
+      eventually(cluster, 'balancing ends with even disks', async () => {
         const { movements, shards } = await db.admin.status()
         assert.deepEqual([movements, shards.underReplicated], [[], []])
-        assertEven()
+        assert.ok(Math.max(...used(REMAINING)) - Math.min(...used(REMAINING)) <= 15, usage())
       }),
     )
     report('balanced')
@@ -163,7 +164,7 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     await db.deleteRange({ start: '\0' })
     assert.equal(await db.count({ start: '\0' }), 0)
     // The logs may keep a twentieth of the disk.
-    await eventually('the space comes back', () => assert.ok(Math.max(...used(REMAINING)) <= 10, usage()))
+    await eventually(cluster, 'the space comes back', () => assert.ok(Math.max(...used(REMAINING)) <= 10, usage()))
     report('emptied')
     assert.deepEqual(cluster.running, REMAINING)
     cluster.assertQuiet()
