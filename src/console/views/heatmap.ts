@@ -117,7 +117,7 @@ class HeatmapPage implements Page {
           : [
               this.#isWindowExpired &&
                 h('p.notice.warn', 'The linked range is no longer available. Showing the whole map.'),
-              card(`Requests per second by key range and time (${zone(this.#nowMs)})`, this.#map(grid)),
+              card(`Operations per second by key range and time (${zone(this.#nowMs)})`, this.#map(grid)),
               this.#detail(grid),
             ],
       ),
