@@ -109,15 +109,18 @@ for (const writer of ['a flush', 'an installation']) {
     const from = await open()
     await write(from, ['a'], expiring(5))
     for (let turns = 0, isDone = false; !isDone; turns++) {
-      const store = await open(new MemoryDisk({ schedule: setImmediate }))
+      // Each write takes two turns, so that pruning also starts while one is pending.
+      const store = await open(new MemoryDisk({ schedule: (commit) => setImmediate(() => setImmediate(commit)) }))
       await write(store, ['a', 'x'], expiring(5))
       await write(store, ['a', 'x'], bytes('no TTL'))
       const entries = await indexEntries(store)
       const writing = writer === 'a flush' ? write(store, ['a'], expiring(5)) : transfer(from, store, 7, RANGE)
+      let isWritten = false
       const written = writing.then(() => {
-        isDone = true
+        isWritten = true
       })
       for (let i = 0; i < turns; i++) await nextTurn()
+      isDone = isWritten
       await Promise.all([store.pruneExpiryIndex(entries), written])
       assert.deepEqual(await describeIndex(store), ['a@5'], `after ${turns} turns`)
     }
