@@ -49,8 +49,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'compact without free space',
     area: 'data store',
     file: 'src/storage/engines/range-compactor.ts',
-    before: ' || !this.#hasRoom()',
-    after: '',
+    before: 'undefined || !this.#hasRoom()',
+    after: 'undefined',
     breaks: 'a compaction does not fill the disk',
   },
   {
