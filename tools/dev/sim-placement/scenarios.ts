@@ -1,6 +1,7 @@
 /** The simulation scenarios. Each introduces a failure or an imbalance into a synthetic cluster. */
 import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
+import { DISK_SCENARIOS } from './disk-scenarios.ts'
 import { GROWTH_SCENARIOS } from './growth-scenarios.ts'
 import { LOAD_SCENARIOS } from './load-scenarios.ts'
 import type { ModelCluster } from './model.ts'
@@ -67,6 +68,7 @@ export const SCENARIOS = {
 
 export const ALL_SCENARIOS: readonly Scenario[] = [
   ...Object.values(SCENARIOS),
+  ...DISK_SCENARIOS,
   ...GROWTH_SCENARIOS,
   ...LOAD_SCENARIOS,
   ...ZONE_SCENARIOS,
