@@ -2,8 +2,7 @@
  * An invariant of every scenario: no operator lowers the failures that a shard tolerates if another choice does not.
  * It tries the alternatives exhaustively, and shares no ranking with the planners.
  */
-import type { IndexedShard, IndexedStore } from '../../../shard-map/index.ts'
-import { isEligibleHost } from '../../../shard-map/plan/eligibility.ts'
+import { type IndexedShard, type IndexedStore, isAccepting, planByHand } from '../../../shard-map/index.ts'
 import type { Invariant } from './scenario.ts'
 
 export const keepsFaultTolerance: Invariant = ({ index }) => ({
@@ -21,7 +20,13 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
       // The other schedulers can leave the shard as it is.
       if (scheduler !== 'repair' && scheduler !== 'drain') return [before]
       if (step.promote.length === 0) return before.map((removed) => before.filter((store) => store !== removed))
-      return [...index.stores()].filter((to) => isEligibleHost(to, entry, index.settings)).map((to) => [...staying, to])
+      return [...index.stores()]
+        .filter(
+          (to) =>
+            isAccepting(to) &&
+            planByHand(index, { kind: 'add-replica', shard: step.shard, store: to.id, role: 'learner' }).ok,
+        )
+        .map((to) => [...staying, to])
     }
     const better = alternatives().find(isBetter)
     if (better === undefined) return undefined
