@@ -15,7 +15,8 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
     const after = [...staying, ...step.promote.flatMap((id) => index.store(id) ?? [])]
     const isBetter = (voters: readonly IndexedStore[]): boolean =>
       toleranceOf(entry, voters) > toleranceOf(entry, after)
-    if (!isBetter(before)) return undefined
+    // Removing a dead voter can raise the tolerance, so a removal is always compared with the other removals.
+    if (step.promote.length > 0 && !isBetter(before)) return undefined
     const alternatives = (): IndexedStore[][] => {
       // The other schedulers can leave the shard as it is.
       if (scheduler !== 'repair' && scheduler !== 'drain') return [before]
