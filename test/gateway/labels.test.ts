@@ -18,7 +18,7 @@ test('a leader zone without stores causes a warning and a finding, and a stored 
   ] as const
   t.mock.method(h.router.admin, 'map', async () => ({ ...EMPTY_MAP, version: 1, stores }))
   for (const name of ['placementStatus', 'describeStore'] as const)
-    t.mock.method(h.router.admin, name, () => Promise.reject(failure({ code: 'UNAVAILABLE' })))
+    t.mock.method(h.router.admin, name, () => Promise.reject(failure({ code: 'UNAVAILABLE', message: 'no quorum' })))
   for (const leaderZone of ['a', 'b', null]) {
     const isUnknown = leaderZone === 'b'
     for (const query of ['?dry_run=true', '']) {

@@ -407,6 +407,6 @@ export function hasAbsorbed({ absorbed }: Pick<Replica, 'absorbed'>, group: Shar
 
 /** Builds the response to a write that is rejected without a log entry, and counts the write as load. */
 export function unloggedWriteReply({ shard, load }: Replica, call: Call, result: KvResult): Reply {
-  if (call.request.kind === 'write') load.wrote(call.request.command)
+  if (call.request.kind === 'write') load.wrote(call.request.command, result)
   return { kind: 'write', result, timing: { raftMs: 0, applyMs: 0 }, epoch: shard.epoch }
 }
