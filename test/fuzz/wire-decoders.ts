@@ -175,6 +175,7 @@ const IN_REPLIES = [
   'src/protocol/cluster/description-codec.ts#readDescription',
   'src/protocol/cluster/recovery-codec.ts#readInventory',
   'src/protocol/cluster/description-codec.ts#readPlacementStatus',
+  'src/protocol/cluster/store-compaction.ts#readCompaction',
   'src/protocol/watch/watch-codec.ts#readChangesReply',
   'src/protocol/watch/watch-codec.ts#readListReply',
   'src/protocol/kv/lock-codec.ts#readDecision',

@@ -91,6 +91,8 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'protocol',
       'broker',
       'storage',
+      // The placement simulator measures load as a store does.
+      'store',
       'observe',
       'gateway',
       'router',

@@ -1,7 +1,7 @@
 /** Scenarios of load in batches, which the stores' own meter measures, and of merges after a cooldown. */
 import { type Key, PLAN_SETTINGS_DEFAULT, shardCovers } from '../../../shard-map/index.ts'
 import type { SeededRandom } from '../../../src/base/index.ts'
-import { LoadMeter } from '../../../src/store/replica/load-meter.ts'
+import { LoadMeter } from '../../../src/store/index.ts'
 import { type ModelCluster, ROUND_MS } from './model.ts'
 import type { Invariant, Scenario } from './scenario.ts'
 
