@@ -1,6 +1,5 @@
-import type { KeyRange } from '../base/index.ts'
+import type { DiskStats, KeyRange } from '../base/index.ts'
 import type { ChunkEncoding, EncodedChunk } from '../chunks/index.ts'
-import type { DiskSpace } from './directory/disk-space.ts'
 import type { GroupId } from './log-store.ts'
 
 /**
@@ -103,7 +102,7 @@ export interface RangeSize {
 
 /** The store's current state, as far as it is needed to free space. */
 export interface SpaceContext {
-  disk(): DiskSpace | undefined
+  disk(): DiskStats | undefined
   /** The ranges of the replicas, with the versions that `scanSize` receives. */
   ranges(): readonly { readonly range: KeyRange; readonly version: number }[]
   hasDamagedReplicas(): boolean
@@ -236,6 +235,8 @@ export interface DataStore {
   reclaim(context: SpaceContext): void
   /** Compacts the whole engine. Resolves with a reason if garbage may be left. */
   compact(context: SpaceContext): Promise<string | undefined>
+  /** The most disk space that the running compaction takes until it ends, or 0. Omits the engine's own compactions. */
+  readonly compactingBytes: number
   /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.

@@ -62,11 +62,10 @@ export interface DataStoreOptions {
 
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
-/** A LevelDB compaction merges about a dozen tables, or those of level 0 with all of level 1. */
-const LEVEL_STEP_TABLES = 12
-const LEVEL_1_BYTES = 10 * 1024 * 1024
-/** RocksDB merges level 0 with a whole base level of 256 MiB. */
-const ROCKS_STEP_BYTES = 384 * 1024 * 1024
+/** The table at each end of a compacted range overlaps about this many tables of the next level. */
+const OVERLAP_TABLES = 11
+/** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
+const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
 
 /** The location of an engine. */
 interface EngineLocation {
@@ -74,7 +73,7 @@ interface EngineLocation {
   readonly scrubber: Scrubber
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
-  readonly compactionStepBytes?: number
+  readonly overlapBytes?: () => number
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -111,7 +110,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     scrubber: location.scrubber,
     corruption: location.corruption,
     staging: location.staging,
-    compactionStepBytes: location.compactionStepBytes,
+    overlapBytes: location.overlapBytes,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
     clock,
@@ -169,7 +168,8 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         corruption,
         scrubber,
         staging: new FileStaging(files.snapshots),
-        compactionStepBytes: LEVEL_1_BYTES + LEVEL_STEP_TABLES * tableBytes,
+        // Tables of level 0 and those of earlier releases can be much larger than `tableBytes`.
+        overlapBytes: () => Math.max(2 * OVERLAP_TABLES * tableBytes, scrubber.largestTablesBytes(OVERLAP_TABLES)),
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),
@@ -184,7 +184,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const open = (at: string): Promise<KvStore> => openRocksKvStore(at, engine.moduleDirectory)
       return {
         corruption: files.corruption,
-        compactionStepBytes: ROCKS_STEP_BYTES,
+        overlapBytes: () => ROCKS_OVERLAP_BYTES,
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planQuarantine: () => files.planQuarantine(),

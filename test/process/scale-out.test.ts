@@ -11,8 +11,7 @@ import { ANY_BROKER } from '../../tools/dev/cluster/broker-process.ts'
 import { delay, FatalPollError, poll } from '../../tools/dev/cluster/poll.ts'
 import { ProcessCluster } from '../../tools/dev/cluster/process-cluster.ts'
 
-/** At 85%, this leaves the 24 MiB that a compaction of LevelDB can need. */
-const DISK_MIB = 160
+const DISK_MIB = 400
 /** One replica takes under three points of a disk. */
 const SHARDS = 32
 const INITIAL = ['s1', 's2', 's3']
@@ -74,7 +73,7 @@ class BatchWorkload {
   async verify(): Promise<void> {
     const lost = new Map(this.#acknowledged)
     const expiring: string[] = []
-    for await (const entry of this.#db.scan()) {
+    for await (const entry of this.#db.scan({ timeout: WAIT_MS })) {
       const key = Buffer.from(entry.key).toString()
       if (key.endsWith('/short')) expiring.push(key)
       else if (lost.get(key)?.equals(entry.value) && (entry.expiresIn ?? 0) > LONG_TTL / 2) lost.delete(key)
@@ -122,7 +121,7 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     const load = new BatchWorkload(db, (await cluster.keysPerShard(1)).map(decodeURIComponent))
 
     await poll('the disks are 85% full', WAIT_MS, async () => {
-      await load.write(8192)
+      await load.write(32_768)
       // Logs and the output of a running compaction must not stand in for data.
       const data = (100 * load.bytes) / (DISK_MIB << 20)
       assert.ok(data >= 75 && Math.min(...used(INITIAL)) >= 85, `${usage()}, with ${Math.round(data)}% of data`)
@@ -161,8 +160,8 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     assert.equal(load.diskFull, 0, 'writes were rejected with DISK_FULL after the join')
     await load.verify()
 
-    await db.deleteRange({ start: '\0' })
-    assert.equal(await db.count({ start: '\0' }), 0)
+    await db.deleteRange({ start: '\0', timeout: WAIT_MS })
+    assert.equal(await db.count({ start: '\0', timeout: WAIT_MS }), 0)
     // The logs may keep a twentieth of the disk.
     await eventually(cluster, 'the space comes back', () => assert.ok(Math.max(...used(REMAINING)) <= 10, usage()))
     report('emptied')

@@ -53,8 +53,16 @@ export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number): nu
   return 'bytes' in reserve ? reserve.bytes : capacityBytes * reserve.share
 }
 
-/** `before` is the previous result, which persists until the disk has clearly improved. */
-export function assessDisk(space: DiskSpace, limits: DiskLimits, before: DiskAssessment): DiskAssessment {
+/**
+ * `before` is the previous result, which persists until the disk has clearly improved. A compaction may borrow
+ * `compactingBytes` from the first half of the reserve without making the disk `full`.
+ */
+export function assessDisk(
+  space: DiskSpace,
+  limits: DiskLimits,
+  before: DiskAssessment,
+  compactingBytes = 0,
+): DiskAssessment {
   const { capacityBytes, availableBytes } = space
   const reserve = reserveBytes(limits, capacityBytes)
   const isBelow = (line: number, was: boolean): boolean => availableBytes < line * (was ? RELIEF : 1)
@@ -62,6 +70,7 @@ export function assessDisk(space: DiskSpace, limits: DiskLimits, before: DiskAss
   const passed = limits.warnAt.filter((mark) => used >= (mark <= before.mark ? mark - MARK_RELIEF : mark))
   const mark = Math.max(0, ...passed)
   if (isBelow(reserve / 2, before.state === 'exhausted')) return { state: 'exhausted', mark }
-  if (isBelow(reserve, isBelowReserve(before.state))) return { state: 'full', mark }
+  const wasFull = isBelowReserve(before.state)
+  if (isBelow(wasFull ? reserve : reserve - compactingBytes, wasFull)) return { state: 'full', mark }
   return { state: mark > 0 ? 'filling' : 'ample', mark }
 }

@@ -5,7 +5,8 @@
  */
 import type { DataKey } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
-import { engineRange } from '../layout.ts'
+import { engineRange, WHOLE_ENGINE } from '../layout.ts'
+import type { CompactionBudget } from './compaction-budget.ts'
 import type { Walked } from './size-scanner.ts'
 
 /**
@@ -21,7 +22,7 @@ const RANGES_MAX = 20_000
 export class RangeCompactor {
   readonly #kv: KvStore
   readonly #onWriteFailed: (error: unknown) => Error
-  readonly #hasRoom: () => boolean
+  readonly #budget: CompactionBudget
   /** By start key, the apparent garbage that the last compaction left. */
   readonly #left = new Map<DataKey, number>()
   /** The open snapshots, numbered in ascending order. */
@@ -30,12 +31,20 @@ export class RangeCompactor {
   /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
   readonly #waiting = new Map<EngineKey, number>()
   #running: Promise<void> | undefined
+  #temporaryBytes = 0
   #mayHaveObsoleteTables = false
+  /** The size of the live tables when obsolete ones were last deleted. */
+  #settledBytes = 0
 
-  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error, hasRoom: () => boolean) {
-    this.#hasRoom = hasRoom
+  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error, budget: CompactionBudget) {
+    this.#budget = budget
     this.#onWriteFailed = onWriteFailed
     this.#kv = kv
+  }
+
+  /** See `DataStore.compactingBytes`. */
+  get temporaryBytes(): number {
+    return this.#temporaryBytes
   }
 
   get hasSnapshots(): boolean {
@@ -74,7 +83,7 @@ export class RangeCompactor {
    * open at the first attempt would retain the garbage.
    */
   compact(range: EngineRange): Promise<void> | undefined {
-    if (this.#running !== undefined || !this.#hasRoom()) return undefined
+    if (this.#running !== undefined || this.#budget.missingBytes(range) > 0) return undefined
     const { start } = range
     const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
     const lastReader = this.#waiting.get(start) ?? this.#lastSnapshot
@@ -89,18 +98,28 @@ export class RangeCompactor {
   /** Waits only for the running compaction. */
   async compactNext(range: EngineRange): Promise<void> {
     while (this.#running !== undefined) await Promise.allSettled([this.#running])
+    this.#temporaryBytes = this.#budget.outputBytes(range)
     this.#running = this.#compact(range).finally(() => {
       this.#running = undefined
+      this.#temporaryBytes = 0
       this.#mayHaveObsoleteTables = true
     })
     await this.#running
   }
 
-  /** LevelDB deletes the tables that were being read during their compaction only when it next writes a table. */
+  /**
+   * LevelDB deletes the tables that were being read during their compaction only when it next writes a table. Near the
+   * reserve, that matters also after its own compactions, which show as a change of its size.
+   */
   async deleteObsoleteTables(): Promise<void> {
-    if (!this.#mayHaveObsoleteTables || this.#running !== undefined || this.hasSnapshots || !this.#hasRoom()) return
+    if (this.#running !== undefined || !this.#budget.canFlushMemtable) return
+    if (!this.#mayHaveObsoleteTables) {
+      if (this.#budget.spareBytes >= 0) return
+      if ((await this.#kv.approximateBytes(WHOLE_ENGINE)) === this.#settledBytes) return
+    }
     this.#mayHaveObsoleteTables = false
     await this.#kv.settle()
+    this.#settledBytes = await this.#kv.approximateBytes(WHOLE_ENGINE)
   }
 
   /**

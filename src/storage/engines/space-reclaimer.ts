@@ -3,11 +3,12 @@
  * range's size on disk with its live records. Between the replicas, everything is garbage. Nothing has to be stored, so
  * the survey also finds the garbage of earlier processes.
  */
-import type { Clock } from '../../base/index.ts'
+import type { Clock, DiskStats } from '../../base/index.ts'
 import { EXPIRY_INDEX, metadataRowsOf } from '../data-keys.ts'
 import type { KeyRange, SpaceContext } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE } from '../layout.ts'
+import type { CompactionBudget, SizedRange } from './compaction-budget.ts'
 import type { RangeCompactor } from './range-compactor.ts'
 import type { SizeScanner } from './size-scanner.ts'
 
@@ -25,15 +26,13 @@ const ROUND_MS = 1_000
 const PAUSE_MS_PER_RANGE = 25
 /** Neighbouring ranges share a compaction up to this size. */
 const JOINED_BYTES_MAX = 64 * MiB
-/** Room for the memtable and for concurrent log writes. */
-const HEADROOM_BYTES_MIN = 2 * MiB
+/** Near the reserve, they share one only up to this much live data. */
+const JOINED_LIVE_BYTES_MIN = MiB
 /** No replica's size scan covers these, so each survey scans a slice of them. */
 const SHARED_RANGES = [metadataRowsOf({ start: '', end: undefined }), EXPIRY_INDEX]
 const SHARED_SCAN_ITEMS = 1_000
 
-interface Extent extends EngineRange {
-  readonly bytes: number
-  readonly garbageBytes: number
+interface Extent extends SizedRange {
   /** Whether it has not been written since its records were counted. */
   readonly isSettled: boolean
 }
@@ -48,8 +47,9 @@ export interface SpaceReclaimerOptions {
   readonly clock: Clock
   readonly scanner: SizeScanner
   readonly compactor: RangeCompactor
-  /** The most that one step of a compaction reads. Undefined if the engine leaves no garbage. */
-  readonly compactionStepBytes: number | undefined
+  readonly budget: CompactionBudget
+  /** The most that one step of a compaction rewrites outside its range. Undefined if the engine leaves no garbage. */
+  readonly overlapBytes: (() => number) | undefined
 }
 
 export class SpaceReclaimer {
@@ -58,7 +58,6 @@ export class SpaceReclaimer {
   /** By start key, what still looked like garbage after a compaction. It is an error of the estimates. */
   #residues = new Map<EngineKey, number>()
   #context: SpaceContext | undefined
-  #headroomBytes = 0
   /** Counts the changes of the engine's contents. */
   #version = 0
   /** Identifies the inputs of the last survey, if that left nothing to do. */
@@ -72,13 +71,12 @@ export class SpaceReclaimer {
   }
 
   get isShort(): boolean {
-    const disk = this.#context?.disk()
+    const { disk } = this
     return disk !== undefined && disk.availableBytes < disk.capacityBytes * SHORT_DISK_SHARE
   }
 
-  /** A compaction writes before it deletes, and running out of space stops the store. */
-  get hasRoom(): boolean {
-    return (this.#context?.disk()?.availableBytes ?? Number.POSITIVE_INFINITY) >= this.#headroomBytes
+  get disk(): DiskStats | undefined {
+    return this.#context?.disk()
   }
 
   changed(): void {
@@ -101,15 +99,15 @@ export class SpaceReclaimer {
 
   /** Starts a survey and its compactions, if they are due. */
   reclaim(context: SpaceContext): Promise<void> | undefined {
-    const { clock, compactionStepBytes } = this.#options
-    if (compactionStepBytes === undefined || this.#stopped) return undefined
+    const { clock, overlapBytes } = this.#options
+    if (overlapBytes === undefined || this.#stopped) return undefined
     if (this.#round !== undefined || clock.nowMs() < this.#nextRoundMs) return undefined
     return this.#exclusively(context, () => this.#reclaim(context))
   }
 
   /** See `DataStore.compact`. */
   async compactAll(context: SpaceContext): Promise<string | undefined> {
-    if (this.#options.compactionStepBytes === undefined) return undefined
+    if (this.#options.overlapBytes === undefined) return undefined
     while (this.#round !== undefined) await Promise.allSettled([this.#round])
     return await this.#exclusively(context, () => this.#compactAll(context))
   }
@@ -124,7 +122,7 @@ export class SpaceReclaimer {
   }
 
   async #reclaim(context: SpaceContext): Promise<void> {
-    const { clock, scanner, compactor } = this.#options
+    const { clock, scanner, compactor, budget } = this.#options
     await compactor.deleteObsoleteTables()
     const { isShort } = this
     const inputs = [this.#version, scanner.scans, isShort].join()
@@ -139,7 +137,7 @@ export class SpaceReclaimer {
     const isTolerated = sum(due, 'garbageBytes') <= Math.min(TOLERATED_BYTES, capacityBytes * TOLERATED_DISK_SHARE)
     this.#idleAt = isTolerated ? inputs : undefined
     const startedMs = clock.nowMs()
-    for (const run of isTolerated ? [] : joinNeighbours(due)) {
+    for (const run of isTolerated ? [] : joinNeighbours(due, budget.spareBytes)) {
       if (this.#stopped || clock.nowMs() - startedMs > ROUND_MS) break
       const isPinned = compactor.hasSnapshots
       const compaction = compactor.compact(spanOf(run))
@@ -152,17 +150,21 @@ export class SpaceReclaimer {
   }
 
   async #compactAll(context: SpaceContext): Promise<string | undefined> {
-    const { compactor } = this.#options
+    const { compactor, budget } = this.#options
     if (context.hasDamagedReplicas()) return 'the store has damaged replicas; wait until they are rebuilt'
     const states = { start: STATE_RANGE.start, end: DATA_RANGE.start, bytes: 0, garbageBytes: 0, isSettled: true }
     let isPinned = false
-    for (const run of joinNeighbours([states, ...(await this.#survey(context))])) {
+    let missingMax = 0
+    for (const run of joinNeighbours([states, ...(await this.#survey(context))], budget.spareBytes)) {
       if (this.#stopped) return 'the store is stopping'
-      if (!this.hasRoom) return `compaction needs ${Math.ceil(this.#headroomBytes / MiB)} MiB of free disk space`
+      const missingBytes = budget.missingBytes(spanOf(run), compactor.hasSnapshots)
+      missingMax = Math.max(missingMax, missingBytes)
+      if (missingBytes > 0) continue
       isPinned ||= compactor.hasSnapshots
       await compactor.compactNext(spanOf(run))
       await this.#recordCompacted(run, isPinned)
     }
+    if (missingMax > 0) return `compaction needs another ${Math.ceil(missingMax / MiB)} MiB of free disk space`
     return isPinned ? 'an open snapshot, a backup or a replica move may have retained deleted data' : undefined
   }
 
@@ -179,7 +181,7 @@ export class SpaceReclaimer {
 
   /** Returns extents that cover all data, in key order. */
   async #survey(context: SpaceContext): Promise<Extent[]> {
-    const { kv, scanner, compactionStepBytes = 0 } = this.#options
+    const { kv, scanner, budget, overlapBytes } = this.#options
     const version = this.#version
     const owned: Owned[] = [
       ...context.ranges(),
@@ -203,8 +205,7 @@ export class SpaceReclaimer {
       extents.push({ start, end, bytes, garbageBytes: estimate - residue, isSettled })
     }
     this.#residues = residues
-    const liveShare = 1 - garbageShare(extents)
-    this.#headroomBytes = HEADROOM_BYTES_MIN + Math.min(sum(extents, 'bytes'), compactionStepBytes) * liveShare
+    budget.update(extents, overlapBytes?.() ?? 0)
     return extents
   }
 }
@@ -224,16 +225,20 @@ function* partition(owned: readonly Owned[]): Generator<EngineRange & { readonly
 type Run = [Extent, ...Extent[]]
 
 /** The runs with the largest share of garbage come first, because they make room for the others. */
-function joinNeighbours(extents: readonly Extent[]): Run[] {
+function joinNeighbours(extents: readonly Extent[], spareBytes: number): Run[] {
   const runs: Run[] = []
   let bytes = 0
+  let liveBytes = 0
   for (const extent of extents) {
     const run = runs.at(-1)
     bytes += extent.bytes
-    if (run?.at(-1)?.end === extent.start && bytes <= JOINED_BYTES_MAX) run.push(extent)
+    liveBytes += extent.bytes - extent.garbageBytes
+    const fits = bytes <= JOINED_BYTES_MAX && liveBytes <= Math.max(JOINED_LIVE_BYTES_MIN, spareBytes)
+    if (run?.at(-1)?.end === extent.start && fits) run.push(extent)
     else {
       runs.push([extent])
       bytes = extent.bytes
+      liveBytes = extent.bytes - extent.garbageBytes
     }
   }
   return runs.sort((a, b) => garbageShare(b) - garbageShare(a))

@@ -6,6 +6,7 @@
  */
 import { fnv1a, isMetadataRow } from '../../base/index.ts'
 import { type DataKey, DataStoreError } from '../data-store.ts'
+import { readPages } from '../engines/read-pages.ts'
 import type { EngineIterator, EngineKey, EngineRange, IterateOptions } from '../kv-store.ts'
 
 /** One MiB, for a false-positive rate of about 2.5% at a million rows. */
@@ -14,8 +15,7 @@ const HASHES = 4
 /** Deleted rows stay in the filter, so it is rebuilt after this many additions or twice its initial count. */
 const ADDED_MAX = 1_000_000
 /** About a millisecond for each page. */
-const PAGE_ITEMS = 1_000
-const PAGE_BYTES = 64 * 1024
+const KEY_SCAN = { reverse: false, keysOnly: true, pageBytes: 64 * 1024 }
 
 interface Engine {
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
@@ -104,15 +104,9 @@ export class MetadataFilter {
 
   /** Adds the engine's rows, and stops early if `bits` is discarded. */
   async #scan(range: EngineRange, bits: Uint32Array): Promise<void> {
-    const rows = this.#engine.iterate(range, { reverse: false, keysOnly: true, pageBytes: PAGE_BYTES })
-    try {
-      while (this.#bits === bits) {
-        const page = await rows.next(PAGE_ITEMS)
-        if (this.#bits !== bits || page.length === 0) return
-        for (const [key] of page) this.add(key)
-      }
-    } finally {
-      await rows.close()
+    for await (const page of readPages(range, (remaining) => this.#engine.iterate(remaining, KEY_SCAN))) {
+      if (this.#bits !== bits) return
+      for (const [key] of page) this.add(key)
     }
   }
 }

@@ -25,6 +25,7 @@ import {
   type SnapshotImport,
   type SpaceContext,
 } from '../data-store.ts'
+import { CompactionBudget } from '../engines/compaction-budget.ts'
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
 import { SizeScanner } from '../engines/size-scanner.ts'
@@ -76,7 +77,7 @@ export interface OverlayDataStoreParts {
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
-  readonly compactionStepBytes: number | undefined
+  readonly overlapBytes: (() => number) | undefined
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void
@@ -117,18 +118,15 @@ export class OverlayDataStore implements DataStore {
     this.#kv = parts.kv
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
-    this.#compactor = new RangeCompactor(
-      parts.kv,
-      (error) => this.#fail(error, 'compact a range'),
-      () => this.#reclaimer.hasRoom,
-    )
+    const budget = new CompactionBudget(() => this.#reclaimer.disk)
+    this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'), budget)
     this.#tombstones = new TombstoneDetector({
       ...parts,
       compact: (range) => this.#compactor.compact(range),
       track: (work) => this.#track(work),
     })
     this.#sizeScanner = new SizeScanner(parts.kv, this.#tombstones)
-    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner: this.#sizeScanner, compactor: this.#compactor })
+    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner: this.#sizeScanner, compactor: this.#compactor, budget })
     this.#states = new Map(parts.states)
     this.#durableStates = new Map(parts.states)
     this.#sequences = new Map(parts.sequences)
@@ -438,6 +436,10 @@ export class OverlayDataStore implements DataStore {
     return compaction
   }
 
+  get compactingBytes(): number {
+    return this.#compactor.temporaryBytes
+  }
+
   get bulk(): BulkWork {
     return this.#parts.runner
   }
@@ -570,7 +572,7 @@ export class OverlayDataStore implements DataStore {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
     this.#readCache.clear()
-    // The iterator that deletes the range holds an engine snapshot.
+    // The old records of the range are live until they have been deleted.
     const untrack = this.#compactor.trackSnapshot()
     const work = run().finally(() => {
       untrack()

@@ -10,6 +10,7 @@
 import { EMPTY_BYTES } from '../../base/index.ts'
 import { belongsTo, expiryOf, expiryRowKey, metadataRowKey, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange } from '../data-store.ts'
+import { readPages } from '../engines/read-pages.ts'
 import type { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { EngineBatch, EngineKey, KvStore } from '../kv-store.ts'
@@ -23,7 +24,7 @@ import { SnapshotVerifier } from './verifier.ts'
 /** Small enough not to delay other writers, and large enough to amortise syncs. */
 const BATCH_OPS_MAX = 1024
 const BATCH_BYTES_MAX = 1024 * 1024
-const DELETE_PAGE_BYTES = 256 * 1024
+const DELETE_SCAN = { reverse: false, keysOnly: false, pageBytes: 256 * 1024 }
 
 /** Yields to the event loop. */
 export type Pause = () => Promise<void>
@@ -120,17 +121,14 @@ async function deleteRows(
   pause: Pause,
 ): Promise<void> {
   const writer = new BatchWriter(kv, sequence, pause)
-  const iterator = kv.iterateRaw(engineRange(rows), { reverse: false, keysOnly: false, pageBytes: DELETE_PAGE_BYTES })
   try {
-    for (;;) {
-      const entries = await iterator.next(BATCH_OPS_MAX)
-      if (entries.length === 0) return await writer.flush()
+    for await (const entries of readPages(engineRange(rows), (remaining) => kv.iterateRaw(remaining, DELETE_SCAN))) {
       for (const entry of entries) if (writer.delete(entry[0], kv.contentOf(entry))) await writer.flush()
       await pause()
     }
+    await writer.flush()
   } finally {
     await writer.discard()
-    await iterator.close()
   }
 }
 

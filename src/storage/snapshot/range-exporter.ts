@@ -2,7 +2,8 @@
 import { assert } from '../../base/index.ts'
 import { metadataRowsOf } from '../data-keys.ts'
 import { DataStoreError, type KeyRange } from '../data-store.ts'
-import type { EngineEntry, EngineIterator, EngineSnapshot, KvStore } from '../kv-store.ts'
+import { readPages } from '../engines/read-pages.ts'
+import type { EngineEntry, EngineSnapshot, KvStore } from '../kv-store.ts'
 import { engineRange, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import {
@@ -15,7 +16,6 @@ import {
   runChecksum,
 } from './format.ts'
 
-const PAGE_ITEMS = 1000
 const FORWARD = { reverse: false, pageBytes: 1024 * 1024 }
 
 export interface ExportSource {
@@ -28,7 +28,7 @@ export interface ExportSource {
 export class RangeExporter {
   readonly #snapshot: EngineSnapshot
   readonly #source: ExportSource
-  #iterator: EngineIterator | undefined
+  #pages: AsyncIterator<EngineEntry[], undefined>
   #state: Uint8Array | undefined
   #stateSent = 0
   #step: ChunkKind | 'end' = 'header'
@@ -46,6 +46,7 @@ export class RangeExporter {
     assert(source.blockBytes <= BLOCK_BYTES_MAX, `blocks of ${source.blockBytes} bytes fit chunks`)
     this.#snapshot = snapshot
     this.#source = source
+    this.#pages = this.#read(source.range)
     this.#block = Buffer.allocUnsafeSlow(source.blockBytes)
   }
 
@@ -58,7 +59,6 @@ export class RangeExporter {
       if (exporter.#state === undefined) {
         throw new DataStoreError('NO_STATE', `group ${source.group} has no state record to export`)
       }
-      exporter.#iterator = snapshot.iterate(engineRange(source.range), FORWARD)
       return exporter
     } catch (error) {
       // Release the engine snapshot on failure.
@@ -89,8 +89,7 @@ export class RangeExporter {
         const records = await this.#nextBlock('records')
         if (records !== undefined) return records
         this.#step = 'side'
-        await this.#iterator?.close()
-        this.#iterator = this.#snapshot.iterate(engineRange(metadataRowsOf(this.#source.range)), FORWARD)
+        this.#pages = this.#read(metadataRowsOf(this.#source.range))
         return await this.next()
       }
       case 'side': {
@@ -110,8 +109,11 @@ export class RangeExporter {
   }
 
   async close(): Promise<void> {
-    await this.#iterator?.close()
     await this.#snapshot.close()
+  }
+
+  #read(rows: KeyRange): AsyncIterator<EngineEntry[], undefined> {
+    return readPages(engineRange(rows), (remaining) => this.#snapshot.iterate(remaining, FORWARD))
   }
 
   #emit(kind: ChunkKind, raw: Uint8Array, plain: boolean): Uint8Array {
@@ -143,8 +145,7 @@ export class RangeExporter {
   }
 
   async #nextPage(): Promise<EngineEntry | undefined> {
-    assert(this.#iterator !== undefined, 'an open exporter has an iterator')
-    this.#page = await this.#iterator.next(PAGE_ITEMS)
+    this.#page = (await this.#pages.next()).value ?? []
     this.#pagePosition = 0
     return this.#page[0]
   }

@@ -5,6 +5,7 @@
 import { alignedDelayMs, type DiskState, type DiskStats, isBelowReserve, type Timer } from '../../base/index.ts'
 import {
   assessDisk,
+  type DataStore,
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
@@ -19,6 +20,7 @@ export interface DiskMonitorOptions extends StallDetectorOptions {
   /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
+  readonly data: Pick<DataStore, 'compactingBytes'>
 }
 
 export class DiskMonitor {
@@ -59,15 +61,17 @@ export class DiskMonitor {
 
   start(): void {
     this.#stalls.start()
-    const { diskSpace, clock } = this.#options
+    const { diskSpace, clock, data } = this.#options
     if (diskSpace === undefined) return
     const reschedule = (): void => {
       if (!this.#stopped) this.#timer = clock.after(alignedDelayMs(clock, INTERVAL_MS), measure)
     }
     const measure = (): void => {
+      // A compaction may start or end during the measurement.
+      const { compactingBytes } = data
       void diskSpace().then((space) => {
         // A failed measurement keeps the previous state.
-        if (space !== undefined && !this.#stopped) this.#take(space)
+        if (space !== undefined && !this.#stopped) this.#take(space, Math.max(compactingBytes, data.compactingBytes))
         reschedule()
       })
     }
@@ -80,10 +84,10 @@ export class DiskMonitor {
     this.#timer?.cancel()
   }
 
-  #take(space: DiskSpace): void {
+  #take(space: DiskSpace, compactingBytes: number): void {
     const { diskLimits } = this.#options
     const before = this.#assessment
-    const now = assessDisk(space, diskLimits, before)
+    const now = assessDisk(space, diskLimits, before, compactingBytes)
     this.#assessment = now
     this.#isLogDisk = space.isLogDisk
     this.#figures = {

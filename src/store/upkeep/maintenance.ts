@@ -227,7 +227,9 @@ export class Maintenance {
   #startEstimate(nowMs: number): void {
     if (this.#estimating !== undefined) return
     this.#lastEstimateMs = nowMs
-    const { logger } = this.#store.options
+    const { data, logger } = this.#store.options
+    // A size scan can start a compaction, so the data store must know the disk before the first one.
+    if (!this.#isSized) data.reclaim(this.#space)
     this.#estimating = this.#estimate()
       .then(() => {
         this.#isSized = true

@@ -17,7 +17,7 @@ const KEYS = 64
 
 function contextOf(ranges: readonly (typeof LEFT | typeof RIGHT)[], availableBytes = 15 * MiB): SpaceContext {
   return {
-    disk: () => ({ capacityBytes: 20 * MiB, availableBytes }),
+    disk: () => ({ capacityBytes: 20 * MiB, availableBytes, reserveBytes: 0, state: 'ample' }),
     ranges: () => ranges.map((range) => ({ range, version: 1 })),
     hasDamagedReplicas: () => false,
   }

@@ -49,7 +49,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'compact without free space',
     area: 'data store',
     file: 'src/storage/engines/range-compactor.ts',
-    before: 'undefined || !this.#hasRoom()',
+    before: 'undefined || this.#budget.missingBytes(range) > 0',
     after: 'undefined',
     breaks: 'a compaction does not fill the disk',
   },

@@ -88,6 +88,13 @@ export class TableScrubber implements Scrubber {
     return { bytes: this.#bytes, findings: this.#findings, unseen, tables: this.#tables.size }
   }
 
+  /** The total size of the `count` largest tables, as last listed. */
+  largestTablesBytes(count: number): number {
+    const tables = this.#tables.size > 0 ? [...this.#tables.values()] : (this.#verifier?.tables ?? [])
+    const largest = tables.sort((a, b) => b.bytes - a.bytes).slice(0, count)
+    return largest.reduce((total, { bytes }) => total + bytes, 0)
+  }
+
   async prepare(): Promise<void> {
     this.#verifier = undefined
     if (!(await hasEngine(this.#options.directory))) return await this.#links.clear()

@@ -1,0 +1,68 @@
+/**
+ * Decides whether the disk has room for a compaction, which writes before it deletes. Running out of space stops the
+ * store. Both engines may rewrite a whole range in one step, together with the tables that overlap its ends.
+ */
+import { type DiskStats, isBelowReserve } from '../../base/index.ts'
+import type { EngineRange } from '../kv-store.ts'
+import { WHOLE_ENGINE } from '../layout.ts'
+
+/** Room for the memtable and for concurrent log writes. */
+const MARGIN_BYTES = 2 * 1024 * 1024
+/** While the store accepts new data, a compaction leaves this share of the reserve for it. */
+const WRITERS_SHARE = 0.25
+/** The memtable is smaller than this share of the overlap. */
+const MEMTABLE_SHARE = 0.25
+
+export interface SizedRange extends EngineRange {
+  readonly bytes: number
+  readonly garbageBytes: number
+}
+
+export class CompactionBudget {
+  readonly #disk: () => DiskStats | undefined
+  #extents: readonly SizedRange[] | undefined
+  #overlapBytes = 0
+
+  constructor(disk: () => DiskStats | undefined) {
+    this.#disk = disk
+  }
+
+  /** `extents` cover all data. `overlapBytes` is the most that a step rewrites outside its range. */
+  update(extents: readonly SizedRange[], overlapBytes: number): void {
+    this.#extents = extents
+    this.#overlapBytes = overlapBytes
+  }
+
+  /** The live bytes that a range may have without its compaction reaching the reserve. May be negative. */
+  get spareBytes(): number {
+    const disk = this.#disk()
+    if (disk === undefined) return Number.POSITIVE_INFINITY
+    return disk.availableBytes - disk.reserveBytes - this.#overlapBytes - MARGIN_BYTES
+  }
+
+  get canFlushMemtable(): boolean {
+    const availableBytes = this.#disk()?.availableBytes ?? Number.POSITIVE_INFINITY
+    return availableBytes >= Math.min(this.outputBytes(WHOLE_ENGINE), MEMTABLE_SHARE * this.#overlapBytes)
+  }
+
+  /** The temporary space that compacting the range takes. With `isPinned`, a snapshot may retain the garbage. */
+  outputBytes(range: EngineRange, isPinned = false): number {
+    let inside = 0
+    let outside = 0
+    for (const { start, end, bytes, garbageBytes } of this.#extents ?? []) {
+      const keptBytes = isPinned ? bytes : bytes - garbageBytes
+      if (start < range.end && range.start < end) inside += keptBytes
+      else outside += keptBytes
+    }
+    return MARGIN_BYTES + inside + Math.min(outside, this.#overlapBytes)
+  }
+
+  /** The free space that the disk lacks for compacting the range, or 0. Infinite before the first `update`. */
+  missingBytes(range: EngineRange, isPinned = false): number {
+    const disk = this.#disk()
+    if (disk === undefined) return 0
+    if (this.#extents === undefined) return Number.POSITIVE_INFINITY
+    const writersBytes = isBelowReserve(disk.state) ? 0 : WRITERS_SHARE * disk.reserveBytes
+    return Math.max(0, this.outputBytes(range, isPinned) + writersBytes - disk.availableBytes)
+  }
+}
