@@ -21,6 +21,8 @@ const LEAVING = 's4'
 /** Two that were full and two that were empty. */
 const REMAINING = ['s1', 's3', 's5', 's6']
 const WAIT_MS = 240_000
+/** The longest timeout that the client accepts, for calls that cover all keys. */
+const CALL_MS = 60_000
 const LONG_TTL = 86_400
 
 /** Writes batches of new keys with incompressible values, and remembers those that were acknowledged. */
@@ -73,7 +75,7 @@ class BatchWorkload {
   async verify(): Promise<void> {
     const lost = new Map(this.#acknowledged)
     const expiring: string[] = []
-    for await (const entry of this.#db.scan({ timeout: WAIT_MS })) {
+    for await (const entry of this.#db.scan({ timeout: CALL_MS })) {
       const key = Buffer.from(entry.key).toString()
       if (key.endsWith('/short')) expiring.push(key)
       else if (lost.get(key)?.equals(entry.value) && (entry.expiresIn ?? 0) > LONG_TTL / 2) lost.delete(key)
@@ -160,8 +162,8 @@ test('three stores at 85% are joined by three, one dies and one is decommissione
     assert.equal(load.diskFull, 0, 'writes were rejected with DISK_FULL after the join')
     await load.verify()
 
-    await db.deleteRange({ start: '\0', timeout: WAIT_MS })
-    assert.equal(await db.count({ start: '\0', timeout: WAIT_MS }), 0)
+    await db.deleteRange({ start: '\0', timeout: CALL_MS })
+    assert.equal(await db.count({ start: '\0', timeout: CALL_MS }), 0)
     // The logs may keep a twentieth of the disk.
     await eventually(cluster, 'the space comes back', () => assert.ok(Math.max(...used(REMAINING)) <= 10, usage()))
     report('emptied')

@@ -96,6 +96,20 @@ test('with all disks at their reserve, only writes that add data are rejected, u
   })
 })
 
+test('a running compaction may use half of the reserve without blocking writes', async () => {
+  const disks = new Disks()
+  await TestCluster.with({ ...disks.options, stores: 1, shards: 1 }, async (cluster) => {
+    Object.defineProperty(cluster.store('s1').options.data, 'compactingBytes', { value: GiB })
+    disks.set(FULL, 's1')
+    await settled(cluster, 'filling', 's1')
+    await cluster.client.put('a', 'one')
+    disks.set(EXHAUSTED, 's1')
+    await settled(cluster, 'exhausted', 's1')
+    disks.set(FULL, 's1')
+    await settled(cluster, 'full', 's1')
+  })
+})
+
 test('one full store does not block writes; it remains a member and catches up later', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {

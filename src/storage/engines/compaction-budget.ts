@@ -10,8 +10,8 @@ import { WHOLE_ENGINE } from '../layout.ts'
 const MARGIN_BYTES = 2 * 1024 * 1024
 /** While the store accepts new data, a compaction leaves this share of the reserve for it. */
 const WRITERS_SHARE = 0.25
-/** The memtable is smaller than this share of the overlap. */
-const MEMTABLE_SHARE = 0.25
+/** Flushing the memtable can start a compaction of level 0, which takes about this share of the overlap. */
+const LEVEL_0_SHARE = 0.75
 
 export interface SizedRange extends EngineRange {
   readonly bytes: number
@@ -42,7 +42,7 @@ export class CompactionBudget {
 
   get canFlushMemtable(): boolean {
     const availableBytes = this.#disk()?.availableBytes ?? Number.POSITIVE_INFINITY
-    return availableBytes >= Math.min(this.outputBytes(WHOLE_ENGINE), MEMTABLE_SHARE * this.#overlapBytes)
+    return availableBytes >= Math.min(this.outputBytes(WHOLE_ENGINE), LEVEL_0_SHARE * this.#overlapBytes)
   }
 
   /** The temporary space that compacting the range takes. With `isPinned`, a snapshot may retain the garbage. */

@@ -1,0 +1,109 @@
+/** The temporary disk space of compactions and long reads. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { readdirSync, statSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import type { DiskStats } from '../../../src/base/index.ts'
+import { CompactionBudget } from '../../../src/storage/engines/compaction-budget.ts'
+import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
+import { readPages } from '../../../src/storage/engines/read-pages.ts'
+import type { EngineIterator, KvStore } from '../../../src/storage/kv-store.ts'
+import { DATA_RANGE, engineKey, stateKey } from '../../../src/storage/layout.ts'
+import { RangeExporter } from '../../../src/storage/snapshot/range-exporter.ts'
+import { SnapshotVerifier } from '../../../src/storage/snapshot/verifier.ts'
+import { bytes, openKv, temporaryDirectory } from './support.ts'
+
+const MiB = 1024 * 1024
+const VALUE_BYTES = 64 * 1024
+/** Three MiB of values. */
+const KEYS = 48
+
+function diskWith(availableMiB: number): DiskStats {
+  const state = availableMiB < 40 ? 'full' : 'filling'
+  return { capacityBytes: 400 * MiB, availableBytes: availableMiB * MiB, reserveBytes: 40 * MiB, state }
+}
+
+function tableMiB(directory: string): number {
+  const tables = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    /\.(ldb|sst)$/.test(name),
+  )
+  return Math.round(tables.reduce((total, name) => total + statSync(path.join(directory, name)).size, 0) / MiB)
+}
+
+/** Returns a compactor for a disk just above its reserve. */
+async function fill(kv: KvStore): Promise<RangeCompactor> {
+  const batch = kv.batch()
+  batch.put(stateKey(2), bytes('state'))
+  for (let i = 0; i < KEYS; i++) batch.put(engineKey(`k${i}`), randomBytes(VALUE_BYTES))
+  await batch.write()
+  await kv.settle()
+  const budget = new CompactionBudget(() => diskWith(41))
+  budget.update([{ ...DATA_RANGE, bytes: 3 * MiB, garbageBytes: 0 }], 22 * MiB)
+  return new RangeCompactor(kv, (error) => assert.fail(String(error)), budget)
+}
+
+for (const kind of ['classic-level', 'rocksdb'] as const) {
+  test(`${kind}: a paused export retains no compacted tables, and keeps its view`, async (t) => {
+    const directory = temporaryDirectory()
+    const kv = await openKv({ kind, directory })
+    const compactor = await fill(kv)
+    const range = { start: '', end: undefined }
+    const exporter = await RangeExporter.open(kv, { group: 2, range, blockBytes: VALUE_BYTES })
+    t.after(() => exporter.close().then(() => kv.close()))
+    const verifier = new SnapshotVerifier(2)
+    const receive = async () => verifier.accept((await exporter.next()) ?? assert.fail('the export ended early'))
+    while ((await receive()).kind !== 'records');
+
+    const batch = kv.batch()
+    batch.delete(engineKey('k9'))
+    await batch.write()
+    const compaction = compactor.compactNext(DATA_RANGE)
+    const { temporaryBytes } = compactor
+    await compaction
+    assert.deepEqual([temporaryBytes, compactor.temporaryBytes], [5 * MiB, 0])
+    assert.equal(tableMiB(directory), 3)
+
+    while (!verifier.complete) await receive()
+    assert.equal(verifier.records, KEYS)
+  })
+}
+
+test("near the reserve, tables that a reader retained during LevelDB's own compaction are deleted", async (t) => {
+  const directory = temporaryDirectory()
+  const kv = await openKv({ kind: 'classic-level', directory })
+  t.after(() => kv.close())
+  const compactor = await fill(kv)
+  const reader = kv.iterate(DATA_RANGE, { reverse: false, keysOnly: true, pageBytes: MiB })
+  await fill(kv)
+  await kv.compact(DATA_RANGE)
+  await reader.close()
+  const retainedMiB = tableMiB(directory)
+  await compactor.deleteObsoleteTables()
+  assert.equal(retainedMiB - tableMiB(directory), 3)
+})
+
+test('a long read yields no page from an iterator that skipped unreadable data', async () => {
+  const skipped = new Error('a block was skipped')
+  const iterator: EngineIterator = {
+    next: async () => [[engineKey('k'), new Uint8Array(MiB)]],
+    verify: () => Promise.reject(skipped),
+    close: async () => {},
+  }
+  await assert.rejects(readPages(DATA_RANGE, () => iterator).next(), skipped)
+})
+
+test('a compaction needs room for the live data in and around its range, whatever garbage lies elsewhere', () => {
+  let disk = diskWith(20)
+  const budget = new CompactionBudget(() => disk)
+  const removed = { start: 'a', end: 'b', bytes: 300 * MiB, garbageBytes: 300 * MiB }
+  const live = { start: 'b', end: 'c', bytes: 60 * MiB, garbageBytes: 10 * MiB }
+  assert.equal(budget.missingBytes(removed), Number.POSITIVE_INFINITY, 'nothing is known before the first survey')
+  budget.update([removed, live], 22 * MiB)
+  assert.equal(budget.missingBytes(removed), 4 * MiB)
+  assert.equal(budget.missingBytes(live), 32 * MiB)
+  assert.equal(budget.missingBytes(removed, true), 304 * MiB, 'garbage that a snapshot retains is rewritten')
+  disk = diskWith(55)
+  assert.equal(budget.missingBytes(removed), 0)
+  assert.equal(budget.missingBytes(live), 7 * MiB, 'a quarter of the reserve is left for concurrent writes')
+})
