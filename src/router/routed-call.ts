@@ -257,9 +257,11 @@ export class RoutedCall implements CallAccount {
       return
     }
     if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
-    // If all cached replicas are dead, no rejection will reveal their replacements, so refresh the map.
-    this.#context.refresher.refresh(0, () => {})
-    if (failure === 'no-answer' && !this.#target.isRead) {
+    const isLostWrite = failure === 'no-answer' && !this.#target.isRead
+    // If all cached replicas are dead, no rejection will reveal their replacements, so refresh the map. For a store that
+    // is reachable but silent, a refresh could restore it as the leader before the retry.
+    if (isLostWrite || this.#context.channel.isAbsent(store)) this.#context.refresher.refresh(0, () => {})
+    if (isLostWrite) {
       this.#lost({
         code: 'TIMEOUT',
         message: `store ${store} did not respond to the write; it may have been applied`,
