@@ -38,7 +38,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
     fork(entry, [JSON.stringify(data)], {
       env,
       execArgv,
-      // Inheriting the output would make the store's own descriptors blocking. `ipc` only signals the store's end.
+      // Inheriting the output would make the store's own descriptors blocking. `fork` requires `ipc`, which is unused.
       // The last two are `REPORT_FD` and `CHANNEL_FD`.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'overlapped'],
       // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.

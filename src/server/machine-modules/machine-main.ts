@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads'
 import { present } from '../../base/index.ts'
 import { readOwner, SLOT, sendReport } from './activity.ts'
 import type { ProcessData, ThreadData } from './messages.ts'
-import { kill, startWatchdog } from './watchdog.ts'
+import { startWatchdog } from './watchdog.ts'
 
 function containProcess(): void {
   // A service manager signals every process of a service, but the store needs this one to finish its commands.
@@ -16,7 +16,6 @@ function containProcess(): void {
   setKernelOption('oom_score_adj', '1000')
   // V8 aborts when its heap is full. Dumping that heap would delay the replacement, and could fill the store's disk.
   setKernelOption('coredump_filter', '0')
-  process.on('disconnect', kill)
 }
 
 function setKernelOption(name: string, value: string): void {

@@ -57,7 +57,7 @@ class Watchdog {
   }
 }
 
-export function kill(): void {
+function kill(): void {
   process.kill(process.pid, 'SIGKILL')
 }
 
