@@ -275,7 +275,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'repeat a write of unknown outcome',
     area: 'router',
     file: 'src/router/routed-call.ts',
-    before: "if (failure === 'no-answer' && !this.#target.isRead) {",
+    before: 'if (isLostWrite) {',
     after: "if (failure === 'no-answer' && this.#attempts > 5) {",
     breaks: 'a write happens at most once',
   },
