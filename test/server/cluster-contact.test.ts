@@ -19,7 +19,7 @@ test('settings of a new bootstrap are adopted once, and a late reply does not un
     [1, 'third'],
   ]
   const admin = {
-    map: async () => {},
+    map: async () => ({ stores: [] }),
     operate: async () => {
       const [version, name] = polls.shift() ?? []
       if (polls.length === 0) cache.learn({ version: 2, settings: new Map([['name', ['changed meanwhile']]]) })

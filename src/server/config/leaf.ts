@@ -173,6 +173,7 @@ export function optional<T>(leaf: Leaf<T>): Leaf<T | undefined> {
     form: leaf.form,
     expected: leaf.expected,
     keys: leaf.keys ?? [],
+    ...(leaf.unit === undefined ? {} : { unit: leaf.unit }),
     ...(print === undefined ? {} : { print: (value) => (value === undefined ? undefined : print(value)) }),
   }
 }
