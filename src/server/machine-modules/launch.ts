@@ -23,7 +23,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
   const entry = entryPoint()
   const heapMib = Math.max(HEAP_MIB_MIN, Math.ceil(heapBytes / 2 ** 20))
   const paths = modules.map((path) => resolve(path))
-  const data: ProcessData = { paths, storePid: process.pid, residentMibMax: heapMib + OVERHEAD_MIB }
+  const data: ProcessData = { paths, residentMibMax: heapMib + OVERHEAD_MIB }
   const options = process.env.NODE_OPTIONS?.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/g) ?? []
   const NODE_OPTIONS = (inheritsPreloads ? options : selectFlags(options, PROCESS_FLAG)).join(' ')
   const env = { ...process.env, NODE_OPTIONS }
@@ -38,7 +38,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
     fork(entry, [JSON.stringify(data)], {
       env,
       execArgv,
-      // Inheriting the output would make the store's own descriptors blocking. `fork` requires `ipc`, which is unused.
+      // Inheriting the output would make the store's own descriptors blocking. `ipc` only signals the store's end.
       // The last two are `REPORT_FD` and `CHANNEL_FD`.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'overlapped'],
       // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.

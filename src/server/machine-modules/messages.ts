@@ -4,7 +4,6 @@ import type { ErrorValue } from '../../protocol/index.ts'
 
 export interface ProcessData {
   readonly paths: readonly string[]
-  readonly storePid: number
   readonly residentMibMax: number
 }
 

@@ -24,7 +24,7 @@ class Watchdog {
   }
 
   check(): void {
-    if (process.ppid !== this.#data.storePid) kill()
+    if (!process.connected) kill()
     this.#checkTime()
     this.#checkMemory()
   }

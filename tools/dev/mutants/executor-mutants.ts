@@ -134,7 +134,7 @@ export const EXECUTOR_MUTANTS: readonly Mutant[] = [
     id: 'keep the machine process after its store has ended',
     area: 'machine modules',
     file: 'src/server/machine-modules/watchdog.ts',
-    before: 'if (process.ppid !== this.#data.storePid) kill()',
+    before: 'if (!process.connected) kill()',
     after: '',
     breaks: 'a blocked machine process ends with its store',
   },
