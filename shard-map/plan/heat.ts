@@ -1,5 +1,5 @@
 /**
- * Hot-store thresholds. `ops` is the request rate of the shards that a store leads, and `writes` is the write rate of
+ * Hot-store thresholds. `ops` is the load of the shards that a store leads, and `writes` is the write rate of
  * all its replicas. Thresholds are proportional to store weight. Load balancing moves load off stores above the
  * threshold, and lower-priority schedulers must keep targets well below it. This hysteresis prevents schedulers from
  * undoing each other's moves when the load fluctuates.

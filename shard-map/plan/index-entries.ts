@@ -24,7 +24,7 @@ export interface IndexedShard {
   readonly operator: PlannedOperator | undefined
   /** A temporary cooldown set by the placement driver. */
   readonly hold: Hold | undefined
-  /** Requests per second, quantised so that floating-point sums are exact. */
+  /** Operations per second, quantised so that floating-point sums are exact. */
   readonly ops: number
   readonly writes: number
 }
@@ -140,7 +140,7 @@ export function hasOnlyVoters(shard: Shard): boolean {
 }
 
 /**
- * The balanced quantities. `ops` counts requests to a store's leaders, and `writes` counts writes to all its replicas.
+ * The balanced quantities. `ops` is the load of a store's leaders, and `writes` counts writes to all its replicas.
  */
 export type Dimension = 'replicas' | 'bytes' | 'leaders' | 'ops' | 'writes'
 

@@ -62,7 +62,7 @@ export function splitPlan(planning: Planning, entry: IndexedShard): Plan {
   if (!middle.ok) return { ...middle, numbers: { ...numbers, ...middle.numbers } }
   const share = exemptShare(planning, entry)
   if (share !== undefined) {
-    const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the requests, so a split would not improve balance`
+    const message = `shard ${shard.id} is busy, but its store is not hot and it has only ${Math.round(share * 100)} % of a store's share of the load, so a split would not improve balance`
     return refusePlan('nothing-to-do', message, { ...numbers, storeShare: share })
   }
   const reason = `${ops} operations per second reach the split threshold of ${settings.split.opsPerSecond}`
@@ -122,7 +122,7 @@ export function splitAt(
 export type LoadMiddle = { readonly ok: true; readonly key: Key; readonly leftShare: number } | PlanRefusal
 
 /**
- * Returns the sampled key that divides the requests most evenly; it becomes the first key of the right shard. Rejects
+ * Returns the sampled key that divides the load most evenly; it becomes the first key of the right shard. Rejects
  * with `no-samples`, or with `single-hot-key` if one side would get less than `sideShareMin`.
  *
  * @example
@@ -154,7 +154,7 @@ export function middleOfLoad(shard: Shard, samples: readonly KeySample[], settin
   const share = hottestShare(sorted, total)
   return refusePlan(
     'single-hot-key',
-    `${Math.round(share * 100)} % of the requests to shard ${shard.id} are for one key, or for keys that transactions write together; a split cannot divide this load`,
+    `${Math.round(share * 100)} % of the operations on shard ${shard.id} are for one key, or for keys that transactions write together; a split cannot divide this load`,
     { hottestKeyShare: share, samples: total },
   )
 }

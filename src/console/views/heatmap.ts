@@ -1,5 +1,5 @@
 /**
- * The heat map of request rates by key range and time. Dragging zooms in, and a selected cell can be used as a split
+ * The heat map of load by key range and time. Dragging zooms in, and a selected cell can be used as a split
  * point. The window and selection are stored in the link.
  */
 import { asFailure } from '../api/client.ts'

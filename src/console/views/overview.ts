@@ -129,13 +129,13 @@ class Overview implements Page {
         'Reads',
         stores === undefined ? '–' : rate(reads),
         scope,
-        curve(readings.of('reads'), this.#nowMs, 'Reads per second'),
+        curve(readings.of('reads'), this.#nowMs, 'Reads per second, in keys or units of 4 KiB'),
       ),
       figure(
         'Writes',
         stores === undefined ? '–' : rate(writes),
         scope,
-        curve(readings.of('writes'), this.#nowMs, 'Writes per second'),
+        curve(readings.of('writes'), this.#nowMs, 'Writes per second, in keys or units of 4 KiB'),
       ),
       figure(
         'Latency, p99',

@@ -3,7 +3,7 @@ import type { Load } from '../../protocol/index.ts'
 import type { LeaderReport } from '../liveness.ts'
 
 /**
- * The history behind the key heat map: request rates by key range for the last hour, in 15-second wall-clock intervals
+ * The history behind the key heat map: load by key range for the last hour, in 15-second wall-clock intervals
  * called steps. Key samples locate the load within a busy shard. The history has a fixed memory bound regardless of
  * cluster size. Followers of group 1 copy completed steps (`heat-copy.ts`).
  */
@@ -36,7 +36,7 @@ interface Peak {
 }
 
 /**
- * Requests per second, with one row per step and one column per bucket. Unobserved steps contain null. Buckets are
+ * Operations per second, with one row per step and one column per bucket. Unobserved steps contain null. Buckets are
  * identified by their start keys, and times are wall-clock.
  */
 export interface HeatMap {

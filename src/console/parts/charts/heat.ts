@@ -38,7 +38,7 @@ export class HeatGrid {
     return this.steps === 0 || this.rows === 0
   }
 
-  /** Returns requests per second, or null if there is no sample. */
+  /** Returns operations per second, or null if there is no sample. */
   value(heat: Heat, { step, row }: Cell): number | null {
     const { [step]: { [row]: reads = null } = [] } = this.#map.reads
     const { [step]: { [row]: writes = null } = [] } = this.#map.writes

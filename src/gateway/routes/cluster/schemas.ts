@@ -4,7 +4,7 @@ import { encoding } from '../../openapi/common-schemas.ts'
 
 const load = z
   .object({ readsPerSecond: z.number().nullable(), writesPerSecond: z.number().nullable() })
-  .describe('Null if the store is unreachable or the shard has no leader.')
+  .describe('In keys or units of 4 KiB. Null if the store is unreachable or the shard has no leader.')
   .meta({ id: 'Load' })
 
 export const store = z
@@ -100,7 +100,9 @@ export const movement = z
     limit: z
       .object({ code: z.string(), message: z.string() })
       .nullable()
-      .describe('What limits the rate: `bandwidth`, `concurrency`, `copying`, `priority`, `retry` or `scheduling`.'),
+      .describe(
+        'What limits the rate: `bandwidth`, `concurrency`, `copying`, `priority`, `retry`, `scheduling` or `unreachable`.',
+      ),
     obstacle: z.string().nullable().describe("Why it cannot be completed in the cluster's current state."),
   })
   .meta({ id: 'Movement' })
