@@ -50,6 +50,7 @@ test('ambiguous files and arguments are usage errors', async () => {
   }
   for (const line of ['--file -', '--keep 1h', '--prefix a', 'a --count 2', 'a --prefix b --count 2', 'a --keep 24'])
     assert.equal((await presplit(line)).exitCode, 2, line)
+  assert.match((await presplit('a --keep 24')).stderr, /to 365d/)
 })
 
 test('a boundary that a running merge removes is split again', async () => {
@@ -67,4 +68,43 @@ test('a boundary that a running merge removes is split again', async () => {
   }
   const { exitCode, stderr } = await presplit('m')
   assert.deepEqual([exitCode, splits], [0, 1], stderr)
+})
+
+/** Scatters six shards from s1, s2 and s3 over six stores. `first` overrides fields of s1. */
+async function scatter(first: object, leaderZone: string | null = null) {
+  const replicas = ['s1', 's2', 's3'].map((store) => ({ store, role: 'voter' }))
+  const shards = ['', ...'abcde'].map((start, i, all) => ({ id: 2 + i, start, end: all[i + 1] ?? null, replicas }))
+  const stores = [...'xyzxyz'].map((zone, i) => ({
+    id: `s${i + 1}`,
+    state: 'up',
+    answers: true,
+    labels: { zone },
+    ...(i === 0 ? first : {}),
+  }))
+  const sent: { from?: string; store?: string }[] = []
+  gateway.misbehaviour = ({ method, body }, response) => {
+    if (method === 'POST') sent.push(JSON.parse(String(body)))
+    const settings = { 'placement.leaderZone': { value: leaderZone } }
+    sendJson(response, 200, { shards, next: null, operators: [], stores, state: 'finished', ...settings })
+    return true
+  }
+  const result = await presplit('a b c d e')
+  const leaders = [...new Set(sent.flatMap(({ store }) => store ?? []))].sort().join(' ')
+  return { ...result, leaders, moves: replicas.map(({ store }) => sent.filter(({ from }) => from === store).length) }
+}
+
+test('shards are scattered off a store that accepts no replicas', async () => {
+  for (const first of [{ state: 'draining' }, { disk: { state: 'filling' } }, { labels: { zone: 'x', weight: '0' } }]) {
+    const { exitCode, moves, leaders } = await scatter(first)
+    assert.deepEqual([exitCode, moves, leaders], [0, [6, 3, 3], 's2 s3 s4 s5 s6'])
+  }
+})
+
+test('scattering fails if a voter is unreachable', async () => {
+  const { exitCode, moves, stderr } = await scatter({ state: 'draining', answers: false })
+  assert.deepEqual([exitCode, moves, stderr.includes('store s1')], [1, [0, 0, 0], true], stderr)
+})
+
+test('scattered leaders stay in the preferred zone', async () => {
+  assert.equal((await scatter({}, 'y')).leaders, 's2 s5')
 })

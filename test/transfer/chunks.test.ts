@@ -76,7 +76,7 @@ test('scattering spreads replicas and leaders, keeps zones apart and skips store
   const stores = [
     ...ids.map((id) => ({ id, labels: { zone: id.charAt(0) } })),
     { id: 'd', labels: { zone: 'd', weight: '0' } },
-  ]
+  ].map((store) => ({ ...store, isAccepting: true }))
   const voters = ids.slice(0, 3)
   const plan = planScatter(
     Array.from({ length: 12 }, (_, id) => ({ id, voters })),

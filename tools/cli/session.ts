@@ -182,7 +182,8 @@ export function isDuration(text: string): boolean {
 export function parseDuration(flag: string, text: string, msMax: number): number {
   const durationMs = isDuration(text) ? durationToMs(text) : 0
   if (durationMs >= 1 && durationMs <= msMax) return Math.round(durationMs)
-  const range = Number.isFinite(msMax) ? `from 1ms to ${msMax / 60_000}m` : 'of at least 1ms'
+  const longest = msMax % 86_400_000 === 0 ? `${msMax / 86_400_000}d` : `${msMax / 60_000}m`
+  const range = Number.isFinite(msMax) ? `from 1ms to ${longest}` : 'of at least 1ms'
   throw new UsageError(`${flag} ${JSON.stringify(text)} is not a duration ${range}, such as 500ms, 2s or 1m`)
 }
 

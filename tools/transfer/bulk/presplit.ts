@@ -3,7 +3,7 @@
  * fill the same few stores and then be copied.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { OperatorDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
+import type { OperatorDocument, SettingDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type HttpClient, parseResponse, type Session, write } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
 import { boundsOfShard, dataShards } from '../../cli/shard-ranges.ts'
@@ -95,15 +95,36 @@ async function scatterRound(
       id,
       voters: replicas.flatMap(({ store, role }) => (role === 'voter' ? [store] : [])),
     }))
-  const usable = stores.filter(({ state, disk }) => state === 'up' && (disk?.state ?? 'ample') === 'ample')
-  const placements = planScatter(shards, usable).filter(({ shard }) => !done.has(shard))
+  const live = stores
+    .filter(
+      ({ state, answers }) => state === 'up' || (answers && (state === 'draining' || state === 'decommissioning')),
+    )
+    .map(({ id, labels, state, disk }) => ({
+      id,
+      labels,
+      isAccepting: state === 'up' && (disk?.state ?? 'ample') === 'ample',
+    }))
+  const isLive = (store: string): boolean => live.some(({ id }) => id === store)
+  // A shard that has lost a voter is left to repair.
+  const movable = shards.filter(({ voters }) => voters.every(isLive))
+  const placements = planScatter(movable, live, await leaderZone(session)).filter(({ shard }) => !done.has(shard))
   await inParallel(session, placements, CONCURRENCY, async ({ shard, moves, leader }, { client }) => {
     interrupted()
     for (const move of moves) await operate(client, shard, 'move', move)
-    await operate(client, shard, 'transfer-leader', { store: leader })
+    if (leader !== undefined) await operate(client, shard, 'transfer-leader', { store: leader })
     done.add(shard)
   })
-  return true
+  const lost = shards.flatMap(({ id, voters }) => (done.has(id) ? [] : voters)).find((store) => !isLive(store))
+  if (lost === undefined) return true
+  throw new CliError(EXIT.failed, 'ABORTED', `store ${lost} is unreachable, so its shards cannot be scattered`, [
+    'flotilla store ls',
+  ])
+}
+
+async function leaderZone(session: Session): Promise<string | undefined> {
+  const { document } = await session.getJson<Readonly<Record<string, SettingDocument>>>('/admin/config')
+  const zone = document['placement.leaderZone']?.value
+  return typeof zone === 'string' ? zone : undefined
 }
 
 async function operate(client: HttpClient, shard: number, action: string, fields: object): Promise<void> {

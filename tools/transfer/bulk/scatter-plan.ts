@@ -5,6 +5,8 @@ import { weightOf } from '../../../src/base/index.ts'
 export interface ScatterStore {
   readonly id: string
   readonly labels: Readonly<Record<string, string>>
+  /** False if the store may not receive replicas or leaders. */
+  readonly isAccepting: boolean
 }
 
 export interface ScatterShard {
@@ -15,22 +17,34 @@ export interface ScatterShard {
 export interface Placement {
   readonly shard: number
   readonly moves: readonly { readonly from: string; readonly to: string }[]
-  readonly leader: string
+  /** Undefined if none of the shard's stores may receive leaders. */
+  readonly leader: string | undefined
 }
 
-/** `stores` are those that may receive replicas and leaders. A move never weakens the isolation of a shard. */
-export function planScatter(shards: readonly ScatterShard[], stores: readonly ScatterStore[]): Placement[] {
-  const loads = stores
-    .map((store) => ({ ...store, weight: weightOf(store.labels), replicas: 0, leaders: 0 }))
-    .filter(({ weight }) => weight > 0)
+/**
+ * `stores` must include all voters. Replicas leave the stores that accept none where possible, but a move never weakens
+ * the isolation of a shard.
+ */
+export function planScatter(
+  shards: readonly ScatterShard[],
+  stores: readonly ScatterStore[],
+  leaderZone?: string,
+): Placement[] {
+  const loads = stores.map((store) => ({
+    ...store,
+    weight: store.isAccepting ? weightOf(store.labels) : 0,
+    replicas: 0,
+    leaders: 0,
+  }))
   type Load = (typeof loads)[number]
-  // The first candidate wins a tie.
+  // The first candidate wins a tie. A store of weight 0 is infinitely full.
   const emptiest = (candidates: readonly Load[], count: 'replicas' | 'leaders'): Load =>
     candidates.reduce((best, each) => ((each[count] + 1) / each.weight < (best[count] + 1) / best.weight ? each : best))
-  return shards.flatMap(({ id, voters }) => {
-    const placed = loads.filter((store) => voters.includes(store.id))
-    // A shard with a replica on an unsuitable store is left to the placement driver.
-    if (placed.length === 0 || placed.length < voters.length) return []
+  return shards.map(({ id, voters }) => {
+    // Stores of weight 0 have the first choice of a target.
+    const placed = loads
+      .filter((store) => voters.includes(store.id))
+      .sort((a, b) => Math.sign(a.weight) - Math.sign(b.weight))
     const moves: Placement['moves'][number][] = []
     for (const [position, from] of placed.entries()) {
       const free = loads.filter((to) => !placed.includes(to) && !voters.includes(to.id))
@@ -39,9 +53,12 @@ export function planScatter(shards: readonly ScatterShard[], stores: readonly Sc
       placed[position] = to
       to.replicas++
     }
-    const leader = emptiest(placed, 'leaders')
+    const eligible = placed.filter(({ weight }) => weight > 0)
+    if (eligible.length === 0) return { shard: id, moves, leader: undefined }
+    const preferred = eligible.filter(({ labels }) => leaderZone !== undefined && labels.zone === leaderZone)
+    const leader = emptiest(preferred.length > 0 ? preferred : eligible, 'leaders')
     leader.leaders++
-    return [{ shard: id, moves, leader: leader.id }]
+    return { shard: id, moves, leader: leader.id }
   })
 }
 
