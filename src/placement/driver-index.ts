@@ -189,7 +189,7 @@ export class DriverIndex {
       lastSplitMs: change?.kind === 'split' ? change.atMs : undefined,
       lastMergeMs: change?.kind === 'merge' ? change.atMs : undefined,
       ...(this.#lastMoves.get(shard.id) ?? NO_MOVES),
-      keySamples: led?.samples ?? [],
+      keySamples: led === undefined || led.isSequential === true ? [] : led.samples,
       isTentative: led?.isTentative,
       stoppedFor: liveness.stoppedFor(shard.id, nowMs),
     }

@@ -162,7 +162,7 @@ export class Liveness {
     const { shard, term, bytes, keys, load } = description
     const known = this.#led.get(shard.id)
     if (known !== undefined && known.term > term) return
-    const { samples = [], hotKeys = [] } = known ?? {}
+    const { samples = [], isSequential, hotKeys = [] } = known ?? {}
     // Leaders refresh their list of lagging replicas only every few seconds, so check it against the description.
     const behind = (known?.behind ?? []).filter((store) => isBehind(description, store))
     this.#changed.add(shard.id)
@@ -170,7 +170,7 @@ export class Liveness {
       this.#put(shard.id, { ...known, behind })
       return
     }
-    const figures = { bytes, keys, load, silent: [], behind, samples, hotKeys, isTentative: true }
+    const figures = { bytes, keys, load, silent: [], behind, samples, isSequential, hotKeys, isTentative: true }
     this.#put(shard.id, { leader, term, receivedMs: nowMs, ...figures })
     this.#degraded.delete(shard.id)
   }

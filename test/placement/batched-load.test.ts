@@ -56,7 +56,7 @@ test('each kind of request counts its keys or bytes, and ingestion only its comm
     assert.equal((await hundreds()).at(-1), 'r0 w1', 'batches count again after the ingestion')
   }))
 
-test('batches split their shard unless their keys ascend', () => {
+test('batches split their shard unless their keys ascend, which the heat map still locates', () => {
   const defaults = { ...PLACEMENT_DEFAULTS, splitOpsPerSecond: 70 }
   return TestCluster.with({ placement: { schedulers: ['split'], defaults } }, async (cluster) => {
     await cluster.split(2, 'b')
@@ -71,5 +71,8 @@ test('batches split their shard unless their keys ascend', () => {
         .join(),
       /^,a1[3-6]\d,b$/,
     )
+    await delay(15_000)
+    const { buckets } = await ask<{ buckets: string[] }>(cluster, { what: 'heat-map' })
+    assert.ok(buckets.filter((start) => start > 'b').length >= 16, buckets.join())
   })
 })

@@ -220,6 +220,7 @@ const shardHealth = {
   silent: fc.array(fc.record({ store: fc.string(), silentMs: measure }), { maxLength: 3 }),
   behind: fc.array(fc.string(), { maxLength: 3 }),
   mergingInto: fc.option(fc.nat(), { nil: undefined }),
+  isSequential: fc.option(fc.boolean(), { nil: undefined }),
   isTentative: fc.option(fc.boolean(), { nil: undefined }),
 }
 

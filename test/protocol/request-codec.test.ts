@@ -246,6 +246,7 @@ test('a heartbeat of an older version says nothing of samples, health and room',
       silent: [],
       behind: [],
       mergingInto: undefined,
+      isSequential: undefined,
       isTentative: undefined,
     },
   ])

@@ -9,7 +9,7 @@
  *   time       [isUsed] or [isUsed, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
  *               [key, readsPerSecond, writesPerSecond, ...], [unresponsive store, silentMs, ...],
- *               [lagging store, ...], merge target or null, isTentative]
+ *               [lagging store, ...], merge target or null, isTentative, isSequential]
  *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
  *               [format to mark, blocking reason or null], cluster time or null]
  *   config     [version, [[name, value], ...]]
@@ -42,7 +42,20 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
     heartbeat.bytes,
     heartbeat.uptimeSeconds,
     heartbeat.led.map(
-      ({ shard, term, bytes, keys, load, samples, hotKeys, silent, behind, mergingInto, isTentative }) => [
+      ({
+        shard,
+        term,
+        bytes,
+        keys,
+        load,
+        samples,
+        hotKeys,
+        silent,
+        behind,
+        mergingInto,
+        isTentative,
+        isSequential,
+      }) => [
         shardToPlain(shard),
         term,
         bytes,
@@ -55,6 +68,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
         behind,
         mergingInto ?? null,
         isTentative ?? null,
+        isSequential ?? null,
       ],
     ),
     heartbeat.noLongerLed,
@@ -125,6 +139,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
           behind: optionalList(led, 1, (behind) => behind.text()),
           mergingInto: led.optional(() => led.count()),
           isTentative: led.optional(() => led.flag()),
+          isSequential: led.optional(() => led.flag()),
         }
       }),
     ),

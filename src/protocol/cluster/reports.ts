@@ -139,6 +139,8 @@ export interface ShardStats {
   readonly behind: readonly StoreId[]
   /** The start keys of ranges with about equal load, in order. Empty unless the shard is among the busiest. */
   readonly samples: readonly KeySample[]
+  /** True if the keys are accessed in sequence. The samples then locate the load, but are useless as split keys. */
+  readonly isSequential?: boolean | undefined
   readonly hotKeys: readonly HotKey[]
   /** The merge target, if the shard is frozen. */
   readonly mergingInto?: ShardId | undefined

@@ -33,11 +33,13 @@ export function sampleBusiest(replicas: readonly Replica[]): Map<number, ShardSt
   let bytes = 0
   for (const replica of busiest.slice(0, SAMPLED_SHARDS_MAX)) {
     const { load, group } = replica
-    const samples = load.sampler?.stableParts() ?? []
+    const stable = load.sampler?.stableParts() ?? []
+    const isSequential = stable.length === 0
+    const samples = isSequential ? (load.sampler?.parts(SAMPLES_MIN) ?? []) : stable
     const hotKeys = load.sampler?.hotKeys(load.rates) ?? []
     for (const { key } of [...samples, ...hotKeys]) bytes += key.length
     if (bytes > SAMPLE_BYTES_MAX) break
-    figures.set(group, { ...statisticsOf(replica), samples, hotKeys })
+    figures.set(group, { ...statisticsOf(replica), samples, isSequential, hotKeys })
   }
   return figures
 }
