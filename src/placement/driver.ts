@@ -258,6 +258,12 @@ export class Driver {
       respondWithError(call, errorValue('NOT_READY', 'the cluster is not bootstrapped yet'))
       return
     }
+    // The dry run could not name an obstacle yet. The router retries it.
+    if (request.what === 'decommission' && request.dryRun && this.#context.options.clock.nowMs() < this.#warmAtMs) {
+      const message = 'the placement driver is new and still collects heartbeats'
+      respondWithError(call, errorValue('NOT_READY', message, { leader: this.#self }))
+      return
+    }
     if (request.what !== 'start') {
       this.#respond(call, request, machine)
       return

@@ -13,10 +13,10 @@ function decommission(cluster: TestCluster, dryRun: boolean): Promise<OperatorDo
 
 test('the dry run, the operator and the list name a dead target, and the decommission resumes with it', async () => {
   await TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
-    await cluster.router.admin.transferLeader(1, (await cluster.leaderStore(1)) === 's1' ? 's2' : 's1')
-    assert.equal((await decommission(cluster, true)).movement, undefined, 'a new driver knows too little')
     cluster.crash('s4')
     await sleep(5_000)
+    // A new driver responds to the dry run once it has collected heartbeats.
+    await cluster.router.admin.transferLeader(1, (await cluster.leaderStore(1)) === 's1' ? 's2' : 's1')
     const preview = await decommission(cluster, true)
     assert.deepEqual(await movements(cluster), [])
     const started = await decommission(cluster, false)
@@ -30,6 +30,18 @@ test('the dry run, the operator and the list name a dead target, and the decommi
     await cluster.start('s4')
     assert.equal((await ended(cluster, started.id)).state, 'finished')
     assert.deepEqual(await movements(cluster), [])
+  })
+})
+
+test('a copy to a store that has just died names it as the limit', async () => {
+  await TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
+    await sleep(5_000)
+    cluster.crash('s4')
+    await decommission(cluster, false)
+    await sleep(6_000)
+    const [movement] = await movements(cluster)
+    assert.equal(movement?.limit?.code, 'unreachable')
+    assert.match(movement.limit.message, /s4/)
   })
 })
 

@@ -119,7 +119,8 @@ export class Movements {
     const bytesLeft = backlog.bytes + copyingBytes
     const copySeconds =
       rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
-    const isPredictable = rate !== undefined && backlog.obstacle === undefined
+    const stall = unreachableLimit(copies, index)
+    const isPredictable = rate !== undefined && stall === null && backlog.obstacle === undefined
     return {
       ...subject,
       replicasLeft,
@@ -130,7 +131,7 @@ export class Movements {
       limit:
         copies.length === 0
           ? idleLimit(backlog, this.#recent(key, inputs))
-          : (bandwidthLimit(copies, copySeconds, inputs) ?? backlog.limit ?? COPYING),
+          : (stall ?? bandwidthLimit(copies, copySeconds, inputs) ?? backlog.limit ?? COPYING),
       obstacle: backlog.obstacle ?? null,
     }
   }
@@ -147,6 +148,12 @@ const SCHEDULING = { code: 'scheduling', message: 'the next scheduling round or 
 function idleLimit({ obstacle, limit }: Backlog, history: History | undefined): Movement['limit'] {
   if (obstacle !== undefined) return null
   return history?.failure === undefined ? (limit ?? SCHEDULING) : { code: 'retry', message: history.failure }
+}
+
+function unreachableLimit(copies: readonly Copy[], index: PlacementIndex): Movement['limit'] {
+  const copy = copies.find(({ to }) => index.store(to)?.statistics.liveness !== 'up')
+  if (copy === undefined) return null
+  return { code: 'unreachable', message: `store ${copy.to} is unreachable, so the copy of shard ${copy.shard} waits` }
 }
 
 /** Finds a store whose rate limit accounts for most of the `seconds` that the copies take. Leaders send the data. */
