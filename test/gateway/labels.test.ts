@@ -28,7 +28,9 @@ test('a leader zone without stores causes a warning and a finding, and a stored 
       assert.equal(shown.warning !== undefined, isUnknown)
     }
     const { findings = [] }: StatusDocument = (await h.ask('/admin/status')).json()
-    const subjects = (code: string) => findings.filter((each) => each.code === code).map(({ subject }) => subject)
+    // Earlier releases accepted these values, so they must not make an upgraded cluster unhealthy.
+    const subjects = (code: string) =>
+      findings.filter((each) => each.code === code && each.severity === 'info').map(({ subject }) => subject)
     assert.deepEqual(subjects('weight-invalid'), ['s1'])
     assert.deepEqual(subjects('leader-zone-unknown'), isUnknown ? ['placement.leaderZone'] : [])
   }

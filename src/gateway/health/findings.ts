@@ -21,10 +21,10 @@ export const FINDINGS = {
     'It continues once the obstacle is removed, for example by adding a store. `flotilla store recommission STORE` cancels it.',
   ],
   'leader-zone-unknown': [
-    'warning',
+    'info',
     'Correct the setting, or label the stores with `flotilla store label STORE zone=ZONE`.',
   ],
-  'weight-invalid': ['warning', 'Correct the label with `flotilla store label STORE weight=NUMBER`.'],
+  'weight-invalid': ['info', 'Correct the label with `flotilla store label STORE weight=NUMBER`.'],
   'disk-stalled': [
     'critical',
     'Check the volume and the kernel log. The store hands over its shards, and recovers when the disk does.',
