@@ -1,7 +1,7 @@
 /** The temporary disk space of compactions and long reads. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { readdirSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DiskStats } from '../../../src/base/index.ts'
@@ -12,7 +12,7 @@ import type { EngineIterator, KvStore } from '../../../src/storage/kv-store.ts'
 import { DATA_RANGE, engineKey, stateKey } from '../../../src/storage/layout.ts'
 import { RangeExporter } from '../../../src/storage/snapshot/range-exporter.ts'
 import { SnapshotVerifier } from '../../../src/storage/snapshot/verifier.ts'
-import { bytes, openKv, temporaryDirectory } from './support.ts'
+import { bytes, openKv, temporaryDirectory, withCode } from './support.ts'
 
 const MiB = 1024 * 1024
 const VALUE_BYTES = 64 * 1024
@@ -91,6 +91,32 @@ test('a long read yields no page from an iterator that skipped unreadable data',
     close: async () => {},
   }
   await assert.rejects(readPages(DATA_RANGE, () => iterator).next(), skipped)
+})
+
+test('verifying a LevelDB iterator reports the blocks that it skipped, and reads no others', async (t) => {
+  const directory = temporaryDirectory()
+  const before = await openKv({ kind: 'classic-level', directory })
+  await fill(before)
+  await before.close()
+  const table = readdirSync(path.join(directory, 'level')).find((name) => name.endsWith('.ldb'))
+  const file = path.join(directory, 'level', table ?? assert.fail('no table was written'))
+  const content = readFileSync(file)
+  // Each record has its own block. This overwrites the trailers of one in the middle and of the last one.
+  for (const key of ['k5', 'k9']) {
+    const end = content.indexOf(`\x04${engineKey(key)}\x01`) + 12 + VALUE_BYTES
+    content.fill(0xff, end, end + 9)
+  }
+  writeFileSync(file, content)
+  const kv = await openKv({ kind: 'classic-level', directory })
+  t.after(() => kv.close())
+  const readTwo = async (key: string) => {
+    const options = { reverse: false, keysOnly: true, pageBytes: MiB }
+    const iterator = kv.iterate({ start: engineKey(key), end: DATA_RANGE.end }, options)
+    assert.equal((await iterator.next(2)).length, 2)
+    return iterator
+  }
+  await (await readTwo('k1')).verify()
+  await assert.rejects((await readTwo('k47')).verify(), withCode('DAMAGED'))
 })
 
 test('a compaction needs room for the live data in and around its range, whatever garbage lies elsewhere', () => {

@@ -158,9 +158,13 @@ async function verified<T>(read: Promise<T>, keys: readonly EngineKey[], check: 
   }
 }
 
+interface IteratorHooks {
+  _nextv(itemsMax: number): Promise<unknown>
+}
+
 class LevelIterator implements EngineIterator {
   readonly #iterator: Iterator<Level, string, Uint8Array>
-  readonly #beyond: EngineKey
+  readonly #stop = new AbortController()
   readonly #position: ScanPosition
   readonly #check: ReadCheck | undefined
 
@@ -173,7 +177,6 @@ class LevelIterator implements EngineIterator {
   ) {
     this.#position = new ScanPosition(range, options.reverse)
     this.#check = check
-    this.#beyond = options.reverse ? '\x00' : range.end
     // Without an explicit snapshot, the iterator takes one synchronously.
     this.#iterator = level.iterator<string, Uint8Array>({
       gte: range.start,
@@ -182,6 +185,7 @@ class LevelIterator implements EngineIterator {
       values: !options.keysOnly,
       highWaterMarkBytes: options.pageBytes,
       snapshot,
+      signal: this.#stop.signal,
     })
   }
 
@@ -199,10 +203,19 @@ class LevelIterator implements EngineIterator {
     }
   }
 
-  /** Seeks to the end, because LevelDB skips unreadable blocks and reports them only there. */
+  /**
+   * LevelDB skips unreadable blocks, and the binding reports them only when an iterator ends. Seeking to the end would
+   * walk over all tombstones at the end of the engine. An aborted iterator ends in place, but only the hook reads it.
+   */
   async verify(): Promise<void> {
-    this.#iterator.seek(this.#beyond)
-    await this.#read(1)
+    // Without a reason, `abort` captures a stack trace.
+    this.#stop.abort('verify')
+    try {
+      await (this.#iterator as unknown as IteratorHooks)._nextv(1)
+    } catch (error) {
+      if (!(error instanceof Error && 'code' in error && error.code === 'LEVEL_ABORTED'))
+        throw engineError(error, 'iterate')
+    }
   }
 
   async close(): Promise<void> {
