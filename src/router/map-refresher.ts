@@ -71,9 +71,9 @@ export class MapRefresher {
       this.#isFetching = false
       if (typeof reply !== 'string' && reply.kind === 'map') {
         this.#failures = 0
-        // During an election, the store's list of leaders is older than the rejections that the router has seen.
         if (reply.map !== undefined || this.#waiting.size > 0) {
-          this.#view.learn(reply.map, reply.leaders)
+          // A background fetch follows a failed request, and must not restore the leader that has just failed.
+          this.#view.learn(reply.map, this.#waiting.size > 0 || this.#view.isEmpty ? reply.leaders : {})
           this.#lastMs = this.#clock.nowMs()
         }
       } else if (reply !== 'closed') {

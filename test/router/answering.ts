@@ -33,6 +33,7 @@ export function makeRouter(
   tellsMap: (question: number, request: Request & { kind: 'map' }) => boolean | ShardMap = () => true,
   /** A store that was found silent; it answers nothing. */
   absent?: string,
+  leaders: Record<number, string> = {},
 ): {
   router: Router & { readonly locks: LockResolver }
   clock: VirtualClock
@@ -43,7 +44,7 @@ export function makeRouter(
   let questions = 0
   const mapReply = (request: Request & { kind: 'map' }): Reply | undefined => {
     const told = tellsMap(++questions, request)
-    return told === false ? undefined : { kind: 'map', map: told === true ? map : told, leaders: {} }
+    return told === false ? undefined : { kind: 'map', map: told === true ? map : told, leaders }
   }
   const transport = {
     address: 'client',
