@@ -1,6 +1,6 @@
 /** Opens a store's storage, either a data directory or memory. */
 
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import type { Clock, Logger, Random } from '../base/index.ts'
 import {
@@ -95,6 +95,11 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   const [dataDisk, logDisk = dataDisk] = await spaceOfDisks(dir)
   const { logBytes = logBytesFor(logDisk?.capacityBytes), segmentBytes = segmentBytesFor(logBytes) } = options
   const tables = engine === 'classic-level' && { tableBytes: tableBytesFor(dataDisk?.capacityBytes) }
+  // Directories with their own quotas share a device, but report different capacities.
+  const hasLogDisk =
+    logLock !== undefined &&
+    (statSync(dir).dev !== statSync(path.join(dir, LOG_DIRECTORY)).dev ||
+      dataDisk?.capacityBytes !== logDisk?.capacityBytes)
   const generations = new FileRecord(dir, 'stamps')
   const probes = {
     log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
@@ -109,7 +114,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir),
     reports: new FileRecord(dir, 'recovery'),
     audit: new FileRecord(dir, 'audit'),
-    space: () => (logLock === undefined ? diskSpaceOf(dir) : scarcerSpace(dir)),
+    space: () => (hasLogDisk ? scarcerSpace(dir) : diskSpaceOf(dir)),
     probe: (disk) => probes[disk].run(),
     join: () => directory.join(),
     release: async () => {
@@ -127,7 +132,7 @@ async function scarcerSpace(dir: string): Promise<DiskSpace | undefined> {
   const [data, log] = await spaceOfDisks(dir)
   if (data === undefined || log === undefined) return data
   return log.availableBytes < Math.min(data.availableBytes, LOG_DISK_FREE_MIN * log.capacityBytes)
-    ? { ...log, isLogDisk: true }
+    ? { ...log, dataDisk: data }
     : data
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shardsOnStore } from '../../shard-map/index.ts'
+import type { DiskSpace } from '../../src/storage/index.ts'
 import { TestCluster } from '../store/cluster.ts'
 
 const CAPACITY = 1_000_000
@@ -11,7 +12,7 @@ function sleep(ms: number): Promise<void> {
 }
 
 test('a filling data disk sheds only its excess while compaction is pending, and a log disk sheds nothing', async () => {
-  const empty = { capacityBytes: CAPACITY, availableBytes: CAPACITY, isLogDisk: false }
+  const empty: DiskSpace = { capacityBytes: CAPACITY, availableBytes: CAPACITY }
   let first = empty
   const diskSpace = (store: string) => (store === 's1' ? first : empty)
   await TestCluster.with(
@@ -23,10 +24,10 @@ test('a filling data disk sheds only its excess while compaction is pending, and
       await sleep(20_000)
       const before = held()
       // The high watermark of so small a disk is 50%, and each shard takes 5%.
-      first = { ...empty, availableBytes: 0.42 * CAPACITY, isLogDisk: true }
+      first = { ...empty, availableBytes: 0.42 * CAPACITY, dataDisk: empty }
       await sleep(5_000)
       assert.equal(held(), before)
-      first = { ...first, isLogDisk: false }
+      first = { ...first, dataDisk: undefined }
       await sleep(15_000)
       assert.equal(held(), before - 2)
     },

@@ -156,6 +156,21 @@ test('corruption found during compaction stops that replica, and other logs are 
   await maintenance.stop(false)
 })
 
+test('a requested compaction reports log garbage that remains at its time limit', async () => {
+  const clock = new VirtualClock()
+  const { store } = storeWith(clock, [])
+  const writeSoon = (written: () => void): void => {
+    clock.advance(1_000)
+    written()
+  }
+  Object.assign(store.loop, { writeSoon, stats: { flushSeconds: { observe: () => {} } } })
+  Object.assign(store.options.data, { flush: async () => {}, compact: async () => undefined })
+  const maintenance = new Maintenance(Object.assign(store, { replicas: new Map() }), {} as SnapshotSender)
+  assert.equal(await maintenance.compactStore(), undefined)
+  Object.assign(store.options.log, { hasMoreGarbage: true })
+  assert.match((await maintenance.compactStore()) ?? '', /Raft log/)
+})
+
 test('stopping waits for a running size estimate', async () => {
   const clock = new VirtualClock()
   const estimates: Estimate[] = []

@@ -6,8 +6,8 @@ export interface DiskSpace {
   readonly capacityBytes: number
   /** The space available to this process. */
   readonly availableBytes: number
-  /** True if this is a separate disk for the Raft log. */
-  readonly isLogDisk?: boolean
+  /** Present if the figures above describe a separate disk for the Raft log. */
+  readonly dataDisk?: DiskSpace | undefined
 }
 
 /** Returns undefined if the file system does not report its size. */

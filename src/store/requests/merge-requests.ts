@@ -27,8 +27,8 @@ export type MergeVerdict =
 type Requested<Kind extends ShardRequest['kind']> = ShardRequest & { readonly kind: Kind }
 
 /**
- * Limits the lag of source replicas, because the commit-merge entry carries their missing entries. Logs retain far
- * more, so the entries are available on whichever store leads the target.
+ * Limits the lag of source replicas, because the commit-merge entry carries their missing entries. The store that
+ * leads the target may have compacted them before it applied the prepare. The merge is then rolled back.
  */
 const CARRIED_ENTRIES_MAX = 1_000
 const CARRIED_BYTES_MAX = 512 * 1024

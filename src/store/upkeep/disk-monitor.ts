@@ -30,7 +30,8 @@ export class DiskMonitor {
   readonly #stalls: StallDetector
   #figures: DiskStats | undefined
   #assessment: DiskAssessment = UNKNOWN_DISK
-  #isLogDisk: boolean | undefined
+  /** Defined while `#figures` describe the log disk. */
+  #dataFigures: DiskStats | undefined
   #timer: Timer | undefined
   #stopped = false
 
@@ -52,7 +53,12 @@ export class DiskMonitor {
 
   /** True if `figures` describe a separate disk for the Raft log. */
   get isLogDisk(): boolean | undefined {
-    return this.#isLogDisk
+    return this.#dataFigures === undefined ? undefined : true
+  }
+
+  /** The last measurement of the disk that holds the storage engine. */
+  get dataFigures(): DiskStats | undefined {
+    return this.#dataFigures ?? this.#figures
   }
 
   get state(): DiskState {
@@ -87,17 +93,19 @@ export class DiskMonitor {
   #take(space: DiskSpace, compactingBytes: number): void {
     const { diskLimits } = this.#options
     const before = this.#assessment
-    const now = assessDisk(space, diskLimits, before, compactingBytes)
+    const { dataDisk } = space
+    const now = assessDisk(space, diskLimits, before, dataDisk === undefined ? compactingBytes : 0)
     this.#assessment = now
-    this.#isLogDisk = space.isLogDisk
-    this.#figures = {
-      capacityBytes: space.capacityBytes,
-      availableBytes: space.availableBytes,
-      reserveBytes: Math.round(reserveBytes(diskLimits, space.capacityBytes)),
-      state: now.state,
-    }
+    this.#figures = this.#figuresOf(space, now)
+    this.#dataFigures =
+      dataDisk && this.#figuresOf(dataDisk, assessDisk(dataDisk, diskLimits, UNKNOWN_DISK, compactingBytes))
     this.#emitEvents(this.#figures, before, now)
     this.#onMeasured()
+  }
+
+  #figuresOf({ capacityBytes, availableBytes }: DiskSpace, { state }: DiskAssessment): DiskStats {
+    const reserve = Math.round(reserveBytes(this.#options.diskLimits, capacityBytes))
+    return { capacityBytes, availableBytes, reserveBytes: reserve, state }
   }
 
   #emitEvents(

@@ -31,9 +31,10 @@ const COUNTED_ITEMS = 8_000
 const COUNTED_ITEMS_MIN = 200
 /** Ends a requested collection of the log while writes keep adding garbage. */
 const LOG_COLLECTION_MS_MAX = 60_000
+const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS_MAX / 1000} s; run the command again`
 const STOPPING = 'the store is stopping'
 
-type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'figures'> }
+type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'dataFigures'> }
 
 export class Maintenance {
   readonly #store: Host
@@ -59,7 +60,7 @@ export class Maintenance {
     this.#store = store
     this.#logs = new LogCompactor(store, sender)
     this.#space = {
-      disk: () => store.disk.figures,
+      disk: () => store.disk.dataFigures,
       ranges: () =>
         [...store.replicas.values()]
           .filter(({ group, isInitialised }) => group !== PLACEMENT_SHARD && isInitialised)
@@ -198,12 +199,14 @@ export class Maintenance {
     for (const replica of replicas.values()) this.#logs.compact(replica)
     // The log comes first, because the engine needs free space to compact.
     const untilMs = clock.nowMs() + LOG_COLLECTION_MS_MAX
-    for (let hasMore = true; hasMore && !this.#stopped && clock.nowMs() < untilMs; ) {
+    let hasMore = true
+    while (hasMore && !this.#stopped && clock.nowMs() < untilMs) {
       log.collectGarbage(true)
       hasMore = log.hasMoreGarbage
       await new Promise<void>((written) => loop.writeSoon(written))
     }
-    return this.#stopped ? STOPPING : await data.compact(this.#space)
+    if (this.#stopped) return STOPPING
+    return (await data.compact(this.#space)) ?? (hasMore ? LOG_UNFINISHED : undefined)
   }
 
   async #flush(): Promise<void> {
