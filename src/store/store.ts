@@ -259,6 +259,7 @@ export class Store implements RequestContext {
       this.#requests.sweep(nowMs)
       this.reserve.sweep(nowMs)
       this.views.sweep(nowMs)
+      this.#receiver.sweep(nowMs)
       this.conditions.sweep(nowMs)
       this.bulk.sweep(this.loop.stats.entriesApplied)
       this.#expiry.sweep(nowMs)

@@ -333,7 +333,33 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
   assert.ok(late.length > 0 && late.every(({ to, item }) => to === 's3' && item.kind === 'acknowledged'))
   begin(2, 's1', 4)
   assert.equal(receiver.active, 2)
+  // Store s3 dies, while s1 keeps sending.
+  for (let sequence = 0; sequence < 10; sequence++) {
+    receiver.handle('s1', { kind: 'chunk', transfer: 4, sequence, bytes: new Uint8Array(1) })
+    await quiet(wire.clock)
+    wire.clock.advance(10_000)
+    receiver.sweep(wire.clock.nowMs())
+  }
+  assert.deepEqual([receiver.active, cancelled], [1, [shardAt(0).id, shardAt(1).id]])
   receiver.close()
+})
+
+test('a free slot goes to the store that has waited longest, unless it stops retrying', async () => {
+  const wire = new Wire()
+  const sender = senderOn(wire, exporting(1_000).data, CHUNK)
+  const [first, second, third] = [replicaOf(0), replicaOf(1), replicaOf(2)]
+  for (const replica of [first, second]) sender.start(replica, install(2))
+  sender.start(third, install(3))
+  sender.stop(first)
+  sender.start(first, install(2))
+  assert.equal(sender.active, 1)
+  sender.start(third, install(3))
+  assert.equal(sender.active, 2)
+  sender.stop(third)
+  await pass(wire.clock, 3_100)
+  sender.start(third, install(3))
+  assert.equal(sender.active, 2)
+  sender.close()
 })
 
 test('a receiver that keeps rejecting is offered all groups in rotation', async () => {

@@ -6,6 +6,9 @@ import type { StoreId } from '../../../shard-map/index.ts'
  * The backoff exists because each rejected attempt wastes a partial export. Waiting replicas keep retrying and are
  * admitted in FIFO order. Without that order, a split child could starve its parent: the receiver rejects the child
  * until the parent has caught up, but the child might be first to retry after every backoff.
+ *
+ * The sender's slots rotate among the receiving stores. Groups retry in a fixed order, so the same stores would otherwise
+ * take every slot that becomes free.
  */
 const REFUSED_PAUSE_MS = 500
 /** A replica that stops retrying for this long loses its place. The value spans several slow heartbeats. */
@@ -19,6 +22,8 @@ interface Line<Waiter> {
 
 export class SnapshotQueue<Waiter> {
   readonly #lines = new Map<StoreId, Line<Waiter>>()
+  /** The stores that wait for a slot in FIFO order, with the time of their last attempt. */
+  readonly #awaitingSlot = new Map<StoreId, number>()
 
   /** Whether `waiter` may send to `store` now. If not, it keeps its place for as long as it retries. */
   isTurnOf(store: StoreId, waiter: Waiter, nowMs: number): boolean {
@@ -34,6 +39,20 @@ export class SnapshotQueue<Waiter> {
     return true
   }
 
+  /** Grants one of `freeSlots`, unless stores that have waited longer need them all. */
+  takeSlot(store: StoreId, freeSlots: number, nowMs: number): boolean {
+    this.#awaitingSlot.set(store, nowMs)
+    let ahead = 0
+    for (const [other, requestedMs] of this.#awaitingSlot) {
+      if (other === store) break
+      if (nowMs - requestedMs < WAITER_FORGOTTEN_MS) ahead++
+      else this.#awaitingSlot.delete(other)
+    }
+    if (ahead >= freeSlots) return false
+    this.#awaitingSlot.delete(store)
+    return true
+  }
+
   /** Dequeues a waiter whose transfer starts. If rejected, it rejoins at the back. */
   dequeue(store: StoreId, waiter: Waiter): void {
     const line = this.#lines.get(store)
@@ -46,6 +65,7 @@ export class SnapshotQueue<Waiter> {
     const line = this.#lines.get(store) ?? { pausedUntilMs: 0, waiting: new Map() }
     line.pausedUntilMs = nowMs + REFUSED_PAUSE_MS
     this.#lines.set(store, line)
+    this.#awaitingSlot.delete(store)
   }
 
   /** Removes the waiter from all queues. */

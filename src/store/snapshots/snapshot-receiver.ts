@@ -12,6 +12,7 @@ import type { ReplicaTable } from '../replica/replica-table.ts'
 import { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecord } from '../replica/state-record.ts'
 import type { ByteBudget } from './byte-budget.ts'
 import { FailureStreak } from './failure-streak.ts'
+import { progressTimeoutMs } from './snapshot-sender.ts'
 
 /**
  * Receives Raft snapshots. Chunks are written to a staging area. The complete, verified snapshot is offered to the Raft
@@ -30,6 +31,8 @@ interface Incoming {
   readonly term: number
   readonly sink: SnapshotImport
   expected: number
+  /** Extended with each acknowledgement, like the sender's deadline. */
+  deadlineMs: number
   /** Serialises chunk writes. */
   work: Promise<void>
 }
@@ -118,8 +121,17 @@ export class SnapshotReceiver {
     }
   }
 
+  /** Frees the slots and staging files of transfers whose sender has failed, or whose abort was lost. */
+  sweep(nowMs: number): void {
+    for (const incoming of this.#incoming.values()) if (nowMs > incoming.deadlineMs) this.#drop(incoming, 'no progress')
+  }
+
   close(): void {
     for (const incoming of this.#incoming.values()) this.#drop(incoming, 'the store is stopping')
+  }
+
+  #nextDeadlineMs(): number {
+    return this.#options.clock.nowMs() + progressTimeoutMs(this.#options.budget)
   }
 
   #begin(store: StoreId, item: Extract<SnapshotItem, { kind: 'begin' }>): void {
@@ -154,6 +166,7 @@ export class SnapshotReceiver {
       term: item.term,
       sink: this.#options.data.importSnapshot(item.group),
       expected: 0,
+      deadlineMs: this.#nextDeadlineMs(),
       work: Promise.resolve(),
     })
   }
@@ -200,8 +213,9 @@ export class SnapshotReceiver {
   #credit(incoming: Incoming, sequence: number, bytes: number): void {
     const { store, transfer, replica } = incoming
     const grantCredit = (): void => {
-      if (this.#incoming.get(replica.group) === incoming)
-        this.#reply(store, { kind: 'acknowledged', transfer, sequence })
+      if (this.#incoming.get(replica.group) !== incoming) return
+      incoming.deadlineMs = this.#nextDeadlineMs()
+      this.#reply(store, { kind: 'acknowledged', transfer, sequence })
     }
     const waitMs = this.#options.budget.reserve(bytes)
     if (waitMs === 0) grantCredit()

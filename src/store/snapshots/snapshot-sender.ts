@@ -34,6 +34,12 @@ const LATENESS_NEWEST = 1 / 4
 const PROGRESS_TIMEOUT_MS = 15_000
 const TRANSFERS_MAX = 2
 
+/** How long either side waits for the other. Allows for the delay that bandwidth limits can add on both sides. */
+export function progressTimeoutMs({ bytesPerSecond }: ByteBudget): number {
+  const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
+  return PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / bytesPerSecond
+}
+
 type InstallSnapshot = Extract<Message, { type: 'InstallSnapshot' }>
 
 export interface SnapshotSenderOptions {
@@ -118,8 +124,9 @@ export class SnapshotSender {
       if (transfer.replica === replica && transfer.to === message.to)
         this.#stop(transfer, 'replaced by a newer transfer')
     }
-    const isTurn = store !== undefined && this.#queue.isTurnOf(store, replica, this.#clock.nowMs())
-    if (!isTurn || this.#transfers.size >= TRANSFERS_MAX) {
+    const nowMs = this.#clock.nowMs()
+    const isTurn = store !== undefined && this.#queue.isTurnOf(store, replica, nowMs)
+    if (!isTurn || !this.#queue.takeSlot(store, TRANSFERS_MAX - this.#transfers.size, nowMs)) {
       this.#report(replica, message.to, false)
       return
     }
@@ -257,10 +264,7 @@ export class SnapshotSender {
 
   #expectProgress(transfer: Transfer): void {
     transfer.timer?.cancel()
-    // Allow for the delay that bandwidth limits can add on both sides.
-    const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
-    const timeoutMs = PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / this.#budget.bytesPerSecond
-    transfer.timer = this.#clock.after(timeoutMs, () => this.#fail(transfer, 'no progress'))
+    transfer.timer = this.#clock.after(progressTimeoutMs(this.#budget), () => this.#fail(transfer, 'no progress'))
   }
 
   #fail(transfer: Transfer, reason: string): void {

@@ -43,6 +43,22 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
     breaks: 'both halves of a split keep a requested learner',
   },
   {
+    id: 'give a free snapshot slot to the first group that retries',
+    area: 'store',
+    file: 'src/store/snapshots/snapshot-queue.ts',
+    before: 'ahead >= freeSlots',
+    after: 'freeSlots <= 0',
+    breaks: 'no store starves while waiting for a snapshot',
+  },
+  {
+    id: 'keep the snapshot of a dead sender',
+    area: 'store',
+    file: 'src/store/snapshots/snapshot-receiver.ts',
+    before: 'nowMs > incoming.deadlineMs',
+    after: 'nowMs < 0',
+    breaks: 'a failed sender does not block other snapshots',
+  },
+  {
     id: 'keep the map when no replica responds',
     area: 'router',
     file: 'src/router/index.ts',
