@@ -3,6 +3,7 @@ import {
   locate,
   PLACEMENT_SHARD,
   type PlacementIndex,
+  type PlannedOperator,
   planAbandoned,
   SCHEDULERS,
   type SchedulerName,
@@ -31,6 +32,7 @@ import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
 import { DriverIndex } from './driver-index.ts'
 import { awaitedOf, REPLICA_SILENT_MS_MAX } from './execution/awaited-stores.ts'
 import { OperatorExecutor } from './execution/executor.ts'
+import { hasInherited, planInheritance } from './execution/learner-inheritance.ts'
 import { HeatCopy } from './heat/heat-copy.ts'
 import { HeatHistory } from './heat/heat-history.ts'
 import { HotKeyEvents } from './heat/hot-key-events.ts'
@@ -149,6 +151,10 @@ export class Driver {
         const current = machine()
         return current === undefined ? bootstrap.replicas : this.settings(current).plan.replicas
       },
+      hasInherited: (split, shards) => {
+        const current = machine()
+        return current !== undefined && hasInherited(current, split, shards)
+      },
       propose,
       learned,
       onFinished: (operator) => {
@@ -206,13 +212,18 @@ export class Driver {
     this.#announceLeader(machine, nowMs)
     const { liveness } = this.#context
     this.#heat.sample(machine.map.shards, liveness.ledNow(nowMs), nowMs, this.#wallMs(), liveness.ledRevision)
+    // This precedes the round, in which repair would remove an unrecorded learner.
+    if (!this.#starting) this.#startOperators(planInheritance(machine), this.#wallMs())
     if (nowMs < this.#roundAtMs || this.#starting) return
     this.#roundAtMs = nowMs + ROUND_MS
     const atMs = this.#wallMs()
     const index = this.#refreshIndex(machine)
     if (nowMs < this.#livenessKnownAtMs) return
     const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
-    const operators = [...this.#resumeDecommissions(machine), ...planned]
+    this.#startOperators([...this.#resumeDecommissions(machine), ...planned], atMs)
+  }
+
+  #startOperators(operators: readonly (PlannedOperator | StoreOperator)[], atMs: number): void {
     if (operators.length === 0) return
     this.#starting = true
     this.#context.propose({ kind: 'start-operators', operators, atMs }, (result) => {

@@ -52,6 +52,38 @@ test('a requested learner survives splits, a new driver and a merge', async () =
   })
 })
 
+for (const event of ['a driver crash', 'a cancellation'])
+  test(`two requested learners survive ${event} during a split`, async () => {
+    await TestCluster.with({ stores: 5, placement: { schedulers: ['repair'] } }, async (cluster) => {
+      const shard = await onlyShard(cluster)
+      for (const store of ['s4', 's5'])
+        await ended(cluster, (await start(cluster, { kind: 'add-replica', shard, store, role: 'learner' })).id)
+      const driver = await cluster.leaderStore(1)
+      const { id } = await start(cluster, { kind: 'split', shard, key: 'g' })
+      if (event === 'a driver crash') await cluster.restart(driver)
+      else await ask(cluster, { what: 'cancel-operator', operator: id ?? assert.fail() })
+      await pause(10_000)
+      const members = await Promise.all((await shardsOf(cluster)).map((each) => votersOf(cluster, each)))
+      assert.deepEqual(members, new Array(2).fill(['s1', 's2', 's3', 's4 learner', 's5 learner']))
+    })
+  })
+
+test('a move of all voters completes although a new voter fails in the joint configuration', async () => {
+  const late = ['s4', 's5', 's6']
+  await TestCluster.with({ stores: 6, late, shards: 4, placement: {} }, async (cluster) => {
+    await Promise.all(late.map((id) => cluster.start(id)))
+    const joint = () =>
+      [...cluster.store('s1').replicas.values()].find(
+        ({ shard }) => shard.id !== 1 && shard.replicas.filter(({ role }) => role === 'incoming').length === 3,
+      )
+    for (let ms = 0; ms < WAIT_MS && joint() === undefined; ms++) await pause(1)
+    const { shard } = joint() ?? assert.fail('no shard moved as a whole')
+    cluster.crash('s4')
+    await poll('the move', WAIT_MS, async () => `${await votersOf(cluster, shard.id)}` === `${late}`)
+    await cluster.client.put(`${shard.start}0`, 'value')
+  })
+})
+
 test('leaders even out within 30 s of a rolling restart', async () => {
   await TestCluster.with({ shards: 24, placement: {} }, async (cluster) => {
     const counts = () =>

@@ -98,6 +98,17 @@ function restored(saved: Uint8Array): PlacementMachine {
   return machine
 }
 
+test('applying a split records no requested learner, as in earlier releases', () => {
+  const driven = new Driven()
+  const split = SAMPLES.find(({ kind }) => kind === 'split') as PlannedOperator
+  const { shard } = split
+  const plan: PlannedOperator = { ...split, kind: 'add-replica', steps: [{ what: 'add-learner', shard, store: 's4' }] }
+  driven.run({ kind: 'start-operators', operators: [plan], atMs: 1 })
+  for (const operator of driven.machine.operators.running.values()) driven.finish(operator, 1)
+  driven.split(shard, 2)
+  assert.deepEqual(driven.machine.operators.wantedLearners, [{ shard, store: 's4' }])
+})
+
 test('a new driver knows split and merge times after their operators have left the history', () => {
   const driven = new Driven()
   const right = driven.split(2, 500)

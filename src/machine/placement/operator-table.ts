@@ -23,7 +23,7 @@ import type {
   StepRecord,
   WantedLearner,
 } from './operator-types.ts'
-import { RangeChanges, shardsChangedBy } from './range-changes.ts'
+import { RangeChanges } from './range-changes.ts'
 
 /**
  * The replicated state of operators and scheduler pauses. It records progress; `src/placement` decides and executes.
@@ -143,7 +143,6 @@ export class OperatorTable {
       error: undefined,
     }
     this.#running.set(id, operator)
-    if (plan.kind === 'split') this.#inheritLearners(operator, map)
     return { ok: true, operator }
   }
 
@@ -234,23 +233,6 @@ export class OperatorTable {
     this.#trackLearners(finished)
     this.#rangeChanges.record(finished)
     return { kind: 'operator', operator: finished }
-  }
-
-  /**
-   * Extends a shard's requested learners to the shards that a split will create. This cannot wait for the operator to
-   * finish: they can reach the map earlier, and also after it has failed or was cancelled.
-   */
-  #inheritLearners(split: OperatorRecord, map: ShardMap): void {
-    const [parent, ...children] = shardsChangedBy(split)
-    const inherited = this.#wantedLearners
-      .filter(({ shard }) => shard === parent)
-      .flatMap(({ store }) => children.map((shard) => ({ shard, store })))
-    if (inherited.length === 0) return
-    // Drop the entries of shards that were merged away, or that a failed split never created.
-    const known = new Set([...this.#running.values(), ...this.#finished.values()].flatMap(shardsChangedBy))
-    for (const { id } of map.shards) known.add(id)
-    const kept = this.#wantedLearners.filter(({ shard }) => known.has(shard) || shard === map.placement?.id)
-    this.#wantedLearners = [...kept, ...inherited]
   }
 
   /** Tracks learners that were added on purpose, so that repair keeps them until they are promoted or removed. */

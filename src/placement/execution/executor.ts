@@ -15,6 +15,7 @@ import { operatorSubject } from '../admin/responses.ts'
 import type { LeaderCalls } from '../leader-calls.ts'
 import { waitForLeaders } from '../query-group.ts'
 import { awaitedBy } from './awaited-stores.ts'
+import { isInheritance } from './learner-inheritance.ts'
 import { isMergeStep, MergeAttempt, type MergeOutcome, type MergeStep } from './merge-steps.ts'
 import { classifyRejection, expectedEpoch, reachedOf, requestEpoch } from './step-rejections.ts'
 import { caughtUp, newerEpoch, requestOf, timeoutMs } from './step-requests.ts'
@@ -45,6 +46,8 @@ export interface ExecutorContext extends StoreStepContext {
   readonly learned: (shards: readonly Shard[]) => void
   /** Records a completed leadership transfer ahead of the next heartbeat. */
   readonly recordTransfer: (shard: ShardId, store: StoreId) => void
+  /** Whether the requested learners of the shards that a split has created are recorded. */
+  readonly hasInherited: (split: OperatorRecord, shards: readonly Shard[]) => boolean
   readonly onFinished: (operator: OperatorRecord) => void
 }
 
@@ -57,6 +60,8 @@ const MERGE_REQUEST_TIMEOUT_MS = 2_000
  */
 const DESCRIBE_TIMEOUT_MS = 300
 const RETRY_MS = 200
+/** Limits the wait of a split, because a manual operator may have reserved a new shard first. */
+const INHERITANCE_MS_MAX = 10_000
 
 export class OperatorExecutor {
   readonly #context: ExecutorContext
@@ -146,6 +151,7 @@ export class OperatorExecutor {
     }
     const lost = operator.unwinding === undefined ? this.#lostStore(step) : undefined
     if (lost !== undefined) this.#fail(operator, run, lost)
+    else if (step.what === 'add-learner' && isInheritance(operator)) this.#advance(operator, run, undefined)
     else if (isMergeStep(step)) this.#mergeStep(operator, run, step)
     else this.#shardStep(operator, run, step)
   }
@@ -231,9 +237,9 @@ export class OperatorExecutor {
         run.shard = shard ?? run.shard
         run.isBusy = true
         // Wait for the child shards to elect leaders, so that they are usable when the split is reported as finished.
-        waitForLeaders(step.what === 'split' ? reply.shards : [], this.#context, () => {
-          if (this.#runs.get(operator.id) === run) this.#advance(operator, run, shard?.epoch)
-        })
+        if (step.what === 'split')
+          waitForLeaders(reply.shards, this.#context, () => this.#finishSplit(operator, run, reply.shards))
+        else this.#advance(operator, run, shard?.epoch)
         return
       }
       default:
@@ -241,6 +247,15 @@ export class OperatorExecutor {
     }
     // An unexpected reply indicates a version mismatch, which a retry cannot fix.
     this.#fail(operator, run, `unexpected reply ${reply.kind} to ${request.kind}`)
+  }
+
+  /** Inherited learners are derived from the split, so they must be recorded before it can leave the history. */
+  #finishSplit(operator: OperatorRecord, run: StepExecution, shards: readonly Shard[]): void {
+    if (this.#runs.get(operator.id) !== run) return
+    const { clock, hasInherited } = this.#context
+    if (hasInherited(operator, shards) || clock.nowMs() - run.startedMs > INHERITANCE_MS_MAX)
+      this.#advance(operator, run, run.shard?.epoch)
+    else clock.after(RETRY_MS, () => this.#finishSplit(operator, run, shards))
   }
 
   #onRejection(operator: OperatorRecord, run: StepExecution, step: OperatorStep, error: ErrorValue): void {

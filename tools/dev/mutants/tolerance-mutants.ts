@@ -37,9 +37,9 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'forget requested learners in a split',
     area: 'placement',
-    file: 'src/machine/placement/operator-table.ts',
-    before: '[...kept, ...inherited]',
-    after: 'kept',
+    file: 'src/placement/driver.ts',
+    before: 'planInheritance(machine)',
+    after: '[]',
     breaks: 'both halves of a split keep a requested learner',
   },
   {
