@@ -56,7 +56,8 @@ const CALLS: Readonly<Record<string, (router: Router, timeoutMs: number) => Prom
   reads: (router, timeoutMs) => router.get('a', { consistency: 'linearizable', timeoutMs }),
   'stale reads': (router, timeoutMs) => router.get('a', { consistency: 'stale', timeoutMs }),
   snapshots: (router, timeoutMs) => router.snapshot(range, { timeoutMs }),
-  watches: (router, timeoutMs) => router.watch({ ...range, initial: false, previous: false }, { timeoutMs }).next(),
+  watches: (router, timeoutMs) =>
+    router.watch({ ...range, from: undefined, initial: false, previous: false }, { timeoutMs }).next(),
 }
 
 for (const [name, call] of Object.entries(CALLS)) {

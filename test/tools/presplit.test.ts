@@ -53,6 +53,23 @@ test('ambiguous files and arguments are usage errors', async () => {
   assert.match((await presplit('a --keep 24')).stderr, /to 365d/)
 })
 
+test('a key that appears percent-encoded causes a warning', async () => {
+  assert.match((await presplit('users%2F4 --dry-run')).stderr, /^warning/)
+  assert.equal((await presplit('users/4 --dry-run')).stderr, '')
+})
+
+test('--keep accepts days', async () => {
+  let seconds: unknown
+  gateway.misbehaviour = ({ method, body }, response) => {
+    if (method !== 'POST') return false
+    seconds = JSON.parse(String(body)).seconds
+    sendJson(response, 200, {})
+    return true
+  }
+  await boundaries('a --keep 7d')
+  assert.equal(seconds, 7 * 86_400)
+})
+
 test('a boundary that a running merge removes is split again', async () => {
   let starts = ['', 'm']
   let polls = 0

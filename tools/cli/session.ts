@@ -172,7 +172,7 @@ export function outputFormat(flags: GlobalFlags, context: Context, pipeFormat: F
   )
 }
 
-const DURATION = /^([0-9]{1,9}(?:\.[0-9]{1,3})?)(ms|s|m|h)$/
+const DURATION = /^([0-9]{1,9}(?:\.[0-9]{1,3})?)(ms|s|m|h|d)$/
 
 export function isDuration(text: string): boolean {
   return DURATION.test(text)

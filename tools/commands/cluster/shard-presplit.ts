@@ -16,6 +16,7 @@ import {
   percentEncode,
   type Session,
   UsageError,
+  write,
 } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
 import { boundsOfShard, dataShards } from '../../cli/shard-ranges.ts'
@@ -148,6 +149,9 @@ async function splitKeys({ context }: Session, words: readonly string[], flags: 
   }
   if (keys.some((key) => key.length > LIMITS.keyBytesMax))
     throw new UsageError(`a split key must have at most ${LIMITS.keyBytesMax} bytes`)
+  // Boundaries are printed with percent-encoding, so users may copy them in that form.
+  if (!isBase64 && (prefix === undefined ? keys : [prefix]).some((key) => /%[0-9A-F]{2}/.test(key)))
+    await write(context.stderr, 'warning: keys are taken literally, so escapes such as %2F are not decoded\n')
   return [...new Set(keys)].sort()
 }
 
