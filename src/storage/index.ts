@@ -30,6 +30,7 @@ export {
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
+  dependsOnHeadroom,
   diskSpaceOf,
   reserveBytes,
   UNKNOWN_DISK,

@@ -5,13 +5,23 @@
 import { type DiskStats, isBelowReserve } from '../../base/index.ts'
 import type { EngineRange } from '../kv-store.ts'
 import { WHOLE_ENGINE } from '../layout.ts'
+import type { Slice } from './live-slices.ts'
 
 /** Room for the memtable and for concurrent log writes. */
 const MARGIN_BYTES = 2 * 1024 * 1024
 /** While the store accepts new data, a compaction leaves this share of the reserve for it. */
 const WRITERS_SHARE = 0.25
+/** The rest of a large reserve is meant for compactions. */
+const WRITERS_DISK_SHARE_MAX = 0.025
 /** Flushing the memtable can start a compaction of level 0, which takes about this share of the overlap. */
 const LEVEL_0_SHARE = 0.75
+/** The live data of a slice, as a share of the overlap. */
+const SLICE_SHARE = 0.1
+
+/** The free space with which any range can be compacted, one slice at a time. */
+export function stepBytesFor(overlapBytes: number): number {
+  return MARGIN_BYTES + (1 + SLICE_SHARE) * overlapBytes
+}
 
 export interface SizedRange extends EngineRange {
   readonly bytes: number
@@ -40,13 +50,17 @@ export class CompactionBudget {
     return disk.availableBytes - disk.reserveBytes - this.#overlapBytes - MARGIN_BYTES
   }
 
+  get sliceBytes(): number {
+    return SLICE_SHARE * this.#overlapBytes
+  }
+
   get canFlushMemtable(): boolean {
     const availableBytes = this.#disk()?.availableBytes ?? Number.POSITIVE_INFINITY
     return availableBytes >= Math.min(this.outputBytes(WHOLE_ENGINE), LEVEL_0_SHARE * this.#overlapBytes)
   }
 
   /** The temporary space that compacting the range takes. With `isPinned`, a snapshot may retain the garbage. */
-  outputBytes(range: EngineRange, isPinned = false): number {
+  outputBytes(range: EngineRange | Slice, isPinned = false): number {
     let inside = 0
     let outside = 0
     for (const { start, end, bytes, garbageBytes } of this.#extents ?? []) {
@@ -54,15 +68,18 @@ export class CompactionBudget {
       if (start < range.end && range.start < end) inside += keptBytes
       else outside += keptBytes
     }
-    return MARGIN_BYTES + inside + Math.min(outside, this.#overlapBytes)
+    const rangeBytes = 'liveBytes' in range && !isPinned ? Math.min(inside, range.liveBytes) : inside
+    return MARGIN_BYTES + Math.min(inside + outside, rangeBytes + this.#overlapBytes)
   }
 
   /** The free space that the disk lacks for compacting the range, or 0. Infinite before the first `update`. */
-  missingBytes(range: EngineRange, isPinned = false): number {
+  missingBytes(range: EngineRange | Slice, isPinned = false): number {
     const disk = this.#disk()
     if (disk === undefined) return 0
     if (this.#extents === undefined) return Number.POSITIVE_INFINITY
-    const writersBytes = isBelowReserve(disk.state) ? 0 : WRITERS_SHARE * disk.reserveBytes
+    const writersBytes = isBelowReserve(disk.state)
+      ? 0
+      : Math.min(WRITERS_SHARE * disk.reserveBytes, WRITERS_DISK_SHARE_MAX * disk.capacityBytes)
     return Math.max(0, this.outputBytes(range, isPinned) + writersBytes - disk.availableBytes)
   }
 }

@@ -78,21 +78,22 @@ export class RangeCompactor {
       : undefined
   }
 
-  /**
-   * Returns undefined while another compaction runs, while the disk has no room for one, or while a snapshot that was
-   * open at the first attempt would retain the garbage.
-   */
+  /** Returns undefined while the disk has no room for the compaction, or until `isReady`. */
   compact(range: EngineRange): Promise<void> | undefined {
-    if (this.#running !== undefined || this.#budget.missingBytes(range) > 0) return undefined
-    const { start } = range
+    return this.#budget.missingBytes(range) === 0 && this.isReady(range.start) ? this.compactNext(range) : undefined
+  }
+
+  /** False while a compaction runs, or while a snapshot that was open at the first attempt would retain the garbage. */
+  isReady(start: EngineKey): boolean {
+    if (this.#running !== undefined) return false
     const [oldest = Number.POSITIVE_INFINITY] = this.#snapshots
     const lastReader = this.#waiting.get(start) ?? this.#lastSnapshot
     if (oldest <= lastReader) {
       this.#waiting.set(start, lastReader)
-      return undefined
+      return false
     }
     this.#waiting.delete(start)
-    return this.compactNext(range)
+    return true
   }
 
   /** Waits only for the running compaction. */

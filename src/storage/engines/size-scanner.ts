@@ -171,6 +171,6 @@ function begin({ start, end }: KeyRange, asOf: number | undefined): Pass {
   return { end, next: start, bytes: 0, keys: 0, asOf, garbageBytes: 0, lastGarbageBytes: 0, last: undefined }
 }
 
-function storedBytes({ bytes, keys }: Count): number {
+export function storedBytes({ bytes, keys }: Count): number {
   return bytes + keys * RECORD_OVERHEAD_BYTES
 }

@@ -3,14 +3,17 @@
  * range's size on disk with its live records. Between the replicas, everything is garbage. Nothing has to be stored, so
  * the survey also finds the garbage of earlier processes.
  */
-import type { Clock, DiskStats } from '../../base/index.ts'
+import { type Clock, type DiskStats, isBelowReserve, isMetadataRow } from '../../base/index.ts'
 import { EXPIRY_INDEX, metadataRowsOf } from '../data-keys.ts'
-import type { KeyRange, SpaceContext } from '../data-store.ts'
+import type { DataKey, KeyRange, SpaceContext } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE } from '../layout.ts'
 import type { CompactionBudget, SizedRange } from './compaction-budget.ts'
+import { liveSlices, type RawReader, type Slice } from './live-slices.ts'
 import type { RangeCompactor } from './range-compactor.ts'
+import { SharedRange } from './shared-range.ts'
 import type { SizeScanner } from './size-scanner.ts'
+import { UnownedData } from './unowned-data.ts'
 
 const MiB = 1024 * 1024
 /** Garbage is tolerated up to the smaller of these, in total. */
@@ -22,15 +25,16 @@ const GARBAGE_BYTES_MIN = 128 * 1024
 const SHORT_DISK_SHARE = 0.3
 const RELAXED = { rewriteRatio: 1, pauseRatio: 10 }
 const SHORT = { rewriteRatio: 4, pauseRatio: 1 }
+/** Below the reserve, a twentieth of a settled range is worth freeing. */
+const FULL_REWRITE_RATIO = 19
 const ROUND_MS = 1_000
 const PAUSE_MS_PER_RANGE = 25
 /** Neighbouring ranges share a compaction up to this size. */
 const JOINED_BYTES_MAX = 64 * MiB
 /** Near the reserve, they share one only up to this much live data. */
 const JOINED_LIVE_BYTES_MIN = MiB
-/** No replica's size scan covers these, so each survey scans a slice of them. */
-const SHARED_RANGES = [metadataRowsOf({ start: '', end: undefined }), EXPIRY_INDEX]
-const SHARED_SCAN_ITEMS = 1_000
+/** The disk is measured once per second. */
+const MEASUREMENT_MS = 1_200
 
 interface Extent extends SizedRange {
   /** Whether it has not been written since its records were counted. */
@@ -40,10 +44,15 @@ interface Extent extends SizedRange {
 interface Owned {
   readonly range: KeyRange
   readonly version: number | undefined
+  readonly shared?: SharedRange
+}
+
+interface Part extends EngineRange {
+  readonly owner?: Owned
 }
 
 export interface SpaceReclaimerOptions {
-  readonly kv: KvStore
+  readonly kv: KvStore & RawReader
   readonly clock: Clock
   readonly scanner: SizeScanner
   readonly compactor: RangeCompactor
@@ -55,6 +64,11 @@ export interface SpaceReclaimerOptions {
 export class SpaceReclaimer {
   readonly #options: SpaceReclaimerOptions
   readonly #installing = new Set<KeyRange>()
+  readonly #metadataRows = new SharedRange(metadataRowsOf({ start: '', end: undefined }))
+  readonly #expiryIndex = new SharedRange(EXPIRY_INDEX)
+  readonly #unowned: UnownedData
+  /** Whether the last survey could not read the data of a damaged replica. */
+  #hasCorruptTables = false
   /** By start key, what still looked like garbage after a compaction. It is an error of the estimates. */
   #residues = new Map<EngineKey, number>()
   #context: SpaceContext | undefined
@@ -63,24 +77,43 @@ export class SpaceReclaimer {
   /** Identifies the inputs of the last survey, if that left nothing to do. */
   #idleAt: string | undefined
   #nextRoundMs = 0
+  /** Until then, the disk's figures may include the output of a finished compaction. */
+  #staleUntilMs = 0
   #round: Promise<unknown> | undefined
   #stopped = false
 
   constructor(options: SpaceReclaimerOptions) {
     this.#options = options
+    this.#unowned = new UnownedData(options.kv)
   }
 
   get isShort(): boolean {
     const { disk } = this
-    return disk !== undefined && disk.availableBytes < disk.capacityBytes * SHORT_DISK_SHARE
+    return this.#isFull || (disk !== undefined && disk.availableBytes < disk.capacityBytes * SHORT_DISK_SHARE)
+  }
+
+  get #isFull(): boolean {
+    return isBelowReserve(this.disk?.state ?? 'ample')
   }
 
   get disk(): DiskStats | undefined {
     return this.#context?.disk()
   }
 
-  changed(): void {
+  /** Call it after the engine has written or deleted these rows. */
+  rowsChanged(rows: readonly DataKey[]): void {
     this.#version++
+    for (const row of rows) {
+      if (row.charCodeAt(0) > 0xff) (isMetadataRow(row) ? this.#metadataRows : this.#expiryIndex).changed()
+    }
+  }
+
+  /** Call it after a range has been installed or destroyed. */
+  rangeChanged(range: KeyRange): void {
+    this.#version++
+    this.#metadataRows.invalidate()
+    this.#expiryIndex.invalidate()
+    this.#unowned.forget(engineRange(range))
   }
 
   /** Keeps a range from counting as garbage while a snapshot is installed in it. */
@@ -125,14 +158,14 @@ export class SpaceReclaimer {
     const { clock, scanner, compactor, budget } = this.#options
     await compactor.deleteObsoleteTables()
     const { isShort } = this
-    const inputs = [this.#version, scanner.scans, isShort].join()
+    const inputs = [this.#version, scanner.scans, isShort, this.#isFull, context.hasDamagedReplicas()].join()
     if (inputs === this.#idleAt) return
     const extents = await this.#survey(context)
     const { rewriteRatio, pauseRatio } = isShort ? SHORT : RELAXED
-    const due = extents.filter(
-      ({ bytes, garbageBytes, isSettled }) =>
-        (isSettled || isShort) && garbageBytes >= Math.max(GARBAGE_BYTES_MIN, (bytes - garbageBytes) / rewriteRatio),
-    )
+    const due = extents.filter(({ bytes, garbageBytes, isSettled }) => {
+      const ratio = isSettled && this.#isFull ? FULL_REWRITE_RATIO : rewriteRatio
+      return (isSettled || isShort) && garbageBytes >= Math.max(GARBAGE_BYTES_MIN, (bytes - garbageBytes) / ratio)
+    })
     const capacityBytes = context.disk()?.capacityBytes ?? Number.POSITIVE_INFINITY
     const isTolerated = sum(due, 'garbageBytes') <= Math.min(TOLERATED_BYTES, capacityBytes * TOLERATED_DISK_SHARE)
     this.#idleAt = isTolerated ? inputs : undefined
@@ -140,10 +173,8 @@ export class SpaceReclaimer {
     for (const run of isTolerated ? [] : joinNeighbours(due, budget.spareBytes)) {
       if (this.#stopped || clock.nowMs() - startedMs > ROUND_MS) break
       const isPinned = compactor.hasSnapshots
-      const compaction = compactor.compact(spanOf(run))
-      if (compaction === undefined) continue
-      await compaction
-      await this.#recordCompacted(run, isPinned)
+      if (budget.missingBytes(this.#smallestStep(run)) > 0 || !compactor.isReady(run[0].start)) continue
+      if ((await this.#compact(run, false)) === 0) await this.#recordCompacted(run, isPinned)
     }
     const nowMs = clock.nowMs()
     this.#nextRoundMs = nowMs + Math.max(extents.length * PAUSE_MS_PER_RANGE, (nowMs - startedMs) * pauseRatio)
@@ -151,26 +182,57 @@ export class SpaceReclaimer {
 
   async #compactAll(context: SpaceContext): Promise<string | undefined> {
     const { compactor, budget } = this.#options
-    if (context.hasDamagedReplicas()) return 'the store has damaged replicas; wait until they are rebuilt'
+    // The scrubber may have repaired a table since it was read.
+    if (this.#hasCorruptTables) this.#unowned.forget(DATA_RANGE)
+    const extents = await this.#survey(context)
+    if (this.#hasCorruptTables) return 'the engine has corrupt tables; wait until the damaged replicas are rebuilt'
     const states = { start: STATE_RANGE.start, end: DATA_RANGE.start, bytes: 0, garbageBytes: 0, isSettled: true }
     let isPinned = false
     let missingMax = 0
-    for (const run of joinNeighbours([states, ...(await this.#survey(context))], budget.spareBytes)) {
+    for (const run of joinNeighbours([states, ...extents], budget.spareBytes)) {
+      const { hasSnapshots } = compactor
+      isPinned ||= hasSnapshots
+      const missingBytes = await this.#compact(run, hasSnapshots)
       if (this.#stopped) return 'the store is stopping'
-      const missingBytes = budget.missingBytes(spanOf(run), compactor.hasSnapshots)
       missingMax = Math.max(missingMax, missingBytes)
-      if (missingBytes > 0) continue
-      isPinned ||= compactor.hasSnapshots
-      await compactor.compactNext(spanOf(run))
-      await this.#recordCompacted(run, isPinned)
+      if (missingBytes === 0) await this.#recordCompacted(run, isPinned)
     }
     if (missingMax > 0) return `compaction needs another ${Math.ceil(missingMax / MiB)} MiB of free disk space`
     return isPinned ? 'an open snapshot, a backup or a replica move may have retained deleted data' : undefined
   }
 
+  #smallestStep(run: Run): Slice {
+    return { ...spanOf(run), liveBytes: this.#options.budget.sliceBytes }
+  }
+
+  /** Compacts a run, in slices if the disk has no room for all of it. Returns the space that was missing, or 0. */
+  async #compact(run: Run, isPinned: boolean): Promise<number> {
+    const { kv, clock, compactor, budget } = this.#options
+    const span = spanOf(run)
+    const missingAtStart = await this.#missingBytes(this.#smallestStep(run), isPinned)
+    if (missingAtStart > 0) return missingAtStart
+    const steps = budget.missingBytes(span, isPinned) === 0 ? [span] : liveSlices(kv, span, budget.sliceBytes)
+    for await (const step of steps) {
+      const missingBytes = await this.#missingBytes(step, isPinned)
+      if (missingBytes > 0 || this.#stopped) return missingBytes
+      await compactor.compactNext(step)
+      this.#staleUntilMs = clock.nowMs() + MEASUREMENT_MS
+    }
+    return 0
+  }
+
+  async #missingBytes(step: EngineRange | Slice, isPinned: boolean): Promise<number> {
+    const { clock, compactor, budget } = this.#options
+    if (budget.missingBytes(step, isPinned) > 0 && clock.nowMs() < this.#staleUntilMs) {
+      await compactor.deleteObsoleteTables()
+      await new Promise<void>((resolve) => clock.after(MEASUREMENT_MS, resolve))
+    }
+    return budget.missingBytes(step, isPinned)
+  }
+
   async #recordCompacted(run: readonly Extent[], isPinned: boolean): Promise<void> {
     const { kv, scanner } = this.#options
-    this.changed()
+    this.#version++
     for (const extent of run) {
       scanner.forgetGarbage(extent.start)
       if (isPinned || !extent.isSettled) continue
@@ -182,24 +244,23 @@ export class SpaceReclaimer {
   /** Returns extents that cover all data, in key order. */
   async #survey(context: SpaceContext): Promise<Extent[]> {
     const { kv, scanner, budget, overlapBytes } = this.#options
-    const version = this.#version
     const owned: Owned[] = [
       ...context.ranges(),
       ...[...this.#installing].map((range) => ({ range, version: undefined })),
-      ...SHARED_RANGES.map((range) => ({ range, version })),
+      ...[this.#metadataRows, this.#expiryIndex].map((shared) => ({ range: shared.range, version: undefined, shared })),
     ]
-    // The ranges of damaged replicas are unknown.
-    const unownedShare = context.hasDamagedReplicas() ? 0 : 1
+    const parts = [...partition(owned)]
+    const liveInGaps = await this.#measureGaps(context, parts)
     const residues = new Map<EngineKey, number>()
     const extents: Extent[] = []
-    for (const { start, end, owner } of partition(owned)) {
+    for (const { start, end, owner } of parts) {
       if (this.#stopped) break
       const bytes = await kv.approximateBytes({ start, end })
-      if (owner !== undefined && SHARED_RANGES.includes(owner.range) && bytes >= GARBAGE_BYTES_MIN) {
-        if (!scanner.isCounted(owner.range, version)) await scanner.advance(owner.range, SHARED_SCAN_ITEMS, version)
-      }
-      const isSettled = owner === undefined || scanner.isCounted(owner.range, owner.version)
-      const estimate = owner === undefined ? bytes * unownedShare : scanner.garbageIn(owner.range, bytes, isSettled)
+      if (bytes >= GARBAGE_BYTES_MIN) await owner?.shared?.advance(scanner, this.#isFull)
+      const isCounted = owner === undefined || scanner.isCounted(owner.range, owner.shared?.version ?? owner.version)
+      const isSettled = isCounted || owner?.shared?.isSettled === true
+      const unownedBytes = this.#hasCorruptTables ? 0 : Math.max(0, bytes - (liveInGaps.get(start) ?? 0))
+      const estimate = owner === undefined ? unownedBytes : scanner.garbageIn(owner.range, bytes, isCounted)
       const residue = Math.min(estimate, this.#residues.get(start) ?? 0)
       if (residue > 0) residues.set(start, residue)
       extents.push({ start, end, bytes, garbageBytes: estimate - residue, isSettled })
@@ -208,10 +269,27 @@ export class SpaceReclaimer {
     budget.update(extents, overlapBytes?.() ?? 0)
     return extents
   }
+
+  /** Returns the bytes of damaged replicas, by the start of their gap. Compacting a corrupt table stops the store. */
+  async #measureGaps(context: SpaceContext, parts: readonly Part[]): Promise<Map<EngineKey, number>> {
+    const measured = new Map<EngineKey, number>()
+    this.#hasCorruptTables = false
+    if (!context.hasDamagedReplicas()) {
+      this.#unowned.forget(DATA_RANGE)
+      return measured
+    }
+    for (const gap of parts) {
+      if (gap.owner !== undefined || this.#stopped) continue
+      const liveBytes = await this.#unowned.liveBytesIn(gap)
+      if (liveBytes === undefined) this.#hasCorruptTables = true
+      else measured.set(gap.start, liveBytes)
+    }
+    return measured
+  }
 }
 
 /** Sorts the ranges, removes their overlaps, and adds the gaps between them. */
-function* partition(owned: readonly Owned[]): Generator<EngineRange & { readonly owner?: Owned }> {
+function* partition(owned: readonly Owned[]): Generator<Part> {
   const sorted = owned.map((owner) => ({ ...engineRange(owner.range), owner }))
   let next = DATA_RANGE.start
   for (const { start, end, owner } of sorted.sort((a, b) => (a.start < b.start ? -1 : 1))) {

@@ -78,6 +78,7 @@ export interface OverlayDataStoreParts {
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
   readonly overlapBytes: (() => number) | undefined
+  readonly headroomBytes: ((kv: ChecksummedKvStore) => Promise<number>) | undefined
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void
@@ -227,8 +228,11 @@ export class OverlayDataStore implements DataStore {
     this.delete(group, expiryRowKey(dueMs, key))
   }
 
-  pruneExpiryIndex(entries: readonly DataKey[]): Promise<number> {
-    return this.#failure === undefined ? this.#expiryIndex.prune(entries) : Promise.reject(this.#failure)
+  async pruneExpiryIndex(entries: readonly DataKey[]): Promise<number> {
+    if (this.#failure !== undefined) throw this.#failure
+    const checked = await this.#expiryIndex.prune(entries)
+    this.#reclaimer.rowsChanged(entries.slice(0, checked))
+    return checked
   }
 
   takeEarliestExpiry(): number {
@@ -357,7 +361,7 @@ export class OverlayDataStore implements DataStore {
       // Replace the lazy encoder with its result.
       if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
     }
-    this.#reclaimer.changed()
+    for (const part of frozen.parts()) this.#reclaimer.rowsChanged(part.keys)
     const isRead = this.#overlay.thaw()
     for (const part of frozen.parts()) this.#readCache.update(part, isRead)
     this.#flushing = undefined
@@ -440,6 +444,12 @@ export class OverlayDataStore implements DataStore {
     return this.#compactor.temporaryBytes
   }
 
+  headroomBytes(): Promise<number> {
+    const measured = this.#parts.headroomBytes?.(this.#kv) ?? Promise.resolve(0)
+    this.#track(Promise.allSettled([measured]))
+    return measured
+  }
+
   get bulk(): BulkWork {
     return this.#parts.runner
   }
@@ -470,7 +480,7 @@ export class OverlayDataStore implements DataStore {
       install: (range, state) => {
         this.#imports.delete(receiver)
         const install = (): Promise<void> => this.#install(group, range, state, receiver.release())
-        return this.#exclusively(group, () => this.#reclaimer.whileInstalling(range, install))
+        return this.#exclusively(group, range, () => this.#reclaimer.whileInstalling(range, install))
       },
       cancel: () => {
         this.#imports.delete(receiver)
@@ -510,7 +520,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   destroyGroup(group: GroupId, range: KeyRange, tombstone?: Uint8Array): Promise<void> {
-    return this.#exclusively(group, () => this.#destroy(group, range, tombstone))
+    return this.#exclusively(group, range, () => this.#destroy(group, range, tombstone))
   }
 
   async #destroy(group: GroupId, range: KeyRange, tombstone: Uint8Array | undefined): Promise<void> {
@@ -567,7 +577,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   /** Runs a long operation with exclusive access to a group. */
-  #exclusively(group: GroupId, run: () => Promise<void>): Promise<void> {
+  #exclusively(group: GroupId, range: KeyRange, run: () => Promise<void>): Promise<void> {
     this.#rejectBusy(group)
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     this.#busy.add(group)
@@ -576,7 +586,7 @@ export class OverlayDataStore implements DataStore {
     const untrack = this.#compactor.trackSnapshot()
     const work = run().finally(() => {
       untrack()
-      this.#reclaimer.changed()
+      this.#reclaimer.rangeChanged(range)
       this.#busy.delete(group)
       this.#work.delete(work)
     })

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { describe, type TestContext, test } from 'node:test'
 import { metadataRowKey } from '../../../src/storage/data-keys.ts'
-import { type DataStore, metadataRowsOf, type SpaceContext } from '../../../src/storage/index.ts'
+import { SizeScanner } from '../../../src/storage/engines/size-scanner.ts'
+import { type DataStore, DataStoreError, metadataRowsOf, type SpaceContext } from '../../../src/storage/index.ts'
+import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-kv-store.ts'
 import { poll } from '../../../tools/dev/cluster/poll.ts'
-import { bytes, engines, openStore } from './support.ts'
+import { bytes, engines, openStore, temporaryDirectory } from './support.ts'
 
 const MiB = 1024 * 1024
 const ALL = { start: '', end: undefined }
@@ -39,6 +41,32 @@ function reclaimed(store: DataStore, context: SpaceContext, isDone: () => Promis
     return await isDone()
   })
 }
+
+test('a shard with more live data than the disk has room for is compacted in slices', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory(), tableBytes: MiB })
+  t.after(() => store.close())
+  for (let i = 0; i < 36; i++) await write(store, 2, `a${i}/`, VALUE)
+  for (let i = 0; i < 36; i++) await write(store, 2, `a${i}/`, undefined, 8)
+  assert.equal(await store.compact(contextOf([LEFT], 30 * MiB)), undefined)
+  assert.ok((await store.diskBytes(ALL)) < 32 * MiB)
+})
+
+test('rows that all replicas share are recounted only after many of them have changed', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  t.after(() => store.close())
+  const scan = t.mock.method(SizeScanner.prototype, 'advance')
+  const scansAfterWriting = async (prefix: string, step: number) => {
+    await write(store, 2, prefix, VALUE.subarray(0, 4096), step)
+    scan.mock.resetCalls()
+    for (let survey = 0; survey < 2; survey++) await store.compact(contextOf([LEFT, RIGHT]))
+    return scan.mock.callCount()
+  }
+  const row = metadataRowKey('a\0\x01')
+  assert.ok((await scansAfterWriting(row, 1)) > 0)
+  assert.equal(await scansAfterWriting('a', 1), 0)
+  assert.equal(await scansAfterWriting(row, KEYS), 0)
+  assert.ok((await scansAfterWriting(row, 4)) > 0)
+})
 
 for (const engine of engines.filter(({ name }) => name === 'classic-level' || name === 'rocksdb')) {
   /** Two groups with one MiB each, in tables. */
@@ -91,6 +119,33 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
       assert.equal(await store.compact(contextOf([RIGHT], 3.5 * MiB)), undefined)
       assert.ok((await store.diskBytes(ALL)) < 1.1 * MiB)
+    })
+
+    test('a damaged replica counts as live data, and does not retain a removed one', async (t) => {
+      const store = await filled(t)
+      const damaged = (availableMiB: number) => ({
+        ...contextOf([], availableMiB * MiB),
+        hasDamagedReplicas: () => true,
+      })
+      assert.notEqual(await store.compact(damaged(3.5)), undefined)
+      await store.destroyGroup(2, LEFT)
+      await reclaimed(store, damaged(3.5), async () => (await store.diskBytes(ALL)) < 1.1 * MiB)
+      assert.equal(await store.compact(damaged(3.5)), undefined)
+    })
+
+    test('a corrupt table of a damaged replica is not compacted', async (t) => {
+      const store = await filled(t)
+      await store.destroyGroup(2, LEFT)
+      t.mock.method(ChecksummedKvStore.prototype, 'iterateRaw', () => {
+        throw new DataStoreError('DAMAGED', 'a block is unreadable')
+      })
+      assert.notEqual(await store.compact({ ...contextOf([]), hasDamagedReplicas: () => true }), undefined)
+      assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
+    })
+
+    test('a small engine needs room to rewrite all of its data', async (t) => {
+      const store = await filled(t)
+      assert.equal(Math.round((await store.headroomBytes()) / MiB), engine.name === 'rocksdb' ? 4 : 2)
     })
 
     test('space that a view retained during a compaction returns when it closes', async (t) => {
