@@ -79,7 +79,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'count a running compaction against the reserve',
-    area: 'data store',
+    area: 'store',
     file: 'src/storage/directory/disk-space.ts',
     before: 'reserve - Math.min(half, compactingBytes)',
     after: 'reserve',
@@ -103,7 +103,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'reserve no space for compactions',
-    area: 'data store',
+    area: 'store',
     file: 'src/storage/directory/disk-space.ts',
     before: 'capacityBytes, space.headroomBytes',
     after: 'capacityBytes',
