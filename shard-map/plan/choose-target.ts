@@ -3,12 +3,13 @@
  * on its disk, then the emptiest. The balancing schedulers choose their own targets.
  */
 import { USAGE_MARGIN } from './disk-usage.ts'
-import { canTakeLeader, canTakeReplica, isEligibleHost, isLowOnDisk, leaderWeight } from './eligibility.ts'
+import { canTakeLeader, canTakeReplica, isLowOnDisk, leaderWeight, mayHost } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting } from './index-entries.ts'
 import { sharingOf, sharingWith } from './isolation.ts'
 import { type PlanRefusal, refusePlan } from './operators/operator.ts'
 import { peerCost } from './peers.ts'
 import type { Planning } from './planning.ts'
+import { isWorking, promotableLearners } from './voters.ts'
 
 const PEER_CANDIDATES = 16
 
@@ -19,6 +20,22 @@ export interface Target {
   readonly sharing: number
 }
 
+/** Like `chooseTarget`, but chooses a learner if no other store can take the voter or isolates it as well. */
+export function chooseReplacement(
+  planning: Planning,
+  entry: IndexedShard,
+  staying: readonly IndexedStore[],
+): Target | PlanRefusal {
+  const compare = byIsolation(entry, staying)
+  const [learner] = promotableLearners(entry).sort(compare)
+  if (
+    learner === undefined ||
+    planning.targets.some((store) => mayHost(store, entry, planning.settings) && compare(store, learner) <= 0)
+  )
+    return chooseTarget(planning, entry, staying)
+  return { ok: true, store: learner, sharing: sharingOf([...staying, learner]) }
+}
+
 /** Chooses a store for a new replica, given the stores whose replicas remain. */
 export function chooseTarget(
   planning: Planning,
@@ -27,11 +44,14 @@ export function chooseTarget(
   isAllowed: (store: IndexedStore) => boolean = () => true,
 ): Target | PlanRefusal {
   const { settings, disks } = planning
+  const compare = byIsolation(entry, staying)
+  const isBetter = ({ store, overflow }: Candidate, other: Candidate | undefined): boolean =>
+    other === undefined || (compare(store, other.store) || overflow - other.overflow) < 0
   /** The best store that can start now, and the best one regardless of limits. */
   let best: Candidate | undefined
   let ideal: Candidate | undefined
   for (const store of planning.targets) {
-    if (!isEligibleHost(store, entry, settings) || !isAllowed(store)) continue
+    if (!mayHost(store, entry, settings) || !isAllowed(store)) continue
     const candidate = {
       store,
       sharing: sharingWith(store, staying),
@@ -43,7 +63,7 @@ export function chooseTarget(
     if (best.sharing === 0 && best.overflow === 0) break
   }
   if (best === undefined || ideal === undefined) return noTarget(planning, entry)
-  if (best.sharing > ideal.sharing) {
+  if (compare(best.store, ideal.store) > 0) {
     // Wait for the better store. Using this one would weaken isolation and require a second move.
     const message = `the stores that best isolate the replicas of shard ${entry.shard.id} are busy with other operators`
     return refusePlan('store-limit', message, { sharing: best.sharing, sharingMin: ideal.sharing })
@@ -62,8 +82,14 @@ interface Candidate {
   readonly overflow: number
 }
 
-function isBetter({ sharing, overflow }: Candidate, other: Candidate | undefined): boolean {
-  return other === undefined || sharing < other.sharing || (sharing === other.sharing && overflow < other.overflow)
+/** Orders targets, best first. The working voters come first, because only they would survive a further failure. */
+function byIsolation(
+  entry: IndexedShard,
+  staying: readonly IndexedStore[],
+): (a: IndexedStore, b: IndexedStore) => number {
+  const working = staying.filter((store) => isWorking(entry, store))
+  return (a, b) =>
+    sharingWith(a, working) - sharingWith(b, working) || sharingWith(a, staying) - sharingWith(b, staying)
 }
 
 /** Among the stores that isolate as well as `emptiest` and are about as empty, returns the closest peer. */
@@ -76,6 +102,7 @@ function preferPeer(
   const { toleranceRatio } = settings.balance
   const bytesToleranceMin = disks.bytesToleranceMin(emptiest)
   const first = targets.indexOf(emptiest)
+  const compare = byIsolation(entry, staying)
   let best = emptiest
   for (const store of targets.slice(first + 1, first + PEER_CANDIDATES)) {
     if (!disks.hasRoom(store, entry.statistics.bytes)) continue
@@ -83,8 +110,7 @@ function preferPeer(
     const { replicas, bytes } = store.planned
     if (replicas > scale * emptiest.planned.replicas || bytes > scale * emptiest.planned.bytes + bytesToleranceMin)
       continue
-    if (!canTakeReplica(store, entry, settings) || sharingWith(store, staying) > sharingWith(emptiest, staying))
-      continue
+    if (!canTakeReplica(store, entry, settings) || compare(store, emptiest) > 0) continue
     if (peerCost(store, staying) < peerCost(best, staying)) best = store
   }
   return best

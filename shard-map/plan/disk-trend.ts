@@ -18,6 +18,7 @@ interface Sample {
   readonly atMs: number
   readonly shardBytes: number
   readonly usedBytes: number
+  readonly receivingBytes: number
 }
 
 export interface DiskTrend {
@@ -25,6 +26,8 @@ export interface DiskTrend {
   readonly unreclaimedBytes: number
   /** Recently added data that the measurement does not include yet. */
   readonly unmeasuredBytes: number
+  /** The staging files that the measurement may include, even if their copies have ended. */
+  readonly stagedBytes: number
   /** Whether the store has recently gained or lost a replica. */
   readonly isChanging: boolean
 }
@@ -32,6 +35,7 @@ export interface DiskTrend {
 export class DiskObserver implements DiskTrend {
   unreclaimedBytes = 0
   unmeasuredBytes = 0
+  stagedBytes = 0
   isChanging = false
   #capacityBytes = 0
   /** The last sample without unreclaimed space. */
@@ -49,6 +53,7 @@ export class DiskObserver implements DiskTrend {
     { capacityBytes, availableBytes }: StoreStatistics,
     replicas: number,
     shardBytes: number,
+    receivingBytes: number,
     nowMs: number,
   ): void {
     if (replicas !== (this.#replicas ?? replicas)) this.#changedMs = nowMs
@@ -61,7 +66,7 @@ export class DiskObserver implements DiskTrend {
     }
     this.#capacityBytes = capacityBytes
     if (capacityBytes === 0) return
-    const sample = { atMs: nowMs, shardBytes, usedBytes: capacityBytes - availableBytes }
+    const sample = { atMs: nowMs, shardBytes, usedBytes: capacityBytes - availableBytes, receivingBytes }
     this.unreclaimedBytes = this.#unreclaimed(sample)
     if (this.unreclaimedBytes === 0) {
       this.#base = sample
@@ -69,6 +74,7 @@ export class DiskObserver implements DiskTrend {
       this.#removedBytes = 0
     }
     this.unmeasuredBytes = this.#unmeasured(sample)
+    this.stagedBytes = this.#recent.reduce((most, each) => Math.max(most, each.receivingBytes), 0)
   }
 
   #unreclaimed(now: Sample): number {

@@ -5,7 +5,7 @@
  * A source is judged by the least space that it will use, and a target by the most. Stores that share a file system
  * therefore never look like a way to relieve each other. `eligibility.ts` has the limits that apply to every move.
  */
-import { isLowOnDisk, spareBytes } from './eligibility.ts'
+import { isLowOnDisk, spareBytes, stagedBytes } from './eligibility.ts'
 import { type IndexedStore, isAccepting } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import type { PlanSettings } from './statistics.ts'
@@ -23,20 +23,22 @@ const WORKING_BYTES = 32 << 20
 
 export class DiskUsage {
   readonly #settings: PlanSettings
-  readonly #low: number
+  /** See `confiningLevel`. */
+  readonly #level: number
+  /** The lowest usage in each failure domain of that level, or else in the cluster. */
+  readonly #emptiest = new Map<number, number>()
   readonly #isChanging: boolean
 
   constructor(index: PlacementIndex) {
+    const stores = [...index.stores()]
     this.#settings = index.settings
-    let emptiest = 1
-    let isChanging = false
-    for (const store of index.stores()) {
-      isChanging ||= store.disk?.isChanging === true
+    this.#level = confiningLevel(stores, index.settings)
+    this.#isChanging = stores.some(({ disk }) => disk?.isChanging === true)
+    for (const store of stores) {
       if (!isAccepting(store) || !isMeasured(store)) continue
-      emptiest = Math.min(emptiest, usageWith(store, 0))
+      const domain = this.#domainOf(store)
+      this.#emptiest.set(domain, Math.min(this.#emptiest.get(domain) ?? 1, usageWith(store, 0)))
     }
-    this.#low = Math.max(LOW_WATERMARK, emptiest + USAGE_MARGIN)
-    this.#isChanging = isChanging
   }
 
   /** Whether an optional move may add `bytes` to the store. Even its staging file stays below the high watermark. */
@@ -47,7 +49,7 @@ export class DiskUsage {
   /** The fraction of its disk by which `bytes` more would take the store above the low watermark, or 0. */
   overflow(store: IndexedStore, bytes: number): number {
     if (store.planned.bytes + bytes <= NEGLIGIBLE * store.statistics.capacityBytes) return 0
-    return Math.max(0, targetUsage(store, bytes) - this.#low)
+    return Math.max(0, targetUsage(store, bytes) - this.#low(store))
   }
 
   /** The bytes that optional moves can add after the running operators and compaction. It caps the store's share. */
@@ -56,7 +58,7 @@ export class DiskUsage {
     const returning = store.leavingBytes + unreclaimedBytes(store)
     const spare = spareBytes(store, this.#settings) + returning
     if (!isMeasured(store)) return spare < 0 ? 0 : Number.POSITIVE_INFINITY
-    const belowWatermark = (this.#low - usageWith(store, store.receivingBytes - returning)) * capacityBytes
+    const belowWatermark = (this.#low(store) - usageWith(store, store.receivingBytes - returning)) * capacityBytes
     return Math.max(0, Math.min(spare, Math.max(belowWatermark, NEGLIGIBLE * capacityBytes - store.planned.bytes)))
   }
 
@@ -64,7 +66,7 @@ export class DiskUsage {
   excessBytes(store: IndexedStore): number {
     const { state, liveness, capacityBytes } = store.statistics
     if (state !== 'up' || liveness !== 'up') return 0
-    const aboveWatermark = (sourceUsage(store) - this.#low - USAGE_MARGIN) * capacityBytes
+    const aboveWatermark = (sourceUsage(store) - this.#low(store) - USAGE_MARGIN) * capacityBytes
     return Math.max(0, Math.min(aboveWatermark, store.planned.bytes - 2 * NEGLIGIBLE * capacityBytes))
   }
 
@@ -89,14 +91,34 @@ export class DiskUsage {
     return Math.min(bytesToleranceMin, TOLERANCE * store.statistics.capacityBytes)
   }
 
+  #low(store: IndexedStore): number {
+    return Math.max(LOW_WATERMARK, (this.#emptiest.get(this.#domainOf(store)) ?? 1) + USAGE_MARGIN)
+  }
+
+  #domainOf({ labelValues }: IndexedStore): number {
+    return this.#level < 0 ? 0 : (labelValues[this.#level] ?? 0)
+  }
+
   #isCritical(store: IndexedStore): boolean {
     return isLowOnDisk(store, this.#settings, unreclaimedBytes(store))
   }
 }
 
+/**
+ * The first isolation label with as many values as a shard has voters, or -1. Replicas cannot leave such a failure
+ * domain, so an empty disk in another one is of no use to them.
+ */
+function confiningLevel(stores: readonly IndexedStore[], { isolationLabels, replicas }: PlanSettings): number {
+  const hosts = stores.filter((store) => isAccepting(store) || store.planned.replicas > 0)
+  return isolationLabels.findIndex((_, level) => {
+    const values = new Set(hosts.map(({ labelValues }) => labelValues[level] ?? 0))
+    return values.size === replicas && !values.has(0)
+  })
+}
+
 /** The used fraction of the disk, once departing replicas, garbage and staging files are gone. */
 export function sourceUsage(store: IndexedStore): number {
-  return usageWith(store, -store.leavingBytes - unreclaimedBytes(store) - store.receivingBytes)
+  return usageWith(store, -store.leavingBytes - unreclaimedBytes(store) - stagedBytes(store))
 }
 
 /** The used fraction of the disk with `bytes` more. A replica in transit counts twice, because it is staged first. */

@@ -107,6 +107,22 @@ export function isEligibleHost(store: IndexedStore, shard: IndexedShard, setting
   return isAccepting(store) && !shard.stores.includes(store) && hasFreeSpace(store, shard.statistics.bytes, settings)
 }
 
+/**
+ * Like `isEligibleHost`, but disregards staging files, which only delay the next copy. The measurement may already
+ * include the replicas in transit, so this is optimistic until they have arrived.
+ */
+export function mayHost(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
+  const staged = stagedBytes(store)
+  if (staged === 0) return isEligibleHost(store, shard, settings)
+  const spare = spareBytes(store, settings) + store.receivingBytes + staged
+  return isAccepting(store) && !shard.stores.includes(store) && shard.statistics.bytes <= spare
+}
+
+/** The most space that staging files can take in the store's last measurement. */
+export function stagedBytes({ receivingBytes, disk }: IndexedStore): number {
+  return Math.max(receivingBytes, disk?.stagedBytes ?? 0)
+}
+
 /** Whether the store is below its limits on concurrent operators and snapshots. */
 export function isWithinLimits(store: IndexedStore, { limits }: PlanSettings): boolean {
   return (

@@ -2,15 +2,15 @@
  * Explains why replicas or leaders cannot move. It applies the schedulers' hard constraints and ignores their
  * concurrency limits, so a busy store is never an obstacle.
  */
-import { isEligibleHost, leaderProblem, spareBytes } from './eligibility.ts'
+import { leaderProblem, mayHost, spareBytes } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
-import type { PlanSettings } from './statistics.ts'
+import { promotableLearners } from './voters.ts'
 
 const NAMED_STORES_MAX = 5
 const MiB = 1 << 20
 
-/** Returns the reason why the shards cannot each get a new replica, if any. They may be a sample of `totalBytes`. */
+/** Returns the reason why the shards cannot each get a new voter, if any. They may be a sample of `totalBytes`. */
 export function copyObstacle(
   index: PlacementIndex,
   shards: readonly IndexedShard[],
@@ -19,7 +19,8 @@ export function copyObstacle(
   const { settings } = index
   const stores = [...index.stores()].filter(({ statistics }) => statistics.state !== 'gone')
   const targets = stores.filter((store) => isAccepting(store) && spareBytes(store, settings) >= 0)
-  for (const entry of shards) {
+  const copied = shards.filter((entry) => promotableLearners(entry).length === 0)
+  for (const entry of copied) {
     if (targets.some((store) => mayHost(store, entry, settings))) continue
     const others = stores.filter((store) => !entry.stores.includes(store))
     const reason =
@@ -27,15 +28,16 @@ export function copyObstacle(
     return `no store can take a replica of shard ${entry.shard.id}: ${reason}`
   }
   const sampledBytes = bytesOf(shards)
-  if (sampledBytes === 0) return undefined
+  if (bytesOf(copied) === 0) return undefined
+  const neededBytes = (bytesOf(copied) / sampledBytes) * totalBytes
   // An upper bound: each store takes as much as fits of the shards that it does not have yet.
   let room = 0
   for (const store of targets) {
-    const share = bytesOf(shards.filter((entry) => mayHost(store, entry, settings))) / sampledBytes
+    const share = bytesOf(copied.filter((entry) => mayHost(store, entry, settings))) / sampledBytes
     room += Math.min(spareBytes(store, settings), Math.ceil(share * totalBytes))
-    if (room >= totalBytes) return undefined
+    if (room >= neededBytes) return undefined
   }
-  return `the other stores have disk space for only ${Math.floor(room / MiB)} of ${Math.ceil(totalBytes / MiB)} MiB`
+  return `the other stores have disk space for only ${Math.floor(room / MiB)} of ${Math.ceil(neededBytes / MiB)} MiB`
 }
 
 /** Membership changes need a leader. */
@@ -57,12 +59,6 @@ export function transferObstacle(shards: Iterable<IndexedShard>): string | undef
 
 export function bytesOf(shards: readonly IndexedShard[]): number {
   return shards.reduce((sum, { statistics }) => sum + statistics.bytes, 0)
-}
-
-/** The staging files of running copies only delay the next one. */
-function mayHost(store: IndexedStore, entry: IndexedShard, settings: PlanSettings): boolean {
-  if (store.receiving === 0) return isEligibleHost(store, entry, settings)
-  return !entry.stores.includes(store) && entry.statistics.bytes <= spareBytes(store, settings)
 }
 
 /** `otherwise` is the reason for a store that is in service. */

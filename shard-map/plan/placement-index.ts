@@ -135,8 +135,10 @@ export class PlacementIndex {
    * Call it before each round, after all updates, with a monotonic time.
    */
   observeDisks(nowMs: number): void {
-    for (const { disk, statistics, planned, leavingBytes, receivingBytes } of this.#stores.values())
-      disk.observe(statistics, planned.replicas, Math.max(0, planned.bytes + leavingBytes - receivingBytes), nowMs)
+    for (const { disk, statistics, planned, leavingBytes, receivingBytes } of this.#stores.values()) {
+      const shardBytes = Math.max(0, planned.bytes + leavingBytes - receivingBytes)
+      disk.observe(statistics, planned.replicas, shardBytes, receivingBytes, nowMs)
+    }
   }
 
   /** Removes a store. If shards still refer to it, it is reset to a placeholder instead. */

@@ -1,5 +1,5 @@
 /** The voters of a shard. They alone determine which failures it tolerates, so isolation ignores learners. */
-import { type IndexedShard, type IndexedStore, isLost } from './index-entries.ts'
+import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
 
 /** The stores whose replica votes, without `except`. */
 export function votersOf({ shard, stores }: IndexedShard, except?: IndexedStore): IndexedStore[] {
@@ -22,4 +22,15 @@ export function removableVoters(entry: IndexedShard): IndexedStore[] {
   const voters = votersOf(entry)
   const unavailable = voters.filter((store) => !isWorking(entry, store))
   return unavailable.length > 0 ? unavailable : voters
+}
+
+/** The learners that could replace a voter without a copy. One that is behind might never catch up. */
+export function promotableLearners(entry: IndexedShard): IndexedStore[] {
+  return entry.stores.filter(
+    (store, i) =>
+      entry.shard.replicas[i]?.role === 'learner' &&
+      isAccepting(store) &&
+      isWorking(entry, store) &&
+      !entry.statistics.pendingReplicas.includes(store.id),
+  )
 }

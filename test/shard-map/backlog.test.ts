@@ -60,6 +60,10 @@ test('learners and surplus voters need no target', () => {
   }
 })
 
+test('a learner that can be promoted needs no disk space', () => {
+  assert.equal(backlog(fourStores({}, disk(110), 2, 's1 s2 s3 s4:learner'), LEAVE).obstacle, undefined)
+})
+
 test('a paused scheduler, a lost leader and a missing successor are obstacles', () => {
   const down = { ...LEAVING, liveness: 'down' } as const
   assert.match(backlog(fourStores({}, {}), LEAVE, 'drain').obstacle ?? '', /drain is paused/)

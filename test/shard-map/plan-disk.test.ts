@@ -80,6 +80,15 @@ test('stores that share a full disk move nothing, and explain reports the reason
   assert.match(decision?.reason ?? '', /^the disk of store s1 is nearly full, and no other store has room/)
 })
 
+test('explain names the size of a shard that is too large for an empty disk', () => {
+  const model = cluster(
+    stores(4, (i) => ({ capacityBytes: 200 * MiB, availableBytes: (i < 3 ? 46 : 194) * MiB, reserveBytes: 20 * MiB })),
+    [{ on: 's1 s2 s3', statistics: { bytes: 92 * MiB } }],
+  )
+  const decision = explainStore(model.index, 's1', CLOCK)?.find(({ scheduler }) => scheduler === 'balance-replicas')
+  assert.match(decision?.reason ?? '', /96468992 bytes.*placement\.split\.bytes/)
+})
+
 test('disk relief starts before the store rejects writes, for any reserve size', () => {
   const reserveBytes = 20 * GiB
   const model = cluster(

@@ -75,6 +75,40 @@ test('a learner does not stand in for a voter in its zone', () => {
   }
 })
 
+for (const [scheduler, change] of [
+  ['repair', { liveness: 'down' }],
+  ['drain', { state: 'decommissioning' }],
+] as const) {
+  const losingS3 = (zones: string) =>
+    inZones(zones).map((store) => (store.id === 's3' ? { ...store, ...change } : store))
+
+  test(`${scheduler} promotes a working learner if it is the only target or isolates best`, () => {
+    const firstStep = (zones: string, pendingReplicas: string[] = []) => {
+      const shard = { on: 's1 s2 s3 s4:learner', statistics: { wantedLearners: ['s4'], pendingReplicas } }
+      return short(planned(cluster(losingS3(zones), [shard]), scheduler)[0]?.steps ?? [])[0]
+    }
+    assert.equal(firstStep('abcca'), 'wait-caught-up s4')
+    assert.equal(firstStep('abca'), 'wait-caught-up s4')
+    assert.equal(firstStep('abcCa'), 'add-learner s5')
+    assert.equal(firstStep('abcca', ['s4']), 'add-learner s5')
+  })
+
+  test(`${scheduler} prefers the zone of an unreachable voter to that of a working one`, () => {
+    const model = cluster(losingS3('abcdEbeb'), [{ on: 's1 s2 s3 s4 s5' }], { replicas: 5 })
+    assert.equal(short(planned(model, scheduler)[0]?.steps ?? [])[0], 'add-learner s7')
+  })
+}
+
+test('a requested learner becomes the missing voter if there is no other store', () => {
+  const model = cluster(stores(3), [{ on: 's1 s2 s3:learner', statistics: { wantedLearners: ['s3'] } }])
+  assert.equal(planned(model, 'repair')[0]?.kind, 'promote-learner')
+})
+
+test('isolation does not move the only working voter of a zone beside another', () => {
+  const model = cluster(inZones('aAAbcdeb'), [{ on: 's1 s2 s3 s4 s5 s6 s7' }], { replicas: 7 })
+  assert.match(settledOn(model)[0] ?? '', /^s1 /)
+})
+
 test('shards merge only if they have the same requested learners', () => {
   const merge = { ...PLAN_SETTINGS_DEFAULT.merge, shardsMin: 1 }
   const withLearner = { on: 's1 s2 s3 s4:learner', statistics: { bytes: 0, wantedLearners: ['s4'] } }

@@ -51,8 +51,9 @@ export function replaceVoter(
     shardProblem(entry) ?? voterProblem(entry, from) ?? (isPromotion ? undefined : replicaProblem(to, entry, settings))
   if (problem !== undefined) return problem
   const { shard } = entry
-  if (rationale.scheduler.startsWith('balance-') && isWorking(entry, from)) {
-    // Balancing keeps the isolation of all voters, but only the working ones would survive a further failure.
+  const isOptional = rationale.scheduler === 'isolation' || rationale.scheduler.startsWith('balance-')
+  if (isOptional && isWorking(entry, from)) {
+    // These schedulers consider the isolation of all voters, but only the working ones would survive a further failure.
     const working = votersOf(entry, from).filter((store) => isWorking(entry, store))
     if (sharingWith(to, working) > sharingWith(from, working))
       return refusePlan('worse-isolation', `the working voters of shard ${shard.id} would be less isolated`)

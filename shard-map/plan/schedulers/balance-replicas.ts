@@ -2,9 +2,11 @@
  * The replica balancing scheduler, which evens out replica counts and bytes. A move requires a store that deviates from
  * its ideal by more than the tolerance, and must not overshoot the tolerance on either store. A move that improves one
  * dimension may worsen the other by at most half of its gain, so each move lowers the sum of squared deviations and
- * balancing converges. No move worsens isolation, makes a store hot or fills a disk.
+ * balancing converges. No move worsens isolation, makes a store hot or fills a disk, except to empty a store of
+ * weight 0.
  */
 
+import { chooseTarget } from '../choose-target.ts'
 import { canTakeReplica, sourceLimit } from '../eligibility.ts'
 import { Heat } from '../heat.ts'
 import { replicaIdeals } from '../ideals.ts'
@@ -190,6 +192,14 @@ export class ReplicaBalance {
       if (entry !== undefined) return this.#move(entry, from, to, amount)
       if (++tried >= TARGETS_MAX) break
     }
+    if (from.statistics.weight === 0 && strategy === 'trade') {
+      // As in a decommission, the watermarks only rank the targets. The replica cannot move back.
+      for (const movable of shards.slice(0, TARGETS_MAX)) {
+        const target = chooseTarget(this.#planning, movable.entry, movable.staying)
+        if (target.ok && this.#isEligibleTarget(movable, from, target.store))
+          return this.#move(movable.entry, from, target.store, amount)
+      }
+    }
     const reason =
       shards.length === 0
         ? `no shard of store ${from.id} can move now`
@@ -220,6 +230,7 @@ export class ReplicaBalance {
         const { lastMoveMs, movedFrom } = entry.statistics
         if (isFirst && lastMoveMs !== undefined && nowMs - lastMoveMs < RECENT_MOVE_MS) continue
         if (!isMovable(entry) || (movedFrom === undefined && isInCooldown(entry, 'replica', nowMs, settings))) continue
+        if (!votersOf(entry).includes(from)) continue
         const staying = votersOf(entry, from)
         shards.push({ entry, staying, sharingMax: sharingWith(from, staying) })
       }
@@ -253,6 +264,7 @@ export class ReplicaBalance {
       const penalty = PEER_WEIGHT * (peerCost(to, movable.staying) - peerCost(from, movable.staying))
       const fitness = isByNumber ? -Math.abs(bytes - bytesWanted) - penalty * (bytes + 1) : gain * (1 - penalty)
       if (fitness <= bestFitness || !this.#isEligibleTarget(movable, from, to)) continue
+      if (!this.#planning.disks.hasRoom(to, bytes)) continue
       best = entry
       bestFitness = fitness
     }
@@ -267,7 +279,6 @@ export class ReplicaBalance {
 
   #isEligibleTarget({ entry, staying, sharingMax }: Movable, from: IndexedStore, to: IndexedStore): boolean {
     if (!canTakeReplica(to, entry, this.#planning.settings)) return false
-    if (!this.#planning.disks.hasRoom(to, entry.statistics.bytes)) return false
     if (!mayMoveTo(entry, to, this.#planning.nowMs, this.#planning.settings)) return false
     if (!this.#heat.allows(to, entry, { leader: entry.leader === from, replica: true })) return false
     return sharingWith(to, staying) <= sharingMax

@@ -2,7 +2,7 @@
  * The drain scheduler. It moves leaders off draining stores, and both leaders and replicas off decommissioning stores,
  * including those of the placement driver. Stores that are down are handled by repair.
  */
-import { chooseSuccessor, chooseTarget } from '../choose-target.ts'
+import { chooseReplacement, chooseSuccessor } from '../choose-target.ts'
 import { sourceLimit } from '../eligibility.ts'
 import { type IndexedShard, type IndexedStore, isIdle, isLost } from '../index-entries.ts'
 import { dropLearner, dropVoter, replaceVoter, transferLeader } from '../operators/expand.ts'
@@ -66,6 +66,6 @@ function leavePlan(planning: Planning, entry: IndexedShard, from: IndexedStore):
   // If another voter does not work, that one is the surplus, and this one needs a replacement.
   if (voters > settings.replicas && removableVoters(entry).includes(from))
     return dropVoter(entry, from, settings, rationale, chooseSuccessor(planning, entry))
-  const target = chooseTarget(planning, entry, votersOf(entry, from))
+  const target = chooseReplacement(planning, entry, votersOf(entry, from))
   return target.ok ? replaceVoter(entry, from, target.store, settings, rationale) : target
 }

@@ -4,9 +4,9 @@
  */
 import { chooseSuccessor, chooseTarget } from '../choose-target.ts'
 import { sourceUsage } from '../disk-usage.ts'
-import { isLowOnDisk, sourceLimit } from '../eligibility.ts'
+import { hasFreeSpace, isLowOnDisk, mayHost, sourceLimit } from '../eligibility.ts'
 import { type IndexedShard, type IndexedStore, isMovable } from '../index-entries.ts'
-import { sharingOf } from '../isolation.ts'
+import { sharingOf, sharingWith } from '../isolation.ts'
 import { replaceVoter, transferLeader } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
 import type { Planning } from '../planning.ts'
@@ -74,11 +74,30 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
     const rationale = { scheduler: SCHEDULER, reason, numbers: { ...numbers, bytes: entry.statistics.bytes } } as const
     return replaceVoter(entry, from, target.store, settings, rationale)
   }
-  const cause =
-    shards.length === 0
-      ? 'none of its movable shards is large enough to help'
-      : 'no other store has room for its shards without worsening isolation'
+  const cause = obstacleTo(planning, from, shards.at(-1))
   return refusePlan('no-target', `the disk of store ${from.id} is nearly full, and ${cause}`, numbers)
+}
+
+/** Explains why not even the smallest candidate can move. */
+function obstacleTo(
+  { targets, disks, settings }: Planning,
+  from: IndexedStore,
+  entry: IndexedShard | undefined,
+): string {
+  if (entry === undefined) return 'none of its movable shards is large enough to help'
+  const { bytes } = entry.statistics
+  const staying = votersOf(entry, from)
+  const emptier = targets.filter(
+    (to) =>
+      !entry.stores.includes(to) &&
+      hasFreeSpace(to, 0, settings) &&
+      disks.relieves(from, to, 0) &&
+      sharingWith(to, staying) <= sharingWith(from, staying),
+  )
+  if (emptier.length === 0) return 'no other store has room for its shards without worsening isolation'
+  if (emptier.some((to) => mayHost(to, entry, settings) && disks.relieves(from, to, bytes)))
+    return 'the stores with more space are busy with other operators'
+  return `shard ${entry.shard.id} (${bytes} bytes) is too large for the stores with more space; lower placement.split.bytes`
 }
 
 /** Candidates by descending size. Ties prefer followers, which need no leadership transfer. */

@@ -7,7 +7,7 @@
  * other store can take it: that replica is removed first and then recreated on the same store.
  */
 
-import { chooseTarget } from '../choose-target.ts'
+import { chooseReplacement } from '../choose-target.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost, mayBeRepaired } from '../index-entries.ts'
 import { sharingOf } from '../isolation.ts'
 import { isJoint } from '../operators/apply-step.ts'
@@ -74,7 +74,7 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
     return dropOne(planning, entry, { scheduler: SCHEDULER, reason, numbers })
   }
   if (lost !== undefined) {
-    const target = chooseTarget(planning, entry, votersOf(entry, lost))
+    const target = chooseReplacement(planning, entry, votersOf(entry, lost))
     if (!target.ok) {
       // The same store can host the replacement, but only after the lost replica is removed.
       if (!mayRemoveFirst(entry, lost) || failing.length > 1) return target
@@ -89,10 +89,12 @@ export function repairPlan(planning: Planning, entry: IndexedShard): Plan {
     return replaceVoter(entry, lost, target.store, planning.settings, rationale)
   }
   if (voters.length < replicas) {
-    const target = chooseTarget(planning, entry, voters)
+    const target = chooseReplacement(planning, entry, voters)
     if (!target.ok) return target
     const reason = `${voters.length} voters instead of ${replicas}`
-    return addVoter(entry, target.store, planning.settings, { scheduler: SCHEDULER, reason, numbers })
+    const rationale = { scheduler: SCHEDULER, reason, numbers } as const
+    if (entry.stores.includes(target.store)) return promoteLearner(entry, target.store, rationale)
+    return addVoter(entry, target.store, planning.settings, rationale)
   }
   const silent = voters.find((store) => store.statistics.liveness !== 'up')
   const caveat =

@@ -27,6 +27,14 @@ export const DISK_PLACEMENT_MUTANTS: readonly Mutant[] = [
     breaks: 'a copy does not use the disk reserve of its target',
   },
   {
+    id: 'forget a staging file when its copy ends',
+    area: 'placement',
+    file: 'shard-map/plan/eligibility.ts',
+    before: 'Math.max(receivingBytes, disk?.stagedBytes ?? 0)',
+    after: 'Math.min(receivingBytes, disk?.stagedBytes ?? 0)',
+    breaks: 'staging files neither start disk relief nor divert a repair',
+  },
+  {
     id: 'trust a stale disk measurement',
     area: 'placement',
     file: 'shard-map/plan/eligibility.ts',

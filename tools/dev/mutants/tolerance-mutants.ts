@@ -11,6 +11,22 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
     breaks: 'no scheduler lowers the tolerated failures if another choice does not',
   },
   {
+    id: 'isolate a replacement from unreachable voters',
+    area: 'placement',
+    file: 'shard-map/plan/choose-target.ts',
+    before: 'sharingWith(a, working) - sharingWith(b, working)',
+    after: '0 * working.length',
+    breaks: 'a replacement is isolated from the working voters first',
+  },
+  {
+    id: 'keep a learner at the cost of isolation',
+    area: 'placement',
+    file: 'shard-map/plan/choose-target.ts',
+    before: ' && compare(store, learner) <= 0',
+    after: '',
+    breaks: 'repair and decommission promote a learner that isolates best',
+  },
+  {
     id: 'isolate learners like voters',
     area: 'placement',
     file: 'shard-map/plan/schedulers/isolate.ts',

@@ -15,8 +15,8 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
     const after = [...staying, ...step.promote.flatMap((id) => index.store(id) ?? [])]
     const isBetter = (voters: readonly IndexedStore[]): boolean =>
       toleranceOf(entry, voters) > toleranceOf(entry, after)
-    // Removing a dead voter can raise the tolerance, so a removal is always compared with the other removals.
-    if (step.promote.length > 0 && !isBetter(before)) return undefined
+    // Removing or replacing a dead voter can raise the tolerance, so it is always compared with the alternatives.
+    if (step.promote.length > 0 && scheduler !== 'repair' && !isBetter(before)) return undefined
     const alternatives = (): IndexedStore[][] => {
       // The other schedulers can leave the shard as it is.
       if (scheduler !== 'repair' && scheduler !== 'drain') return [before]
@@ -25,7 +25,10 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
         .filter(
           (to) =>
             isAccepting(to) &&
-            planByHand(index, { kind: 'add-replica', shard: step.shard, store: to.id, role: 'learner' }).ok,
+            !before.includes(to) &&
+            !entry.statistics.pendingReplicas.includes(to.id) &&
+            (entry.stores.includes(to) ||
+              planByHand(index, { kind: 'add-replica', shard: step.shard, store: to.id, role: 'learner' }).ok),
         )
         .map((to) => [...staying, to])
     }

@@ -2,7 +2,7 @@
  * The disks of a model cluster. As on a real store, an arriving replica needs twice its size until it is installed, a
  * removed one occupies the disk until it is compacted, and the planners see a measurement only two rounds later.
  */
-import { healthyStore, type ShardId, type StoreId } from '../../../shard-map/index.ts'
+import { healthyStore, type ShardId, type StoreId, type StoreStatistics } from '../../../shard-map/index.ts'
 import type { ModelCluster } from './model.ts'
 
 /** Stores that are given the same object share a file system. */
@@ -37,11 +37,11 @@ export class ModelDisks {
     cluster.onRound(() => this.measure())
   }
 
-  addStore(id: StoreId, disk: Disk): void {
+  addStore(id: StoreId, disk: Disk, statistics: Partial<StoreStatistics> = {}): void {
     const { capacityBytes, reserveBytes } = disk
     this.#volumes.set(id, { disk, replicas: new Map(), garbage: [], bytes: 0, reports: [] })
     const space = { capacityBytes, reserveBytes, availableBytes: this.#availableBytes(disk) }
-    this.#cluster.setStore({ ...healthyStore({ id, labels: {}, state: 'up' }), ...space })
+    this.#cluster.setStore({ ...healthyStore({ id, labels: {}, state: 'up' }), ...space, ...statistics })
   }
 
   measure(): void {

@@ -3,6 +3,7 @@ import { PLACEMENT_SHARD, type StoreStatistics } from '../../../shard-map/index.
 import type { SeededRandom } from '../../../src/base/index.ts'
 import { DISK_SCENARIOS } from './disk-scenarios.ts'
 import { GROWTH_SCENARIOS } from './growth-scenarios.ts'
+import { LAYOUT_SCENARIOS, RANDOM_LAYOUT } from './layout-scenarios.ts'
 import { LOAD_SCENARIOS } from './load-scenarios.ts'
 import type { ModelCluster } from './model.ts'
 import type { Scenario } from './scenario.ts'
@@ -70,6 +71,8 @@ export const ALL_SCENARIOS: readonly Scenario[] = [
   ...Object.values(SCENARIOS),
   ...DISK_SCENARIOS,
   ...GROWTH_SCENARIOS,
+  ...LAYOUT_SCENARIOS,
+  RANDOM_LAYOUT,
   ...LOAD_SCENARIOS,
   ...ZONE_SCENARIOS,
 ]
