@@ -43,7 +43,10 @@ export class DiskUsage {
 
   /** Whether an optional move may add `bytes` to the store. Even its staging file stays below the high watermark. */
   hasRoom(store: IndexedStore, bytes: number): boolean {
-    return this.overflow(store, bytes) === 0 && this.overflow(store, 2 * bytes) <= USAGE_MARGIN
+    // A raised watermark can fall by as much as the source frees, which must not send the replica back.
+    const isRaised = targetUsage(store, 2 * bytes) > LOW_WATERMARK + USAGE_MARGIN
+    const marginBytes = isRaised ? 2 * bytes : 0
+    return this.overflow(store, bytes) === 0 && this.overflow(store, 2 * bytes + marginBytes) <= USAGE_MARGIN
   }
 
   /** The fraction of its disk by which `bytes` more would take the store above the low watermark, or 0. */
@@ -100,7 +103,7 @@ export class DiskUsage {
   }
 
   #isCritical(store: IndexedStore): boolean {
-    return isLowOnDisk(store, this.#settings, unreclaimedBytes(store))
+    return isLowOnDisk(store, this.#settings, unreclaimedBytes(store) + stagedBytes(store))
   }
 }
 

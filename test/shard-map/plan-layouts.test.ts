@@ -21,3 +21,5 @@ for (const scenario of LAYOUT_SCENARIOS) test(`${scenario.name}: ${scenario.desc
 test('planning converges in random layouts', () => {
   for (let i = 0; i < scaled(5); i++) check(RANDOM_LAYOUT, TEST_SEED + i)
 })
+
+test('a move between two equally full disks is not undone when the watermark falls', () => check(RANDOM_LAYOUT, 614))
