@@ -99,6 +99,11 @@ export class PlacementIndex {
     return this.#shards.get(id)
   }
 
+  /** The first keys of the data shards, in no particular order. */
+  shardStarts(): Iterable<Key> {
+    return this.#starts.keys()
+  }
+
   /** The shard whose first key is `key`. */
   shardFrom(key: Key): IndexedShard | undefined {
     return this.#starts.get(key)

@@ -46,3 +46,15 @@ test('a merged shard waits for its load to be measured, but not for another cool
   }
   assert.deepEqual([merges(9_999), merges(10_000)], [0, 1])
 })
+
+test('kept boundaries do not count towards the minimum number of shards', () => {
+  const shards = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3', statistics: { bytes: MiB } }))
+  const starts = [...cluster(stores(3), shards).index.small].map(({ shard }) => shard.start).sort()
+  const merges = (shardsMin: number, untilMs: number): number => {
+    // The ranges overlap, and keep four boundaries together.
+    const kept = starts.slice(8, 10).map((first) => ({ first, last: '\xff', untilMs }))
+    const merge = { bytes: 20 * MiB, opsPerSecond: 100, afterSplitMs: 0, shardsMin, kept }
+    return planned(cluster(stores(3), shards, { merge }), 'merge').length
+  }
+  assert.deepEqual([merges(8, Infinity), merges(7, Infinity), merges(10, 0)], [0, 1, 2])
+})

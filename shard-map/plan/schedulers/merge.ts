@@ -21,14 +21,24 @@ const SCHEDULER = 'merge'
 const SPLIT_FRACTION_MAX = 0.5
 
 export function planMerges(planning: Planning): void {
-  const { index, settings } = planning
+  const { index } = planning
+  const shardsMin = mergeFloor(planning)
   for (const entry of index.small.some(SCANNED_MAX, planning.round)) {
-    if (!planning.hasBudget(SCHEDULER) || index.dataShardCountAfterMerges <= settings.merge.shardsMin) return
+    if (!planning.hasBudget(SCHEDULER) || index.dataShardCountAfterMerges <= shardsMin) return
     if (!isIdle(entry)) continue
-    const plan = mergePlan(planning, entry)
+    const plan = mergePlan(planning, entry, shardsMin)
     if (!plan.ok && isUsual(plan)) continue
     planning.record(SCHEDULER, { shard: entry.shard.id }, plan)
   }
+}
+
+/** Kept boundaries add to the minimum. Otherwise a pre-split would cause the rest of the key space to be merged. */
+function mergeFloor({ index, settings: { merge }, nowMs }: Planning): number {
+  const kept = merge.kept?.filter(({ untilMs }) => untilMs > nowMs) ?? []
+  let floor = merge.shardsMin
+  if (kept.length === 0) return floor
+  for (const start of index.shardStarts()) if (kept.some(({ first, last }) => first <= start && start <= last)) floor++
+  return floor
 }
 
 /** Routine rejections are not recorded, because they would crowd out the informative ones. */
@@ -37,15 +47,15 @@ function isUsual({ code }: PlanRefusal): boolean {
 }
 
 /** Plans a merge of the shard with its right neighbour. */
-export function mergePlan(planning: Planning, left: IndexedShard): Plan {
+export function mergePlan(planning: Planning, left: IndexedShard, shardsMin = mergeFloor(planning)): Plan {
   const { index, settings, nowMs } = planning
-  if (index.dataShardCountAfterMerges <= settings.merge.shardsMin) {
-    return refusePlan('nothing-to-do', `the cluster keeps at least ${settings.merge.shardsMin} shards`)
-  }
   const right = rightNeighbour(index, left)
-  if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
-  const kept = keptProblem(right, settings, nowMs)
+  const kept = right && keptProblem(right, settings, nowMs)
   if (kept !== undefined) return kept
+  if (index.dataShardCountAfterMerges <= shardsMin) {
+    return refusePlan('nothing-to-do', `the cluster keeps at least ${shardsMin} shards`)
+  }
+  if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
   for (const entry of [left, right]) {
     const problem = smallProblem(entry, settings, nowMs)
     if (problem !== undefined) return problem
