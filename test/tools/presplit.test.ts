@@ -58,6 +58,20 @@ test('a key that appears percent-encoded causes a warning', async () => {
   assert.equal((await presplit('users/4 --dry-run')).stderr, '')
 })
 
+test('a file that appears to have columns causes a warning', async () => {
+  for (const file of ['key,keyEncoding,revision\nk/1,utf8,1', 'a/1;100'])
+    assert.match((await presplit('--file - --dry-run', file)).stderr, /^warning/)
+  assert.equal((await presplit('--file - --dry-run', 'a/1')).stderr, '')
+})
+
+test('releasing an unknown range exits as not found', async () => {
+  gateway.misbehaviour = (_request, response) => {
+    sendJson(response, 200, { ranges: [] })
+    return true
+  }
+  assert.equal((await run(['-e', gateway.endpoint, 'shard', 'release', 'nope'])).exitCode, 3)
+})
+
 test('--keep accepts days', async () => {
   let seconds: unknown
   gateway.misbehaviour = ({ method, body }, response) => {
@@ -124,4 +138,44 @@ test('scattering fails if a voter is unreachable', async () => {
 
 test('scattered leaders stay in the preferred zone', async () => {
   assert.equal((await scatter({}, 'y')).leaders, 's2 s5')
+})
+
+/** Splits the last shard into six, and returns their voters. Each store is named by one digit. */
+async function votersAfter(layout: readonly string[], learner = ''): Promise<string[]> {
+  const stores = [...new Set(layout.join('') + learner)].sort().map((id) => ({ id, state: 'up', labels: {} }))
+  const voters = [...layout]
+  const starts = ['', ...'ABCDEFGH'.slice(0, layout.length - 1)]
+  gateway.misbehaviour = ({ url, body }, response) => {
+    if (url.includes('/split')) {
+      starts.push(...'abcde')
+      voters.push(...Array(5).fill(layout.at(-1)))
+    } else if (url.includes('/move')) {
+      const { from, to } = JSON.parse(String(body))
+      const i = Number(url.split('/')[3]) - 2
+      voters[i] = voters[i]?.replace(from, to) ?? ''
+    }
+    const shards = voters.map((on, i) => ({
+      id: 2 + i,
+      start: starts[i],
+      end: starts[i + 1] ?? null,
+      replicas: [...(on + learner)].map((store) => ({ store, role: store === learner ? 'learner' : 'voter' })),
+    }))
+    sendJson(response, 200, { shards, next: null, operators: [], stores, state: 'finished' })
+    return true
+  }
+  const { exitCode, stderr } = await presplit('a b c d e')
+  assert.equal(exitCode, 0, stderr)
+  return voters
+    .slice(-6)
+    .map((on) => [...on].sort().join(''))
+    .sort()
+}
+
+test('shards are scattered over the existing copysets, even from a shard that spans them', async () => {
+  const sets = ['129', '129', '346', '346', '578', '578']
+  for (const parent of ['346', '135', '289']) assert.deepEqual(await votersAfter([...sets, parent]), sets, parent)
+})
+
+test('scattering does not promote a learner', async () => {
+  assert.deepEqual(await votersAfter(['123'], '4'), Array(6).fill('123'))
 })

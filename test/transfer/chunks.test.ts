@@ -79,8 +79,9 @@ test('scattering spreads replicas and leaders, keeps zones apart and skips store
   ].map((store) => ({ ...store, isAccepting: true }))
   const voters = ids.slice(0, 3)
   const plan = planScatter(
-    Array.from({ length: 12 }, (_, id) => ({ id, voters })),
+    Array.from({ length: 12 }, (_, id) => ({ id, voters, learners: [] })),
     stores,
+    () => false,
   )
   const placed = plan.map(({ moves }) => voters.map((voter) => moves.find(({ from }) => from === voter)?.to ?? voter))
   for (const replicas of placed) assert.equal(new Set(replicas.map((id) => id[0])).size, 3)

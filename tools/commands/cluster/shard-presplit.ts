@@ -67,10 +67,13 @@ export function addShardPresplit(shard: Command, registry: Registry): void {
     .command('presplit')
     .description('split a range and scatter its empty shards before a load')
     .argument('[keys...]', 'first keys of the new shards, in any order')
-    .option('--prefix <prefix>', 'divide the keys with this prefix evenly')
+    .option('--prefix <prefix>', 'divide the keys with this prefix into --count shards')
     .option('--count <n>', `number of shards for the prefix, up to ${SPLIT_KEYS_MAX}`)
     .addOption(
-      new Option('--alphabet <name>', 'characters after the prefix; text if omitted').choices(Object.keys(ALPHABETS)),
+      new Option(
+        '--alphabet <name>',
+        'characters after the prefix; if omitted, text, which expects mostly lower case',
+      ).choices(Object.keys(ALPHABETS)),
     )
     .option('--file <file>', 'read one key per line; - is standard input')
     .option('--key-base64', 'decode the keys or the prefix from base64')
@@ -111,7 +114,7 @@ export function addShardPresplit(shard: Command, registry: Registry): void {
       withSession(registry, command, async (session) => {
         const range = (await keptRanges(session)).document.ranges.find((each) => each.id === id)
         if (range === undefined)
-          throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', `there is no kept range ${JSON.stringify(id)}`, [
+          throw new CliError(EXIT.notFound, 'INVALID_ARGUMENT', `there is no kept range ${JSON.stringify(id)}`, [
             'flotilla shard kept',
           ])
         const document = await keep(session, command, range.first, range.last, 0)
@@ -152,6 +155,8 @@ async function splitKeys({ context }: Session, words: readonly string[], flags: 
   // Boundaries are printed with percent-encoding, so users may copy them in that form.
   if (!isBase64 && (prefix === undefined ? keys : [prefix]).some((key) => /%[0-9A-F]{2}/.test(key)))
     await write(context.stderr, 'warning: keys are taken literally, so escapes such as %2F are not decoded\n')
+  if (!isBase64 && file !== undefined && keys.some((key) => /[,;]/.test(key)))
+    await write(context.stderr, 'warning: each whole line is one key, so CSV columns and headers are not recognised\n')
   return [...new Set(keys)].sort()
 }
 

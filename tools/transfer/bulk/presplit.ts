@@ -6,10 +6,10 @@ import type { Key } from '../../../shard-map/index.ts'
 import type { OperatorDocument, SettingDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type HttpClient, parseResponse, type Session, write } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
-import { boundsOfShard, dataShards } from '../../cli/shard-ranges.ts'
+import { boundsOfShard, dataShards, type ShardRange } from '../../cli/shard-ranges.ts'
 import { jsonKeyOf } from '../keys.ts'
 import { inParallel } from './parallel.ts'
-import { planScatter } from './scatter-plan.ts'
+import { type ClosePeers, closePeers, planScatter, type ScatterShard } from './scatter-plan.ts'
 
 /** The data planned for each shard: below the default size for a split, and well above that for a merge. */
 export const SHARD_BYTES = 72 * 1024 * 1024
@@ -39,8 +39,10 @@ export async function splitAndScatter(
   cuts: readonly Key[],
   interrupted = (): void => {},
 ): Promise<void> {
+  // After the splits, the stores of the original shard would always appear to be a copyset.
+  const peers = closePeers((await dataShards(session)).map(membersOf))
   await repeat<Key>(session, (done) => splitRound(session, cuts, done, interrupted))
-  await repeat<number>(session, (done) => scatterRound(session, cuts, done, interrupted))
+  await repeat<number>(session, (done) => scatterRound(session, cuts, peers, done, interrupted))
 }
 
 /** Repeats `round` until it returns true. A round makes progress by adding to `done`. */
@@ -84,6 +86,7 @@ async function splitRound(
 async function scatterRound(
   session: Session,
   cuts: readonly Key[],
+  peers: ClosePeers,
   done: Set<number>,
   interrupted: () => void,
 ): Promise<boolean> {
@@ -91,10 +94,7 @@ async function scatterRound(
   const bounds = new Set<Key | undefined>(cuts)
   const shards = (await dataShards(session))
     .filter((shard) => (shard.bytes ?? 0) <= EMPTY_BYTES_MAX && boundsOfShard(shard).some((key) => bounds.has(key)))
-    .map(({ id, replicas }) => ({
-      id,
-      voters: replicas.flatMap(({ store, role }) => (role === 'voter' ? [store] : [])),
-    }))
+    .map(membersOf)
   const live = stores
     .filter(
       ({ state, answers }) => state === 'up' || (answers && (state === 'draining' || state === 'decommissioning')),
@@ -107,7 +107,9 @@ async function scatterRound(
   const isLive = (store: string): boolean => live.some(({ id }) => id === store)
   // A shard that has lost a voter is left to repair.
   const movable = shards.filter(({ voters }) => voters.every(isLive))
-  const placements = planScatter(movable, live, await leaderZone(session)).filter(({ shard }) => !done.has(shard))
+  const placements = planScatter(movable, live, peers, await leaderZone(session)).filter(
+    ({ shard }) => !done.has(shard),
+  )
   await inParallel(session, placements, CONCURRENCY, async ({ shard, moves, leader }, { client }) => {
     interrupted()
     for (const move of moves) await operate(client, shard, 'move', move)
@@ -119,6 +121,14 @@ async function scatterRound(
   throw new CliError(EXIT.failed, 'ABORTED', `store ${lost} is unreachable, so its shards cannot be scattered`, [
     'flotilla store ls',
   ])
+}
+
+function membersOf({ id, replicas }: ShardRange): ScatterShard {
+  return {
+    id,
+    voters: replicas.flatMap(({ store, role }) => (role === 'voter' ? [store] : [])),
+    learners: replicas.flatMap(({ store, role }) => (role === 'learner' ? [store] : [])),
+  }
 }
 
 async function leaderZone(session: Session): Promise<string | undefined> {

@@ -12,6 +12,8 @@ export interface ScatterStore {
 export interface ScatterShard {
   readonly id: number
   readonly voters: readonly string[]
+  /** A move to one of these stores would promote its learner. */
+  readonly learners: readonly string[]
 }
 
 export interface Placement {
@@ -21,13 +23,28 @@ export interface Placement {
   readonly leader: string | undefined
 }
 
+/** Whether two stores belong to the same copyset. */
+export type ClosePeers = (a: string, b: string) => boolean
+
+/** As for the balancer, two stores of a copyset share more than this fraction of their shards. */
+const SHARED_MIN = 0.4
+
+export function closePeers(shards: readonly ScatterShard[]): ClosePeers {
+  const counts = new Map<string, Map<string, number>>()
+  const shared = (a: string, b: string): number => counts.get(a)?.get(b) ?? 0
+  for (const { voters } of shards)
+    for (const a of voters) for (const b of voters) counts.set(a, (counts.get(a) ?? new Map()).set(b, shared(a, b) + 1))
+  return (a, b) => shared(a, b) > SHARED_MIN * Math.max(shared(a, a), shared(b, b))
+}
+
 /**
  * `stores` must include all voters. Replicas leave the stores that accept none where possible, but a move never weakens
- * the isolation of a shard.
+ * the isolation of a shard. Among equally full stores, a shard's replicas go to the same copyset.
  */
 export function planScatter(
   shards: readonly ScatterShard[],
   stores: readonly ScatterStore[],
+  areClose: ClosePeers,
   leaderZone?: string,
 ): Placement[] {
   const loads = stores.map((store) => ({
@@ -40,15 +57,21 @@ export function planScatter(
   // The first candidate wins a tie. A store of weight 0 is infinitely full.
   const emptiest = (candidates: readonly Load[], count: 'replicas' | 'leaders'): Load =>
     candidates.reduce((best, each) => ((each[count] + 1) / each.weight < (best[count] + 1) / best.weight ? each : best))
-  return shards.map(({ id, voters }) => {
+  return shards.map(({ id, voters, learners }) => {
     // Stores of weight 0 have the first choice of a target.
     const placed = loads
       .filter((store) => voters.includes(store.id))
       .sort((a, b) => Math.sign(a.weight) - Math.sign(b.weight))
     const moves: Placement['moves'][number][] = []
     for (const [position, from] of placed.entries()) {
-      const free = loads.filter((to) => !placed.includes(to) && !voters.includes(to.id))
-      const to = emptiest([from, ...free.filter((each) => keepsIsolation(from, each, placed))], 'replicas')
+      const free = loads.filter(
+        (to) => to.weight > 0 && !placed.includes(to) && !voters.includes(to.id) && !learners.includes(to.id),
+      )
+      const chosen = placed.slice(0, position)
+      const affinity = (store: Load): number => chosen.filter((peer) => areClose(peer.id, store.id)).length
+      const candidates = [from, ...free.filter((each) => keepsIsolation(from, each, placed))]
+      candidates.sort((a, b) => affinity(b) - affinity(a))
+      const to = emptiest(candidates, 'replicas')
       if (to !== from) moves.push({ from: from.id, to: to.id })
       placed[position] = to
       to.replicas++

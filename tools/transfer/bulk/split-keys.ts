@@ -1,4 +1,4 @@
-/** The split keys of `flotilla shard presplit`: spaced evenly under a prefix, or read from a file. */
+/** The split keys of `flotilla shard presplit`: generated for a prefix, or read from a file. */
 import { createReadStream } from 'node:fs'
 import { type Key, planBoundaries } from '../../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS } from '../../../src/base/index.ts'
