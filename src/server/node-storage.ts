@@ -7,6 +7,8 @@ import {
   acquireDataDirectory,
   acquireLogDirectory,
   type DataEngine,
+  DISK_LIMITS_DEFAULT,
+  type DiskLimits,
   DiskProbe,
   type DiskRole,
   type DiskSpace,
@@ -23,6 +25,7 @@ import {
   MemoryLog,
   NodeFiles,
   openSegmentLog,
+  reserveBytes,
   type SmallRecord,
   segmentBytesFor,
   tableBytesFor,
@@ -43,6 +46,7 @@ export interface StorageOptions {
   /** The defaults of both sizes depend on the disk. */
   readonly logBytes?: number | undefined
   readonly segmentBytes?: number | undefined
+  readonly diskLimits?: DiskLimits
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -95,6 +99,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   const [dataDisk, logDisk = dataDisk] = await spaceOfDisks(dir)
   const { logBytes = logBytesFor(logDisk?.capacityBytes), segmentBytes = segmentBytesFor(logBytes) } = options
   const tables = engine === 'classic-level' && { tableBytes: tableBytesFor(dataDisk?.capacityBytes) }
+  if (engine === 'rocksdb' && dataDisk !== undefined) checkRocksReserve(options, dataDisk)
   // Directories with their own quotas share a device, but report different capacities.
   const hasLogDisk =
     logLock !== undefined &&
@@ -123,6 +128,22 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
       await directory.release()
     },
   }
+}
+
+/** The free space that RocksDB needs to compact a large store. */
+const ROCKS_COMPACTION_BYTES = 850 * 1024 * 1024
+
+function checkRocksReserve(
+  { diskLimits = DISK_LIMITS_DEFAULT, logger }: StorageOptions,
+  { capacityBytes }: DiskSpace,
+): void {
+  const reserve = Math.round(reserveBytes(diskLimits, capacityBytes))
+  if (diskLimits.reserve !== undefined || reserve >= ROCKS_COMPACTION_BYTES) return
+  logger.log(
+    'warn',
+    'RocksDB compactions may fill this disk; use a larger disk or set storage.disk.reserve (see "Disk space" in the manual)',
+    { capacityBytes, reserveBytes: reserve },
+  )
 }
 
 /** A log disk is normally small, so it stands for the store only when it is nearly full. */

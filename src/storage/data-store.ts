@@ -237,8 +237,6 @@ export interface DataStore {
   compact(context: SpaceContext): Promise<string | undefined>
   /** The most disk space that the running compaction takes until it ends, or 0. Omits the engine's own compactions. */
   readonly compactingBytes: number
-  /** The free space that compactions need, including the engine's own. May list all files of the engine. */
-  headroomBytes(): Promise<number>
   /**
    * Exports a group's range and state from one point in time, after a flush. The exported state may be newer than the
    * caller's, so the caller must cancel if its range differs from the requested one.

@@ -30,7 +30,6 @@ export {
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
-  dependsOnHeadroom,
   diskSpaceOf,
   reserveBytes,
   UNKNOWN_DISK,

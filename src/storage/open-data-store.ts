@@ -7,17 +7,16 @@ import path from 'node:path'
 import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
-import { stepBytesFor } from './engines/compaction-budget.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
 import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
-import { openRocksKvStore, openSalvaged, ROCKS_OVERLAP_BYTES, rocksHeadroomBytes } from './engines/rocks/index.ts'
+import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import { CorruptionRecord } from './integrity/corruption-record.ts'
 import { RecordScrubber } from './integrity/record-scrubber.ts'
 import { SCRUB_BYTES_PER_SECOND_DEFAULT, type Scrubber } from './integrity/scrubber.ts'
 import type { KvStore } from './kv-store.ts'
-import { hasOwnKeys, userPart, WHOLE_ENGINE } from './layout.ts'
+import { hasOwnKeys, userPart } from './layout.ts'
 import { UNKNOWN_GROUP } from './log-store.ts'
 import { OverlayDataStore } from './overlay/overlay-data-store.ts'
 import { type Recovered, recover } from './recovery.ts'
@@ -65,6 +64,8 @@ const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
 /** The table at each end of a compacted range overlaps about this many tables of the next level. */
 const OVERLAP_TABLES = 11
+/** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
+const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
 
 /** The location of an engine. */
 interface EngineLocation {
@@ -73,8 +74,6 @@ interface EngineLocation {
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
   readonly overlapBytes?: () => number
-  /** See `DataStore.headroomBytes`. */
-  readonly headroomBytes?: (kv: KvStore) => Promise<number>
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -112,7 +111,6 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     corruption: location.corruption,
     staging: location.staging,
     overlapBytes: location.overlapBytes,
-    headroomBytes: location.headroomBytes,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
     clock,
@@ -166,24 +164,14 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
       const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
         new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
-      let level: LevelKvStore | undefined
       return {
         corruption,
         scrubber,
         staging: new FileStaging(files.snapshots),
         // Tables of level 0 and those of earlier releases can be much larger than `tableBytes`.
         overlapBytes: () => Math.max(2 * OVERLAP_TABLES * tableBytes, scrubber.largestTablesBytes(OVERLAP_TABLES)),
-        headroomBytes: async (kv) =>
-          Math.min(
-            await kv.approximateBytes(WHOLE_ENGINE),
-            Math.max(stepBytesFor(2 * OVERLAP_TABLES * tableBytes), level?.upperLevelsBytes ?? 0),
-          ),
         isEmpty: async () => !(await hasEngine(database.directory)),
-        open: () =>
-          files.open(async () => {
-            level = await LevelKvStore.open(database, scrubber.verifier)
-            return level
-          }),
+        open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),
         discardInterruptedCreation: () => files.discardInterruptedCreation(),
         runnerOn,
@@ -197,7 +185,6 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       return {
         corruption: files.corruption,
         overlapBytes: () => ROCKS_OVERLAP_BYTES,
-        headroomBytes: (kv) => rocksHeadroomBytes(kv, directory),
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planQuarantine: () => files.planQuarantine(),

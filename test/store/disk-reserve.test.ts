@@ -110,19 +110,6 @@ test('a running compaction may use half of the reserve without blocking writes',
   })
 })
 
-test("on a small disk, the default reserve covers the engine's compactions", async () => {
-  const diskSpace = (): DiskSpace => ({ capacityBytes: 200 * MiB, availableBytes: 40 * MiB })
-  await TestCluster.with({ ...new Disks().options, diskSpace, stores: 1, shards: 1 }, async (cluster) => {
-    const { options, disk } = cluster.store('s1')
-    options.data.headroomBytes = async () => 95 * MiB
-    await settled(cluster, 'full', 's1')
-    assert.equal(disk.figures?.reserveBytes, 100 * MiB)
-    options.data.headroomBytes = async () => 10 * MiB
-    await settled(cluster, 'filling', 's1')
-    assert.equal(disk.figures?.reserveBytes, 20 * MiB)
-  })
-})
-
 test('one full store does not block writes; it remains a member and catches up later', async () => {
   const disks = new Disks()
   await TestCluster.with({ ...disks.options, shards: 1 }, async (cluster) => {

@@ -205,7 +205,7 @@ const storage = z.strictObject({
   disk: z.strictObject({
     reserve: setting(
       optional(diskAmount()),
-      'free space below which the store accepts no more data, such as `2GiB` or `5%`; 0 disables the reserve. Defaults to 10% of the disk, or to the space that the engine needs to compact if that is more, up to 1GiB. A shard that needs such a store for its quorum rejects writes that add data with `DISK_FULL`; reads and deletes continue',
+      'free space below which the store accepts no more data, such as `2GiB` or `5%`; 0 disables the reserve. Defaults to 10% of the disk, up to 1GiB. A shard that needs such a store for its quorum rejects writes that add data with `DISK_FULL`; reads and deletes continue',
     ),
     warnAt: setting(percents(), 'disk usage thresholds that emit a warning event', {
       default: [...DISK_LIMITS_DEFAULT.warnAt],

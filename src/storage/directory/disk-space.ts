@@ -6,8 +6,6 @@ export interface DiskSpace {
   readonly capacityBytes: number
   /** The space available to this process. */
   readonly availableBytes: number
-  /** See `DataStore.headroomBytes`. */
-  readonly headroomBytes?: number
   /** Present if the figures above describe a separate disk for the Raft log. */
   readonly dataDisk?: DiskSpace | undefined
 }
@@ -27,7 +25,7 @@ export async function diskSpaceOf(directory: string): Promise<DiskSpace | undefi
 export type DiskAmount = { readonly bytes: number } | { readonly share: number }
 
 export interface DiskLimits {
-  /** Below this much free space, writes that add data are rejected. See `reserveBytes` for the default. */
+  /** Below this much free space, writes that add data are rejected. Defaults to 10% of the disk, at most 1 GiB. */
   readonly reserve: DiskAmount | undefined
   /** Usage fractions, from 0 to 1, at which a warning is emitted. */
   readonly warnAt: readonly number[]
@@ -35,8 +33,6 @@ export interface DiskLimits {
 
 const RESERVE_BYTES = 1024 * 1024 * 1024
 const RESERVE_SHARE = 0.1
-/** The share of the disk that is kept beyond the engine's headroom, for the log and the deletions that free space. */
-const HEADROOM_MARGIN_SHARE = 0.025
 
 export const DISK_LIMITS_DEFAULT: DiskLimits = { reserve: undefined, warnAt: [0.8, 0.9, 0.95] }
 
@@ -52,21 +48,14 @@ export const UNKNOWN_DISK: DiskAssessment = { state: 'ample', mark: 0 }
 const RELIEF = 1.1
 const MARK_RELIEF = 0.02
 
-/** Whether the engine's headroom can affect the reserve. */
-export function dependsOnHeadroom({ reserve }: DiskLimits, capacityBytes: number): boolean {
-  return reserve === undefined && capacityBytes * RESERVE_SHARE < RESERVE_BYTES
-}
-
-/** The default is 10% of the disk, or what the engine needs to compact if that is more, but at most 1 GiB. */
-export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number, headroomBytes = 0): number {
-  const neededBytes = headroomBytes + capacityBytes * HEADROOM_MARGIN_SHARE
-  if (reserve === undefined) return Math.min(RESERVE_BYTES, Math.max(capacityBytes * RESERVE_SHARE, neededBytes))
+export function reserveBytes({ reserve }: DiskLimits, capacityBytes: number): number {
+  if (reserve === undefined) return Math.min(RESERVE_BYTES, capacityBytes * RESERVE_SHARE)
   return 'bytes' in reserve ? reserve.bytes : capacityBytes * reserve.share
 }
 
 /**
  * `before` is the previous result, which persists until the disk has clearly improved. A compaction may borrow
- * `compactingBytes` without making the disk `full`, up to half of the reserve. Halves exclude the engine's headroom.
+ * `compactingBytes` from the first half of the reserve without making the disk `full`.
  */
 export function assessDisk(
   space: DiskSpace,
@@ -75,14 +64,13 @@ export function assessDisk(
   compactingBytes = 0,
 ): DiskAssessment {
   const { capacityBytes, availableBytes } = space
-  const reserve = reserveBytes(limits, capacityBytes, space.headroomBytes)
-  const half = reserveBytes(limits, capacityBytes) / 2
+  const reserve = reserveBytes(limits, capacityBytes)
   const isBelow = (line: number, was: boolean): boolean => availableBytes < line * (was ? RELIEF : 1)
   const used = 1 - availableBytes / capacityBytes
   const passed = limits.warnAt.filter((mark) => used >= (mark <= before.mark ? mark - MARK_RELIEF : mark))
   const mark = Math.max(0, ...passed)
-  if (isBelow(half, before.state === 'exhausted')) return { state: 'exhausted', mark }
+  if (isBelow(reserve / 2, before.state === 'exhausted')) return { state: 'exhausted', mark }
   const wasFull = isBelowReserve(before.state)
-  if (isBelow(wasFull ? reserve : reserve - Math.min(half, compactingBytes), wasFull)) return { state: 'full', mark }
+  if (isBelow(wasFull ? reserve : reserve - compactingBytes, wasFull)) return { state: 'full', mark }
   return { state: mark > 0 ? 'filling' : 'ample', mark }
 }

@@ -18,11 +18,6 @@ const LEVEL_0_SHARE = 0.75
 /** The live data of a slice, as a share of the overlap. */
 const SLICE_SHARE = 0.1
 
-/** The free space with which any range can be compacted, one slice at a time. */
-export function stepBytesFor(overlapBytes: number): number {
-  return MARGIN_BYTES + (1 + SLICE_SHARE) * overlapBytes
-}
-
 export interface SizedRange extends EngineRange {
   readonly bytes: number
   readonly garbageBytes: number

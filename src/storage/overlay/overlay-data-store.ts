@@ -78,7 +78,6 @@ export interface OverlayDataStoreParts {
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
   readonly overlapBytes: (() => number) | undefined
-  readonly headroomBytes: ((kv: ChecksummedKvStore) => Promise<number>) | undefined
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void
@@ -442,12 +441,6 @@ export class OverlayDataStore implements DataStore {
 
   get compactingBytes(): number {
     return this.#compactor.temporaryBytes
-  }
-
-  headroomBytes(): Promise<number> {
-    const measured = this.#parts.headroomBytes?.(this.#kv) ?? Promise.resolve(0)
-    this.#track(Promise.allSettled([measured]))
-    return measured
   }
 
   get bulk(): BulkWork {

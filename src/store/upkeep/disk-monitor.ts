@@ -9,7 +9,6 @@ import {
   type DiskAssessment,
   type DiskLimits,
   type DiskSpace,
-  dependsOnHeadroom,
   reserveBytes,
   UNKNOWN_DISK,
 } from '../../storage/index.ts'
@@ -21,7 +20,7 @@ export interface DiskMonitorOptions extends StallDetectorOptions {
   /** Must resolve with undefined instead of rejecting. Absent if there is no disk. */
   readonly diskSpace?: (() => Promise<DiskSpace | undefined>) | undefined
   readonly diskLimits: DiskLimits
-  readonly data: Pick<DataStore, 'compactingBytes' | 'headroomBytes'>
+  readonly data: Pick<DataStore, 'compactingBytes'>
 }
 
 export class DiskMonitor {
@@ -76,7 +75,7 @@ export class DiskMonitor {
     const measure = (): void => {
       // A compaction may start or end during the measurement.
       const { compactingBytes } = data
-      void this.#measure(diskSpace).then((space) => {
+      void diskSpace().then((space) => {
         // A failed measurement keeps the previous state.
         if (space !== undefined && !this.#stopped) this.#take(space, Math.max(compactingBytes, data.compactingBytes))
         reschedule()
@@ -89,22 +88,6 @@ export class DiskMonitor {
     this.#stalls.stop()
     this.#stopped = true
     this.#timer?.cancel()
-  }
-
-  async #measure(diskSpace: () => Promise<DiskSpace | undefined>): Promise<DiskSpace | undefined> {
-    const { diskLimits, data } = this.#options
-    const first = await diskSpace()
-    if (first === undefined || this.#stopped) return undefined
-    if (!dependsOnHeadroom(diskLimits, (first.dataDisk ?? first).capacityBytes)) return first
-    // The next write reports a failure of the engine.
-    const headroomBytes = await data.headroomBytes().catch(() => 0)
-    // A compaction that has ended since the first measurement would count as both used and needed space.
-    const second = await diskSpace()
-    const space = second !== undefined && second.availableBytes > first.availableBytes ? second : first
-    if (space.dataDisk === undefined) return { ...space, headroomBytes }
-    const dataDisk = { ...space.dataDisk, headroomBytes }
-    const isFull = (disk: DiskSpace): boolean => isBelowReserve(assessDisk(disk, diskLimits, this.#assessment).state)
-    return isFull(dataDisk) && !isFull(space) ? dataDisk : { ...space, dataDisk }
   }
 
   #take(space: DiskSpace, compactingBytes: number): void {
@@ -120,8 +103,8 @@ export class DiskMonitor {
     this.#onMeasured()
   }
 
-  #figuresOf({ capacityBytes, availableBytes, headroomBytes }: DiskSpace, { state }: DiskAssessment): DiskStats {
-    const reserve = Math.round(reserveBytes(this.#options.diskLimits, capacityBytes, headroomBytes))
+  #figuresOf({ capacityBytes, availableBytes }: DiskSpace, { state }: DiskAssessment): DiskStats {
+    const reserve = Math.round(reserveBytes(this.#options.diskLimits, capacityBytes))
     return { capacityBytes, availableBytes, reserveBytes: reserve, state }
   }
 

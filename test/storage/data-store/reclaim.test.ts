@@ -143,11 +143,6 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
     })
 
-    test('a small engine needs room to rewrite all of its data', async (t) => {
-      const store = await filled(t)
-      assert.equal(Math.round((await store.headroomBytes()) / MiB), engine.name === 'rocksdb' ? 4 : 2)
-    })
-
     test('space that a view retained during a compaction returns when it closes', async (t) => {
       const store = await filled(t)
       const view = store.pin(RIGHT)

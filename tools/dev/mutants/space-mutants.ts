@@ -81,7 +81,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'count a running compaction against the reserve',
     area: 'store',
     file: 'src/storage/directory/disk-space.ts',
-    before: 'reserve - Math.min(half, compactingBytes)',
+    before: 'reserve - compactingBytes',
     after: 'reserve',
     breaks: 'freeing space does not reject writes',
   },
@@ -100,14 +100,6 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     before: 'this.#hasCorruptTables = true',
     after: 'continue',
     breaks: 'freeing space does not stop the store',
-  },
-  {
-    id: 'reserve no space for compactions',
-    area: 'store',
-    file: 'src/storage/directory/disk-space.ts',
-    before: 'capacityBytes, space.headroomBytes',
-    after: 'capacityBytes',
-    breaks: 'a full disk has room to compact',
   },
   {
     id: 'keep the space of a removed replica',

@@ -126,13 +126,6 @@ export class LevelKvStore implements KvStore {
     }
   }
 
-  /** The size of levels 0 and 1, which one compaction may rewrite. It grows while writes outpace compactions. */
-  get upperLevelsBytes(): number {
-    // The columns are the level, its files and its size in MiB.
-    const rows = this.#level.getProperty('leveldb.stats').matchAll(/^ +[01] +\d+ +(\d+) /gm)
-    return [...rows].reduce((total, [, size]) => total + Number(size) * 1024 * 1024, 0)
-  }
-
   async compact(range: EngineRange): Promise<void> {
     try {
       await this.#level.compactRange(range.start, range.end)

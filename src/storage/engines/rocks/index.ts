@@ -1,4 +1,3 @@
 /** The RocksDB adapters of the `KvStore` port. Their optional packages are loaded on first use. */
-export { ROCKS_OVERLAP_BYTES, rocksHeadroomBytes } from './headroom.ts'
 export { openRocksKvStore } from './open-rocks.ts'
 export { openSalvaged } from './salvage.ts'
