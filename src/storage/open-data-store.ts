@@ -7,8 +7,9 @@ import path from 'node:path'
 import { type Clock, type Logger, present } from '../base/index.ts'
 import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
+import type { Overlap } from './engines/compaction-budget.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
-import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber } from './engines/level/index.ts'
+import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber, tableOverlap } from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
 import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
@@ -62,8 +63,6 @@ export interface DataStoreOptions {
 
 const STARTUP_CHECK_BYTES_DEFAULT = 64 * 1024 * 1024
 const CACHE_BYTES_DEFAULT = 64 * 1024 * 1024
-/** The table at each end of a compacted range overlaps about this many tables of the next level. */
-const OVERLAP_TABLES = 11
 /** A dozen tables of 64 MiB. This also covers merging level 0 with the base level. */
 const ROCKS_OVERLAP_BYTES = 768 * 1024 * 1024
 
@@ -73,7 +72,7 @@ interface EngineLocation {
   readonly scrubber: Scrubber
   readonly staging: Staging
   /** See `SpaceReclaimerOptions`. */
-  readonly overlapBytes?: () => number
+  readonly measureOverlap?: () => Promise<Overlap>
   /** Whether there is nothing to open yet. */
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
@@ -110,7 +109,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     scrubber: location.scrubber,
     corruption: location.corruption,
     staging: location.staging,
-    overlapBytes: location.overlapBytes,
+    measureOverlap: location.measureOverlap,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
     clock,
@@ -168,8 +167,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         corruption,
         scrubber,
         staging: new FileStaging(files.snapshots),
-        // Tables of level 0 and those of earlier releases can be much larger than `tableBytes`.
-        overlapBytes: () => Math.max(2 * OVERLAP_TABLES * tableBytes, scrubber.largestTablesBytes(OVERLAP_TABLES)),
+        measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
         isEmpty: async () => !(await hasEngine(database.directory)),
         open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
         planQuarantine: () => files.planQuarantine(),
@@ -184,7 +182,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const open = (at: string): Promise<KvStore> => openRocksKvStore(at, engine.moduleDirectory)
       return {
         corruption: files.corruption,
-        overlapBytes: () => ROCKS_OVERLAP_BYTES,
+        measureOverlap: async () => () => ROCKS_OVERLAP_BYTES,
         staging,
         isEmpty: async () => !existsSync(path.join(directory, 'CURRENT')),
         planQuarantine: () => files.planQuarantine(),

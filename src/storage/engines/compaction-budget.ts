@@ -18,6 +18,9 @@ const LEVEL_0_SHARE = 0.75
 /** The live data of a slice, as a share of the overlap. */
 const SLICE_SHARE = 0.1
 
+/** The most that a step of compacting the range rewrites outside it. */
+export type Overlap = (range: EngineRange) => number
+
 export interface SizedRange extends EngineRange {
   readonly bytes: number
   readonly garbageBytes: number
@@ -26,16 +29,19 @@ export interface SizedRange extends EngineRange {
 export class CompactionBudget {
   readonly #disk: () => DiskStats | undefined
   #extents: readonly SizedRange[] | undefined
+  #overlap: Overlap = () => 0
+  /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
 
   constructor(disk: () => DiskStats | undefined) {
     this.#disk = disk
   }
 
-  /** `extents` cover all data. `overlapBytes` is the most that a step rewrites outside its range. */
-  update(extents: readonly SizedRange[], overlapBytes: number): void {
+  /** `extents` cover all data. */
+  update(extents: readonly SizedRange[], overlap: Overlap): void {
     this.#extents = extents
-    this.#overlapBytes = overlapBytes
+    this.#overlap = overlap
+    this.#overlapBytes = overlap(WHOLE_ENGINE)
   }
 
   /** The live bytes that a range may have without its compaction reaching the reserve. May be negative. */
@@ -64,7 +70,7 @@ export class CompactionBudget {
       else outside += keptBytes
     }
     const rangeBytes = 'liveBytes' in range && !isPinned ? Math.min(inside, range.liveBytes) : inside
-    return MARGIN_BYTES + Math.min(inside + outside, rangeBytes + this.#overlapBytes)
+    return MARGIN_BYTES + Math.min(inside + outside, rangeBytes + this.#overlap(range))
   }
 
   /** The free space that the disk lacks for compacting the range, or 0. Infinite before the first `update`. */

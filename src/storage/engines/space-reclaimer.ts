@@ -8,7 +8,7 @@ import { EXPIRY_INDEX, metadataRowsOf } from '../data-keys.ts'
 import type { DataKey, KeyRange, SpaceContext } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE } from '../layout.ts'
-import type { CompactionBudget, SizedRange } from './compaction-budget.ts'
+import type { CompactionBudget, Overlap, SizedRange } from './compaction-budget.ts'
 import { liveSlices, type RawReader, type Slice } from './live-slices.ts'
 import type { RangeCompactor } from './range-compactor.ts'
 import { SharedRange } from './shared-range.ts'
@@ -58,7 +58,7 @@ export interface SpaceReclaimerOptions {
   readonly compactor: RangeCompactor
   readonly budget: CompactionBudget
   /** The most that one step of a compaction rewrites outside its range. Undefined if the engine leaves no garbage. */
-  readonly overlapBytes: (() => number) | undefined
+  readonly measureOverlap: (() => Promise<Overlap>) | undefined
 }
 
 export class SpaceReclaimer {
@@ -132,15 +132,15 @@ export class SpaceReclaimer {
 
   /** Starts a survey and its compactions, if they are due. */
   reclaim(context: SpaceContext): Promise<void> | undefined {
-    const { clock, overlapBytes } = this.#options
-    if (overlapBytes === undefined || this.#stopped) return undefined
+    const { clock, measureOverlap } = this.#options
+    if (measureOverlap === undefined || this.#stopped) return undefined
     if (this.#round !== undefined || clock.nowMs() < this.#nextRoundMs) return undefined
     return this.#exclusively(context, () => this.#reclaim(context))
   }
 
   /** See `DataStore.compact`. */
   async compactAll(context: SpaceContext): Promise<string | undefined> {
-    if (this.#options.overlapBytes === undefined) return undefined
+    if (this.#options.measureOverlap === undefined) return undefined
     while (this.#round !== undefined) await Promise.allSettled([this.#round])
     return await this.#exclusively(context, () => this.#compactAll(context))
   }
@@ -186,6 +186,7 @@ export class SpaceReclaimer {
     if (this.#hasCorruptTables) this.#unowned.forget(DATA_RANGE)
     const extents = await this.#survey(context)
     if (this.#hasCorruptTables) return 'the engine has corrupt tables; wait until the damaged replicas are rebuilt'
+    if (this.#unowned.hasUnreadGap) return 'the store has large damaged replicas; wait until they are rebuilt'
     const states = { start: STATE_RANGE.start, end: DATA_RANGE.start, bytes: 0, garbageBytes: 0, isSettled: true }
     let isPinned = false
     let missingMax = 0
@@ -243,7 +244,7 @@ export class SpaceReclaimer {
 
   /** Returns extents that cover all data, in key order. */
   async #survey(context: SpaceContext): Promise<Extent[]> {
-    const { kv, scanner, budget, overlapBytes } = this.#options
+    const { kv, scanner, budget, measureOverlap } = this.#options
     const owned: Owned[] = [
       ...context.ranges(),
       ...[...this.#installing].map((range) => ({ range, version: undefined })),
@@ -266,7 +267,7 @@ export class SpaceReclaimer {
       extents.push({ start, end, bytes, garbageBytes: estimate - residue, isSettled })
     }
     this.#residues = residues
-    budget.update(extents, overlapBytes?.() ?? 0)
+    budget.update(extents, (await measureOverlap?.()) ?? (() => 0))
     return extents
   }
 

@@ -16,6 +16,11 @@ export class UnownedData {
     this.#kv = kv
   }
 
+  /** Whether a gap was too large to read, and so may have a corrupt table. */
+  get hasUnreadGap(): boolean {
+    return [...this.#gaps.values()].some(({ liveBytes }) => liveBytes === Number.POSITIVE_INFINITY)
+  }
+
   forget({ start, end }: EngineRange): void {
     for (const [gapStart, gap] of this.#gaps) if (gapStart < end && start < gap.end) this.#gaps.delete(gapStart)
   }

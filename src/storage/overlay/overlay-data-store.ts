@@ -25,7 +25,7 @@ import {
   type SnapshotImport,
   type SpaceContext,
 } from '../data-store.ts'
-import { CompactionBudget } from '../engines/compaction-budget.ts'
+import { CompactionBudget, type Overlap } from '../engines/compaction-budget.ts'
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
 import { SizeScanner } from '../engines/size-scanner.ts'
@@ -77,7 +77,7 @@ export interface OverlayDataStoreParts {
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
-  readonly overlapBytes: (() => number) | undefined
+  readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly clock: Clock
   readonly pause: Pause
   readonly onFatal: (error: DataStoreError) => void

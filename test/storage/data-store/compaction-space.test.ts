@@ -39,7 +39,7 @@ async function fill(kv: KvStore): Promise<RangeCompactor> {
   await batch.write()
   await kv.settle()
   const budget = new CompactionBudget(() => diskWith(41))
-  budget.update([{ ...DATA_RANGE, bytes: 3 * MiB, garbageBytes: 0 }], 22 * MiB)
+  budget.update([{ ...DATA_RANGE, bytes: 3 * MiB, garbageBytes: 0 }], () => 22 * MiB)
   return new RangeCompactor(kv, (error) => assert.fail(String(error)), budget)
 }
 
@@ -125,7 +125,7 @@ test('a compaction needs room for the live data in and around its range, whateve
   const removed = { start: 'a', end: 'b', bytes: 300 * MiB, garbageBytes: 300 * MiB }
   const live = { start: 'b', end: 'c', bytes: 60 * MiB, garbageBytes: 10 * MiB }
   assert.equal(budget.missingBytes(removed), Number.POSITIVE_INFINITY, 'nothing is known before the first survey')
-  budget.update([removed, live], 22 * MiB)
+  budget.update([removed, live], () => 22 * MiB)
   assert.equal(budget.missingBytes(removed), 4 * MiB)
   assert.equal(budget.missingBytes(live), 32 * MiB)
   assert.equal(budget.missingBytes(removed, true), 304 * MiB, 'garbage that a snapshot retains is rewritten')

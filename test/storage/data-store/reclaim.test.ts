@@ -143,6 +143,21 @@ for (const engine of engines.filter(({ name }) => name === 'classic-level' || na
       assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
     })
 
+    test('damaged replicas that are too large to verify are not compacted', async (t) => {
+      const store = await filled(t)
+      await store.destroyGroup(2, LEFT)
+      const value = new Uint8Array(16 * MiB)
+      const read = t.mock.method(ChecksummedKvStore.prototype, 'iterateRaw', ({ start }: { start: string }) => ({
+        next: async () => [[`${start}a`, value]],
+        verify: async () => {},
+        close: async () => {},
+      }))
+      assert.match((await store.compact({ ...contextOf([]), hasDamagedReplicas: () => true })) ?? '', /damaged/)
+      assert.ok((await store.diskBytes(ALL)) > 1.9 * MiB)
+      read.mock.restore()
+      assert.equal(await store.compact(contextOf([RIGHT])), undefined)
+    })
+
     test('space that a view retained during a compaction returns when it closes', async (t) => {
       const store = await filled(t)
       const view = store.pin(RIGHT)

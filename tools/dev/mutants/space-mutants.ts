@@ -73,8 +73,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'ignore the live data of a compacted range',
     area: 'data store',
     file: 'src/storage/engines/compaction-budget.ts',
-    before: 'rangeBytes + this.#overlapBytes',
-    after: 'this.#overlapBytes',
+    before: 'rangeBytes + this.#overlap(range)',
+    after: 'this.#overlap(range)',
     breaks: 'a compaction does not fill the disk',
   },
   {
@@ -99,6 +99,14 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     file: RECLAIMER,
     before: 'this.#hasCorruptTables = true',
     after: 'continue',
+    breaks: 'freeing space does not stop the store',
+  },
+  {
+    id: 'compact the unread tables of a damaged replica',
+    area: 'data store',
+    file: RECLAIMER,
+    before: 'this.#unowned.hasUnreadGap',
+    after: 'false',
     breaks: 'freeing space does not stop the store',
   },
   {

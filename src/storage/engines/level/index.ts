@@ -1,4 +1,6 @@
 /** The LevelDB adapter of the `KvStore` port. The only folder that imports classic-level. */
+
 export { KernelLock } from './kernel-lock.ts'
 export { LevelKvStore, type LevelOptions } from './level-kv-store.ts'
+export { tableOverlap } from './table-overlap.ts'
 export { hasEngine, TableScrubber } from './table-scrubber.ts'

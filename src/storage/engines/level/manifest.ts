@@ -15,6 +15,8 @@ import { readRecords } from './record-file.ts'
 import { VarintReader } from './varint-reader.ts'
 
 export interface LiveTable {
+  /** Absent if the table has been compacted. */
+  readonly level?: number
   readonly number: number
   readonly bytes: number
   /** The stored bytes of the key. */
@@ -99,8 +101,13 @@ export class Manifest {
           this.#tables.delete(edit.number())
           break
         case 7:
-          edit.number()
-          added.push({ number: edit.number(), bytes: edit.number(), firstKey: userKey(edit), lastKey: userKey(edit) })
+          added.push({
+            level: edit.number(),
+            number: edit.number(),
+            bytes: edit.number(),
+            firstKey: userKey(edit),
+            lastKey: userKey(edit),
+          })
           break
         default:
           return false

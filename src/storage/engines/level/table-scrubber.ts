@@ -88,11 +88,9 @@ export class TableScrubber implements Scrubber {
     return { bytes: this.#bytes, findings: this.#findings, unseen, tables: this.#tables.size }
   }
 
-  /** The total size of the `count` largest tables, as last listed. */
-  largestTablesBytes(count: number): number {
-    const tables = this.#tables.size > 0 ? [...this.#tables.values()] : (this.#verifier?.tables ?? [])
-    const largest = tables.sort((a, b) => b.bytes - a.bytes).slice(0, count)
-    return largest.reduce((total, { bytes }) => total + bytes, 0)
+  /** Returns the previous list if the MANIFEST is unreadable, which scrubbing reports. */
+  async listTables(): Promise<LiveTable[]> {
+    return [...(await this.#readTables().catch(() => this.#tables)).values()]
   }
 
   async prepare(): Promise<void> {

@@ -1,0 +1,83 @@
+/**
+ * Estimates what one step of a LevelDB compaction rewrites outside its range. Tables of level 0 and those of earlier
+ * releases can be much larger than `tableBytes`, but count only where a step can reach them.
+ */
+import type { EngineKey } from '../../kv-store.ts'
+import type { Overlap } from '../compaction-budget.ts'
+import type { LiveTable } from './manifest.ts'
+
+/** Level n holds this to the power of n MiB. A new table ends once it overlaps this many table sizes of the next level. */
+const FANOUT = 10
+const LEVELS = 7
+const MiB = 1024 * 1024
+
+interface Table {
+  readonly bytes: number
+  readonly first: EngineKey
+  readonly last: EngineKey
+}
+
+export function tableOverlap(tables: readonly LiveTable[], tableBytes: number): Overlap {
+  const usualBytes = 2 * (FANOUT + 1) * tableBytes
+  const largestBytes = total([...tables].sort((a, b) => b.bytes - a.bytes).slice(0, FANOUT + 1))
+  if (largestBytes <= usualBytes) return () => usualBytes
+  const levels = Array.from({ length: LEVELS }, (_, level) => tablesOf(tables, level))
+  const anywhereBytes = Math.max(usualBytes, triggeredBytes(levels, tableBytes))
+  return ({ start, end }) => {
+    const steps = levels.slice(2).map((lower, index) => {
+      const edgeBytes = (key: EngineKey, outwards: readonly Table[]): number => {
+        const crossing = levels[index + 1]?.find(({ first, last }) => first <= key && key <= last)
+        return Math.max(
+          crossing === undefined ? 0 : mergeBytes(crossing, outwards),
+          newTableOverlap(outwards, tableBytes),
+        )
+      }
+      const before = lower.filter(({ first }) => first < start).reverse()
+      const after = lower.filter(({ last }) => last >= end)
+      return edgeBytes(start, before) + edgeBytes(end, after)
+    })
+    return Math.min(largestBytes, Math.max(anywhereBytes, ...steps))
+  }
+}
+
+/** The largest merge that any step can cause: that of level 0, or of any table in a level that overflows. */
+function triggeredBytes(levels: readonly (readonly Table[])[], tableBytes: number): number {
+  let bytes = total(levels.slice(0, 2).flat())
+  // The memtable.
+  let arrivingBytes = 2 * tableBytes
+  for (const [level, tables] of levels.entries()) {
+    arrivingBytes += total(tables)
+    if (arrivingBytes < FANOUT ** level * MiB) continue
+    for (const table of tables) bytes = Math.max(bytes, mergeBytes(table, levels[level + 1] ?? []))
+  }
+  return bytes
+}
+
+function mergeBytes(table: Table, lower: readonly Table[]): number {
+  return table.bytes + total(lower.filter(({ first, last }) => first <= table.last && table.first <= last))
+}
+
+/** An earlier step may write a table across the end of the range. */
+function newTableOverlap(outwards: readonly Table[], tableBytes: number): number {
+  let bytes = 0
+  for (const table of outwards) {
+    if (bytes > FANOUT * tableBytes) break
+    bytes += table.bytes
+  }
+  return bytes
+}
+
+function tablesOf(tables: readonly LiveTable[], level: number): Table[] {
+  return tables
+    .filter((table) => table.level === level)
+    .map(({ bytes, firstKey, lastKey }) => ({
+      bytes,
+      first: Buffer.from(firstKey).toString(),
+      last: Buffer.from(lastKey).toString(),
+    }))
+    .sort((a, b) => (a.first < b.first ? -1 : 1))
+}
+
+function total(tables: readonly { readonly bytes: number }[]): number {
+  return tables.reduce((sum, { bytes }) => sum + bytes, 0)
+}

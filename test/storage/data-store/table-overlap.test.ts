@@ -1,0 +1,32 @@
+/** The room that a compaction needs among LevelDB tables that are larger than the configured size. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { LiveTable } from '../../../src/storage/engines/level/manifest.ts'
+import { tableOverlap } from '../../../src/storage/engines/level/table-overlap.ts'
+import { bytes } from './support.ts'
+
+const MiB = 1024 * 1024
+
+function table(level: number, first: string, last: string, sizeMiB = 8): LiveTable {
+  return { level, number: 1, bytes: sizeMiB * MiB, firstKey: bytes(first), lastKey: bytes(last) }
+}
+
+function overlapMiB(start: string, end: string, ...upper: LiveTable[]): number {
+  const lower = [...'abcdefghijklmnop'].map((key) => table(2, `${key}0`, `${key}9`))
+  return tableOverlap([...upper, ...lower], MiB)({ start, end }) / MiB
+}
+
+test('large tables count only near the ends of the range', () => {
+  assert.equal(overlapMiB('a', 'e'), 22)
+  assert.equal(overlapMiB('e', 'h'), 32)
+  assert.equal(overlapMiB('a', 'e', table(1, 'h', 'p', 1)), 22)
+})
+
+test('a table across an end of the range adds the tables below it', () => {
+  assert.equal(overlapMiB('a', 'e', table(1, 'b', 'k', 1)), 49)
+})
+
+test('merges that a step may trigger elsewhere count', () => {
+  assert.equal(overlapMiB('a', 'e', table(0, 'x', 'y', 16), table(0, 'x', 'z', 16)), 32)
+  assert.equal(overlapMiB('a', 'e', table(1, 'h', 'p', 9)), 73)
+})
