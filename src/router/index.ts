@@ -11,6 +11,7 @@ import { DataRouter } from './data-router.ts'
 import { ClusterTimeEstimate } from './idempotent-retry.ts'
 import { type Discover, MapRefresher } from './map-refresher.ts'
 import type { RoutingContext } from './routing-context.ts'
+import { StoreProbes } from './store-probes.ts'
 import { ContendedKeys } from './transactions/contended-keys.ts'
 import { RouterLockResolver } from './transactions/lock-resolver.ts'
 import type { StoreRouter } from './types.ts'
@@ -82,6 +83,7 @@ export function createRouter(options: {
     view,
     channel,
     refresher,
+    probes: new StoreProbes(options.clock, options.transport, channel),
     stats,
     time,
     resolveConflict: (lock) => lockResolver.resolveConflict(lock),

@@ -146,12 +146,16 @@ export class RoutedCall implements CallAccount {
       this.#onReply(unserved, shard, store, view)
       return
     }
+    this.#sentMs = nowMs
+    const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
+    if (!isIdempotent && this.#context.probes.isDue(store, nowMs)) {
+      this.#probe(shard, store, remainingMs)
+      return
+    }
     this.#attempts++
     this.#context.stats.attempts++
-    this.#sentMs = nowMs
     this.shard = shard.id
     this.store = store
-    const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const trace = this.#trace
     if (trace === undefined)
@@ -160,6 +164,18 @@ export class RoutedCall implements CallAccount {
       requestTraced(this.#context, { store, request, timeoutMs, trace, attempt: this.#attempts }, (reply) =>
         this.#admit(reply, shard, store, view),
       )
+  }
+
+  /** A failed probe counts as an attempt that was not sent. */
+  #probe(shard: Shard, store: StoreId, waitMs: number): void {
+    this.#context.probes.probe(store, waitMs, (failure) => {
+      if (failure === undefined) this.#attempt()
+      else if (failure === 'closed') this.#failClosed('none')
+      else {
+        this.#attempts++
+        this.#onReply('not-sent', shard, store, this.#context.view)
+      }
+    })
   }
 
   #choose(shard: Shard, request: Request): StoreId {
@@ -252,8 +268,7 @@ export class RoutedCall implements CallAccount {
     const { view } = this.#context
     if (failure === 'closed') {
       // A write in flight may have reached its store, and the reply will never be received.
-      const outcome = this.#target.isRead ? 'none' : 'unknown'
-      this.#fail({ code: 'CLOSED', message: 'the client is closed', outcome, retryable: false })
+      this.#failClosed(this.#target.isRead ? 'none' : 'unknown')
       return
     }
     if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
@@ -278,6 +293,10 @@ export class RoutedCall implements CallAccount {
       hint: 'see `flotilla status`',
     }
     this.#retry()
+  }
+
+  #failClosed(outcome: 'none' | 'unknown'): void {
+    this.#fail({ code: 'CLOSED', message: 'the client is closed', outcome, retryable: false })
   }
 
   /** Handles an unknown outcome. An idempotent write is retried; any other fails. */

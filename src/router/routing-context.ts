@@ -5,6 +5,7 @@ import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { ClusterTimeEstimate } from './idempotent-retry.ts'
 import type { MapRefresher } from './map-refresher.ts'
+import type { StoreProbes } from './store-probes.ts'
 import type { ContendedKeys } from './transactions/contended-keys.ts'
 import type { RouterStats } from './types.ts'
 
@@ -13,6 +14,7 @@ export interface RoutingContext {
   readonly view: ClusterView
   readonly channel: Channel
   readonly refresher: MapRefresher
+  readonly probes: StoreProbes
   readonly stats: RouterStats
   readonly tracer: Tracer
   readonly time: ClusterTimeEstimate

@@ -210,6 +210,11 @@ export class FrameTransport implements Transport {
     return true
   }
 
+  lastFrameMs(peer: PeerAddress): number {
+    const known = this.#peers.find(peer)
+    return known === undefined || known.session === 0 ? Number.NEGATIVE_INFINITY : known.lastFrameMs
+  }
+
   joinFramesTo(peer: PeerAddress): void {
     const known = this.#peers.find(peer)
     if (known !== undefined) known.readsJoined = true

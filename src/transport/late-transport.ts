@@ -80,6 +80,10 @@ export class LateTransport implements Transport {
     return await this.#real?.isTaken(address)
   }
 
+  lastFrameMs(peer: PeerAddress): number {
+    return this.#real?.lastFrameMs(peer) ?? Number.NEGATIVE_INFINITY
+  }
+
   isAbsent(peer: PeerAddress): boolean {
     return this.#real?.isAbsent(peer) ?? false
   }

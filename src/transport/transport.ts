@@ -109,6 +109,8 @@ export interface Transport {
    * probed until it responds or is evicted.
    */
   isAbsent(peer: PeerAddress): boolean
+  /** The monotonic time of the peer's last frame. Negative infinity if it has sent none, or has been evicted. */
+  lastFrameMs(peer: PeerAddress): number
   /**
    * Immediately broadcasts a short message to all instances with an address, including the sender if it matches. It
    * bypasses streams and instance admission, with no delivery or ordering guarantee. Only transports with an explicit

@@ -50,6 +50,7 @@ export function makeRouter(
     address: 'client',
     state: 'open',
     isAbsent: (peer: string) => peer === absent,
+    lastFrameMs: () => clock.nowMs(),
     request(to: string, body: Uint8Array, timeoutMs: number, done: (answer: Uint8Array | RequestFailure) => void) {
       const decoded = decodeRequest(body)
       assert(decoded.ok)

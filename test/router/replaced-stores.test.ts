@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { PLACEMENT_SHARD } from '../../shard-map/index.ts'
 import { defineMachine } from '../../src/client/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
-import type { FlotillaError } from '../../src/protocol/index.ts'
 import { Queue } from '../../src/recipes/index.ts'
 import { type AdminRouter, createRouter } from '../../src/router/index.ts'
 import { newClientWorld, systemClock } from '../../src/server/system.ts'
@@ -24,15 +23,7 @@ async function firstValue(items: AsyncIterable<object>): Promise<unknown> {
   return undefined
 }
 
-/** A write without an idempotency key is not resent, but its failure must update the map for the next one. */
-function againIfUnknown(call: Call): Call {
-  return (db, admin) =>
-    call(db, admin).catch(async (error: FlotillaError) => {
-      assert.equal(error.outcome, 'unknown')
-      await new Promise<void>((resolve) => void systemClock.after(3_000, resolve))
-      return await call(db, admin)
-    })
-}
+const idle = () => new Promise<void>((resolve) => void systemClock.after(6_000, resolve))
 
 /** Each call with its expected result. */
 const CALLS: Readonly<Record<string, readonly [Call, unknown]>> = {
@@ -45,10 +36,12 @@ const CALLS: Readonly<Record<string, readonly [Call, unknown]>> = {
   snapshot: [async (db) => (await db.snapshot()).text().get('a'), 'A'],
   watch: [(db) => firstValue(db.text().watch({ prefix: 'a', initial: true })), 'A'],
   increment: [(db) => db.increment('counter', 2, { idempotencyKey: 'once' }), 2],
-  plainWrite: [againIfUnknown((db) => db.increment('other', 3)), 3],
+  plainWrite: [(db) => db.increment('other', 3), 3],
+  put: [(db) => db.put('p', 'P').then(() => db.text().get('p')), 'P'],
+  deleteRange: [(db) => db.deleteRange({ prefix: 'd' }).then(() => db.get('d')), undefined],
   machine: [(db) => db.execute('echo', 'm', 7, { idempotencyKey: 'once' }), 7],
   lock: [async (db) => (await db.lock('lock', { ttl: 30 })).release(), undefined],
-  queue: [againIfUnknown((db) => new Queue(db, 'jobs').push('x', { id: 'j' })), { id: 'j', added: true }],
+  queue: [(db) => new Queue(db, 'jobs').push('x', { id: 'j' }), { id: 'j', added: true }],
   transaction: [
     (db) =>
       db.text().transact(async (tx) => {
@@ -77,7 +70,8 @@ async function connect(cluster: TestCluster, address: string) {
     close: () => transport.close(),
   })
   await router.admin.map()
-  return { db: new RouterClient(router, () => router.close(), undefined, newClientWorld()), admin: router.admin }
+  const db = new RouterClient(router, () => router.close(), undefined, newClientWorld())
+  return { db, admin: router.admin, transport }
 }
 
 for (const end of ['keep running', 'lose power'] as const) {
@@ -86,6 +80,7 @@ for (const end of ['keep running', 'lose power'] as const) {
     const options = { stores: 6, late: NEW, shards: 2, machines, placement: { schedulers: [] } }
     await TestCluster.with({ ...options, startsWithNewestFormat: true }, async (cluster) => {
       await cluster.client.put('a', 'A')
+      await cluster.client.put('d', 'D')
       const clients = await Promise.all(
         Object.entries(CALLS).map(async ([name, call]) => ({ name, call, ...(await connect(cluster, name)) })),
       )
@@ -100,6 +95,7 @@ for (const end of ['keep running', 'lose power'] as const) {
         cluster.hub.partition([id], Object.keys(CALLS))
         await cluster.stop(id)
       }
+      await idle()
       const results = await Promise.all(
         clients.map(async ({ name, call, db, admin }) => [name, await call[0](db, admin).catch(String)]),
       )
@@ -130,5 +126,31 @@ test('the router of a store finds the only replica after its store was decommiss
     await ended(cluster, (await ask(cluster, { what: 'decommission', store: 's1', dryRun: false })).id)
     await cluster.stop('s1')
     await Promise.all(reads.map((read) => read()))
+  })
+})
+
+test('writes share one probe of a silent store, which needs no placement driver and keeps their deadline', async (t) => {
+  const options = { stores: 5, shards: 1, startsWithNewestFormat: true, placement: { schedulers: [] } }
+  await TestCluster.with(options, async (cluster) => {
+    await poll('five stores', WAIT_MS, () => cluster.store('s1').map.map.stores.length === 5)
+    await cluster.move(PLACEMENT_SHARD, 's2', 's4')
+    await cluster.move(PLACEMENT_SHARD, 's3', 's5')
+    await cluster.mapped(PLACEMENT_SHARD)
+    const { db, transport } = await connect(cluster, 'idle')
+    await db.put('a', 'A')
+    for (const id of ['s4', 's5']) cluster.crash(id)
+    await idle()
+    const { mock } = t.mock.method(transport, 'request')
+    assert.deepEqual(await Promise.all([1, 1, 1].map((by) => db.increment('n', by))), [1, 2, 3])
+    assert.equal(mock.callCount(), 4)
+    await db.increment('n', 1)
+    assert.equal(mock.callCount(), 5)
+
+    cluster.hub.partition(OLD, ['idle'])
+    await idle()
+    const startMs = systemClock.nowMs()
+    await assert.rejects(db.increment('n', 1, { timeout: 100 }), { code: 'NO_LEADER', outcome: 'none' })
+    assert.ok(systemClock.nowMs() - startMs < 200)
+    await db.close()
   })
 })

@@ -82,4 +82,12 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
     after: '() => {}',
     breaks: 'every call finds the replacements of dead replicas',
   },
+  {
+    id: 'write to a silent store without a probe',
+    area: 'router',
+    file: 'src/router/store-probes.ts',
+    before: 'SILENT_MS_MAX = 5_000',
+    after: 'SILENT_MS_MAX = 5_000_000',
+    breaks: 'the first write of an idle client finds the replacements of dead replicas',
+  },
 ]
