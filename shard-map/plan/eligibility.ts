@@ -141,6 +141,7 @@ export function canTakeReplica(store: IndexedStore, shard: IndexedShard, setting
 export function canTakeLeader(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
   return (
     isAccepting(store) &&
+    store.statistics.refusesLeaders !== true &&
     store.transfers < settings.limits.transfersPerStore &&
     store !== shard.leader &&
     leaderProblem(store, shard) === undefined

@@ -25,6 +25,8 @@ export interface StoreStatistics {
   readonly snapshots: number
   /** The log write latency. Set only if the disk is so much slower than the others that its leaders should move. */
   readonly slowSyncMs?: number | undefined
+  /** True if the store has announced its shutdown or a hung disk. Schedulers transfer no leaders to it. */
+  readonly refusesLeaders?: boolean | undefined
 }
 
 /** A requested key and its number of occurrences in the shard's sample. */

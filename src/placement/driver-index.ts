@@ -45,6 +45,8 @@ export interface ClusterState {
   readonly nowMs: number
   /** The local store, which leads the placement shard. */
   readonly self: string
+  /** Whether the store has announced its shutdown or a hung disk. */
+  readonly isLeaving: (store: StoreId) => boolean
   /** Called for each shard that a merge has removed from the map. */
   readonly onShardRemoved: (shard: ShardId) => void
 }
@@ -115,7 +117,7 @@ export class DriverIndex {
     }
   }
 
-  #syncStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs }: ClusterState): void {
+  #syncStores(index: PlacementIndex, { map, liveness, nowMs, downAfterMs, isLeaving }: ClusterState): void {
     const present = new Set<string>()
     for (const info of map.stores) {
       present.add(info.id)
@@ -132,6 +134,7 @@ export class DriverIndex {
         isLogDisk: report?.isLogDisk,
         snapshots: report?.snapshots ?? 0,
         slowSyncMs: liveness.slowSyncMs(info.id),
+        refusesLeaders: isLeaving(info.id),
       })
     }
     for (const id of this.#stores) if (!present.has(id)) index.removeStore(id)

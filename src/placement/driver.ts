@@ -398,6 +398,7 @@ export class Driver {
       downAfterMs,
       nowMs,
       self: this.#self,
+      isLeaving: (id) => this.#store?.shutdown.isLeaving(id) === true,
       onShardRemoved,
     })
   }

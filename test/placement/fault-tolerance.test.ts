@@ -104,6 +104,20 @@ test('leaders even out within 30 s of a rolling restart', async () => {
   })
 })
 
+test('no leader is transferred to a store that is stopping', async () => {
+  await TestCluster.with({ shards: 6, placement: {} }, async (cluster) => {
+    await cluster.router.admin.transferLeader(1, 's1')
+    await pause(15_000)
+    await cluster.store('s3').drainLeaders()
+    await pause(5_000)
+    const { operators } = await ask<{ operators: { state: string }[] }>(cluster, { what: 'list-operators' })
+    assert.deepEqual(
+      operators.filter(({ state }) => state === 'failed'),
+      [],
+    )
+  })
+})
+
 test('a store that is registered in advance joins after all initial members have been replaced', async () => {
   await TestCluster.with({ stores: 3, founders: 1, late: ['s3'], placement: {} }, async (cluster) => {
     await cluster.client.put('a', 'A')

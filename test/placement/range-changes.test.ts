@@ -77,6 +77,7 @@ class Driven {
       downAfterMs: HOUR_MS,
       nowMs: 0,
       self: 's1',
+      isLeaving: () => false,
       onShardRemoved: () => {},
     })
     const entry = looked.shard(shard)

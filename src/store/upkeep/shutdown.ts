@@ -83,11 +83,12 @@ export class Shutdown {
     }
   }
 
-  /** Notifies all stores that share a group with this one. Resolves on their responses or after a short timeout. */
+  /** Notifies the members of group 1 and of all local groups. Resolves on their responses or after a short timeout. */
   #announce(isBack: boolean): Promise<void> {
-    const { options, id, replicas } = this.#store
+    const { options, id, replicas, map } = this.#store
     const { transport, clock } = options
     const peers = new Set([...replicas.values()].flatMap(({ shard }) => shard.replicas.map(({ store }) => store)))
+    for (const { store } of map.map.placement?.replicas ?? []) peers.add(store)
     peers.delete(id)
     if (peers.size === 0) return Promise.resolve()
     const request = { kind: 'store-leaves', store: id, isBack } as const
