@@ -15,6 +15,8 @@ export interface TestClusterOptions {
   readonly realTime?: boolean
   readonly stores?: number
   readonly founders?: number
+  /** The configured labels of every store, read at each start. */
+  readonly labels?: Readonly<Record<string, string>>
   /** Stores that the test starts itself. */
   readonly late?: readonly string[]
   readonly shards?: number

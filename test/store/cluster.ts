@@ -188,7 +188,7 @@ export class TestCluster {
     const transport = openMemoryTransport(this.hub, { clusterId: 'test', address: id, incarnation, clock, random })
     const bootstrap = { stores: this.#founders, replicas: this.#founders.length, shards: this.#shards }
     const store = new Store({
-      info: { id, address: '', labels: {}, incarnation, version: '0', state: 'up' },
+      info: { id, address: '', labels: { ...this.#options.labels }, incarnation, version: '0', state: 'up' },
       placementShard: planPlacementShard(this.#founders, this.#founders.length),
       clock,
       random,

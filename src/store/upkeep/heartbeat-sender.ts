@@ -11,6 +11,7 @@ import type { Formats } from './formats.ts'
 import type { Readiness } from './readiness.ts'
 import type { SettingsCache } from './settings-cache.ts'
 import { isSignificant, isUnchanged, sampleBusiest, statisticsOf } from './shard-statistics.ts'
+import { warnOfUnappliedLabels } from './unapplied-labels.ts'
 
 /**
  * Sends store heartbeats to the placement driver and applies the shard map in its responses. Heartbeats are
@@ -45,6 +46,7 @@ export class HeartbeatSender {
   #stopped = false
   #isInFlight = false
   #isExpedited = false
+  #hasCheckedLabels = false
   #sequence = 0
   /** Log sync totals at the last heartbeat. */
   #syncs = { sum: 0, count: 0 }
@@ -134,6 +136,7 @@ export class HeartbeatSender {
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
+        this.#checkLabels()
       } else {
         for (const group of sentChanges) this.#changed.add(group)
         const error = reply?.kind === 'error' ? reply.error : undefined
@@ -160,6 +163,14 @@ export class HeartbeatSender {
       callStore(transport, target, request, REQUEST_TIMEOUT_MS, (reply) => done(reply))
       transport.flush()
     }
+  }
+
+  /** Runs once, after a response of the driver, because the map of a local replica may be out of date at startup. */
+  #checkLabels(): void {
+    const { map, options } = this.#store
+    if (this.#hasCheckedLabels || !isRegistered(map.map, options.info)) return
+    this.#hasCheckedLabels = true
+    warnOfUnappliedLabels(options.logger, options.info, map.map)
   }
 
   #compose(): StoreHeartbeat {
