@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { EMPTY_MAP, planRound, type SchedulerName } from '../../shard-map/index.ts'
 import type { OperatorDocument } from '../../src/gateway/documents/index.ts'
 import { CopyRate } from '../../src/placement/progress/copy-rate.ts'
+import { Movements } from '../../src/placement/progress/movements.ts'
+import { cluster as modelCluster, stores } from '../shard-map/plan-clusters.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { ask, ended, movements } from './admin.ts'
 
@@ -43,6 +46,20 @@ test('a copy to a store that has just died names it as the limit', async () => {
     assert.equal(movement?.limit?.code, 'unreachable')
     assert.match(movement.limit.message, /s4/)
   })
+})
+
+test('the imbalance that a repair is removing is not listed as a rebalance', () => {
+  const { index } = modelCluster(
+    stores(4, (i) => (i === 2 ? { liveness: 'down' } : {})),
+    Array.from({ length: 24 }, () => ({ on: 's1 s2 s3' })),
+  )
+  for (const operator of planRound(index, { nowMs: 0, round: 0 }).operators) index.begin(operator)
+  const inputs = { map: EMPTY_MAP, running: new Map(), index, paused: new Set<SchedulerName>(), wallMs: 0 }
+  const listed = new Movements().list({ ...inputs, snapshotBytesPerSecond: 1 })
+  assert.deepEqual(
+    listed.map(({ kind }) => kind),
+    ['repair'],
+  )
 })
 
 test('the rate holds between slow copies, falls when they stall, follows a change and ends after a pause', () => {

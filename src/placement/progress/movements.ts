@@ -91,8 +91,9 @@ export class Movements {
       .map((subject) => this.describe(subject, inputs))
       .filter(({ kind, replicasLeft, running, limit }) => {
         if (replicasLeft === 0) return false
-        // An imbalance that no move can improve is not a rebalance in progress.
-        const isActive = running > 0 || limit?.code === 'priority' || this.#recent(kind, inputs) !== undefined
+        // An imbalance that no move can improve is not a rebalance in progress. Nor is one during a repair or
+        // decommission, whose own copies may remove it.
+        const isActive = running > 0 || (limit?.code !== 'priority' && this.#recent(kind, inputs) !== undefined)
         return kind !== 'rebalance' || isActive
       })
   }
