@@ -131,9 +131,17 @@ function balanceBacklog(planning: Planning): Backlog {
     replicas += fraction * planned.replicas
     bytes += fraction * planned.bytes
   }
+  const share = replicas === 0 ? 0 : Math.min(1, vacancies(planning) / replicas)
   const message = balancingLimit(planning.index)?.message
   const limit = message === undefined ? undefined : ({ code: 'priority', message } as const)
-  return { replicas: Math.round(replicas), bytes: Math.round(bytes), limit }
+  return { replicas: Math.round(share * replicas), bytes: Math.round(share * bytes), limit }
+}
+
+/** The most replicas that balancing can place, because a store holds at most one replica of each shard. */
+function vacancies({ index, targets, disks }: Planning): number {
+  return targets
+    .filter((store) => !disks.needsRelief(store))
+    .reduce((sum, { planned }) => sum + Math.max(0, index.shardCount - planned.replicas), 0)
 }
 
 function concurrencyLimit(index: PlacementIndex): Backlog['limit'] {

@@ -106,6 +106,15 @@ test('the excess of a full disk is a backlog even if the shares are equal', () =
   assert.equal(backlog(model, { kind: 'rebalance' }).bytes, 60 * MiB)
 })
 
+test('the backlog of a rebalance has at most one replica per shard and target', () => {
+  const model = cluster(
+    stores(4, (i) => disk(i === 3 ? 1000 : 80)),
+    Array.from({ length: 6 }, () => ({ on: 's1 s2 s3' })),
+  )
+  const { replicas, bytes } = backlog(model, { kind: 'rebalance' })
+  assert.deepEqual([replicas, bytes], [6, 180 * MiB])
+})
+
 test('an estimate reads a bounded sample of the shards', () => {
   const model = fourStores({}, {}, 2000, 's1 s3')
   const read = new Set<number>()
