@@ -27,7 +27,7 @@ export function chooseReplacement(
   staying: readonly IndexedStore[],
 ): Target | PlanRefusal {
   const compare = byIsolation(entry, staying)
-  const [learner] = promotableLearners(entry).sort(compare)
+  const [learner] = promotableLearners(entry, planning.settings).sort(compare)
   if (
     learner === undefined ||
     planning.targets.some((store) => mayHost(store, entry, planning.settings) && compare(store, learner) <= 0)

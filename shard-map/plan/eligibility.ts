@@ -108,12 +108,14 @@ export function isEligibleHost(store: IndexedStore, shard: IndexedShard, setting
 }
 
 /**
- * Like `isEligibleHost`, but disregards staging files, which only delay the next copy. The measurement may already
+ * Like `isEligibleHost`, but disregards other shards' staging files, which only delay the copy. The measurement may
  * include the replicas in transit, so this is optimistic until they have arrived.
  */
 export function mayHost(store: IndexedStore, shard: IndexedShard, settings: PlanSettings): boolean {
   const staged = stagedBytes(store)
-  if (staged === 0) return isEligibleHost(store, shard, settings)
+  const { availableBytes, capacityBytes, reserveBytes = 0 } = store.statistics
+  if (staged === 0 || capacityBytes === 0) return isEligibleHost(store, shard, settings)
+  if (availableBytes + staged - 2 * shard.statistics.bytes < reserveBytes) return false
   const spare = spareBytes(store, settings) + store.receivingBytes + staged
   return isAccepting(store) && !shard.stores.includes(store) && shard.statistics.bytes <= spare
 }

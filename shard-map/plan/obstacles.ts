@@ -19,7 +19,7 @@ export function copyObstacle(
   const { settings } = index
   const stores = [...index.stores()].filter(({ statistics }) => statistics.state !== 'gone')
   const targets = stores.filter((store) => isAccepting(store) && spareBytes(store, settings) >= 0)
-  const copied = shards.filter((entry) => promotableLearners(entry).length === 0)
+  const copied = shards.filter((entry) => promotableLearners(entry, settings).length === 0)
   for (const entry of copied) {
     if (targets.some((store) => mayHost(store, entry, settings))) continue
     const others = stores.filter((store) => !entry.stores.includes(store))

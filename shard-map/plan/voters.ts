@@ -1,5 +1,7 @@
 /** The voters of a shard. They alone determine which failures it tolerates, so isolation ignores learners. */
+import { isLowOnDisk } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
+import type { PlanSettings } from './statistics.ts'
 
 /** The stores whose replica votes, without `except`. */
 export function votersOf({ shard, stores }: IndexedShard, except?: IndexedStore): IndexedStore[] {
@@ -25,11 +27,12 @@ export function removableVoters(entry: IndexedShard): IndexedStore[] {
 }
 
 /** The learners that could replace a voter without a copy. One that is behind might never catch up. */
-export function promotableLearners(entry: IndexedShard): IndexedStore[] {
+export function promotableLearners(entry: IndexedShard, settings: PlanSettings): IndexedStore[] {
   return entry.stores.filter(
     (store, i) =>
       entry.shard.replicas[i]?.role === 'learner' &&
       isAccepting(store) &&
+      !isLowOnDisk(store, settings) &&
       isWorking(entry, store) &&
       !entry.statistics.pendingReplicas.includes(store.id),
   )

@@ -237,14 +237,14 @@ export class Driver {
     })
   }
 
-  /** Starts the next round early, unless a batch of leadership transfers is still running. */
+  /** Starts the next round early, unless the driver is warming up or a batch of leadership transfers is running. */
   #scheduleEarlyRound(): void {
     if (this.#earlyRound !== undefined) return
     this.#earlyRound = this.#context.options.clock.after(TRANSFERS_EVERY_MS, () => {
       this.#earlyRound = undefined
       const machine = this.#context.machine()
       if (machine === undefined || [...machine.operators.running.values()].some(isBatchedTransfer)) return
-      this.#roundAtMs = 0
+      this.#roundAtMs = this.#warmAtMs
       this.act(machine)
     })
   }

@@ -1,6 +1,7 @@
 /** The driver keeps working voters and requested learners, and evens out leaders after a rolling restart. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { OperatorsDocument } from '../../src/gateway/documents/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
@@ -130,5 +131,30 @@ test('a store that is registered in advance joins after all initial members have
     await poll('the join', WAIT_MS, () =>
       cluster.store('s3').map.map.stores.some((store) => store.id === 's3' && store.state === 'up'),
     )
+  })
+})
+
+test('a dead learner of an idle shard does not replace a voter', async () => {
+  await TestCluster.with({ stores: 4, placement: { schedulers: ['drain'] } }, async (cluster) => {
+    const shard = await onlyShard(cluster)
+    await cluster.router.admin.transferLeader(1, 's3')
+    await cluster.router.admin.transferLeader(shard, 's1')
+    await ended(cluster, (await start(cluster, { kind: 'add-replica', shard, store: 's4', role: 'learner' })).id)
+    await pause(10_000)
+    cluster.crash('s4')
+    await pause(10_000)
+    const { epoch } = (await cluster.leader(shard)).shard
+    const step = { kind: 'enter-joint', promote: ['s4'], demote: ['s3'], lagEntriesMax: 9, votersMin: 3 } as const
+    const reply = await cluster.ask('s1', { kind: 'change-membership', shard, epoch, step })
+    assert.match(JSON.stringify(reply), /NOT_READY.*not responding/)
+    // The drain moves the driver to a store that has not yet missed a heartbeat of s4.
+    await ask(cluster, { what: 'decommission', store: 's3', dryRun: false })
+    await pause(10_000)
+    const { operators } = await ask<OperatorsDocument>(cluster, { what: 'list-operators' })
+    assert.deepEqual(
+      operators.filter(({ kind }) => kind === 'move'),
+      [],
+    )
+    assert.deepEqual(await votersOf(cluster, shard), ['s1', 's2', 's3', 's4 learner'])
   })
 })

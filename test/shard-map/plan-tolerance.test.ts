@@ -5,7 +5,7 @@ import { PLAN_SETTINGS_DEFAULT, planRound } from '../../shard-map/index.ts'
 import { keepsFaultTolerance } from '../../tools/dev/sim-placement/fault-tolerance.ts'
 import { runScenario } from '../../tools/dev/sim-placement/run.ts'
 import { ZONE_SCENARIOS } from '../../tools/dev/sim-placement/zone-scenarios.ts'
-import { cluster, planned, settle, short, stores } from './plan-clusters.ts'
+import { cluster, MiB, planned, settle, short, stores } from './plan-clusters.ts'
 
 /** One store for each letter, which names its zone. An upper-case letter makes it unreachable. */
 function inZones(zones: string) {
@@ -91,6 +91,21 @@ for (const [scheduler, change] of [
     assert.equal(firstStep('abca'), 'wait-caught-up s4')
     assert.equal(firstStep('abcCa'), 'add-learner s5')
     assert.equal(firstStep('abcca', ['s4']), 'add-learner s5')
+  })
+
+  test(`${scheduler} does not promote a learner on a full disk`, () => {
+    const disk = { capacityBytes: 1000 * MiB, availableBytes: 10 * MiB }
+    const all = losingS3('abcca').map((store) => (store.id === 's4' ? { ...store, ...disk } : store))
+    const model = cluster(all, [{ on: 's1 s2 s3 s4:learner', statistics: { wantedLearners: ['s4'] } }])
+    assert.equal(short(planned(model, scheduler)[0]?.steps ?? [])[0], 'add-learner s5')
+  })
+
+  test(`${scheduler} does not wait for a receiving store that could never stage the shard`, () => {
+    const disk = { capacityBytes: 200 * MiB, availableBytes: 200 * MiB, reserveBytes: 20 * MiB }
+    const all = losingS3('abcca').map((store) => (store.id === 's4' ? { ...store, ...disk } : store))
+    const shards = [1, 100, 1].map((size) => ({ on: 's1 s2 s3', statistics: { bytes: size * MiB } }))
+    const targets = planned(cluster(all, shards), scheduler).map(({ steps }) => short(steps)[0])
+    assert.deepEqual(targets.sort(), ['add-learner s4', 'add-learner s4', 'add-learner s5'])
   })
 
   test(`${scheduler} prefers the zone of an unreachable voter to that of a working one`, () => {

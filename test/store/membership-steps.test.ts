@@ -23,7 +23,7 @@ function verdict(
       return [id, { matchIndex: isUnborn ? 0 : 9, state: isUnborn ? 'probe' : 'replicate', heardLately }] as const
     }),
   )
-  return validateStep(step, { shard, self: 's1', lastIndex: 9, progress }).kind
+  return validateStep(step, { shard, self: 's1', lastIndex: 9, progress, isUnreachable: () => false }).kind
 }
 
 const ENTER = { kind: 'enter-joint', promote: ['s4'], demote: ['s3'], lagEntriesMax: 10, votersMin: 3 } as const

@@ -348,7 +348,7 @@ export class StoreLiveness {
     let unreachable: readonly ReplicaId[] = NO_REPLICAS
     for (const { id, store } of shard.replicas) {
       if (id === replica.id) continue
-      if (this.#isUnreachable(store)) {
+      if (this.isUnreachable(store)) {
         unreachable = [...unreachable, id]
         continue
       }
@@ -365,7 +365,7 @@ export class StoreLiveness {
   }
 
   /** An unreachable store does not prevent quiescence. Its return, or a message from its replicas, wakes the groups. */
-  #isUnreachable(store: StoreId): boolean {
+  isUnreachable(store: StoreId): boolean {
     return (
       this.#table.epochOf(store) === undefined && (this.#absent.has(store) || this.#options.transport.isAbsent(store))
     )

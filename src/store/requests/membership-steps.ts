@@ -22,6 +22,8 @@ export interface StepContext {
   readonly self: StoreId
   readonly lastIndex: number
   readonly progress: ReadonlyMap<number, Pick<ProgressStatus, 'matchIndex' | 'state' | 'heardLately'>>
+  /** A quiescent group does not tick, so `heardLately` can remain true long after a store has failed. */
+  readonly isUnreachable: (store: StoreId) => boolean
 }
 
 /** Whether the shard already reflects the step, which makes retries idempotent. */
@@ -94,6 +96,8 @@ function addLearner(store: StoreId, replica: number, shard: Shard): StepVerdict 
 function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: StepContext): StepVerdict {
   const { shard, self, progress, lastIndex } = context
   const { id } = shard
+  const isResponsive = (member: Member): boolean =>
+    progress.get(member.id)?.heardLately === true && !context.isUnreachable(member.store)
   if (isJoint(shard)) {
     // A new placement driver may learn the resulting epoch from the map before the step is recorded as done, and retry
     // with it.
@@ -109,7 +113,7 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
     const behind = lastIndex - (seen?.matchIndex ?? 0)
     // A new learner counts as active before its first response, and lags little if the log is short. Only a match index
     // proves that it exists.
-    const isReachable = seen !== undefined && seen.matchIndex > 0 && seen.heardLately
+    const isReachable = seen !== undefined && seen.matchIndex > 0 && isResponsive(member)
     if (!isReachable || seen.state === 'snapshot' || behind > step.lagEntriesMax) {
       const how =
         seen?.state === 'snapshot'
@@ -137,7 +141,7 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
   const stay = shard.replicas.filter(
     ({ store, role }) => step.promote.includes(store) || (role === 'voter' && !step.demote.includes(store)),
   )
-  const silent = stay.filter((member) => member.store !== self && progress.get(member.id)?.heardLately !== true)
+  const silent = stay.filter((member) => member.store !== self && !isResponsive(member))
   if (2 * silent.length >= stay.length) {
     const storeList = silent.map(({ store }) => store).join(', ')
     return refuse(notReady(id, `the new voters of shard ${id} would have no quorum: no response from ${storeList}`))

@@ -88,6 +88,7 @@ export class RequestHandler {
       compactEntries: store.options.raft.compactEntries,
       replicas: store.replicas,
       wake: (replica) => store.loop.wake(replica),
+      isUnreachable: (peer) => store.loop.liveness.isUnreachable(peer),
     })
   }
 

@@ -28,6 +28,7 @@ export interface ShardRequestsContext {
   readonly compactEntries: number
   readonly replicas: ReadonlyMap<number, Replica>
   readonly wake: (replica: Replica) => void
+  readonly isUnreachable: (store: string) => boolean
 }
 
 export class ShardRequests {
@@ -171,7 +172,8 @@ export class ShardRequests {
       return
     }
     const { lastIndex, progress } = replica.raft.status()
-    const verdict = validateStep(step, { shard, self: this.#context.storeId, lastIndex, progress })
+    const { storeId: self, isUnreachable } = this.#context
+    const verdict = validateStep(step, { shard, self, lastIndex, progress, isUnreachable })
     switch (verdict.kind) {
       case 'done':
         call.respond({ kind: 'shards', shards: [shard] })

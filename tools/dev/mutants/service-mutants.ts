@@ -243,8 +243,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'promote a learner that has stored nothing',
     area: 'store',
     file: 'src/store/requests/membership-steps.ts',
-    before: 'const isReachable = seen !== undefined && seen.matchIndex > 0 && seen.heardLately',
-    after: 'const isReachable = seen !== undefined && seen.heardLately',
+    before: 'const isReachable = seen !== undefined && seen.matchIndex > 0 && isResponsive(member)',
+    after: 'const isReachable = seen !== undefined && isResponsive(member)',
     breaks: 'only a learner that has stored entries is promoted',
   },
   {

@@ -75,6 +75,22 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
     breaks: 'a failed sender does not block other snapshots',
   },
   {
+    id: 'promote a dead learner of an idle shard',
+    area: 'placement',
+    file: 'src/store/requests/membership-steps.ts',
+    before: ' && !context.isUnreachable(member.store)',
+    after: '',
+    breaks: 'a working voter is not replaced by a dead one',
+  },
+  {
+    id: 'plan before a new driver has warmed up',
+    area: 'placement',
+    file: 'src/placement/driver.ts',
+    before: 'this.#roundAtMs = this.#warmAtMs\n      this.act',
+    after: 'this.#roundAtMs = 0\n      this.act',
+    breaks: 'a new driver does not count dead stores as up',
+  },
+  {
     id: 'keep the map when no replica responds',
     area: 'router',
     file: 'src/router/index.ts',
