@@ -148,7 +148,7 @@ export class RoutedCall implements CallAccount {
     }
     this.#sentMs = nowMs
     const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
-    if (!isIdempotent && this.#context.probes.isDue(store, nowMs)) {
+    if (this.#context.probes.mustWait(store, isIdempotent, nowMs)) {
       this.#probe(shard, store, remainingMs)
       return
     }

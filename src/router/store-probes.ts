@@ -31,8 +31,10 @@ export class StoreProbes {
     this.#createdMs = clock.nowMs()
   }
 
-  isDue(store: StoreId, nowMs: number): boolean {
-    if (store === this.#channel.localId) return false
+  /** Every call joins a running probe, so that none overtakes a waiting write. */
+  mustWait(store: StoreId, isIdempotent: boolean, nowMs: number): boolean {
+    if (this.#waiting.has(store)) return true
+    if (isIdempotent || store === this.#channel.localId) return false
     return nowMs - Math.max(this.#createdMs, this.#transport.lastFrameMs(store)) > SILENT_MS_MAX
   }
 

@@ -146,6 +146,11 @@ test('writes share one probe of a silent store, which needs no placement driver 
     await db.increment('n', 1)
     assert.equal(mock.callCount(), 5)
 
+    await db.put('a', 'A', { idempotencyKey: 'first' })
+    await idle()
+    await Promise.all([db.put('a', 'B'), db.put('a', 'C', { idempotencyKey: 'second' })])
+    assert.equal(await db.text().get('a'), 'C', 'a later write overtook the one that waited for the probe')
+
     cluster.hub.partition(OLD, ['idle'])
     await idle()
     const startMs = systemClock.nowMs()
