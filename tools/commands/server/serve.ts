@@ -144,6 +144,8 @@ function startError({ command }: ServerKind, config: Config): (error: unknown) =
           'UNAVAILABLE',
           `gateway.listen must be an address of this machine, but is ${listening}`,
         )
+      case 'ENOSPC':
+        throw new CliError(EXIT.failed, 'ENOSPC', `the disk is full; free space, then start again (${error.message})`)
       case 'EACCES':
         throw new CliError(EXIT.failed, 'PERMISSION_DENIED', `permission denied: ${error.message}`)
       default:
