@@ -2,6 +2,7 @@
  * Estimates how far a store's disk measurement lags behind its replicas. Removed data occupies the disk until it is
  * compacted, and added data appears only in a later heartbeat. Without these corrections, the schedulers would keep
  * moving replicas after they have moved enough. They need no report from the store besides its free space.
+ * It also projects the growth that writes cause, because a small disk can fill faster than replicas move.
  */
 import type { StoreStatistics } from './statistics.ts'
 
@@ -13,6 +14,11 @@ const REMOVAL_MIN = 0.01
 const MEASURE_MS = 3_000
 /** How long a store counts as changing after its number of replicas has changed. */
 const CHANGING_MS = 600_000
+/** Growth is projected this far ahead, which allows for several slow moves and a compaction. */
+const PROJECTION_MS = 120_000
+/** The time constants with which the average growth and its peak decay. */
+const GROWTH_MS = 30_000
+const PEAK_GROWTH_MS = 600_000
 
 interface Sample {
   readonly atMs: number
@@ -28,6 +34,10 @@ export interface DiskTrend {
   readonly unmeasuredBytes: number
   /** The staging files that the measurement may include, even if their copies have ended. */
   readonly stagedBytes: number
+  /** The disk space that writes at the current rate add to an average replica in two minutes. */
+  readonly growthBytes: number
+  /** The recent maximum of `growthBytes`, which outlasts a pause in the writes. */
+  readonly peakGrowthBytes: number
   /** Whether the store has recently gained or lost a replica. */
   readonly isChanging: boolean
 }
@@ -36,6 +46,8 @@ export class DiskObserver implements DiskTrend {
   unreclaimedBytes = 0
   unmeasuredBytes = 0
   stagedBytes = 0
+  growthBytes = 0
+  peakGrowthBytes = 0
   isChanging = false
   #capacityBytes = 0
   /** The last sample without unreclaimed space. */
@@ -48,12 +60,16 @@ export class DiskObserver implements DiskTrend {
   #replicas: number | undefined
   #changedMs = Number.NEGATIVE_INFINITY
 
-  /** `shardBytes` is the size of the store's replicas, without the effect of running operators. */
+  /**
+   * `shardBytes` is the size of the store's replicas, without the effect of running operators. `writtenBytes` is the
+   * growth of the cluster's average shard since the last call.
+   */
   observe(
     { capacityBytes, availableBytes }: StoreStatistics,
     replicas: number,
     shardBytes: number,
     receivingBytes: number,
+    writtenBytes: number,
     nowMs: number,
   ): void {
     if (replicas !== (this.#replicas ?? replicas)) this.#changedMs = nowMs
@@ -67,6 +83,7 @@ export class DiskObserver implements DiskTrend {
     this.#capacityBytes = capacityBytes
     if (capacityBytes === 0) return
     const sample = { atMs: nowMs, shardBytes, usedBytes: capacityBytes - availableBytes, receivingBytes }
+    this.#project(sample, writtenBytes)
     this.unreclaimedBytes = this.#unreclaimed(sample)
     if (this.unreclaimedBytes === 0) {
       this.#base = sample
@@ -77,11 +94,18 @@ export class DiskObserver implements DiskTrend {
     this.stagedBytes = this.#recent.reduce((most, each) => Math.max(most, each.receivingBytes), 0)
   }
 
+  #project(now: Sample, writtenBytes: number): void {
+    const elapsedMs = now.atMs - (this.#recent.at(-1) ?? now).atMs
+    // After a long gap between samples, the bytes are spread over the gap.
+    const added = (compressionRatio(now) * writtenBytes * PROJECTION_MS) / Math.max(GROWTH_MS, elapsedMs)
+    this.growthBytes = Math.max(0, this.growthBytes * Math.exp(-elapsedMs / GROWTH_MS) + added)
+    this.peakGrowthBytes = Math.max(this.growthBytes, this.peakGrowthBytes * Math.exp(-elapsedMs / PEAK_GROWTH_MS))
+  }
+
   #unreclaimed(now: Sample): number {
     const base = this.#base
     if (base === undefined || now.atMs - this.#removedMs > RECLAIM_MS) return 0
-    // Shards that are larger than the used space are stored compressed.
-    const scale = Math.min(1, base.usedBytes / Math.max(1, base.shardBytes))
+    const scale = compressionRatio(base)
     const removed = scale * Math.max(0, (this.#recent.at(-1) ?? now).shardBytes - now.shardBytes)
     this.#removedBytes += removed
     if (this.#removedBytes >= REMOVAL_MIN * this.#capacityBytes) {
@@ -99,4 +123,9 @@ export class DiskObserver implements DiskTrend {
     const [oldest = now] = this.#recent
     return Math.max(0, now.shardBytes - oldest.shardBytes - Math.max(0, now.usedBytes - oldest.usedBytes))
   }
+}
+
+/** Shards that are larger than the used space are stored compressed. */
+function compressionRatio({ usedBytes, shardBytes }: Sample): number {
+  return Math.min(1, usedBytes / Math.max(1, shardBytes))
 }

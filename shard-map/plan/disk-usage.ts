@@ -4,6 +4,9 @@
  *
  * A source is judged by the least space that it will use, and a target by the most. Stores that share a file system
  * therefore never look like a way to relieve each other. `eligibility.ts` has the limits that apply to every move.
+ *
+ * Writes fill a small disk faster than a large one. Its usage includes that difference for the near future, so that it
+ * sheds replicas while it still has the time to move them and the room to compact. Equal disks have no difference.
  */
 import { isLowOnDisk, spareBytes, stagedBytes } from './eligibility.ts'
 import { type IndexedStore, isAccepting } from './index-entries.ts'
@@ -27,6 +30,8 @@ export class DiskUsage {
   readonly #level: number
   /** The lowest usage in each failure domain of that level, or else in the cluster. */
   readonly #emptiest = new Map<number, number>()
+  /** The highest capacity, likewise. */
+  readonly #largest = new Map<number, number>()
   readonly #isChanging: boolean
 
   constructor(index: PlacementIndex) {
@@ -38,6 +43,7 @@ export class DiskUsage {
       if (!isAccepting(store) || !isMeasured(store)) continue
       const domain = this.#domainOf(store)
       this.#emptiest.set(domain, Math.min(this.#emptiest.get(domain) ?? 1, usageWith(store, 0)))
+      this.#largest.set(domain, Math.max(this.#largest.get(domain) ?? 0, store.statistics.capacityBytes))
     }
   }
 
@@ -52,7 +58,13 @@ export class DiskUsage {
   /** The fraction of its disk by which `bytes` more would take the store above the low watermark, or 0. */
   overflow(store: IndexedStore, bytes: number): number {
     if (store.planned.bytes + bytes <= NEGLIGIBLE * store.statistics.capacityBytes) return 0
-    return Math.max(0, targetUsage(store, bytes) - this.#low(store))
+    const headroom = (store.planned.replicas + 1) * this.headroomBytes(store)
+    return Math.max(0, targetUsage(store, bytes + headroom) - this.#low(store))
+  }
+
+  /** The space that optional moves leave for the growth of each replica. */
+  headroomBytes(store: IndexedStore): number {
+    return this.#sizeDeficit(store) * (store.disk?.peakGrowthBytes ?? 0)
   }
 
   /** The bytes that optional moves can add after the running operators and compaction. It caps the store's share. */
@@ -61,7 +73,8 @@ export class DiskUsage {
     const returning = store.leavingBytes + unreclaimedBytes(store)
     const spare = spareBytes(store, this.#settings) + returning
     if (!isMeasured(store)) return spare < 0 ? 0 : Number.POSITIVE_INFINITY
-    const belowWatermark = (this.#low(store) - usageWith(store, store.receivingBytes - returning)) * capacityBytes
+    const arriving = store.receivingBytes + store.planned.replicas * this.headroomBytes(store)
+    const belowWatermark = (this.#low(store) - usageWith(store, arriving - returning)) * capacityBytes
     return Math.max(0, Math.min(spare, Math.max(belowWatermark, NEGLIGIBLE * capacityBytes - store.planned.bytes)))
   }
 
@@ -69,7 +82,7 @@ export class DiskUsage {
   excessBytes(store: IndexedStore): number {
     const { state, liveness, capacityBytes } = store.statistics
     if (state !== 'up' || liveness !== 'up') return 0
-    const aboveWatermark = (sourceUsage(store) - this.#low(store) - USAGE_MARGIN) * capacityBytes
+    const aboveWatermark = (this.#projectedUsage(store) - this.#low(store) - USAGE_MARGIN) * capacityBytes
     return Math.max(0, Math.min(aboveWatermark, store.planned.bytes - 2 * NEGLIGIBLE * capacityBytes))
   }
 
@@ -77,11 +90,21 @@ export class DiskUsage {
     return this.excessBytes(store) > 0 || this.#isCritical(store)
   }
 
+  /** Whether a store that needs relief does so only because of its projected growth. */
+  isReliefEarly(store: IndexedStore): boolean {
+    return !this.#isCritical(store) && sourceUsage(store) <= this.#low(store) + USAGE_MARGIN
+  }
+
   /** Whether the target is so much emptier than a store that needs relief that `bytes` will not move back. */
   relieves(from: IndexedStore, to: IndexedStore, bytes: number): boolean {
     if (this.#isCritical(from)) return true
-    const limit = sourceUsage(from) - USAGE_MARGIN
-    return targetUsage(to, 0) <= limit - USAGE_MARGIN && targetUsage(to, bytes) <= limit
+    const isEmptier = (usage: number, growth: number): boolean => {
+      const limit = usage - USAGE_MARGIN
+      return targetUsage(to, growth) <= limit - USAGE_MARGIN && targetUsage(to, growth + bytes) <= limit
+    }
+    if (!isEmptier(this.#projectedUsage(from), (to.planned.replicas + 1) * this.#growthBytes(to))) return false
+    // The writes may stop, so a projection alone takes no target above the low watermark.
+    return this.overflow(to, bytes) === 0 || (!this.isReliefEarly(from) && isEmptier(sourceUsage(from), 0))
   }
 
   /**
@@ -92,6 +115,20 @@ export class DiskUsage {
     const { bytesToleranceMin } = this.#settings.balance
     if (!this.#isChanging || !isMeasured(store)) return bytesToleranceMin
     return Math.min(bytesToleranceMin, TOLERANCE * store.statistics.capacityBytes)
+  }
+
+  #projectedUsage(store: IndexedStore): number {
+    return sourceUsage(store, store.planned.replicas * this.#growthBytes(store))
+  }
+
+  #growthBytes(store: IndexedStore): number {
+    return this.#sizeDeficit(store) * (store.disk?.growthBytes ?? 0)
+  }
+
+  /** The fraction by which the disk is smaller than the largest that its replicas could move to. */
+  #sizeDeficit(store: IndexedStore): number {
+    const largest = this.#largest.get(this.#domainOf(store))
+    return largest === undefined ? 0 : Math.max(0, 1 - store.statistics.capacityBytes / largest)
   }
 
   #low(store: IndexedStore): number {
@@ -119,9 +156,9 @@ function confiningLevel(stores: readonly IndexedStore[], { isolationLabels, repl
   })
 }
 
-/** The used fraction of the disk, once departing replicas, garbage and staging files are gone. */
-export function sourceUsage(store: IndexedStore): number {
-  return usageWith(store, -store.leavingBytes - unreclaimedBytes(store) - stagedBytes(store))
+/** The used fraction of the disk with `bytes` more, once departing replicas, garbage and staging files are gone. */
+export function sourceUsage(store: IndexedStore, bytes = 0): number {
+  return usageWith(store, bytes - store.leavingBytes - unreclaimedBytes(store) - stagedBytes(store))
 }
 
 /** The used fraction of the disk with `bytes` more. A replica in transit counts twice, because it is staged first. */

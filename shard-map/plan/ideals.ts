@@ -24,7 +24,7 @@ export function replicaShares(
   const replicaBytes = Math.max(1, totals.bytes / Math.max(1, totals.replicas))
   const shares = new Map<IndexedStore, number>()
   for (const store of stores) {
-    const fitting = Math.floor(disks.roomBytes(store) / replicaBytes)
+    const fitting = Math.floor(disks.roomBytes(store) / (replicaBytes + disks.headroomBytes(store)))
     const most = store.planned[amount] + fitting * (amount === 'bytes' ? replicaBytes : 1)
     shares.set(store, Math.min(1, (settings.replicas * most) / Math.max(1, totals[amount])))
   }

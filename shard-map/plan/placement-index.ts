@@ -40,6 +40,8 @@ export class PlacementIndex {
   /** The healthy stores in the preferred zone for leaders. */
   readonly #preferred = new Set<StoreId>()
   #mapBytes = 0
+  /** The net growth of all shards through writes since the last `observeDisks`. */
+  #writtenBytes = 0
   #urgentCopies = 0
 
   constructor(settings: PlanSettings) {
@@ -140,9 +142,11 @@ export class PlacementIndex {
    * Call it before each round, after all updates, with a monotonic time.
    */
   observeDisks(nowMs: number): void {
+    const writtenBytes = this.#writtenBytes / Math.max(1, this.dataShardCount)
+    this.#writtenBytes = 0
     for (const { disk, statistics, planned, leavingBytes, receivingBytes } of this.#stores.values()) {
       const shardBytes = Math.max(0, planned.bytes + leavingBytes - receivingBytes)
-      disk.observe(statistics, planned.replicas, shardBytes, receivingBytes, nowMs)
+      disk.observe(statistics, planned.replicas, shardBytes, receivingBytes, writtenBytes, nowMs)
     }
   }
 
@@ -165,6 +169,7 @@ export class PlacementIndex {
     if (known !== undefined && isMoved) unlist(entry)
     if (known === undefined) this.#mapBytes += shardBytes(shard)
     else if (hadShard !== shard) this.#mapBytes += shardBytes(shard) - shardBytes(hadShard)
+    this.#writtenBytes += growthOf(entry, shard, statistics)
     entry.shard = shard
     entry.statistics = statistics
     entry.ops = exact(opsPerSecond(statistics))
@@ -383,4 +388,10 @@ function unlist(entry: ShardEntry): void {
     store.led.delete(entry)
     store.followed.delete(entry)
   }
+}
+
+/** The change in size that writes explain, unlike that of a split, a merge, a first report or an idle shard. */
+function growthOf(before: IndexedShard, shard: Shard, { bytes, writesPerSecond }: ShardStatistics): number {
+  const isComparable = before.shard.epoch.range === shard.epoch.range && before.statistics.bytes > 0
+  return isComparable && writesPerSecond > 0 ? bytes - before.statistics.bytes : 0
 }

@@ -152,6 +152,35 @@ test('replicas leave a disk above 75% only for a clearly emptier one, and only i
   assert.equal(moves(balanced([85, 30, 30, 30], MiB / 2)), 0)
 })
 
+/** The moves after 16 shards have grown by 2 MiB each. Disks are given as their capacity in MiB and usage in percent. */
+function movesAfterGrowth(last: [number, number], others: [number, number], bytes = MiB, writesPerSecond = 10) {
+  const model = cluster(
+    stores(4, (i) => {
+      const [capacity, usage] = i === 3 ? last : others
+      return { capacityBytes: capacity * MiB, availableBytes: capacity * MiB * (1 - usage / 100) }
+    }),
+    Array.from({ length: 16 }, (_, i) => ({
+      on: [0, 1, 2].map((r) => `s${((i + r) % 4) + 1}`).join(' '),
+      statistics: { bytes, writesPerSecond },
+    })),
+    { merge: { ...PLAN_SETTINGS_DEFAULT.merge, bytes: 0 } },
+  )
+  model.advance()
+  for (const { shard, statistics } of [...model.shards.values()])
+    model.put(shard, { ...statistics, bytes: bytes + 2 * MiB })
+  model.advance()
+  return planned(model, 'balance-replicas').map(({ reason }) => reason)
+}
+
+test('only a small disk that writes fill faster than a disk with room sheds replicas early', () => {
+  assert.match(movesAfterGrowth([200, 50], [2000, 10])[0] ?? '', /s4 has 50 % free and is filling quickly/)
+  assert.deepEqual(movesAfterGrowth([200, 70], [200, 20]), [], 'equal disks')
+  assert.deepEqual(movesAfterGrowth([20_000, 70], [200_000, 10]), [], 'large disks')
+  assert.deepEqual(movesAfterGrowth([200, 50], [2000, 72]), [], 'no disk with room')
+  assert.deepEqual(movesAfterGrowth([200, 50], [2000, 10], 0), [], 'the first report of the sizes')
+  assert.deepEqual(movesAfterGrowth([200, 50], [2000, 10], MiB, 0), [], 'new estimates of idle shards')
+})
+
 test('space that has not returned after two minutes counts as used', () => {
   const model = balanced([77.5, 30, 30, 30])
   model.advance()

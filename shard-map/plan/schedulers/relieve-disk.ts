@@ -63,6 +63,7 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
   const numbers = { availableBytes, capacityBytes, leavingBytes: from.leavingBytes }
   const limit = sourceLimit(from, settings)
   if (limit !== undefined) return limit
+  const isEarly = disks.isReliefEarly(from)
   const shards = movable(planning, from)
   const stride = Math.ceil(shards.length / TRIED_MAX)
   for (const entry of shards.filter((_, i) => i % stride === 0 || i === shards.length - 1)) {
@@ -70,12 +71,14 @@ export function reliefPlan(planning: Planning, from: IndexedStore): Plan {
     const target = chooseTarget(planning, entry, votersOf(entry, from), relieves)
     if (!target.ok || target.sharing > sharingOf(votersOf(entry))) continue
     const free = Math.floor((availableBytes / capacityBytes) * 100)
-    const reason = `the disk of store ${from.id} has ${free} % free, so replicas move to stores with more space`
+    const trend = isEarly ? ' and is filling quickly' : ''
+    const reason = `the disk of store ${from.id} has ${free} % free${trend}, so replicas move to stores with more space`
     const rationale = { scheduler: SCHEDULER, reason, numbers: { ...numbers, bytes: entry.statistics.bytes } } as const
     return replaceVoter(entry, from, target.store, settings, rationale)
   }
   const cause = obstacleTo(planning, from, shards.at(-1))
-  return refusePlan('no-target', `the disk of store ${from.id} is nearly full, and ${cause}`, numbers)
+  const state = isEarly ? 'filling quickly' : 'nearly full'
+  return refusePlan('no-target', `the disk of store ${from.id} is ${state}, and ${cause}`, numbers)
 }
 
 /** Explains why not even the smallest candidate can move. */

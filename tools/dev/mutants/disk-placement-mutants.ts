@@ -51,6 +51,22 @@ export const DISK_PLACEMENT_MUTANTS: readonly Mutant[] = [
     breaks: 'optional moves stop at the low watermark',
   },
   {
+    id: 'ignore the growth of a small disk',
+    area: 'placement',
+    file: 'shard-map/plan/disk-usage.ts',
+    before: 'sourceUsage(store, store.planned.replicas * this.#growthBytes(store))',
+    after: 'sourceUsage(store)',
+    breaks: 'a small disk sheds replicas before writes fill it',
+  },
+  {
+    id: 'refill a small disk between bursts',
+    area: 'placement',
+    file: 'shard-map/plan/disk-usage.ts',
+    before: 'store.disk?.peakGrowthBytes',
+    after: 'store.disk?.growthBytes',
+    breaks: 'replicas do not return to a small disk during a pause in the writes',
+  },
+  {
     id: 'repair onto a filling disk',
     area: 'placement',
     file: 'shard-map/plan/choose-target.ts',

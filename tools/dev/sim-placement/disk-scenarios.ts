@@ -68,6 +68,14 @@ function change(cluster: ModelCluster, id: string, changes: Partial<StoreStatist
   cluster.elect()
 }
 
+function growShards(cluster: ModelCluster, bytesPerRound: number, isWriting: (round: number) => boolean): void {
+  cluster.onRound((round) => {
+    if (!isWriting(round)) return
+    for (const { shard, statistics } of [...cluster.shards.values()])
+      cluster.put(shard, { ...statistics, bytes: statistics.bytes + bytesPerRound })
+  })
+}
+
 const COMMON = {
   sizes: 'even',
   shape: { stores: 0, shards: 0 },
@@ -115,13 +123,24 @@ export const DISK_SCENARIOS: readonly Scenario[] = [
     disturb: (cluster, _, random) => {
       const layout = { disks: [...disks(3, 400), ...disks(1, 70)], holders: 4, shards: 32, dataMiB: 20 }
       build(cluster, random, { ...layout, writesPerSecond: 100 })
-      cluster.onRound((round) => {
-        if (round > 200) return
-        for (const { shard, statistics } of [...cluster.shards.values()])
-          cluster.put(shard, { ...statistics, bytes: statistics.bytes + 20_000 })
-      })
+      growShards(cluster, 20_000, (round) => round <= 200)
     },
     invariants: [noDiskFillsAlone(), holdsReplicas('s4', 3, 24, 0), movesOneWay('s4')],
+  },
+  {
+    ...COMMON,
+    name: 'slow-moves',
+    description: 'bursts of writes fill a small disk by 1% per second, and a move takes 20 s',
+    shape: { ...COMMON.shape, copyDelay: 20 },
+    // No cooldown keeps replicas from returning between the bursts.
+    settings: { ...COMMON.settings, balance: { ...SIM_SETTINGS.balance, restMs: 0 } },
+    roundsMin: 500,
+    disturb: (cluster, _, random) => {
+      const layout = { disks: [...disks(3, 400), ...disks(1, 70)], holders: 4, shards: 16, dataMiB: 1 }
+      build(cluster, random, { ...layout, writesPerSecond: 10 })
+      growShards(cluster, 60_000, (round) => round < 500 && round % 300 < 100)
+    },
+    invariants: [noDiskFillsAlone(), holdsReplicas('s4', 1, 12, 0), movesOneWay('s4')],
   },
   ...[0.3, 1, 1.8].map(
     (amplification): Scenario => ({

@@ -28,6 +28,8 @@ export interface Shape {
   readonly stores: number
   readonly shards: number
   readonly sizes: 'even' | 'skewed'
+  /** Extra rounds that each copy of a replica takes, as on overloaded machines. */
+  readonly copyDelay?: number
 }
 
 /** The production settings, plus rack isolation and a low merge threshold so that few shards qualify. */
@@ -61,7 +63,11 @@ export function syntheticCluster(
 ): ModelCluster {
   const limits = { ...SIM_SETTINGS.limits, operatorsPerStore, snapshotsPerStore: operatorsPerStore }
   const index = new PlacementIndex({ ...SIM_SETTINGS, limits, ...settings })
-  const cluster = new ModelCluster(index, shape.shards === 0 ? CUSTOM_IDS : 4 * shape.shards + 100, durationOf)
+  const cluster = new ModelCluster(
+    index,
+    shape.shards === 0 ? CUSTOM_IDS : 4 * shape.shards + 100,
+    (operator) => durationOf(operator) + (operator.bytesToSend > 0 ? (shape.copyDelay ?? 0) : 0),
+  )
   const zones: StoreStatistics[][] = Array.from({ length: ZONES }, () => [])
   for (let place = 0; place < shape.stores; place++) {
     const store = syntheticStore(place, shape.stores)
