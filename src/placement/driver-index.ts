@@ -122,16 +122,19 @@ export class DriverIndex {
     for (const info of map.stores) {
       present.add(info.id)
       const report = liveness.store(info.id)
+      // The first heartbeat after a restart can precede the first measurement, and an unknown disk counts as unlimited.
+      const disk =
+        report?.disk === undefined ? index.store(info.id)?.statistics : { ...report.disk, isLogDisk: report.isLogDisk }
       index.setStore({
         id: info.id,
         labels: info.labels,
         state: info.state,
         liveness: liveness.state(info.id, nowMs, downAfterMs),
         weight: weightOf(info.labels),
-        capacityBytes: report?.disk?.capacityBytes ?? 0,
-        availableBytes: report?.disk?.availableBytes ?? 0,
-        reserveBytes: report?.disk?.reserveBytes ?? 0,
-        isLogDisk: report?.isLogDisk,
+        capacityBytes: disk?.capacityBytes ?? 0,
+        availableBytes: disk?.availableBytes ?? 0,
+        reserveBytes: disk?.reserveBytes ?? 0,
+        isLogDisk: disk?.isLogDisk,
         snapshots: report?.snapshots ?? 0,
         slowSyncMs: liveness.slowSyncMs(info.id),
         refusesLeaders: isLeaving(info.id),

@@ -33,3 +33,23 @@ test('a filling data disk sheds only its excess while compaction is pending, and
     },
   )
 })
+
+test('a full store that restarts is no target before it has measured its disk again', async () => {
+  const empty: DiskSpace = { capacityBytes: CAPACITY, availableBytes: CAPACITY }
+  let fourth: DiskSpace | undefined = { ...empty, availableBytes: 0.12 * CAPACITY }
+  const diskSpace = (store: string) => (store === 's4' ? fourth : empty)
+  await TestCluster.with(
+    { stores: 4, shards: 6, placement: { schedulers: ['balance-replicas'] }, diskSpace },
+    async (cluster) => {
+      const held = (): number => shardsOnStore(cluster.store('s2').map.map, 's4').length
+      await sleep(5_000)
+      fourth = undefined
+      await cluster.restart('s4')
+      await sleep(5_000)
+      assert.equal(held(), 0)
+      fourth = empty
+      await sleep(5_000)
+      assert.ok(held() > 0)
+    },
+  )
+})

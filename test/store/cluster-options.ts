@@ -25,7 +25,7 @@ export interface TestClusterOptions {
   /** Configures each store's data disk. By default, writes are durable immediately. */
   readonly disk?: (store: string) => MemoryDiskOptions
   /** Reports disk usage, which is unknown by default. */
-  readonly diskSpace?: (store: string) => DiskSpace
+  readonly diskSpace?: (store: string) => DiskSpace | undefined
   /** The newest format that each store can read, to simulate older releases. */
   readonly formatRead?: (store: string) => number
   /** Founders request their newest format at bootstrap, as `flotilla start` does. */
