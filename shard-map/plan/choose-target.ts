@@ -55,7 +55,8 @@ export function chooseTarget(
     const candidate = {
       store,
       sharing: sharingWith(store, staying),
-      overflow: disks.overflow(store, entry.statistics.bytes),
+      // A mandatory move does not wait because of projected growth.
+      overflow: disks.overflow(store, entry.statistics.bytes, 0),
     }
     if (isBetter(candidate, ideal)) ideal = candidate
     if (!isBetter(candidate, best) || !canTakeReplica(store, entry, settings)) continue

@@ -56,9 +56,9 @@ export class DiskUsage {
   }
 
   /** The fraction of its disk by which `bytes` more would take the store above the low watermark, or 0. */
-  overflow(store: IndexedStore, bytes: number): number {
+  overflow(store: IndexedStore, bytes: number, headroomBytes = this.headroomBytes(store)): number {
     if (store.planned.bytes + bytes <= NEGLIGIBLE * store.statistics.capacityBytes) return 0
-    const headroom = (store.planned.replicas + 1) * this.headroomBytes(store)
+    const headroom = (store.planned.replicas + 1) * headroomBytes
     return Math.max(0, targetUsage(store, bytes + headroom) - this.#low(store))
   }
 

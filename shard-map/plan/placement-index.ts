@@ -390,8 +390,12 @@ function unlist(entry: ShardEntry): void {
   }
 }
 
-/** The change in size that writes explain, unlike that of a split, a merge, a first report or an idle shard. */
+/** A minute at one write per second, each of which stands for up to 4 KiB. Sizes are reported in steps. */
+const GROWTH_BYTES_PER_WRITE_RATE = 60 * 4096
+
+/** The change in size, as far as the shard's writes can explain it. Splits, merges and new estimates also change it. */
 function growthOf(before: IndexedShard, shard: Shard, { bytes, writesPerSecond }: ShardStatistics): number {
   const isComparable = before.shard.epoch.range === shard.epoch.range && before.statistics.bytes > 0
-  return isComparable && writesPerSecond > 0 ? bytes - before.statistics.bytes : 0
+  const most = writesPerSecond * GROWTH_BYTES_PER_WRITE_RATE
+  return isComparable ? Math.max(-most, Math.min(most, bytes - before.statistics.bytes)) : 0
 }

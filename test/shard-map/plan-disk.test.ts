@@ -179,6 +179,23 @@ test('only a small disk that writes fill faster than a disk with room sheds repl
   assert.deepEqual(movesAfterGrowth([200, 50], [2000, 72]), [], 'no disk with room')
   assert.deepEqual(movesAfterGrowth([200, 50], [2000, 10], 0), [], 'the first report of the sizes')
   assert.deepEqual(movesAfterGrowth([200, 50], [2000, 10], MiB, 0), [], 'new estimates of idle shards')
+  assert.deepEqual(movesAfterGrowth([200, 50], [2000, 10], MiB, 1), [], 'more growth than the writes explain')
+})
+
+test('repair does not wait for the largest disk because of projected growth', () => {
+  const disk = (size: number) => ({ capacityBytes: size * MiB, availableBytes: (size * MiB) / 2 })
+  const model = cluster(
+    stores(5, (i) => [{}, {}, { liveness: 'down' as const }, disk(400), disk(4000)][i] ?? {}),
+    Array.from({ length: 32 }, (_, i) => ({
+      on: i < 4 ? 's1 s2 s3' : 's1 s2 s4',
+      statistics: { bytes: MiB, writesPerSecond: 10 },
+    })),
+  )
+  model.setStore({ ...(model.index.store('s5')?.statistics ?? assert.fail()), snapshots: 100 })
+  model.advance()
+  for (const { shard, statistics } of [...model.shards.values()]) model.put(shard, { ...statistics, bytes: 3 * MiB })
+  model.advance()
+  assert.equal(planned(model, 'repair').length, 4)
 })
 
 test('space that has not returned after two minutes counts as used', () => {
