@@ -184,10 +184,13 @@ describe('a mirror between two stores', { concurrency: true }, () => {
 
   it('stops at the first write to the target after the source is lost', async (t) => {
     const [from, to] = await pair(t)
-    // The TTL makes the mirror poll the source.
-    await from.client.put('session', 'x', { ttl: 6 })
-    const { ran } = following(from, to)
-    await poll('it is there', WAIT_MS, async () => (await to.keys()).length === 1)
+    const { ran, end } = following(from, to)
+    t.after(end)
+    // The TTL makes the mirror poll the source. The mirror may take longer to start than the key lives.
+    await poll('it is there', WAIT_MS, async () => {
+      await from.client.put('session', 'x', { ttl: 6 })
+      return (await to.keys()).length === 1
+    })
     await from.stop()
     await delay(4_000)
     await to.client.put('order', 'after the switch')
