@@ -1,5 +1,5 @@
 /** The voters of a shard. They alone determine which failures it tolerates, so isolation ignores learners. */
-import { isLowOnDisk } from './eligibility.ts'
+import { isLowOnDisk, stagedBytes } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
 import type { PlanSettings } from './statistics.ts'
 
@@ -32,7 +32,7 @@ export function promotableLearners(entry: IndexedShard, settings: PlanSettings):
     (store, i) =>
       entry.shard.replicas[i]?.role === 'learner' &&
       isAccepting(store) &&
-      !isLowOnDisk(store, settings) &&
+      !isLowOnDisk(store, settings, stagedBytes(store)) &&
       isWorking(entry, store) &&
       !entry.statistics.pendingReplicas.includes(store.id),
   )

@@ -23,3 +23,5 @@ test('planning converges in random layouts', () => {
 })
 
 test('a move between two equally full disks is not undone when the watermark falls', () => check(RANDOM_LAYOUT, 614))
+
+test('staging files do not prevent the promotion of a learner', () => check(RANDOM_LAYOUT, 156879))

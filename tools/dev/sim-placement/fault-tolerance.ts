@@ -27,8 +27,9 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
             isAccepting(to) &&
             !before.includes(to) &&
             !entry.statistics.pendingReplicas.includes(to.id) &&
-            (entry.stores.includes(to) ||
-              planByHand(index, { kind: 'add-replica', shard: step.shard, store: to.id, role: 'learner' }).ok),
+            (entry.stores.includes(to)
+              ? hasSpace(to, index.settings.freeRatioMin)
+              : planByHand(index, { kind: 'add-replica', shard: step.shard, store: to.id, role: 'learner' }).ok),
         )
         .map((to) => [...staying, to])
     }
@@ -38,6 +39,12 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
     return `${scheduler} leaves shard ${step.shard} on ${chosen}, although ${best} tolerate more failures`
   },
 })
+
+/** A voter with a full disk would not help the quorum. Staging files take space only briefly. */
+function hasSpace({ statistics, receivingBytes }: IndexedStore, freeRatioMin: number): boolean {
+  const { availableBytes, capacityBytes, reserveBytes = 0 } = statistics
+  return availableBytes + receivingBytes >= Math.max(capacityBytes * freeRatioMin, 2 * reserveBytes)
+}
 
 /** The number of stores that may fail, plus a half if any one zone may. */
 function toleranceOf({ statistics }: IndexedShard, voters: readonly IndexedStore[]): number {
