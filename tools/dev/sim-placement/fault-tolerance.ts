@@ -43,7 +43,7 @@ export const keepsFaultTolerance: Invariant = ({ index }) => ({
 /** A voter with a full disk would not help the quorum. Staging files take space only briefly. */
 function hasSpace({ statistics, receivingBytes }: IndexedStore, freeRatioMin: number): boolean {
   const { availableBytes, capacityBytes, reserveBytes = 0 } = statistics
-  return availableBytes + receivingBytes >= Math.max(capacityBytes * freeRatioMin, 2 * reserveBytes)
+  return availableBytes + receivingBytes >= Math.max((capacityBytes * freeRatioMin) / 2, 1.5 * reserveBytes)
 }
 
 /** The number of stores that may fail, plus a half if any one zone may. */
