@@ -12,6 +12,7 @@ import {
 } from '../../shard-map/index.ts'
 import { weightOf } from '../base/index.ts'
 import { type PlacementMachine, shardsChangedBy, shardsOf } from '../machine/index.ts'
+import { wantedByShard } from './execution/learner-inheritance.ts'
 import type { Liveness } from './liveness.ts'
 
 /**
@@ -61,7 +62,7 @@ export class DriverIndex {
   readonly #seen = new Set<number>()
   readonly #cooldowns = new Map<ShardId, { readonly hold: Hold; readonly untilMs: number }>()
   #learners: PlacementMachine['operators']['wantedLearners'] = []
-  readonly #learnersByShard = new Map<ShardId, readonly StoreId[]>()
+  #learnersByShard = new Map<ShardId, readonly StoreId[]>()
 
   /** Discards all state. The next refresh rebuilds the index. */
   reset(): void {
@@ -164,9 +165,7 @@ export class DriverIndex {
     if (cluster.operators.wantedLearners !== this.#learners) {
       for (const { shard } of [...this.#learners, ...cluster.operators.wantedLearners]) changed.add(shard)
       this.#learners = cluster.operators.wantedLearners
-      this.#learnersByShard.clear()
-      for (const { shard, store } of this.#learners)
-        this.#learnersByShard.set(shard, [...(this.#learnersByShard.get(shard) ?? []), store])
+      this.#learnersByShard = wantedByShard(cluster.operators)
     }
     for (const id of liveness.degraded) changed.add(id)
     // Heartbeats do not report the placement shard, so always refresh it.

@@ -52,7 +52,8 @@ export function hasInherited({ operators }: State, split: OperatorRecord, shards
   return shards.every((shard) => unrecordedLearner(split, shard, wanted) === undefined)
 }
 
-function wantedByShard({ wantedLearners }: State['operators']): Map<ShardId, StoreId[]> {
+/** The stores with a requested learner, by shard. */
+export function wantedByShard({ wantedLearners }: State['operators']): Map<ShardId, StoreId[]> {
   const wanted = new Map<ShardId, StoreId[]>()
   for (const { shard, store } of wantedLearners) wanted.set(shard, [...(wanted.get(shard) ?? []), store])
   return wanted
