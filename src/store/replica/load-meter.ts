@@ -48,10 +48,10 @@ export class SamplingThreshold {
 export class LoadMeter {
   readonly #random: Random
   #reads = 0
-  #elsewhere = 0
+  #followerReads = 0
   #writes = 0
   #readsPerSecond = 0
-  #elsewherePerSecond = 0
+  #followerReadsPerSecond = 0
   #writesPerSecond = 0
   #sampler: KeySampler | undefined
   /** Time left until the averages are representative. */
@@ -85,20 +85,20 @@ export class LoadMeter {
     this.#ingestMs = INGEST_MS
   }
 
-  /** Returns the operations of this read. `elsewhere` are those of the follower reads that were reported with it. */
-  read(keys: readonly Key[], elsewhere = 0, records?: readonly (KvRecord | undefined)[]): number {
+  /** Returns the operations of this read. `followerReads` are those of the follower reads that were reported with it. */
+  read(keys: readonly Key[], followerReads = 0, records?: readonly (KvRecord | undefined)[]): number {
     let bytes = 0
     if (records !== undefined) for (const record of records) bytes += record?.value.length ?? 0
     const operations = operationsOf(keys.length, bytes)
-    const due = this.#countRead(operations, elsewhere)
+    const due = this.#countRead(operations, followerReads)
     if (due > 0) this.#sample(due, 'read', footprintOfRead(keys, records))
     return operations
   }
 
   /** Like `read`, for a page of `bytes`. An empty page is attributed to `start`. */
-  scanned(start: Key, items: Footprint['items'], bytes: number, elsewhere = 0): number {
+  scanned(start: Key, items: Footprint['items'], bytes: number, followerReads = 0): number {
     const operations = operationsOf(items.length, bytes)
-    const due = this.#countRead(operations, elsewhere)
+    const due = this.#countRead(operations, followerReads)
     if (due > 0) this.#sample(due, 'scan', { items: items.length === 0 ? [{ key: start }] : items })
     return operations
   }
@@ -111,10 +111,10 @@ export class LoadMeter {
   }
 
   /** Returns the samples that are due. A small read must not appear hot because it reports large follower reads. */
-  #countRead(operations: number, elsewhere: number): number {
-    this.#reads += operations + elsewhere
-    this.#elsewhere += elsewhere
-    return Math.min(operations, this.#sampler?.due(operations + elsewhere) ?? 0)
+  #countRead(operations: number, followerReads: number): number {
+    this.#reads += operations + followerReads
+    this.#followerReads += followerReads
+    return Math.min(operations, this.#sampler?.due(operations + followerReads) ?? 0)
   }
 
   /** Systematic sampling, weighted by size. It keeps the order of the keys, which reveals sequential access. */
@@ -141,9 +141,9 @@ export class LoadMeter {
     const writes = (this.#writes * 1000) / elapsedMs
     this.#readsPerSecond += weight * (reads - this.#readsPerSecond)
     this.#writesPerSecond += weight * (writes - this.#writesPerSecond)
-    this.#elsewherePerSecond += weight * ((this.#elsewhere * 1000) / elapsedMs - this.#elsewherePerSecond)
+    this.#followerReadsPerSecond += weight * ((this.#followerReads * 1000) / elapsedMs - this.#followerReadsPerSecond)
     this.#reads = 0
-    this.#elsewhere = 0
+    this.#followerReads = 0
     this.#writes = 0
     const smoothed = this.#readsPerSecond + this.#writesPerSecond
     if (this.#sampler === undefined && smoothed >= sampledFrom) this.#sampler = new KeySampler(this.#random)
@@ -170,7 +170,7 @@ export class LoadMeter {
   /** The rates without reads served by other stores. */
   get servedHere(): Load {
     const { readsPerSecond, writesPerSecond } = this.rates
-    return { readsPerSecond: Math.max(0, readsPerSecond - Math.round(this.#elsewherePerSecond)), writesPerSecond }
+    return { readsPerSecond: Math.max(0, readsPerSecond - Math.round(this.#followerReadsPerSecond)), writesPerSecond }
   }
 
   /**
@@ -186,7 +186,7 @@ export class LoadMeter {
     const { readsPerSecond, writesPerSecond } = this.#scaled(share(0))
     this.#readsPerSecond = readsPerSecond
     this.#writesPerSecond = writesPerSecond
-    this.#elsewherePerSecond *= share(0)
+    this.#followerReadsPerSecond *= share(0)
     this.#sampler = samplers?.[0]
     return others
   }
@@ -196,7 +196,7 @@ export class LoadMeter {
     const { readsPerSecond, writesPerSecond } = this.#scaled(share)
     part.#readsPerSecond = readsPerSecond
     part.#writesPerSecond = writesPerSecond
-    part.#elsewherePerSecond = this.#elsewherePerSecond * share
+    part.#followerReadsPerSecond = this.#followerReadsPerSecond * share
     part.#sampler = sampler
     return part
   }
