@@ -53,6 +53,7 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
       log: new ReplicaLog(log, { index: 0, term: 0, membership: MEMBERSHIP }),
       id: 1,
       isLeader: followers.length > 0,
+      isTicking: true,
       raft: { status: () => ({ progress: new Map(followers.map((follower, i) => [i + 2, follower])) }) },
       members: { silent: [] },
       storeOf: (id: number) => `s${id}`,
@@ -160,6 +161,7 @@ for (const [name, trigger, idleMs] of TRIGGERS) {
     assert.equal(first({ retainIndex: 30 }), 31, 'a running snapshot')
     assert.equal(first({ followers: [FOLLOWING] }), 41, 'a responsive follower')
     assert.equal(first({ followers: [{ ...FOLLOWING, heardLately: false }] }), 61, 'an unreachable follower')
+    assert.equal(first({ followers: [FOLLOWING], replica: { isTicking: false } }), 61, 'in a quiescent group')
     const followers: Follower[] = [{ state: 'probe', matchIndex: 0, nextIndex: 31, heardLately: false }]
     assert.equal(first({ followers }), 1, 'a follower that installs a snapshot')
     assert.equal(first({ followers, replica: { members: { silent: [{ store: 's2' }] } } }), 61, 'and never responds')

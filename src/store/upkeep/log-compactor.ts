@@ -178,7 +178,8 @@ function storedBytes({ log: { log } }: Replica): number {
 /** Returns the lowest match index above `laggardLimit` among the followers that can catch up from the log. */
 function slowestFollower(replica: Replica, laggardLimit = Number.NEGATIVE_INFINITY): number {
   let slowest = Number.POSITIVE_INFINITY
-  if (!replica.isLeader) return slowest
+  // In a quiescent group only unreachable followers lag, and `heardLately` is not updated for them.
+  if (!replica.isLeader || !replica.isTicking) return slowest
   for (const [id, { state, heardLately, matchIndex, nextIndex }] of replica.raft.status().progress) {
     // The snapshot sender retains the entries for these followers, once their transfer has started.
     if (id === replica.id || state === 'snapshot' || nextIndex < replica.log.firstIndex()) continue
