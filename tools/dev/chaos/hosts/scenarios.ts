@@ -30,8 +30,8 @@ export interface Scenario {
 const FAULT_MS = 8_000
 const STEADY_MS = 20_000
 const RTT_MS = 150
-/** Two fsyncs, the relays' timers and the processing in five processes. */
-const PROCESSING_MS = 30
+/** A write crosses between hosts on its way to the leader, to a follower, and back from each. */
+const WRITE_HOPS_MAX = 4
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'silent-host': {
@@ -127,9 +127,8 @@ async function longRoundTrip({ deployment, clients, keys }: Stage): Promise<stri
     )
   })
   await delay(3_000)
-  const medians: number[] = []
+  const delayedMs = await writeLatenciesMs({ clients, keys })
   for (const client of Object.values(clients)) {
-    medians.push(...(await Promise.all(keys.map((key) => medianMs(() => client.put(key, 'x'))))))
     const value = randomUUID()
     await (await client.lock('lock', { ttl: 15 })).release()
     await client.put('idempotent', value, { idempotencyKey: value, ttl: 60 })
@@ -141,9 +140,22 @@ async function longRoundTrip({ deployment, clients, keys }: Stage): Promise<stri
     for (const found of await snapshot.getMany(keys)) assert.equal(Buffer.from(found ?? '').toString(), value)
     await snapshot.close()
   }
-  const result = `all features work; a write takes ${Math.min(...medians)} to ${Math.max(...medians)} ms`
-  assert.ok(Math.max(...medians) <= 2 * RTT_MS + PROCESSING_MS, result)
+  // The same writes without a delay measure the fsyncs and the processing, which depend on the machine.
+  deployment.links.delayMs = 0
+  const undelayedMs = await writeLatenciesMs({ clients, keys })
+  const hops = Math.max(...delayedMs.map((ms, index) => Math.round((ms - (undelayedMs[index] ?? 0)) / (RTT_MS / 2))))
+  const latency = `${Math.min(...delayedMs)} to ${Math.max(...delayedMs)} ms`
+  const result = `all features work; a write takes ${latency} and at most ${hops} hops; target ${WRITE_HOPS_MAX} hops`
+  assert.ok(hops <= WRITE_HOPS_MAX, result)
   return result
+}
+
+/** Returns the median latency of a put for each pair of a client and a shard. */
+async function writeLatenciesMs({ clients, keys }: Pick<Stage, 'clients' | 'keys'>): Promise<number[]> {
+  const medians: number[] = []
+  for (const client of Object.values(clients))
+    medians.push(...(await Promise.all(keys.map((key) => medianMs(() => client.put(key, 'x'))))))
+  return medians
 }
 
 async function medianMs(work: () => Promise<unknown>): Promise<number> {
