@@ -123,9 +123,9 @@ test('the thread CPU clock advances, if the system provides one', () => {
   const threadMs = threadStopwatch()
   if (threadMs === undefined) return assert.ok(!countsThreads())
   const from = threadMs()
-  let sum = 0
-  while (threadMs() === from) for (let i = 0; i < 100_000; i++) sum += i
-  assert.ok(sum > 0 && from > 0 && threadMs() > from)
+  // Reading the clock uses CPU time itself.
+  while (threadMs() === from);
+  assert.ok(from > 0 && threadMs() > from)
 })
 
 /** Whether the kernel reports per-thread CPU time. Some Linux kernels do not. */
