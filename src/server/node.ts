@@ -37,6 +37,8 @@ export interface NodeOptions extends StorageOptions {
   readonly address: string
   readonly labels: Readonly<Record<string, string>>
   readonly overlayBytes: number
+  /** See `DataStoreOptions`. */
+  readonly runKeysMin?: number
   /** See `MemoryBudget`. */
   readonly memoryBytes?: number
   /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
@@ -196,6 +198,7 @@ async function openResources(composition: Composition): Promise<Resources> {
   const data = await openDataStore({
     engine: storage.engine,
     overlayBytes: options.overlayBytes,
+    runKeysMin: options.runKeysMin,
     clock,
     logger: options.logger,
     hasLog: wasEverWritten(log),

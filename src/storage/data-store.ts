@@ -28,6 +28,17 @@ export interface LazyPut {
   readonly row: LazyRow
 }
 
+/** Writes to user keys in strictly ascending order. It must not be empty, and must never change. */
+export interface SortedRun {
+  readonly keys: readonly DataKey[]
+  /** The total size of the keys and values. */
+  readonly bytes: number
+  /** False if no value has an expiry time. */
+  readonly mayExpire: boolean
+  /** Builds the value of `keys[index]`, or returns null for a deletion. */
+  readonly valueAt: (index: number) => Uint8Array | null
+}
+
 /**
  * - `DISK_FULL`, `IO_ERROR`: fatal from a flush, installation or destruction, because durability is then unknown. All
  *   later ones, and exports, are rejected and the process must exit. From a read, only that read fails.
@@ -172,6 +183,8 @@ export interface DataStore {
    */
   put(group: GroupId, key: DataKey, value: Uint8Array): void
   delete(group: GroupId, key: DataKey): void
+  /** Equivalent to a `put` or `delete` for each key of the run, but the run stays whole until it is flushed. */
+  writeRun(group: GroupId, run: SortedRun): void
   /**
    * Like `put`, for a write intent. If it is deleted before a read, flush or snapshot needs it, it is never encoded.
    * Plain `delete` also works on it. Its key must never have been used before.

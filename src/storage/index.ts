@@ -19,6 +19,7 @@ export {
   type ScanPage,
   type SnapshotExport,
   type SnapshotImport,
+  type SortedRun,
   type SpaceContext,
 } from './data-store.ts'
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'

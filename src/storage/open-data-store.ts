@@ -51,6 +51,8 @@ export interface DataStoreOptions {
   readonly engine: DataEngine
   /** The unflushed bytes above which `overFull` applies backpressure. */
   readonly overlayBytes: number
+  /** The shortest sorted run that the overlay keeps whole. The simulator lowers it, because it has few keys. */
+  readonly runKeysMin?: number | undefined
   readonly clock: Clock
   readonly logger?: Logger | undefined
   /** Whether the store has ever written to its Raft log. If so, a missing engine means data loss. */
@@ -112,6 +114,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     measureOverlap: location.measureOverlap,
     runner: location.runnerOn(recovered.kv),
     overlayBytesMax: options.overlayBytes,
+    runKeysMin: options.runKeysMin,
     clock,
     pause,
     onFatal: options.onFatal,

@@ -19,7 +19,7 @@ export class OverlayCopies {
   /** The generations are ordered newest first. Discard the instance when their user keys change. */
   constructor(generations: readonly OverlayGeneration[]) {
     this.#generations = generations
-    this.#budget = generations.reduce((sum, { size }) => sum + size, 0)
+    this.#budget = generations.reduce((sum, { size, sortedRuns }) => sum + size + sortedRuns.size, 0)
   }
 
   /** Returns an ascending slice that contains at least the given range of user keys. */

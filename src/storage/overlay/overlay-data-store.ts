@@ -2,7 +2,7 @@
  * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
-import { assert, type Clock, EMPTY_BYTES, extended, isMetadataRow, type KeyMap } from '../../base/index.ts'
+import { assert, type Clock, EMPTY_BYTES, extended, isMetadataRow } from '../../base/index.ts'
 import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
@@ -23,6 +23,7 @@ import {
   type ScrubStats,
   type SnapshotExport,
   type SnapshotImport,
+  type SortedRun,
   type SpaceContext,
 } from '../data-store.ts'
 import { CompactionBudget, type Overlap } from '../engines/compaction-budget.ts'
@@ -36,7 +37,6 @@ import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { CorruptionRecord } from '../integrity/corruption-record.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
-import type { EngineBatch } from '../kv-store.ts'
 import {
   destroyKey,
   encodeInstallMarker,
@@ -51,6 +51,7 @@ import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
 import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from '../snapshot/index.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
 import { ExpiryIndex } from './expiry-index.ts'
+import { fillBatch } from './fill-batch.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
 import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
@@ -58,10 +59,6 @@ import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { ReadCache } from './read-cache.ts'
 import { getInSlices } from './sliced-read.ts'
-
-/** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
-const SLICE_OPS_MAX = 1024
-const SLICE_BYTES_MAX = 1024 * 1024
 
 /** The components and the recovered state. */
 export interface OverlayDataStoreParts {
@@ -77,6 +74,7 @@ export interface OverlayDataStoreParts {
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
+  readonly runKeysMin: number | undefined
   readonly measureOverlap: (() => Promise<Overlap>) | undefined
   readonly clock: Clock
   readonly pause: Pause
@@ -86,7 +84,7 @@ export interface OverlayDataStoreParts {
 export class OverlayDataStore implements DataStore {
   readonly #parts: OverlayDataStoreParts
   readonly #kv: ChecksummedKvStore
-  readonly #overlay = new Overlay((row) => this.#lacks(row))
+  readonly #overlay: Overlay
   readonly #readCache = new ReadCache()
   readonly #metadataFilter: MetadataFilter
   readonly #expiryIndex: ExpiryIndex
@@ -116,6 +114,7 @@ export class OverlayDataStore implements DataStore {
   constructor(parts: OverlayDataStoreParts) {
     this.#parts = parts
     this.#kv = parts.kv
+    this.#overlay = new Overlay((row) => this.#lacks(row), parts.runKeysMin)
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
     const budget = new CompactionBudget(() => this.#reclaimer.disk)
@@ -217,6 +216,20 @@ export class OverlayDataStore implements DataStore {
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
     if (this.#busy.size !== 0) this.#rejectBusy(group)
     this.#overlay.put(group, key, value)
+    this.#indexExpiry(group, key, value)
+  }
+
+  writeRun(group: GroupId, run: SortedRun): void {
+    this.#rejectBusy(group)
+    this.#overlay.writeRun(group, run)
+    if (!run.mayExpire) return
+    for (let i = 0; i < run.keys.length; i++) {
+      const value = run.valueAt(i)
+      if (value !== null) this.#indexExpiry(group, run.keys[i] as DataKey, value)
+    }
+  }
+
+  #indexExpiry(group: GroupId, key: DataKey, value: Uint8Array): void {
     const dueMs = expiryOf(key, value)
     if (dueMs === undefined) return
     this.#overlay.put(group, expiryRowKey(dueMs, key), EMPTY_BYTES)
@@ -344,7 +357,7 @@ export class OverlayDataStore implements DataStore {
       this.#parts.corruption.persist()
       if (passesOn) await this.#kv.settle()
       const batch = this.#kv.batch()
-      for (const part of frozen.parts()) await this.#fill(batch, part)
+      await fillBatch(batch, frozen, this.#metadataFilter, this.#parts.pause)
       for (const [group, state] of states) {
         batch.put(stateKey(group), state)
         this.#sequenceOf(group).add(batch)
@@ -362,30 +375,9 @@ export class OverlayDataStore implements DataStore {
     }
     for (const part of frozen.parts()) this.#reclaimer.rowsChanged(part.keys)
     const isRead = this.#overlay.thaw()
+    for (const keys of frozen.sortedRuns.keys()) this.#readCache.invalidate(keys)
     for (const part of frozen.parts()) this.#readCache.update(part, isRead)
     this.#flushing = undefined
-  }
-
-  async #fill(batch: EngineBatch, writes: KeyMap<Uint8Array | null>): Promise<void> {
-    let ops = 0
-    let bytes = 0
-    const { keys, values } = writes
-    for (let i = 0; i < keys.length; i++) {
-      const key = keys[i] as DataKey
-      const value = values[i] as Uint8Array | null
-      if (value !== null) {
-        if (isMetadataRow(key)) this.#metadataFilter.add(key)
-        batch.put(engineKey(key), value)
-        bytes += value.length
-      } else if (!isMetadataRow(key) || !this.#metadataFilter.lacks(key)) {
-        // Most metadata rows are deleted before they are ever flushed.
-        batch.delete(engineKey(key))
-      }
-      if (++ops < SLICE_OPS_MAX && bytes < SLICE_BYTES_MAX) continue
-      ops = 0
-      bytes = 0
-      await this.#parts.pause()
-    }
   }
 
   #sequenceOf(group: GroupId): BatchSequence {

@@ -30,6 +30,9 @@ export function estimateOverlay(overlay: Overlay, range: KeyRange): { bytes: num
     const keys = generation.order.estimateCount(range.start, range.end)
     overlayKeys += keys
     if (generation.size > 0) overlayBytes += (generation.dataBytes * keys) / generation.size
+    const inRuns = generation.sortedRuns.estimate(range)
+    overlayKeys += inRuns.keys
+    overlayBytes += inRuns.bytes
   }
   return { bytes: overlayBytes, keys: overlayKeys }
 }

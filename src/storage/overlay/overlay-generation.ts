@@ -1,12 +1,15 @@
 /**
  * The writes and state records between two flushes. A null value is a tombstone. Write intents are kept in a separate
  * unordered map, because most live for milliseconds and would slow down other lookups.
+ *
+ * Invariant: an entry for a single key overrides the sorted runs, so it must be at least as new as they are.
  */
 import { isIntentRow, KeyMap } from '../../base/index.ts'
 import { belongsTo, reachesMetadataRows } from '../data-keys.ts'
 import type { DataKey, GroupState, KeyRange } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 import { OverlayKeys } from './overlay-keys.ts'
+import { OverlayRuns } from './overlay-runs.ts'
 
 /** The memory overhead per entry, measured on 64-bit Node 20. */
 const ENTRY_OVERHEAD_BYTES = 180
@@ -19,6 +22,7 @@ export class OverlayGeneration {
   readonly #staged = new KeyMap<Uint8Array | null>()
   /** The key order of `#entries`. */
   readonly order: OverlayKeys
+  readonly sortedRuns = new OverlayRuns()
   #bytes = 0
   #replacedBytes = 0
 
@@ -27,7 +31,7 @@ export class OverlayGeneration {
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes + this.sortedRuns.bytes
   }
 
   /** The size of overwritten writes, excluding write intents. */
@@ -35,18 +39,24 @@ export class OverlayGeneration {
     return this.#replacedBytes
   }
 
-  /** The number of keys, including tombstones. */
+  /** The number of entries, including tombstones and excluding sorted runs. */
   get size(): number {
     return this.#entries.size + this.#staged.size
   }
 
-  /** Bytes of keys and values alone, roughly (state records are counted in). */
+  /** Bytes of the entries' keys and values alone, roughly (state records are counted in). */
   get dataBytes(): number {
     return this.#bytes - ENTRY_OVERHEAD_BYTES * (this.size + this.states.size)
   }
 
   /** Returns the value, null for a tombstone, or undefined if the key is not in this generation. */
   get(key: DataKey): Uint8Array | null | undefined {
+    const value = this.entry(key)
+    return value === undefined && !this.sortedRuns.isEmpty ? this.sortedRuns.get(key) : value
+  }
+
+  /** Like `get`, but ignores the sorted runs. */
+  entry(key: DataKey): Uint8Array | null | undefined {
     return isIntentRow(key) ? this.#staged.get(key) : this.#entries.get(key)
   }
 
@@ -55,14 +65,15 @@ export class OverlayGeneration {
     return [this.#entries, this.#staged]
   }
 
-  /** A copy, in no order. */
+  /** The keys of the entries: a copy, in no order. */
   keys(): DataKey[] {
     return this.#entries.keys.concat(this.#staged.keys)
   }
 
   /** Sorted runs that include all keys in the range, and possibly removed keys. Valid until the next write. */
   runs(range: KeyRange): readonly (readonly DataKey[])[] {
-    return reachesMetadataRows(range) ? [...this.order.runs(), [...this.#staged.keys].sort()] : this.order.runs()
+    const runs = this.sortedRuns.isEmpty ? this.order.runs() : [...this.order.runs(), ...this.sortedRuns.keys()]
+    return reachesMetadataRows(range) ? [...runs, [...this.#staged.keys].sort()] : runs
   }
 
   /** Records a write and returns the previous entry, if any. */

@@ -7,7 +7,7 @@
  */
 import { assert, isIntentRow, shorten } from '../../base/index.ts'
 import { belongsTo, reachesMetadataRows } from '../data-keys.ts'
-import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow } from '../data-store.ts'
+import type { DataKey, GroupState, KeyRange, LazyPut, LazyRow, SortedRun } from '../data-store.ts'
 import type { GroupId } from '../log-store.ts'
 import { LazyRows } from './lazy-rows.ts'
 import { OverlayCopies } from './overlay-copies.ts'
@@ -25,6 +25,8 @@ const FLUSHED_MAX = 6
  * Long-lived memory costs GC time, so a flushed generation is kept only with at least one read per this many writes.
  */
 const READ_OF_WRITTEN = 4
+/** A shorter run becomes ordinary entries, because each run slows down all lookups. */
+const RUN_KEYS_MIN = 128
 
 export class Overlay {
   #active = new OverlayGeneration(false)
@@ -45,9 +47,11 @@ export class Overlay {
   #copies: OverlayCopies | undefined
 
   readonly #engineLacks: (row: DataKey) => boolean
+  readonly #runKeysMin: number
 
   /** `engineLacks` returns true only if the engine certainly lacks a metadata row. */
-  constructor(engineLacks: (row: DataKey) => boolean) {
+  constructor(engineLacks: (row: DataKey) => boolean, runKeysMin = RUN_KEYS_MIN) {
+    this.#runKeysMin = runKeysMin
     this.#engineLacks = engineLacks
   }
 
@@ -108,6 +112,19 @@ export class Overlay {
     this.#write(group, key, null)
   }
 
+  writeRun(group: GroupId, run: SortedRun): void {
+    const active = this.#active
+    const isKeptWhole = run.keys.length >= this.#runKeysMin && !active.sortedRuns.isFull
+    if (isKeptWhole) active.sortedRuns.add(group, run)
+    this.#copies = undefined
+    if (isKeptWhole && active.size === 0) return
+    for (let i = 0; i < run.keys.length; i++) {
+      const key = run.keys[i] as DataKey
+      // An older entry would override the run.
+      if (!isKeptWhole || active.entry(key) !== undefined) this.#write(group, key, run.valueAt(i))
+    }
+  }
+
   putLazily(group: GroupId, row: LazyRow): LazyPut {
     return this.#lazy.put(group, row)
   }
@@ -138,6 +155,7 @@ export class Overlay {
   setState(group: GroupId, state: GroupState): void {
     this.#active.setState(group, typeof state === 'function' ? state : ownable(state))
     this.#lazy.cover(group)
+    this.#active.sortedRuns.cover(group)
     this.#forgetFinished(group)
     this.#keepUncovered((_, owner) => owner !== group)
   }
@@ -166,12 +184,13 @@ export class Overlay {
     const keys = this.#uncoveredKeys
     for (let i = keys.length - 1; i >= 0; i--) {
       const key = keys[i] as DataKey
-      const value = frozen.get(key)
+      const value = frozen.entry(key)
       // Undo from newest to oldest. The first occurrence of a key has its current value.
-      if (value !== undefined && active.get(key) === undefined) active.write(key, value)
+      if (value !== undefined && active.entry(key) === undefined) active.write(key, value)
       frozen.restore(key, this.#uncoveredPrevious[i])
       this.#uncoveredPrevious[i] = undefined
     }
+    frozen.sortedRuns.moveUncovered(active.sortedRuns)
     this.#active = active
     this.#frozen = frozen
     this.#copies = undefined
@@ -183,7 +202,9 @@ export class Overlay {
     const frozen = this.#frozen
     this.#frozen = undefined
     this.#copies = undefined
-    const shouldRetain = this.#lookups * READ_OF_WRITTEN >= (frozen?.size ?? 0)
+    // Sorted runs hold bulk writes, which are rarely read soon, and would slow down every miss.
+    const isBulk = frozen?.sortedRuns.isEmpty === false
+    const shouldRetain = !isBulk && this.#lookups * READ_OF_WRITTEN >= (frozen?.size ?? 0)
     this.#lookups = 0
     if (!shouldRetain) this.#flushed = []
     if (frozen === undefined || this.#isFrozenStale || !shouldRetain) return false
@@ -213,6 +234,7 @@ export class Overlay {
         active.restore(this.#uncoveredKeys[i] as DataKey, this.#uncoveredPrevious[i])
     }
     active.forgetRange(range)
+    active.sortedRuns.drop(group, range)
     active.forgetState(group)
     this.#copies = undefined
     this.#keepUncovered((key, owner) => owner !== group && !belongsTo(key, range))

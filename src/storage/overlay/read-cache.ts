@@ -70,10 +70,20 @@ export class ReadCache {
         this.#records.set(key, unshared(record))
         this.#bytes += record.length - old.length
       } else {
-        this.#records.delete(key)
-        this.#bytes -= weigh(key, old)
+        this.#evict(key)
       }
     }
+  }
+
+  /** Like `update` without `keep`, for the keys of a flushed run. */
+  invalidate(keys: readonly DataKey[]): void {
+    this.#version++
+    if (this.#records.size > 0) for (const key of keys) this.#evict(key)
+  }
+
+  #evict(key: DataKey): void {
+    const old = this.#records.delete(key)
+    if (old !== undefined) this.#bytes -= weigh(key, old)
   }
 
   #fitsInPlaceOf(old: Uint8Array, record: Uint8Array): boolean {

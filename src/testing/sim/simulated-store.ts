@@ -116,6 +116,7 @@ export class SimulatedStore {
         labels: {},
         machines: machinesOf(process.number),
         overlayBytes,
+        runKeysMin: 1,
         ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
         bootstrap,
         raft,

@@ -11,7 +11,7 @@ import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../
 import { OverlayKeys } from '../../../src/storage/overlay/overlay-keys.ts'
 import { scaled } from '../../support/scale.ts'
 import { testClock } from './clock.ts'
-import { bytes, text } from './support.ts'
+import { bytes, runOf, text } from './support.ts'
 
 const key = fc.string({ unit: fc.constantFrom('a', 'b', '\x00', '\xff'), maxLength: 3 })
 /** Few, so that each is put and deleted often, before, during and after flushes. */
@@ -22,6 +22,7 @@ const end = fc.option(key, { nil: undefined })
 type Step =
   | { readonly kind: 'put'; readonly key: string; readonly size: number }
   | { readonly kind: 'delete'; readonly key: string }
+  | { readonly kind: 'run'; readonly keys: readonly string[]; readonly isDeletion: boolean }
   | { readonly kind: 'state' }
   | { readonly kind: 'flush' }
   | { readonly kind: 'commit' }
@@ -33,6 +34,14 @@ type Step =
 const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 12, arbitrary: fc.record({ kind: fc.constant('put'), key: row, size: fc.nat(20) }) },
   { weight: 8, arbitrary: fc.record({ kind: fc.constant('delete'), key: row }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({
+      kind: fc.constant('run'),
+      keys: fc.uniqueArray(key, { minLength: 1, maxLength: 12 }),
+      isDeletion: fc.boolean(),
+    }),
+  },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('state') }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('flush') }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('commit') }) },
@@ -96,7 +105,7 @@ class Pair {
     const onFatal = (error: Error): never => {
       throw error
     }
-    this.#store = await openDataStore({ engine, overlayBytes: 1 << 20, clock: testClock, onFatal })
+    this.#store = await openDataStore({ engine, overlayBytes: 1 << 20, runKeysMin: 2, clock: testClock, onFatal })
     this.holding = true
   }
 
@@ -112,6 +121,17 @@ class Pair {
         this.store.delete(GROUP, step.key)
         this.model.delete(step.key)
         return
+      case 'run': {
+        const keys = step.keys.toSorted()
+        const values = keys.map(() => (step.isDeletion ? null : String(this.#writes++)))
+        this.store.writeRun(GROUP, runOf(keys, values))
+        for (const [i, k] of keys.entries()) {
+          const value = values[i]
+          if (typeof value === 'string') this.model.set(k, value)
+          else this.model.delete(k)
+        }
+        return
+      }
       case 'state': {
         this.coveredState = String(this.#writes++)
         const state = bytes(this.coveredState)

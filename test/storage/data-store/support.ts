@@ -14,6 +14,7 @@ import {
   DataStoreError,
   MemoryDisk,
   openDataStore,
+  type SortedRun,
 } from '../../../src/storage/index.ts'
 import type { KvStore } from '../../../src/storage/kv-store.ts'
 import { testClock } from './clock.ts'
@@ -94,6 +95,15 @@ export function bytes(text: string): Uint8Array {
 
 export function text(value: Uint8Array | null | undefined): string | undefined {
   return value === undefined || value === null ? undefined : Buffer.from(value).toString()
+}
+
+/** A run without expiry times. A null value is a deletion. */
+export function runOf(keys: readonly string[], values: readonly (string | null)[]): SortedRun {
+  const valueAt = (index: number): Uint8Array | null => {
+    const value = values[index]
+    return typeof value === 'string' ? bytes(value) : null
+  }
+  return { keys, bytes: keys.join('').length + values.join('').length, mayExpire: false, valueAt }
 }
 
 /** A predicate for `assert.rejects`. */

@@ -289,9 +289,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'flush state records before their data',
     area: 'data store',
     file: 'src/storage/overlay/overlay-data-store.ts',
-    before: '      const batch = this.#kv.batch()\n      for (const part',
+    before: '      const batch = this.#kv.batch()\n      await fillBatch',
     after:
-      '      const early = this.#kv.batch()\n      for (const [group, state] of states) early.put(stateKey(group), state)\n      await early.write()\n      const batch = this.#kv.batch()\n      for (const part',
+      '      const early = this.#kv.batch()\n      for (const [group, state] of states) early.put(stateKey(group), state)\n      await early.write()\n      const batch = this.#kv.batch()\n      await fillBatch',
     breaks: 'data and applied index become durable in one atomic batch',
   },
   {

@@ -1,0 +1,44 @@
+/** Copies the writes of a frozen overlay generation into an engine batch, in slices that let other work interleave. */
+import { isMetadataRow } from '../../base/index.ts'
+import type { DataKey, SortedRun } from '../data-store.ts'
+import type { EngineBatch } from '../kv-store.ts'
+import { engineKey } from '../layout.ts'
+import type { Pause } from '../snapshot/index.ts'
+import type { MetadataFilter } from './metadata-filter.ts'
+import type { OverlayGeneration } from './overlay-generation.ts'
+
+/** A flush yields after this much work: about half a millisecond for small writes, and one for large ones. */
+const SLICE_OPS_MAX = 1024
+const SLICE_BYTES_MAX = 1024 * 1024
+
+export async function fillBatch(
+  batch: EngineBatch,
+  frozen: OverlayGeneration,
+  metadataFilter: MetadataFilter,
+  pause: Pause,
+): Promise<void> {
+  // The last write to a key wins, so the entries follow the runs that they override.
+  const parts: Pick<SortedRun, 'keys' | 'valueAt'>[] = frozen.sortedRuns.all()
+  for (const { keys, values } of frozen.parts())
+    parts.push({ keys, valueAt: (index) => values[index] as Uint8Array | null })
+  let ops = 0
+  let bytes = 0
+  for (const { keys, valueAt } of parts) {
+    for (let i = 0; i < keys.length; i++) {
+      const key = keys[i] as DataKey
+      const value = valueAt(i)
+      if (value !== null) {
+        if (isMetadataRow(key)) metadataFilter.add(key)
+        batch.put(engineKey(key), value)
+        bytes += value.length
+      } else if (!isMetadataRow(key) || !metadataFilter.lacks(key)) {
+        // Most metadata rows are deleted before they are ever flushed.
+        batch.delete(engineKey(key))
+      }
+      if (++ops < SLICE_OPS_MAX && bytes < SLICE_BYTES_MAX) continue
+      ops = 0
+      bytes = 0
+      await pause()
+    }
+  }
+}

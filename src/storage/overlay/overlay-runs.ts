@@ -1,0 +1,122 @@
+/**
+ * The sorted runs of one overlay generation. A run holds the writes of one ingested block or range delete, and costs no
+ * hash table entry, undo record or sorting per key. A later run overrides an earlier one.
+ */
+import { USER_KEYS_END } from '../data-keys.ts'
+import type { DataKey, KeyRange, SortedRun } from '../data-store.ts'
+import type { GroupId } from '../log-store.ts'
+import { lowerBound } from './overlay-keys.ts'
+
+/** Every lookup checks the bounds of every run, and every step of a scan compares the runs in its range. */
+const RUNS_MAX = 32
+/** The memory of a key string and its array slots, without its characters. */
+const KEY_OVERHEAD_BYTES = 48
+
+/** The part `[from, to)` of a run. It is never empty. */
+interface Slice {
+  readonly run: SortedRun
+  readonly from: number
+  readonly keys: readonly DataKey[]
+  /** The group that wrote it, until a state record covers it. */
+  uncoveredGroup: GroupId | undefined
+}
+
+export class OverlayRuns {
+  /** Oldest first. */
+  #slices: Slice[] = []
+  #bytes = 0
+
+  /** The memory in use. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get isEmpty(): boolean {
+    return this.#slices.length === 0
+  }
+
+  get isFull(): boolean {
+    return this.#slices.length >= RUNS_MAX
+  }
+
+  /** The number of writes. A key counts once for each run. */
+  get size(): number {
+    return this.#slices.reduce((sum, { keys }) => sum + keys.length, 0)
+  }
+
+  /** The keys of each run. */
+  keys(): (readonly DataKey[])[] {
+    return this.#slices.map(({ keys }) => keys)
+  }
+
+  /** The runs in the order in which they must be written to the engine. */
+  all(): SortedRun[] {
+    return this.#slices.map(({ run, from, keys }) =>
+      keys === run.keys ? run : { ...run, keys, valueAt: (index) => run.valueAt(from + index) },
+    )
+  }
+
+  /** Returns the value, null for a tombstone, or undefined if no run has the key. */
+  get(key: DataKey): Uint8Array | null | undefined {
+    for (let i = this.#slices.length - 1; i >= 0; i--) {
+      const { run, from, keys } = this.#slices[i] as Slice
+      if (key < (keys[0] as DataKey) || key > (keys[keys.length - 1] as DataKey)) continue
+      const position = lowerBound(keys, key)
+      if (keys[position] === key) return run.valueAt(from + position)
+    }
+    return undefined
+  }
+
+  /** Adds a run that no state record covers yet. It must not be empty. */
+  add(group: GroupId, run: SortedRun): void {
+    const slice = { run, from: 0, keys: run.keys, uncoveredGroup: group }
+    this.#slices.push(slice)
+    this.#bytes += weigh(slice)
+  }
+
+  cover(group: GroupId): void {
+    for (const slice of this.#slices) if (slice.uncoveredGroup === group) slice.uncoveredGroup = undefined
+  }
+
+  /** Moves the runs that no state record covers to the next generation, which must have none. */
+  moveUncovered(next: OverlayRuns): void {
+    next.#replace(this.#slices.filter(({ uncoveredGroup }) => uncoveredGroup !== undefined))
+    this.#replace(this.#slices.filter(({ uncoveredGroup }) => uncoveredGroup === undefined))
+  }
+
+  /** Drops the writes in the range, and the group's uncovered runs. After a split, a run spans several groups. */
+  drop(group: GroupId, { start, end = USER_KEYS_END }: KeyRange): void {
+    const kept = this.#slices.flatMap((slice) => {
+      if (slice.uncoveredGroup === group) return []
+      const { from, keys } = slice
+      const [first, after] = [lowerBound(keys, start), lowerBound(keys, end)]
+      if (first >= after) return [slice]
+      return [
+        { ...slice, keys: keys.slice(0, first) },
+        { ...slice, from: from + after, keys: keys.slice(after) },
+      ].filter((part) => part.keys.length > 0)
+    })
+    this.#replace(kept)
+  }
+
+  /** The writes in a range of user keys, including tombstones, and their approximate size. */
+  estimate({ start, end = USER_KEYS_END }: KeyRange): { bytes: number; keys: number } {
+    const sum = { bytes: 0, keys: 0 }
+    for (const { run, keys } of this.#slices) {
+      const count = Math.max(0, lowerBound(keys, end) - lowerBound(keys, start))
+      sum.keys += count
+      sum.bytes += (run.bytes * count) / run.keys.length
+    }
+    return sum
+  }
+
+  #replace(slices: Slice[]): void {
+    this.#slices = slices
+    this.#bytes = slices.reduce((sum, slice) => sum + weigh(slice), 0)
+  }
+}
+
+/** A slice retains its whole run. */
+function weigh({ run }: Slice): number {
+  return run.bytes + KEY_OVERHEAD_BYTES * run.keys.length
+}

@@ -1,0 +1,128 @@
+/** Sorted runs on each engine. `model.test.ts` interleaves them with single writes, flushes and crashes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type DataStore, MemoryDisk, type PinnedData } from '../../../src/storage/index.ts'
+import { describeIndex, expiring } from './records.ts'
+import { bytes, engines, openStore, runOf, text } from './support.ts'
+
+const ALL = { start: '', end: undefined }
+const KEYS = Array.from({ length: 200 }, (_, i) => `k${100 + i}`)
+
+const filled = (value: string | null, keys = KEYS) =>
+  runOf(
+    keys,
+    keys.map(() => value),
+  )
+const open = (disk = new MemoryDisk()): Promise<DataStore> => openStore({ kind: 'memory', disk })
+
+function flush(store: DataStore, group = 7): Promise<void> {
+  store.setState(group, bytes('state'))
+  return store.flush()
+}
+
+/** Counts the records with each value. */
+async function tally(source: Pick<PinnedData, 'scan'>): Promise<Record<string, number>> {
+  const { items } = await source.scan({ ...ALL, reverse: false, itemsMax: 100_000, bytesMax: 1 << 30, keysOnly: false })
+  const counts: Record<string, number> = {}
+  for (const { value } of items) counts[String(text(value))] = (counts[String(text(value))] ?? 0) + 1
+  return counts
+}
+
+for (const { name, missing, place } of engines) {
+  test(`${name}: runs and single writes take effect in their order`, { skip: missing }, async () => {
+    const engine = place()
+    const store = await openStore(engine)
+    store.put(7, 'k100', bytes('before'))
+    store.writeRun(7, filled('first'))
+    store.put(7, 'k101', bytes('between'))
+    store.put(7, 'k299', bytes('between'))
+    store.writeRun(7, filled(null, KEYS.slice(50)))
+    store.put(7, 'k150', bytes('after'))
+    const expected = { first: 49, between: 1, after: 1 }
+    assert.deepEqual(await tally(store), expected)
+    await flush(store)
+    await store.close()
+    const reopened = await openStore(engine)
+    assert.deepEqual(await tally(reopened), expected)
+    await reopened.close()
+  })
+}
+
+test('a run is built only when it is read or flushed, and counts as memory until then', async () => {
+  const store = await open()
+  const run = filled('x'.repeat(1000))
+  const built: number[] = []
+  store.writeRun(7, { ...run, valueAt: (index) => (built.push(index) ? run.valueAt(index) : null) })
+  assert.equal(store.peek('k105')?.length, 1000)
+  assert.deepEqual(built, [5])
+  assert.ok(store.overlayBytes > run.bytes)
+  assert.deepEqual(await store.approximateSize({ start: 'k200', end: undefined }), { bytes: run.bytes / 2, keys: 100 })
+  await flush(store)
+  assert.equal(built.length, 1 + KEYS.length)
+  assert.equal(store.overlayBytes, 0)
+})
+
+test('runs beyond the limit of a generation keep their order', async () => {
+  const store = await open()
+  for (let i = 0; i < 40; i++) store.writeRun(7, filled(String(i), KEYS.slice(i)))
+  const expected = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [i, i < 39 ? 1 : KEYS.length - 39]))
+  assert.deepEqual(await tally(store), expected)
+  await flush(store)
+  assert.deepEqual(await tally(store), expected)
+})
+
+test('a flushed run replaces cached records and cached generations', async () => {
+  const store = await open()
+  store.put(7, 'k100', bytes('in the read cache'))
+  await flush(store)
+  await store.getMany(['k100'])
+  store.put(7, 'k101', bytes('in a cached generation'))
+  await flush(store)
+  assert.ok(store.peek('k100') && store.peek('k101'), 'both are cached')
+  store.writeRun(7, filled('new'))
+  await flush(store)
+  assert.deepEqual((await store.getMany(['k100', 'k101'])).map(text), ['new', 'new'])
+})
+
+test('a view has the runs written before it was pinned', async () => {
+  const store = await open()
+  const views = [store.pin(ALL)]
+  for (const run of [filled('old'), filled(null, KEYS.slice(10))]) {
+    store.writeRun(7, run)
+    views.push(store.pin(ALL))
+  }
+  await flush(store)
+  assert.deepEqual(await Promise.all(views.map(tally)), [{}, { old: 200 }, { old: 10 }])
+})
+
+test('the records of a run enter the expiry index', async () => {
+  const store = await open()
+  const valueAt = (index: number): Uint8Array => (index % 100 === 1 ? expiring(900 - index) : bytes('v'))
+  store.writeRun(7, { keys: KEYS, bytes: 1000, mayExpire: true, valueAt })
+  assert.equal(store.takeEarliestExpiry(), 799)
+  await flush(store)
+  assert.deepEqual(await describeIndex(store), ['k201@799', 'k101@899'])
+})
+
+test('a flush leaves out a run that no state record covers', async () => {
+  const disk = new MemoryDisk()
+  const store = await open(disk)
+  store.writeRun(7, filled('covered'))
+  store.setState(7, bytes('state'))
+  store.writeRun(7, filled('uncovered'))
+  await flush(store, 8)
+  assert.deepEqual(await tally(store), { uncovered: 200 })
+  disk.crash()
+  assert.deepEqual(await tally(await open(disk)), { covered: 200 })
+})
+
+test('removing a shard that was split from the middle of a run keeps the rest of the run', async () => {
+  const store = await open()
+  store.writeRun(7, runOf(KEYS, KEYS))
+  store.setState(7, bytes('state'))
+  await store.destroyGroup(8, { start: 'k102', end: 'k298' })
+  const read = async (): Promise<unknown> => (await store.getMany(['k101', 'k102', 'k297', 'k298'])).map(text)
+  assert.deepEqual(await read(), ['k101', undefined, undefined, 'k298'])
+  await flush(store)
+  assert.deepEqual(await read(), ['k101', undefined, undefined, 'k298'])
+})
