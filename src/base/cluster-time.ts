@@ -47,6 +47,8 @@ export const FORMAT_STAGED_RECEIPTS = 9
 export const FORMAT_READ_LIMIT = 9
 /** A command that touches a key takes a shard revision, which orders it in the change stream. */
 export const FORMAT_TOUCH_REVISIONS = 9
+/** Adds the command that ingests a sorted block. */
+export const FORMAT_INGEST = 10
 /** The newest format that this release reads. State machines and storage must support every format up to it. */
 export const FORMAT_READ = Math.max(
   FORMAT_TTL,
@@ -59,4 +61,5 @@ export const FORMAT_READ = Math.max(
   FORMAT_STAGED_RECEIPTS,
   FORMAT_READ_LIMIT,
   FORMAT_TOUCH_REVISIONS,
+  FORMAT_INGEST,
 )

@@ -1,6 +1,7 @@
 /** The replicated state machines for data shards and the placement driver. See docs/internals/state-machine.md. */
 export { ByteReader } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
+export { expandRun } from './expand-run.ts'
 export {
   commandRangeEpoch,
   decodeKvCommand,
@@ -14,6 +15,7 @@ export {
 export { commandFootprint, commandKeys, type Footprint } from './kv/command-keys.ts'
 export { hasTouchRevision } from './kv/extended-commands.ts'
 export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
+export { blockOf } from './kv/ingest-command.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
 export { limitedBytesOf, withReadLimit } from './kv/read-limit.ts'
 export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'

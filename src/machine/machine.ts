@@ -1,4 +1,4 @@
-import type { DataKey, KeyRange, LazyPut, LazyRow } from '../storage/index.ts'
+import type { DataKey, KeyRange, LazyPut, LazyRow, SortedRun } from '../storage/index.ts'
 import type { LockTable } from './kv/txn/lock-table.ts'
 import type { Comparison } from './kv/types.ts'
 
@@ -48,6 +48,8 @@ export interface MachineData {
   put(key: DataKey, value: Uint8Array): void
   /** `revision` is the revision of the deletion. `isExpired` marks a deletion by TTL. */
   delete(key: DataKey, revision: number, isExpired?: boolean): void
+  /** Equivalent to a `put` or `delete` for each key. The writes take consecutive revisions from `firstRevision`. */
+  writeRun(run: SortedRun, firstRevision: number): void
   /** Removes an expiry index entry. Must be called before the key's new record is put. */
   forgetDue(key: DataKey, dueMs: number): void
   /** Starts or extends the retention of change history for watches, optionally with previous values. */

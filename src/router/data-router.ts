@@ -13,7 +13,7 @@ import {
 } from '../protocol/index.ts'
 import { sendAtomicBatch } from './atomic-batch.ts'
 import { withReservation } from './backpressure.ts'
-import { ingest } from './bulk/ingest.ts'
+import { Ingestion } from './bulk/ingest.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { commit } from './commit.ts'
 import { coordinate } from './coordinate.ts'
@@ -86,6 +86,7 @@ export class DataRouter implements StoreRouter {
   /** The lock resolver, which the local store also uses. */
   readonly locks: LockResolver
   readonly #snapshots: Snapshots
+  readonly #ingestion: Ingestion
 
   /** `close` releases the resources that this router owns. */
   constructor(context: RoutingContext, locks: LockResolver, close: () => Promise<void>) {
@@ -96,6 +97,7 @@ export class DataRouter implements StoreRouter {
     this.admin = new ClusterAdmin(context)
     this.#watches = new WatchHub(context)
     this.#snapshots = new Snapshots(context)
+    this.#ingestion = new Ingestion(context, this)
   }
 
   get(
@@ -326,7 +328,7 @@ export class DataRouter implements StoreRouter {
   }
 
   ingest(puts: Parameters<StoreRouter['ingest']>[0], options: CallOptions): Promise<void> {
-    return ingest(this.#context, this, puts, options)
+    return this.#ingestion.write(puts, options)
   }
 
   raiseRevisions(revision: number, options: CallOptions = {}): Promise<void> {

@@ -49,6 +49,8 @@ export interface CallTarget {
   readonly store?: StoreId | undefined
   /** The reply to assume if `store` is unreachable, or if the receiver runs a release that lacks the request. */
   readonly unserved?: Reply
+  /** Set if the caller has an alternative to the request, so that the call must not wait for a format upgrade. */
+  readonly hasFallback?: boolean
 }
 
 export class RoutedCall implements CallAccount {
@@ -400,6 +402,7 @@ export class RoutedCall implements CallAccount {
   /** A format upgrade gets half of the timeout, which leaves the caller time for a fallback. */
   #stopsWaitingForFormat({ reason }: ErrorValue): boolean {
     if (reason !== 'format-pending') return reason === 'upgrade-required'
+    if (this.#target.hasFallback === true) return true
     return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.startedMs + this.#deadlineMs) / 2
   }
 

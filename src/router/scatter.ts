@@ -19,6 +19,8 @@ export interface Scatter<Item, Result> {
   readonly options: CallOptions
   /** Set for an idempotent write. */
   readonly retry?: IdempotentRetry | undefined
+  /** See `CallTarget`. */
+  readonly hasFallback?: boolean
   request(shard: Shard, part: readonly Item[], which: Part): Request
   /** One result per item of the part. */
   results(reply: Reply, which: Part): readonly Result[]
@@ -153,15 +155,17 @@ class PartTarget<Item, Result> implements CallTarget {
   readonly isRead: boolean
   readonly anyReplica: boolean
   readonly retry: IdempotentRetry | undefined
+  readonly hasFallback: boolean
   readonly #job: Job<Item, Result>
   readonly #part: Part
   readonly #items: readonly Item[]
 
   constructor(job: Job<Item, Result>, part: Part) {
-    const { items, isRead, anyReplica } = job.work
+    const { items, isRead, anyReplica, hasFallback = false } = job.work
     this.isRead = isRead
     this.anyReplica = anyReplica
     this.retry = part.retry
+    this.hasFallback = hasFallback
     this.#job = job
     this.#part = part
     this.#items = part.positions.map((position) => present(items[position], 'item'))

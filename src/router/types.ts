@@ -372,7 +372,7 @@ export interface Router {
   count(request: CountRequest, options: CallOptions): Promise<CountResponse>
   /** Deletes a range in key order, one atomic slice at a time. */
   deleteRange(start: Key, end: Key | undefined, options: DeleteRangeOptions): Promise<DeleteRangeResponse>
-  /** Writes puts in ascending key order, yielding to other requests. It is not atomic. */
+  /** Writes unconditional puts with ascending keys, within `batchBytesMax`, yielding to other requests. Not atomic. */
   ingest(puts: readonly (KvOperation & { readonly kind: 'put' })[], options: CallOptions): Promise<void>
   /** Makes all later writes take revisions above `revision`, which must not exceed `LIMITS.raisedRevisionMax`. */
   raiseRevisions(revision: number, options?: CallOptions): Promise<void>

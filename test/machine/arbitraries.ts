@@ -16,6 +16,7 @@ import type {
   KvWrite,
   PreparedParticipant,
 } from '../../src/machine/index.ts'
+import { blockOf } from '../../src/machine/index.ts'
 import { FLAG_READ_LIMIT, FLAG_TOUCH_REVISION } from '../../src/machine/kv/extended-commands.ts'
 
 export const key: fc.Arbitrary<string> = fc.oneof(
@@ -211,10 +212,36 @@ export const partCommand: fc.Arbitrary<KvCommand> = fc.oneof(
   }),
 )
 
+/** The puts of one block. */
+export const sortedPuts = fc
+  .uniqueArray(
+    fc.record({
+      kind: fc.constant('put' as const),
+      key,
+      value: fc.uint8Array({ maxLength: 20 }),
+      condition: fc.constant({ kind: 'none' } as const),
+      ttlSeconds: fc.option(fc.integer({ min: 1, max: 1e9 }), { nil: undefined, freq: 2 }),
+    }),
+    { minLength: 1, maxLength: 6, selector: ({ key }) => key },
+  )
+  .map((puts) => puts.toSorted((one, other) => (one.key < other.key ? -1 : 1)))
+
+const ingest = fc
+  .tuple(epoch, sortedPuts.map(blockOf), moment)
+  .map(
+    ([rangeEpoch, block, ttlStartMs]): KvCommand => ({
+      kind: 'ingest',
+      rangeEpoch,
+      block,
+      ...(block.ttlSeconds && { ttlStartMs }),
+    }),
+  )
+
 /** The same, with some wrapped as idempotent writes. */
 export const command: fc.Arbitrary<KvCommand> = fc.oneof(
   { weight: 3, arbitrary: anyEpoch },
   { weight: 1, arbitrary: partCommand },
+  { weight: 1, arbitrary: ingest },
   {
     weight: 1,
     arbitrary: fc

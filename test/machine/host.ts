@@ -4,6 +4,7 @@ import { isMetadataRow, LIMITS } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
+  expandRun,
   type KvCommand,
   type KvExpiry,
   type KvIdempotentWrite,
@@ -51,6 +52,7 @@ export class Data {
       forgetDue: (key, dueMs) => {
         this.due.delete(`${dueMs} ${key}`)
       },
+      writeRun: (run, firstRevision) => expandRun(run, firstRevision, { put, delete: remove }),
       keepChanges: () => assert.fail('nobody watches'),
       putMetadata: put,
       deleteMetadata: remove,

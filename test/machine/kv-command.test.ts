@@ -27,7 +27,7 @@ function plainObjects(value: unknown): unknown {
 
 /** Buffers and plain arrays with the same bytes are the same to us; so are objects whatever their prototype. */
 function plain(value: KvCommand): unknown {
-  if (value.kind === 'prepare' || value.kind === 'decide') return plainObjects(value)
+  if (value.kind === 'prepare' || value.kind === 'decide' || value.kind === 'ingest') return plainObjects(value)
   if (value.kind === 'once') return { ...value, once: { ...value.once }, command: plain(value.command) }
   if (value.kind === 'expire') return { ...value, rows: value.rows.map((row) => ({ ...row })) }
   if (value.kind !== 'operations' && value.kind !== 'transaction') return { ...value }

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import {
   decodeRecord,
   encodeKvCommand,
+  expandRun,
   type KvCommand,
   KvMachine,
   type KvOperation,
@@ -57,6 +58,7 @@ class Host {
         this.deletions.push([key, revision])
       },
       forgetDue: () => assert.fail('nothing here has a lifetime'),
+      writeRun: (run, firstRevision) => expandRun(run, firstRevision, data),
       keepChanges: (withPrevious) => this.watched.push(withPrevious),
       putMetadata: () => assert.fail('nothing here is repeated'),
       deleteMetadata: () => assert.fail('nothing here is repeated'),

@@ -9,6 +9,7 @@ import { isMetadataRow, ownerOfRow } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
+  expandRun,
   type KvAttempt,
   type KvCheck,
   type KvCommand,
@@ -84,6 +85,7 @@ class Cluster {
         return { row }
       },
       deleteLazily: ({ row }) => remove(row.name),
+      writeRun: (run, firstRevision) => expandRun(run, firstRevision, data),
       keepChanges: () => assert.fail('nobody watches'),
       forgetDue: () => {},
     }

@@ -6,6 +6,7 @@ import { FORMAT_TTL, LIMITS } from '../../src/base/index.ts'
 import {
   decodeRecord,
   encodeKvCommand,
+  expandRun,
   type KvCommand,
   type KvExpiry,
   KvMachine,
@@ -56,6 +57,7 @@ class Host {
         this.records.delete(key)
         if (isExpired === true) this.expired.push(key)
       },
+      writeRun: (run, firstRevision) => expandRun(run, firstRevision, data),
       keepChanges: () => assert.fail('nobody watches'),
       forgetDue: (key, dueMs) => {
         this.rows.delete(`${dueMs} ${key}`)

@@ -102,8 +102,10 @@ test('the log of a killed 0.3.0 store is replayed, and the first batch of many r
   }
 })
 
-/** Opens an embedded store and waits until TTLs are available. */
-async function needLifetimes(directory: string): Promise<void> {
+async function withNode(
+  directory: string,
+  use: (node: Awaited<ReturnType<typeof openNode>>) => Promise<unknown>,
+): Promise<void> {
   const hub = createMemoryHub({ clock: systemClock })
   const world = { clock: systemClock, random: systemRandom }
   const node = await openNode({
@@ -122,11 +124,39 @@ async function needLifetimes(directory: string): Promise<void> {
       openMemoryTransport(hub, { clusterId: 'test', address: 's1', incarnation, ...world }),
   })
   try {
-    await poll('lifetimes are in use', 5_000, () => node.store.formats.unavailableReason(FORMAT_TTL) === undefined)
+    await use(node)
   } finally {
     await node.close()
   }
 }
+
+test('the log of a killed 0.4.0 store is replayed, and only an ingest adopts format 10', async (t) => {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-9-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  // Its last entries delete 598 keys as a range, a third of them with a TTL, and put `last`.
+  unpack('format-9', directory)
+  const expected = { apple: KEYS.apple, count: '65', last: 'value of last', 'range/100': 'v', 'range/699': 'v' }
+  const check = async (contents: Record<string, string>, format: number): Promise<void> => {
+    const store = await openStore(directory, { shards: 3 })
+    try {
+      const found: Record<string, string> = {}
+      for await (const { key, value } of store.text().scan()) found[key] = value
+      assert.deepEqual(found, contents)
+      assert.equal((await store.getEntry('last'))?.revision, 1199)
+      await store.deleteRange({ prefix: 'absent/' })
+    } finally {
+      await store.close()
+    }
+    assert.equal(markOf(directory), format)
+  }
+  await check(expected, 9)
+  await withNode(directory, async ({ router }) => {
+    const put = { kind: 'put', key: 'kiwi', value: Buffer.from(KEYS.kiwi), condition: { kind: 'none' } } as const
+    const marked = poll('the directory is marked', 60_000, () => markOf(directory) === 10)
+    await Promise.all([router.ingest([put], { timeoutMs: 60_000 }), marked])
+  })
+  await check({ ...expected, kiwi: KEYS.kiwi }, 10)
+})
 
 test('a directory from before TTLs opens intact, and is upgraded only on their first use', async (t) => {
   const directory = mkdtempSync(path.join(os.tmpdir(), 'flotilla-format-2-'))
@@ -139,6 +169,8 @@ test('a directory from before TTLs opens intact, and is upgraded only on their f
     await store.close()
     assert.deepEqual(found, { ...KEYS, yam: 'value of yam' })
     assert.equal(markOf(directory), format)
-    await needLifetimes(directory)
+    await withNode(directory, ({ store }) =>
+      poll('TTLs are available', 5_000, () => store.formats.unavailableReason(FORMAT_TTL) === undefined),
+    )
   }
 })

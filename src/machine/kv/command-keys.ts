@@ -9,7 +9,7 @@ export function commandKeys(bytes: Uint8Array): readonly Key[] {
 }
 
 export interface Footprint {
-  /** The keys of `commandKeys`, with the values of puts. */
+  /** The keys of `commandKeys`, with the values of single puts. */
   readonly items: readonly { readonly key: Key; readonly value?: Uint8Array | undefined }[]
   /** Set for an atomic multi-key command. A split inside the span would turn it into a cross-shard transaction. */
   readonly span?: { readonly first: Key; readonly last: Key } | undefined
@@ -28,6 +28,7 @@ function unwrapped(bytes: Uint8Array): KvCommand | undefined {
 }
 
 function itemsOf(command: KvCommand): Footprint['items'] {
+  if (command.kind === 'ingest') return command.block.keys.map((key) => ({ key }))
   return command.kind === 'delete-range' ? [{ key: command.start }] : operationsOf(command)
 }
 

@@ -15,6 +15,7 @@ import {
   FORMAT_DEDUP,
   FORMAT_EXTENDED,
   FORMAT_FIRST,
+  FORMAT_INGEST,
   FORMAT_LOCKS,
   FORMAT_READ_LIMIT,
   FORMAT_REVISIONS,
@@ -66,6 +67,7 @@ import {
   FORMAT_IDEMPOTENT,
   innerFormat,
 } from './idempotency/envelope.ts'
+import { decodeIngest, encodeIngest, FLAG_BLOCK_TTLS, FORMAT_BLOCK } from './ingest-command.ts'
 import { addsData, isWrite } from './operation-table.ts'
 import { decodeTransaction, encodeTransaction, FLAG_TTL, FORMAT_TRANSACTION } from './txn/transaction-command.ts'
 import {
@@ -189,6 +191,13 @@ const COMMANDS: Readonly<Record<number, CommandSpec>> = {
     mayPut: false,
     decode: decodeRaise,
   },
+  [FORMAT_BLOCK]: {
+    flagsMax: FLAG_BLOCK_TTLS,
+    clusterFormat: () => FORMAT_INGEST,
+    needsTime: (flags) => flags === FLAG_BLOCK_TTLS,
+    mayPut: true,
+    decode: decodeIngest,
+  },
 }
 
 export interface MalformedCommand {
@@ -217,6 +226,8 @@ function encodeByKind(command: KvCommand): Uint8Array {
       return encodeDecide(command)
     case 'finish':
       return encodeFinish(command)
+    case 'ingest':
+      return encodeIngest(command)
     case 'expire':
       return encodeExpire(command)
     case 'watched':
@@ -300,7 +311,7 @@ export function withClusterTime(command: Uint8Array, timeMs: number): Uint8Array
 /** Returns a flagged copy of a command that may touch a key. `valueReads` is undefined if it is unknown. */
 export function withTouchRevision(command: Uint8Array, valueReads: number | undefined): Uint8Array {
   const mayTouch = command[0] === FORMAT_FINISH || (valueReads !== 0 && commandNeedsTime(command))
-  if (!mayTouch) return command
+  if (!mayTouch || command[0] === FORMAT_BLOCK) return command
   const flagged = Buffer.from(command)
   flagged[1] = (command[1] as number) | FLAG_TOUCH_REVISION
   return flagged
@@ -324,11 +335,12 @@ export function withLargerSlice(bytes: Uint8Array): Uint8Array {
 export function commandPuts(command: Uint8Array): boolean {
   if (COMMANDS[command[0] as number]?.mayPut === false) return false
   const decoded = decodeKvCommand(command)
-  return decoded.kind === 'malformed' || operationsOf(decoded).some(addsData)
+  return decoded.kind === 'malformed' || decoded.kind === 'ingest' || operationsOf(decoded).some(addsData)
 }
 
-/** False for a batch of unconditional puts, which then needs no decoding before it is applied. */
+/** False for a block or a batch of unconditional puts, which then needs no decoding before it is applied. */
 export function commandReads(command: Uint8Array): boolean {
+  if (command[0] === FORMAT_BLOCK) return false
   const hasFlag = command[0] === FORMAT_OPERATIONS || command[0] === FORMAT_TTL_OPERATIONS
   return !hasFlag || ((command[1] as number) & FLAG_READS) !== 0
 }

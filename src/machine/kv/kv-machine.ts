@@ -22,7 +22,8 @@ import {
   revisionFloor,
   unreachable,
 } from '../../base/index.ts'
-import type { MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
+import type { SortedRun } from '../../storage/index.ts'
+import type { FoundKey, MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
   commandFormat,
   commandNeedsTime,
@@ -38,6 +39,7 @@ import { hasReadLimit, hasTouchRevision, needsExtendedFlag } from './extended-co
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
 import { dedupRow } from './idempotency/dedup-record.ts'
 import { receiptRow } from './idempotency/receipts.ts'
+import { recordsOfBlock } from './ingest-command.ts'
 import { encodeState, readState } from './machine-state.ts'
 import { needsRecord, specOf } from './operation-table.ts'
 import { limitedBytesOf, OVERSIZED, valueKeysOf } from './read-limit.ts'
@@ -226,6 +228,7 @@ export class KvMachine implements StateMachine<KvResult> {
         // A key can have several expired index entries, but is fetched once.
         for (const key of new Set(decoded.rows.map((row) => row.key))) needs.heads.push(key)
         return
+      case 'ingest':
       case 'watched':
       case 'raise-revision':
         return
@@ -270,6 +273,8 @@ export class KvMachine implements StateMachine<KvResult> {
         return decoded.rangeEpoch === this.#shard.epoch.range
           ? this.#participant.finish(decoded, this.#clockMs, data)
           : STALE_EPOCH
+      case 'ingest':
+        return this.#ingest(decoded, data)
       case 'expire':
         return this.#expire(decoded, data)
       case 'watched':
@@ -374,6 +379,19 @@ export class KvMachine implements StateMachine<KvResult> {
     return index === undefined ? this.#writer.atomic(transaction.operations, data) : { kind: 'conflict', index }
   }
 
+  #ingest(command: KvCommand & { kind: 'ingest' }, data: MachineData): KvResult {
+    const { rangeEpoch, block, ttlStartMs } = command
+    const [start, last] = [present(block.keys[0], 'a key'), present(block.keys.at(-1), 'a key')]
+    if (rangeEpoch !== this.#shard.epoch.range || !this.#covers(start) || !this.#covers(last)) return STALE_EPOCH
+    const conflict = this.#participant.locks?.againstAny(block.keys, 'write')
+    if (conflict !== undefined) return { kind: 'locked', ...conflict }
+    if (ttlStartMs === 0) return UNSTAMPED
+    if (ttlStartMs !== undefined) this.#advanceClock(ttlStartMs)
+    const firstRevision = this.#writer.reserveRevisions(block.keys.length)
+    data.writeRun(recordsOfBlock(command, firstRevision), firstRevision)
+    return DONE
+  }
+
   #deleteRange(command: KvCommand & { kind: 'delete-range' }, data: MachineData): KvResult {
     const { start, end, keysMax } = command
     if (end !== undefined && end <= start) return { kind: 'delete-range', deleted: 0, more: false }
@@ -381,12 +399,9 @@ export class KvMachine implements StateMachine<KvResult> {
     const { count: deleted, conflict } = deletable(command, keys, this.#participant.locks)
     if (conflict !== undefined && deleted === 0) return { kind: 'locked', ...conflict }
     // Stale expiry index entries would delay other keys' expiry. The original command leaves them, and cannot change.
-    const cleansIndex = needsExtendedFlag(command)
-    for (let i = 0; i < deleted; i++) {
-      const { key, head } = present(keys[i], 'a key of the range')
-      if (cleansIndex) forgetDue(key, head, data)
-      data.delete(key, this.#writer.nextRevision())
-    }
+    const removed = keys.slice(0, deleted)
+    if (needsExtendedFlag(command)) for (const { key, head } of removed) forgetDue(key, head, data)
+    if (deleted > 0) data.writeRun(deletionsOf(removed), this.#writer.reserveRevisions(deleted))
     if (conflict === undefined && keys.length <= keysMax) return { kind: 'delete-range', deleted, more: false }
     return { kind: 'delete-range', deleted, more: true, next: `${keys[deleted - 1]?.key}\0` }
   }
@@ -418,6 +433,15 @@ export class KvMachine implements StateMachine<KvResult> {
   #advanceClock(clockMs: number): void {
     if (clockMs > this.#clockMs) this.#clockMs = clockMs
   }
+}
+
+function deletionsOf(found: readonly FoundKey[]): SortedRun {
+  const keys = found.map(({ key }) => key)
+  return { keys, bytes: keys.reduce((sum, key) => sum + key.length, 0), mayExpire: false, valueAt: deletion }
+}
+
+function deletion(): null {
+  return null
 }
 
 function lockTableOf(holds: readonly LockSet[]): LockTable | undefined {

@@ -145,10 +145,15 @@ export class RecordWriter {
   }
 
   nextRevision(): number {
-    const revision = this.revision + 1
-    if (!Number.isSafeInteger(revision)) assert(false, `the revision counter overflowed at ${revision}`)
-    this.revision = revision
-    return revision
+    return this.reserveRevisions(1)
+  }
+
+  /** Takes `count` consecutive revisions, and returns the first. */
+  reserveRevisions(count: number): number {
+    const last = this.revision + count
+    if (!Number.isSafeInteger(last)) assert(false, `the revision counter overflowed at ${last}`)
+    this.revision = last
+    return last - count + 1
   }
 
   /** Returns the record's revision. Repeated touches of a key in one command share one copy of its value. */
@@ -237,6 +242,10 @@ class StagedData implements MachineData {
 
   forgetDue(key: string, dueMs: number): void {
     this.forgotten.push({ key, dueMs })
+  }
+
+  writeRun(): never {
+    throw new Error('single-key operations must not write sorted runs')
   }
 
   putMetadata(): never {

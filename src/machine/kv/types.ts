@@ -81,6 +81,13 @@ export type KvCommand =
       /** The maximum number of keys to delete, from the start of the range. */
       readonly keysMax: number
     }
+  /** Unconditional puts in key order. Either all are applied or none, but watches report them one by one. */
+  | {
+      readonly kind: 'ingest'
+      readonly rangeEpoch: number
+      readonly block: KvBlock
+      readonly ttlStartMs?: number | undefined
+    }
   /** Proposed by the leader. Deletes each row whose stored expiry time still equals the given one. */
   | {
       readonly kind: 'expire'
@@ -124,6 +131,16 @@ export type KvCommand =
     }
   /** Resolves a participant's intents and releases its locks after the decision. */
   | ({ readonly kind: 'finish'; readonly rangeEpoch: number; readonly isCommitted: boolean } & ParticipantId)
+
+/** Records in strictly ascending key order, as columns. */
+export interface KvBlock {
+  readonly keys: readonly Key[]
+  /** The concatenated values, and the offset at which each ends. */
+  readonly values: Uint8Array
+  readonly valueEnds: Uint32Array
+  /** The TTL of each record, or 0. Undefined if no record has one. */
+  readonly ttlSeconds: Uint32Array | undefined
+}
 
 /** The payload of a commit decision. */
 export interface KvCommit {

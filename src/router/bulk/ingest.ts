@@ -1,55 +1,104 @@
 /**
- * Writes a sorted run of puts, shard by shard, at the pace that each leader admits. The puts travel as ordinary log
- * commands, so replication, locks, TTLs and watches apply to them, and older stores accept them.
+ * Writes sorted puts, shard by shard, at the pace that each leader admits. They travel as ingest commands, which request
+ * cluster format 10. Until it is adopted, they travel as ordinary batches, which every release accepts.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { present } from '../../base/index.ts'
-import type { KvOperation } from '../../machine/index.ts'
-import { FlotillaError } from '../../protocol/index.ts'
+import { LIMITS, present } from '../../base/index.ts'
+import { blockOf, encodeKvCommand, type KvOperation } from '../../machine/index.ts'
+import { type ErrorValue, FlotillaError } from '../../protocol/index.ts'
 import { deadlineOf, until } from '../route.ts'
 import type { RoutingContext } from '../routing-context.ts'
-import { contains } from '../scatter.ts'
+import { contains, scatter } from '../scatter.ts'
 import { send } from '../snapshot/take-snapshot.ts'
 import type { CallOptions, Router } from '../types.ts'
+import { writeResults } from '../write-shapes.ts'
 
 type Put = KvOperation & { readonly kind: 'put' }
 
-/** Every release accepts a command of this length, and applying it takes only a few milliseconds. */
-const COMMAND_PUTS_MAX = 1_000
 const ADMISSION_MS = 2_000
 const RETRY_MS = 200
+/** A rejected block is sent twice, so none is tried for this long. A format upgrade takes about as long. */
+const FALLBACK_MS = 2_000
 
-export async function ingest(
-  context: RoutingContext,
-  router: Pick<Router, 'batch'>,
-  puts: readonly Put[],
-  options: CallOptions,
-): Promise<void> {
-  const deadlineMs = deadlineOf(context, options)
-  await context.refresher.whenKnown(options.timeoutMs)
-  const write = async (run: readonly Put[]): Promise<void> => {
-    const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
-    await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
-    for (const result of await router.batch(run, { ...until(context, options, deadlineMs), atomic: false }))
+export class Ingestion {
+  readonly #context: RoutingContext
+  readonly #router: Pick<Router, 'batch'>
+  #fallbackUntilMs = Number.NEGATIVE_INFINITY
+
+  constructor(context: RoutingContext, router: Pick<Router, 'batch'>) {
+    this.#context = context
+    this.#router = router
+  }
+
+  async write(puts: readonly Put[], options: CallOptions): Promise<void> {
+    const context = this.#context
+    const deadlineMs = deadlineOf(context, options)
+    const remaining = (): CallOptions => until(context, options, deadlineMs)
+    await context.refresher.whenKnown(options.timeoutMs)
+    try {
+      await forAll(runsOf(context, puts, LIMITS.ingestRecordsMax), async (run) => {
+        const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+        await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
+        const rest = context.clock.nowMs() < this.#fallbackUntilMs ? run : await this.#writeBlock(run, remaining())
+        await forAll(runsOf(context, rest, LIMITS.batchOpsMax), (batch) => this.#writeBatch(batch, remaining()))
+      })
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error
+      const { code, message, retryable, outcome } = error
+      // Other puts may have been applied. Repeating them is harmless.
+      throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
+    }
+  }
+
+  /** Returns the puts that were rejected without effect because the cluster format is not in use. */
+  async #writeBlock(puts: readonly Put[], options: CallOptions): Promise<readonly Put[]> {
+    const errors = await scatter<Put, ErrorValue | undefined>(this.#context, {
+      items: puts,
+      keyOf: ({ key }) => key,
+      isRead: false,
+      anyReplica: false,
+      hasFallback: true,
+      options,
+      request: ({ id, epoch: { range: rangeEpoch } }, part) => {
+        const command = encodeKvCommand({ kind: 'ingest', rangeEpoch, block: blockOf(part) })
+        return { kind: 'write', shard: id, rangeEpoch, command }
+      },
+      results: (reply, { positions }) => {
+        // This throws if the command was malformed. The reply has no result per record.
+        writeResults(reply)
+        return positions.map(() => undefined)
+      },
+      failed: (error) => error,
+    })
+    const failure = errors.find((error) => error !== undefined && !lacksFormat(error))
+    if (failure !== undefined) throw new FlotillaError(failure)
+    const rejected = puts.filter((_, index) => errors[index] !== undefined)
+    if (rejected.length > 0) this.#fallbackUntilMs = this.#context.clock.nowMs() + FALLBACK_MS
+    return rejected
+  }
+
+  async #writeBatch(puts: readonly Put[], options: CallOptions): Promise<void> {
+    for (const result of await this.#router.batch(puts, { ...options, atomic: false }))
       if (!result.ok) throw new FlotillaError(result.error)
   }
-  // Wait for all runs, so that none is still being sent when the caller retries.
-  const results = await Promise.allSettled(runsOf(context, puts).map(write))
-  const failed = results.find((result) => result.status === 'rejected')
-  if (failed === undefined) return
-  if (!(failed.reason instanceof FlotillaError)) throw failed.reason
-  const { code, message, retryable, outcome } = failed.reason
-  // Other puts may have been applied. Repeating them is harmless.
-  throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
+}
+
+function lacksFormat({ code, reason, outcome }: ErrorValue): boolean {
+  return code === 'NOT_READY' && outcome === 'none' && (reason === 'upgrade-required' || reason === 'format-pending')
+}
+
+/** Waits for all runs even if one fails, so that none is still being sent when the caller retries. */
+async function forAll(runs: readonly (readonly Put[])[], write: (run: readonly Put[]) => Promise<void>): Promise<void> {
+  for (const result of await Promise.allSettled(runs.map(write))) if (result.status === 'rejected') throw result.reason
 }
 
 /** Divides each shard's puts evenly, because a store would take a short remainder for a foreground write. */
-function runsOf({ view }: RoutingContext, puts: readonly Put[]): (readonly Put[])[] {
+function runsOf({ view }: RoutingContext, puts: readonly Put[], lengthMax: number): (readonly Put[])[] {
   const runs: (readonly Put[])[] = []
   for (let from = 0, to = 0; from < puts.length; from = to) {
     const shard = present(view.locate((puts[from] as Put).key), 'the shard of a key')
     while (to < puts.length && contains(shard, (puts[to] as Put).key)) to++
-    const length = Math.ceil((to - from) / Math.ceil((to - from) / COMMAND_PUTS_MAX))
+    const length = Math.ceil((to - from) / Math.ceil((to - from) / lengthMax))
     for (let at = from; at < to; at += length) runs.push(puts.slice(at, Math.min(to, at + length)))
   }
   return runs

@@ -3,9 +3,9 @@
  * watched shard it also captures each entry's changes; other shards pay for one field check.
  */
 import { assert, present } from '../../base/index.ts'
-import { decodeRecord, hasTouchRevision, isAtomicCommand, type MachineData } from '../../machine/index.ts'
+import { decodeRecord, expandRun, hasTouchRevision, isAtomicCommand, type MachineData } from '../../machine/index.ts'
 import type { Change } from '../../protocol/index.ts'
-import type { DataKey, DataStore, LazyPut, LazyRow } from '../../storage/index.ts'
+import type { DataKey, DataStore, LazyPut, LazyRow, SortedRun } from '../../storage/index.ts'
 import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ChangeRetention } from './change-retention.ts'
@@ -57,16 +57,20 @@ export class AppliedView implements MachineData {
   }
 
   delete(key: DataKey, revision: number, isExpired = false): void {
+    if (this.#changes !== undefined) this.#captureDelete(key, revision, isExpired, this.#changes.keepsPrevious)
+    this.#data.delete(this.#group, key)
+  }
+
+  writeRun(run: SortedRun, firstRevision: number): void {
     if (this.#changes !== undefined) {
-      const previous = this.#changes.keepsPrevious ? this.#before(key) : undefined
-      // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
-      this.#captured.push({
-        change: { key, revision, value: undefined, isExpired, previous: previous?.value },
-        isKnown: previous !== undefined || this.truncated?.has(key) !== true,
-        dueMs: undefined,
+      const { keepsPrevious } = this.#changes
+      expandRun(run, firstRevision, {
+        put: (key, record) => this.#capturePut(key, record, keepsPrevious),
+        delete: (key, revision) => this.#captureDelete(key, revision, false, keepsPrevious),
       })
     }
-    this.#data.delete(this.#group, key)
+    this.writtenBytes += run.bytes
+    this.#data.writeRun(this.#group, run)
   }
 
   forgetDue(key: DataKey, dueMs: number): void {
@@ -130,6 +134,16 @@ export class AppliedView implements MachineData {
     const previous = withPrevious ? this.#before(key) : undefined
     const change = { key, revision, value, isExpired: false, previous: previous?.value }
     this.#captured.push({ change, isKnown: previous !== undefined, dueMs })
+  }
+
+  #captureDelete(key: DataKey, revision: number, isExpired: boolean, withPrevious: boolean): void {
+    const previous = withPrevious ? this.#before(key) : undefined
+    // Deletes always read the key first, except that a range delete omits previous values beyond its memory limit.
+    this.#captured.push({
+      change: { key, revision, value: undefined, isExpired, previous: previous?.value },
+      isKnown: previous !== undefined || this.truncated?.has(key) !== true,
+      dueMs: undefined,
+    })
   }
 
   /** Returns the key's current value, or undefined if it is neither in memory nor prefetched. */

@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib'
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { assert, bytesToLatin1 } from '../../base/index.ts'
-import { isAtomicCommand, type MachineData, recordRevision } from '../../machine/index.ts'
+import { expandRun, isAtomicCommand, type MachineData, recordRevision } from '../../machine/index.ts'
 import type { DataKey, DataStore } from '../../storage/index.ts'
 import type { Replica } from '../../store/index.ts'
 import type { KeyChange } from '../check/index.ts'
@@ -102,23 +102,35 @@ export class StateMonitor {
 
   /** `before`: the machine's revision. */
   #recording(data: MachineData, changes: KeyChange[], before: number): MachineData {
-    return {
-      get: (key) => data.get(key),
-      get found() {
-        return data.found
-      },
+    const observer: Pick<MachineData, 'put' | 'delete'> = {
       put: (key, value) => {
         const revision = recordRevision(value) ?? 0
         // Rewriting a record with only a new TTL is not a change.
         const isOld = revision <= before || changes.some((change) => change.revision === revision)
         if (!isOld) changes.push({ key, revision, isDeletion: false })
         this.#wrote(key, fingerprint(key, value))
+      },
+      delete: (key, revision) => {
+        changes.push({ key, revision, isDeletion: true })
+        this.#wrote(key, null)
+      },
+    }
+    return {
+      get: (key) => data.get(key),
+      get found() {
+        return data.found
+      },
+      put: (key, value) => {
+        observer.put(key, value)
         data.put(key, value)
       },
       delete: (key, revision, isExpired) => {
-        changes.push({ key, revision, isDeletion: true })
-        this.#wrote(key, null)
+        observer.delete(key, revision)
         data.delete(key, revision, isExpired)
+      },
+      writeRun: (run, firstRevision) => {
+        expandRun(run, firstRevision, observer)
+        data.writeRun(run, firstRevision)
       },
       keepChanges: (withPrevious) => data.keepChanges(withPrevious),
       forgetDue: (key, dueMs) => data.forgetDue(key, dueMs),

@@ -65,6 +65,7 @@ function draw(random: SeededRandom, newValue: () => string): Planned {
   if (roll < 35) return get()
   if (roll < 50) return touch(ttlSeconds)
   if (roll < 60) return remove()
+  if (roll < 66) return ingest(newValue(), ttlSeconds)
   return put(newValue(), roll < 90 ? ttlSeconds : undefined)
 }
 
@@ -84,6 +85,18 @@ function put(value: string, ttlSeconds: number | undefined): Planned {
     run: async (router, key, timeoutMs) => {
       expect('put', (await router.put(key, latin1ToBytes(value), NONE, { timeoutMs, ttlSeconds })).result)
       return { kind: 'put', value, ttlMs: ttlSeconds === undefined ? undefined : 1000 * ttlSeconds }
+    },
+  }
+}
+
+function ingest(value: string, ttlSeconds: number): Planned {
+  return {
+    text: `ingest for ${ttlSeconds} s`,
+    run: async (router, key, timeoutMs) => {
+      await router.ingest([{ kind: 'put', key, value: latin1ToBytes(value), condition: NONE, ttlSeconds }], {
+        timeoutMs,
+      })
+      return { kind: 'put', value, ttlMs: 1000 * ttlSeconds }
     },
   }
 }

@@ -12,10 +12,18 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'acknowledge an ingest with a failed put',
-    area: 'bulk',
+    area: 'ingest',
     file: 'src/router/bulk/ingest.ts',
     before: 'if (!result.ok) throw new FlotillaError(result.error)',
     after: 'if (!result.ok) return',
+    breaks: 'every record of an acknowledged ingest is durable',
+  },
+  {
+    id: 'acknowledge an ingest with a failed block',
+    area: 'ingest',
+    file: 'src/router/bulk/ingest.ts',
+    before: 'if (failure !== undefined) throw new FlotillaError(failure)',
+    after: 'if (failure !== undefined) return []',
     breaks: 'every record of an acknowledged ingest is durable',
   },
   {

@@ -11,6 +11,7 @@ import { EXPIRY_INDEX_MUTANTS } from './expiry-index-mutants.ts'
 import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { GROWTH_MUTANTS } from './growth-mutants.ts'
+import { INGEST_MUTANTS } from './ingest-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
 import { LOAD_MUTANTS } from './load-mutants.ts'
@@ -56,6 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...BULK_MUTANTS,
+  ...INGEST_MUTANTS,
   ...EXECUTOR_MUTANTS,
   ...MEMORY_MUTANTS,
   ...TRANSFER_MUTANTS,

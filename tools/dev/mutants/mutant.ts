@@ -39,6 +39,7 @@ export type Area =
   | 'transactions'
   | 'snapshots'
   | 'bulk'
+  | 'ingest'
   | 'backup'
   | 'transfer'
   | 'feeds'
@@ -117,6 +118,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/bulk.slow.test.ts',
     'test/process/backup-bulk.test.ts',
   ],
+  ingest: ['test/machine/ingest.test.ts', 'test/storage/data-store/sorted-runs.test.ts', 'test/store/ingest.test.ts'],
   transfer: [
     'test/transfer/parts.test.ts',
     'test/transfer/restore.slow.test.ts',
