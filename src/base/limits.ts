@@ -43,8 +43,6 @@ export const LIMITS = {
   rangeDeleteKeysMax: 512,
   /** The same from cluster format 8. Fewer entries save round trips, and each still applies in milliseconds. */
   extendedRangeDeleteKeysMax: 4096,
-  /** Records in one ingest entry. Applying them takes a few milliseconds even if the shard is watched. */
-  ingestRecordsMax: 4096,
   /** Keys removed by one expiry entry. Rechecking each during apply takes about 10 us. */
   expireKeysMax: 512,
   /** About 30 years. A key that must last longer needs no TTL. */

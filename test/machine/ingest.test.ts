@@ -3,14 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { FORMAT_INGEST, LIMITS } from '../../src/base/index.ts'
-import {
-  blockOf,
-  commandKeys,
-  decodeKvCommand,
-  encodeKvCommand,
-  type KvCommand,
-  withTouchRevision,
-} from '../../src/machine/index.ts'
+import { blockOf, commandKeys, decodeKvCommand, encodeKvCommand, type KvCommand } from '../../src/machine/index.ts'
 import { scaled } from '../support/scale.ts'
 import { sortedPuts } from './arbitraries.ts'
 import { Host } from './host.ts'
@@ -82,7 +75,6 @@ test('a store can tell the format, growth and keys of a block', () => {
   assert.equal(machine.format(bytes), FORMAT_INGEST)
   assert.equal(machine.grows(bytes), true)
   assert.deepEqual(commandKeys(bytes), ['a', 'b'])
-  assert.equal(machine.unknown(withTouchRevision(bytes, undefined)), undefined)
 })
 
 test('the encoding matches the golden bytes', () => {
@@ -103,7 +95,7 @@ test('the decoder rejects keys that do not ascend, and the encoder blocks beyond
     bytes.write(keys, bytes.length - 4)
     assert.equal(decodeKvCommand(bytes).kind, 'malformed')
   }
-  const many = Array.from({ length: LIMITS.ingestRecordsMax + 1 }, (_, i) => put(String(10_000 + i)))
+  const many = Array.from({ length: LIMITS.batchOpsMax + 1 }, (_, i) => put(String(10_000 + i)))
   assert.equal(decodeKvCommand(encodeKvCommand(ingest(many.slice(1)))).kind, 'ingest')
   const large = (key: string, extra = 0) => ({ key, value: new Uint8Array(LIMITS.valueBytesMax + extra) })
   for (const puts of [[], many, [large('a', 1)], [...'abcd'].map((key) => large(key)), [put('k'.repeat(4097))]])

@@ -58,7 +58,7 @@ test('an ingest uses batches until the cluster has adopted the format that it re
     await ingest(cluster, keys, 'requested')
     await adopted(cluster)
     await delay(3_000)
-    assert.deepEqual(await written('block'), ['ingest'])
+    assert.deepEqual(await written('block'), ['ingest', 'ingest'])
   })
 })
 

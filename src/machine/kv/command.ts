@@ -311,7 +311,7 @@ export function withClusterTime(command: Uint8Array, timeMs: number): Uint8Array
 /** Returns a flagged copy of a command that may touch a key. `valueReads` is undefined if it is unknown. */
 export function withTouchRevision(command: Uint8Array, valueReads: number | undefined): Uint8Array {
   const mayTouch = command[0] === FORMAT_FINISH || (valueReads !== 0 && commandNeedsTime(command))
-  if (!mayTouch || command[0] === FORMAT_BLOCK) return command
+  if (!mayTouch) return command
   const flagged = Buffer.from(command)
   flagged[1] = (command[1] as number) | FLAG_TOUCH_REVISION
   return flagged

@@ -73,7 +73,7 @@ export function decodeIngest(bytes: Uint8Array): KvCommand | string {
   const reader = new ByteReader(bytes, 2)
   const rangeEpoch = reader.u32()
   const count = reader.u16()
-  if (count > LIMITS.ingestRecordsMax) return `a block of ${count} records`
+  if (count > LIMITS.batchOpsMax) return `a block of ${count} records`
   const ttlStartMs = flags === FLAG_BLOCK_TTLS ? reader.u48() : undefined
   const keyLengths = new Uint16Array(count)
   let keyBytes = 0
@@ -90,7 +90,7 @@ export function decodeIngest(bytes: Uint8Array): KvCommand | string {
 }
 
 function violationOf({ keys, values, valueEnds, ttlSeconds }: KvBlock): string | undefined {
-  if (keys.length < 1 || keys.length > LIMITS.ingestRecordsMax) return `a block of ${keys.length} records`
+  if (keys.length < 1 || keys.length > LIMITS.batchOpsMax) return `a block of ${keys.length} records`
   let dataBytes = values.length
   let previous = ''
   for (let i = 0; i < keys.length; i++) {
@@ -108,7 +108,7 @@ function violationOf({ keys, values, valueEnds, ttlSeconds }: KvBlock): string |
   return undefined
 }
 
-/** Returns the block's records, which take consecutive revisions. They are encoded only when read or flushed. */
+/** Returns the block's records, which take consecutive revisions. Each is encoded on demand. */
 export function recordsOfBlock({ block, ttlStartMs = 0 }: Ingest, firstRevision: number): SortedRun {
   const { keys, valueEnds, ttlSeconds } = block
   // Copy the values, so that the run does not keep their network frame alive.

@@ -33,21 +33,27 @@ export class Ingestion {
   async write(puts: readonly Put[], options: CallOptions): Promise<void> {
     const context = this.#context
     const deadlineMs = deadlineOf(context, options)
-    const remaining = (): CallOptions => until(context, options, deadlineMs)
     await context.refresher.whenKnown(options.timeoutMs)
-    try {
-      await forAll(runsOf(context, puts, LIMITS.ingestRecordsMax), async (run) => {
-        const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
-        await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
-        const rest = context.clock.nowMs() < this.#fallbackUntilMs ? run : await this.#writeBlock(run, remaining())
-        await forAll(runsOf(context, rest, LIMITS.batchOpsMax), (batch) => this.#writeBatch(batch, remaining()))
-      })
-    } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error
-      const { code, message, retryable, outcome } = error
-      // Other puts may have been applied. Repeating them is harmless.
-      throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
-    }
+    // Wait for all runs, so that none is still being sent when the caller retries.
+    const results = await Promise.allSettled(
+      runsOf(context, puts).map((run) => this.#writeRun(run, options, deadlineMs)),
+    )
+    const failed = results.find((result) => result.status === 'rejected')
+    if (failed === undefined) return
+    if (!(failed.reason instanceof FlotillaError)) throw failed.reason
+    const { code, message, retryable, outcome } = failed.reason
+    // Other puts may have been applied. Repeating them is harmless.
+    throw new FlotillaError({ code, message, outcome: 'unknown', retryable: retryable || outcome === 'unknown' })
+  }
+
+  async #writeRun(run: readonly Put[], options: CallOptions, deadlineMs: number): Promise<void> {
+    const context = this.#context
+    const bytes = run.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
+    await admit(context, present(run[0], 'a put').key, bytes, deadlineMs)
+    const triesBlock = context.clock.nowMs() >= this.#fallbackUntilMs
+    const rest = triesBlock ? await this.#writeBlock(run, until(context, options, deadlineMs)) : run
+    for (const result of await this.#router.batch(rest, { ...until(context, options, deadlineMs), atomic: false }))
+      if (!result.ok) throw new FlotillaError(result.error)
   }
 
   /** Returns the puts that were rejected without effect because the cluster format is not in use. */
@@ -76,29 +82,19 @@ export class Ingestion {
     if (rejected.length > 0) this.#fallbackUntilMs = this.#context.clock.nowMs() + FALLBACK_MS
     return rejected
   }
-
-  async #writeBatch(puts: readonly Put[], options: CallOptions): Promise<void> {
-    for (const result of await this.#router.batch(puts, { ...options, atomic: false }))
-      if (!result.ok) throw new FlotillaError(result.error)
-  }
 }
 
 function lacksFormat({ code, reason, outcome }: ErrorValue): boolean {
   return code === 'NOT_READY' && outcome === 'none' && (reason === 'upgrade-required' || reason === 'format-pending')
 }
 
-/** Waits for all runs even if one fails, so that none is still being sent when the caller retries. */
-async function forAll(runs: readonly (readonly Put[])[], write: (run: readonly Put[]) => Promise<void>): Promise<void> {
-  for (const result of await Promise.allSettled(runs.map(write))) if (result.status === 'rejected') throw result.reason
-}
-
 /** Divides each shard's puts evenly, because a store would take a short remainder for a foreground write. */
-function runsOf({ view }: RoutingContext, puts: readonly Put[], lengthMax: number): (readonly Put[])[] {
+function runsOf({ view }: RoutingContext, puts: readonly Put[]): (readonly Put[])[] {
   const runs: (readonly Put[])[] = []
   for (let from = 0, to = 0; from < puts.length; from = to) {
     const shard = present(view.locate((puts[from] as Put).key), 'the shard of a key')
     while (to < puts.length && contains(shard, (puts[to] as Put).key)) to++
-    const length = Math.ceil((to - from) / Math.ceil((to - from) / lengthMax))
+    const length = Math.ceil((to - from) / Math.ceil((to - from) / LIMITS.batchOpsMax))
     for (let at = from; at < to; at += length) runs.push(puts.slice(at, Math.min(to, at + length)))
   }
   return runs

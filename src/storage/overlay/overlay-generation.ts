@@ -70,10 +70,10 @@ export class OverlayGeneration {
     return this.#entries.keys.concat(this.#staged.keys)
   }
 
-  /** Sorted runs that include all keys in the range, and possibly removed keys. Valid until the next write. */
-  runs(range: KeyRange): readonly (readonly DataKey[])[] {
-    const runs = this.sortedRuns.isEmpty ? this.order.runs() : [...this.order.runs(), ...this.sortedRuns.keys()]
-    return reachesMetadataRows(range) ? [...runs, [...this.#staged.keys].sort()] : runs
+  /** Sorted lists that include all keys in the range, and possibly removed keys. Valid until the next write. */
+  sortedKeys(range: KeyRange): readonly (readonly DataKey[])[] {
+    const lists = this.sortedRuns.isEmpty ? this.order.runs() : [...this.order.runs(), ...this.sortedRuns.keys()]
+    return reachesMetadataRows(range) ? [...lists, [...this.#staged.keys].sort()] : lists
   }
 
   /** Records a write and returns the previous entry, if any. */

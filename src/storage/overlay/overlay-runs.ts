@@ -8,15 +8,20 @@ import type { GroupId } from '../log-store.ts'
 import { lowerBound } from './overlay-keys.ts'
 
 /** Every lookup checks the bounds of every run, and every step of a scan compares the runs in its range. */
-const RUNS_MAX = 32
+const RUNS_MAX = 64
 /** The memory of a key string and its array slots, without its characters. */
 const KEY_OVERHEAD_BYTES = 48
+
+/** The memory of a record that has been built, without its bytes. */
+const RECORD_OVERHEAD_BYTES = 128
 
 /** The part `[from, to)` of a run. It is never empty. */
 interface Slice {
   readonly run: SortedRun
   readonly from: number
   readonly keys: readonly DataKey[]
+  /** The records that lookups have built, by position in `keys`. Readers share them, and compare them by identity. */
+  built: Map<number, Uint8Array> | undefined
   /** The group that wrote it, until a state record covers it. */
   uncoveredGroup: GroupId | undefined
 }
@@ -33,6 +38,11 @@ export class OverlayRuns {
 
   get isEmpty(): boolean {
     return this.#slices.length === 0
+  }
+
+  /** The remaining runs are for the writes that are applied while a flush starts. */
+  get wantsFlush(): boolean {
+    return this.#slices.length >= RUNS_MAX / 2
   }
 
   get isFull(): boolean {
@@ -59,17 +69,27 @@ export class OverlayRuns {
   /** Returns the value, null for a tombstone, or undefined if no run has the key. */
   get(key: DataKey): Uint8Array | null | undefined {
     for (let i = this.#slices.length - 1; i >= 0; i--) {
-      const { run, from, keys } = this.#slices[i] as Slice
+      const slice = this.#slices[i] as Slice
+      const { keys } = slice
       if (key < (keys[0] as DataKey) || key > (keys[keys.length - 1] as DataKey)) continue
       const position = lowerBound(keys, key)
-      if (keys[position] === key) return run.valueAt(from + position)
+      if (keys[position] === key) return slice.built?.get(position) ?? this.#build(slice, position)
     }
     return undefined
   }
 
+  #build(slice: Slice, position: number): Uint8Array | null {
+    const record = slice.run.valueAt(slice.from + position)
+    if (record === null) return null
+    slice.built ??= new Map()
+    slice.built.set(position, record)
+    this.#bytes += RECORD_OVERHEAD_BYTES + record.length
+    return record
+  }
+
   /** Adds a run that no state record covers yet. It must not be empty. */
   add(group: GroupId, run: SortedRun): void {
-    const slice = { run, from: 0, keys: run.keys, uncoveredGroup: group }
+    const slice = { run, from: 0, keys: run.keys, built: undefined, uncoveredGroup: group }
     this.#slices.push(slice)
     this.#bytes += weigh(slice)
   }
@@ -92,8 +112,8 @@ export class OverlayRuns {
       const [first, after] = [lowerBound(keys, start), lowerBound(keys, end)]
       if (first >= after) return [slice]
       return [
-        { ...slice, keys: keys.slice(0, first) },
-        { ...slice, from: from + after, keys: keys.slice(after) },
+        { ...slice, built: undefined, keys: keys.slice(0, first) },
+        { ...slice, built: undefined, from: from + after, keys: keys.slice(after) },
       ].filter((part) => part.keys.length > 0)
     })
     this.#replace(kept)
@@ -117,6 +137,8 @@ export class OverlayRuns {
 }
 
 /** A slice retains its whole run. */
-function weigh({ run }: Slice): number {
-  return run.bytes + KEY_OVERHEAD_BYTES * run.keys.length
+function weigh({ run, built }: Slice): number {
+  let bytes = run.bytes + KEY_OVERHEAD_BYTES * run.keys.length
+  for (const record of built?.values() ?? []) bytes += RECORD_OVERHEAD_BYTES + record.length
+  return bytes
 }

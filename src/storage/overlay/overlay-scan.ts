@@ -78,7 +78,7 @@ function openCursors(
 ): RunCursor[] {
   const cursors: RunCursor[] = []
   for (const generation of generations) {
-    for (const run of generation.runs({ start, end })) {
+    for (const run of generation.sortedKeys({ start, end })) {
       const from = lowerBound(run, start)
       const to = lowerBound(run, end)
       if (from >= to) continue

@@ -64,6 +64,10 @@ export class Overlay {
     return this.#active.replacedBytes
   }
 
+  get hasManyRuns(): boolean {
+    return this.#active.sortedRuns.wantsFlush
+  }
+
   /** Whether a flush has anything to write: a covered write comes with a state record. */
   get dirty(): boolean {
     return this.#active.states.size > 0
@@ -202,9 +206,8 @@ export class Overlay {
     const frozen = this.#frozen
     this.#frozen = undefined
     this.#copies = undefined
-    // Sorted runs hold bulk writes, which are rarely read soon, and would slow down every miss.
-    const isBulk = frozen?.sortedRuns.isEmpty === false
-    const shouldRetain = !isBulk && this.#lookups * READ_OF_WRITTEN >= (frozen?.size ?? 0)
+    const written = frozen === undefined ? 0 : frozen.size + frozen.sortedRuns.size
+    const shouldRetain = this.#lookups * READ_OF_WRITTEN >= written
     this.#lookups = 0
     if (!shouldRetain) this.#flushed = []
     if (frozen === undefined || this.#isFrozenStale || !shouldRetain) return false

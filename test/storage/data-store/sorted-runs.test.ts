@@ -62,10 +62,23 @@ test('a run is built only when it is read or flushed, and counts as memory until
   assert.equal(store.overlayBytes, 0)
 })
 
+test('lookups and views share the records of a run, which count as memory', async () => {
+  const store = await open()
+  store.writeRun(7, filled('x'.repeat(1000)))
+  const before = store.overlayBytes
+  const record = store.peek('k105')
+  assert.equal(store.peek('k105'), record)
+  assert.equal((await store.pin(ALL).getMany(['k105']))[0], record)
+  assert.ok(store.overlayBytes > before + 1000 * KEYS.length)
+})
+
 test('runs beyond the limit of a generation keep their order', async () => {
   const store = await open()
-  for (let i = 0; i < 40; i++) store.writeRun(7, filled(String(i), KEYS.slice(i)))
-  const expected = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [i, i < 39 ? 1 : KEYS.length - 39]))
+  for (let i = 0; i < 70; i++) {
+    assert.equal(store.wantsFlush, i >= 32)
+    store.writeRun(7, filled(String(i), KEYS.slice(i)))
+  }
+  const expected = Object.fromEntries(Array.from({ length: 70 }, (_, i) => [i, i < 69 ? 1 : KEYS.length - 69]))
   assert.deepEqual(await tally(store), expected)
   await flush(store)
   assert.deepEqual(await tally(store), expected)

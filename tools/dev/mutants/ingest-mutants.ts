@@ -92,6 +92,13 @@ const ROWS: readonly Omit<Mutant, 'area'>[] = [
     breaks: 'a snapshot includes all earlier writes',
   },
   {
+    id: 'copy a record of a run for each lookup',
+    file: 'src/storage/overlay/overlay-runs.ts',
+    before: 'slice.built?.get(position) ?? ',
+    after: '',
+    breaks: 'reads of unflushed records take no memory of their own',
+  },
+  {
     id: 'keep cached records that a run replaced',
     file: DATA_STORE,
     before: 'this.#readCache.invalidate(keys)',
