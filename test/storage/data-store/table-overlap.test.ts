@@ -30,3 +30,17 @@ test('merges that a step may trigger elsewhere count', () => {
   assert.equal(overlapMiB('a', 'e', table(0, 'x', 'y', 16), table(0, 'x', 'z', 16)), 32)
   assert.equal(overlapMiB('a', 'e', table(1, 'h', 'p', 9)), 73)
 })
+
+test('a merge includes the tables that share only a boundary key', () => {
+  assert.equal(overlapMiB('a', 'e', table(1, 'g0', 'g9', 1), table(1, 'h9', 'p0', 9)), 81)
+})
+
+// Comparing every pair of tables in neighbouring levels would take billions of comparisons.
+test('the largest merge is found among the tables of two terabytes', () => {
+  const key = (position: number): string => String(position).padStart(6, '0')
+  const lower = Array.from({ length: 200_000 }, (_, i) => table(6, `${key(i)}0`, `${key(i)}9`))
+  const upper = Array.from({ length: 20_000 }, (_, i) =>
+    table(5, `${key(10 * i)}0`, `${key(10 * i + 9)}9`, i === 12_345 ? 100 : 8),
+  )
+  assert.equal(tableOverlap([...upper, ...lower], MiB)({ start: '', end: 'z' }) / MiB, 180)
+})

@@ -27,6 +27,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a Raft snapshot never spreads a loss',
   },
   {
+    id: 'scrub old tables only when no table is new',
+    area: 'data store',
+    file: 'src/storage/engines/level/scrub-schedule.ts',
+    before: 'if (due !== undefined && turn % 2 === 0) return due',
+    after: '',
+    breaks: 'corruption of a cold table is found under steady writes',
+  },
+  {
     id: 'forget a corrupt table that was compacted',
     area: 'data store',
     file: 'src/storage/engines/level/startup-check.ts',

@@ -48,7 +48,20 @@ function triggeredBytes(levels: readonly (readonly Table[])[], tableBytes: numbe
   for (const [level, tables] of levels.entries()) {
     arrivingBytes += total(tables)
     if (arrivingBytes < FANOUT ** level * MiB) continue
-    for (const table of tables) bytes = Math.max(bytes, mergeBytes(table, levels[level + 1] ?? []))
+    bytes = Math.max(bytes, largestMergeBytes(tables, levels[level + 1] ?? []))
+  }
+  return bytes
+}
+
+/** Both levels are sorted by first key, and the tables of `lower` are disjoint, so one sweep finds all overlaps. */
+function largestMergeBytes(upper: readonly Table[], lower: readonly Table[]): number {
+  let bytes = 0
+  let start = 0
+  for (const table of upper) {
+    while (start < lower.length && (lower[start] as Table).last < table.first) start++
+    let end = start
+    while (end < lower.length && (lower[end] as Table).first <= table.last) end++
+    bytes = Math.max(bytes, table.bytes + total(lower.slice(start, end)))
   }
   return bytes
 }

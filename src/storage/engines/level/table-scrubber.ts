@@ -11,7 +11,7 @@ import path from 'node:path'
 import { alignedDelayMs, type Clock } from '../../../base/index.ts'
 import { DataStoreError, type KeyRange, type ScrubStats } from '../../data-store.ts'
 import type { CorruptionRecord } from '../../integrity/corruption-record.ts'
-import { SCRUB_INTERVAL_MS, type Scrubber, type ScrubberHooks } from '../../integrity/scrubber.ts'
+import type { Scrubber, ScrubberHooks } from '../../integrity/scrubber.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { rangesOf, userPart } from '../../layout.ts'
 import { engineError } from '../engine-error.ts'
@@ -19,6 +19,7 @@ import { exciseBlocks } from './block-excision.ts'
 import { type LiveTable, Manifest, nameOf } from './manifest.ts'
 import { ReadVerifier } from './read-verifier.ts'
 import { RecordCheck } from './record-check.ts'
+import { ScrubSchedule } from './scrub-schedule.ts'
 import { checkAtStartup } from './startup-check.ts'
 import { rangeBetween } from './stored-keys.ts'
 import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
@@ -42,17 +43,11 @@ const TIMER_MS = 1
 const LATENESS_NEWEST = 1 / 4
 /** The polling interval when no table is due. */
 const IDLE_MS = 1_000
-/**
- * After the first pass, a new table is checked only at this age. Under heavy writes, most are compacted within seconds.
- */
-const TABLE_AGE_MS_MIN = 10 * 60_000
 
 export class TableScrubber implements Scrubber {
   readonly #options: TableScrubberOptions
   readonly #work = new Set<Promise<unknown>>()
-  /** When each table was first listed and last checked. */
-  readonly #seenMs = new Map<number, number>()
-  readonly #seen = new Map<number, number>()
+  readonly #schedule: ScrubSchedule
   /** Ranges in which a read found corruption, and their tables. */
   #examined: EngineRange[] = []
   readonly #urgent = new Set<number>()
@@ -68,13 +63,13 @@ export class TableScrubber implements Scrubber {
   #stopped = false
   #bytesPerSecond = 0
   #lateMs = 0
-  #hasFinished = false
   #bytes = 0
   #findings = 0
 
   constructor(options: TableScrubberOptions) {
     this.#options = options
     this.#links = new TableLinks(options.directory)
+    this.#schedule = new ScrubSchedule(Math.floor(options.clock.wallMs()))
   }
 
   /** Set by `prepare`, unless the engine is new. */
@@ -84,7 +79,7 @@ export class TableScrubber implements Scrubber {
 
   get stats(): ScrubStats {
     let unseen = 0
-    for (const number of this.#tables.keys()) if (!this.#seen.has(number)) unseen++
+    for (const number of this.#tables.keys()) if (!this.#schedule.isChecked(number)) unseen++
     return { bytes: this.#bytes, findings: this.#findings, unseen, tables: this.#tables.size }
   }
 
@@ -162,13 +157,11 @@ export class TableScrubber implements Scrubber {
   }
 
   async #walk(hooks: ScrubberHooks): Promise<void> {
-    // Start at a varying table, so that frequent restarts do not starve any.
-    let turn = Math.floor(this.#options.clock.wallMs())
     while (!this.#stopped) {
       const tables = [...(await this.#readTables()).values()]
       this.#sort(tables)
       const [compacted] = this.#compacted
-      const table = compacted ?? this.#due(tables, turn++, hooks)
+      const table = compacted ?? this.#due(tables, hooks)
       if (table === undefined) {
         await this.#sleep(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
@@ -183,10 +176,7 @@ export class TableScrubber implements Scrubber {
   }
 
   #sort(tables: readonly LiveTable[]): void {
-    for (const { number } of tables)
-      if (!this.#seenMs.has(number)) this.#seenMs.set(number, this.#options.clock.nowMs())
-    for (const number of this.#seenMs.keys()) if (!this.#tables.has(number)) this.#seenMs.delete(number)
-    for (const number of this.#seen.keys()) if (!this.#tables.has(number)) this.#seen.delete(number)
+    this.#schedule.update(this.#tables, this.#options.clock.nowMs())
     for (const number of this.#urgent) if (!this.#tables.has(number)) this.#urgent.delete(number)
     for (const { number } of this.#verifier?.tables ?? []) if (!this.#tables.has(number)) this.#recordCompacted(number)
     for (const range of this.#examined) {
@@ -205,27 +195,18 @@ export class TableScrubber implements Scrubber {
     this.#wake?.()
   }
 
-  /** Picks an urgent table, then an unchecked one, then the least recently checked if it is due. */
-  #due(tables: readonly LiveTable[], turn: number, hooks: ScrubberHooks): LiveTable | undefined {
+  /** Urgent tables come first. */
+  #due(tables: readonly LiveTable[], hooks: ScrubberHooks): LiveTable | undefined {
     const urgent = tables.find(({ number }) => this.#urgent.has(number))
     if (urgent !== undefined || this.#bytesPerSecond === 0) return urgent
-    const nowMs = this.#options.clock.nowMs()
-    const isOldEnough = (number: number): boolean =>
-      !this.#hasFinished || nowMs - (this.#seenMs.get(number) ?? 0) >= TABLE_AGE_MS_MIN
-    const unseen = tables.filter(({ number }) => !this.#seen.has(number) && isOldEnough(number))
-    if (unseen.length > 0) return unseen[turn % unseen.length]
-    if (!this.#hasFinished) {
-      this.#hasFinished = true
-      hooks.finished()
-    }
-    const oldest = Math.min(...this.#seen.values())
-    if (nowMs - oldest < SCRUB_INTERVAL_MS) return undefined
-    return tables.find(({ number }) => this.#seen.get(number) === oldest)
+    if (this.#schedule.finishFirstPass()) hooks.finished()
+    const number = this.#schedule.next(this.#options.clock.nowMs())
+    return number === undefined ? undefined : this.#tables.get(number)
   }
 
   async #scrubTable(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
     const isUrgent = this.#urgent.has(table.number)
-    const records = isUrgent || !this.#seen.has(table.number) ? new RecordCheck(hooks.mayBeOld) : undefined
+    const records = isUrgent || !this.#schedule.isChecked(table.number) ? new RecordCheck(hooks.mayBeOld) : undefined
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
     const defects = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })
@@ -234,7 +215,7 @@ export class TableScrubber implements Scrubber {
       if (defects !== undefined) this.#foundCompacted(table, hooks)
       return
     }
-    this.#seen.set(table.number, this.#options.clock.nowMs())
+    this.#schedule.recordCheck(table.number, this.#options.clock.nowMs())
     this.#urgent.delete(table.number)
     this.#found(table, limited(defects ?? [whole('is missing')]), hooks)
     for (const keys of records?.suspects ?? []) await this.#suspect(keys, table, hooks)

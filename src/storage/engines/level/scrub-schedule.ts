@@ -1,0 +1,62 @@
+/** Decides which LevelDB table the background scrubber checks next. */
+import { SCRUB_INTERVAL_MS } from '../../integrity/scrubber.ts'
+
+/**
+ * After the first pass, a new table is checked only at this age. Under heavy writes, most are compacted within seconds.
+ */
+const TABLE_AGE_MS_MIN = 10 * 60_000
+
+/** Tables are identified by their numbers. */
+export class ScrubSchedule {
+  /** When each unchecked table was first listed. */
+  readonly #listedMs = new Map<number, number>()
+  /** When each other table was last checked, oldest first. */
+  readonly #checkedMs = new Map<number, number>()
+  #turn: number
+  #isFirstPass = true
+
+  /** `turn` should vary between starts, so that frequent restarts do not starve any table. */
+  constructor(turn: number) {
+    this.#turn = turn
+  }
+
+  isChecked(table: number): boolean {
+    return this.#checkedMs.has(table)
+  }
+
+  /** Adds the new tables, and forgets those that the engine has deleted. */
+  update(live: ReadonlyMap<number, unknown>, nowMs: number): void {
+    for (const known of [this.#listedMs, this.#checkedMs])
+      for (const table of known.keys()) if (!live.has(table)) known.delete(table)
+    for (const table of live.keys())
+      if (!this.#checkedMs.has(table) && !this.#listedMs.has(table)) this.#listedMs.set(table, nowMs)
+  }
+
+  recordCheck(table: number, nowMs: number): void {
+    this.#listedMs.delete(table)
+    this.#checkedMs.delete(table)
+    this.#checkedMs.set(table, nowMs)
+  }
+
+  /** Returns true once, when no table is unchecked for the first time. */
+  finishFirstPass(): boolean {
+    if (!this.#isFirstPass || this.#listedMs.size > 0) return false
+    this.#isFirstPass = false
+    return true
+  }
+
+  /**
+   * Returns an unchecked table, or the least recently checked one if it is due. If there are both, they take turns,
+   * because compactions can create tables faster than they are checked.
+   */
+  next(nowMs: number): number | undefined {
+    const turn = this.#turn++
+    const [oldest] = this.#checkedMs
+    const due = oldest !== undefined && nowMs - oldest[1] >= SCRUB_INTERVAL_MS ? oldest[0] : undefined
+    if (due !== undefined && turn % 2 === 0) return due
+    const unchecked: number[] = []
+    for (const [table, listedMs] of this.#listedMs)
+      if (this.#isFirstPass || nowMs - listedMs >= TABLE_AGE_MS_MIN) unchecked.push(table)
+    return unchecked.length === 0 ? due : unchecked[turn % unchecked.length]
+  }
+}
