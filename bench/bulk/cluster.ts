@@ -8,7 +8,8 @@ import type { Child } from '../systems/child-processes.ts'
 /** No step is cut short, however large the data set. */
 export const STEP_MS_MAX = 6 * 3_600_000
 
-export type Entry = readonly [key: string, value: string]
+/** Only Flotilla's cluster supports the TTL. */
+export type Entry = readonly [key: string, value: string, ttlSeconds?: number | undefined]
 
 export interface Member {
   readonly id: string

@@ -1,13 +1,15 @@
 import { present } from '../../src/base/index.ts'
 import { waitUntilReady } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
-import type { ChildProcesses } from '../systems/child-processes.ts'
+import type { Child, ChildProcesses } from '../systems/child-processes.ts'
 import { FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
 import { type BulkCluster, type Entry, Http, type Member, removeMember, runTool, STEP_MS_MAX } from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 
 /** Longer than the scheduler's pause between two splits of a shard. */
 const QUIET_MS = 12_000
+
+type ClusterShape = Pick<BulkOptions, 'engine' | 'formats'> & { readonly stores?: number }
 
 export class FlotillaCluster implements BulkCluster {
   readonly members: Member[] = []
@@ -18,12 +20,16 @@ export class FlotillaCluster implements BulkCluster {
   #running: RunningFlotilla | undefined
   #lastId = 0
 
-  constructor(children: ChildProcesses, directory: string, { engine, formats }: BulkOptions) {
-    this.#system = new FlotillaSystem(children, { engine, readyMs: STEP_MS_MAX })
+  constructor(children: ChildProcesses, directory: string, { engine, formats, stores = 3 }: ClusterShape) {
+    this.#system = new FlotillaSystem(children, { engine, stores, readyMs: STEP_MS_MAX })
     const missing = this.#system.missing()
     if (missing !== undefined) throw new OperatingError(missing)
     this.#directory = directory
     this.formats = formats
+  }
+
+  get brokers(): readonly Child[] {
+    return this.#running?.brokers ?? []
   }
 
   async start(): Promise<void> {
@@ -34,18 +40,18 @@ export class FlotillaCluster implements BulkCluster {
 
   async destroy(): Promise<void> {
     for (const member of this.members.splice(0)) await removeMember(member)
-    for (const broker of this.#running?.brokers ?? []) await broker.kill()
+    for (const broker of this.brokers) await broker.kill()
   }
 
   async putAll(port: number, entries: readonly Entry[]): Promise<void> {
-    const ops = entries.map(([key, value]) => ({ op: 'put', key, value }))
+    const ops = entries.map(([key, value, ttl]) => ({ op: 'put', key, value, ttl }))
     const { results } = await this.#http.json<{ results: { ok: boolean }[] }>(port, 'POST', '/batch', { ops })
     const failed = results.find(({ ok }) => !ok)
     if (failed !== undefined) throw new OperatingError(`a put failed: ${JSON.stringify(failed)}`)
   }
 
-  put(port: number, [key, value]: Entry): Promise<string> {
-    return this.#http.send(port, 'PUT', `/kv/${key}`, value)
+  put(port: number, [key, value, ttl]: Entry): Promise<string> {
+    return this.#http.send(port, 'PUT', ttl === undefined ? `/kv/${key}` : `/kv/${key}?ttl=${ttl}`, value)
   }
 
   get(port: number, key: string): Promise<string> {

@@ -17,7 +17,7 @@ export interface Usage {
 }
 
 /** `members` may change while the work runs. */
-export async function usageOf(members: readonly Member[], work: () => Promise<unknown>): Promise<Usage> {
+export async function usageOf(members: readonly Pick<Member, 'child'>[], work: () => Promise<unknown>): Promise<Usage> {
   const ticks = new Map<number, number>()
   let residentMb = 0
   let anonymousMb = 0
@@ -38,11 +38,23 @@ export async function usageOf(members: readonly Member[], work: () => Promise<un
   return { seconds: (performance.now() - startedMs) / 1000, cpuSeconds: sample() - cpuBefore, residentMb, anonymousMb }
 }
 
-/** The allocated size of a file or directory. */
-export function diskMb(path: string): number {
+/** The allocated size of a file or directory. A file with several hard links counts once. */
+export function diskMb(path: string, inodes = new Set<number>()): number {
   const status = statSync(path, { throwIfNoEntry: false })
-  if (status?.isDirectory() !== true) return ((status?.blocks ?? 0) * 512) / 1e6
-  return readdirSync(path).reduce((sum, name) => sum + diskMb(join(path, name)), 0)
+  if (status === undefined || inodes.has(status.ino)) return 0
+  inodes.add(status.ino)
+  if (!status.isDirectory()) return (status.blocks * 512) / 1e6
+  return namesIn(path).reduce((sum, name) => sum + diskMb(join(path, name), inodes), 0)
+}
+
+/** A running store may delete the directory at any time. */
+function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    throw error
+  }
 }
 
 function megabytes(status: string, field: string): number {

@@ -6,33 +6,52 @@ import { LatencyRecorder } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import type { BulkCluster, Entry } from './cluster.ts'
 
-const PREFIX = 'bulk/'
-const VALUE_BYTES = 256
 /** A prime, and far larger than a compression window, so that values do not repeat within one. */
 const POOL_CHARS = 16_777_213
 const BATCH_KEYS = 1_000
 const LOAD_LANES = 8
 const GET_LANES = 64
-const ATTEMPTS_MAX = 100
 const RETRY_MS = 200
+/** Longer than any run, so that no key expires. */
+const TTL_SECONDS = 7 * 24 * 3_600
+
+export interface WorkloadShape {
+  readonly prefix: string
+  readonly valueBytes: number
+  /** Every key whose number is a multiple of this has a TTL. By default, none has. */
+  readonly ttlEvery?: number
+  /** Loads the keys in random order, which takes four bytes of memory for each. */
+  readonly isShuffled?: boolean
+  readonly attemptsMax: number
+}
+
+const BULK_SHAPE: WorkloadShape = { prefix: 'bulk/', valueBytes: 256, attemptsMax: 100 }
 
 export class Workload {
   readonly #cluster: BulkCluster
   readonly #keys: number
+  readonly #shape: WorkloadShape
   readonly #pool = randomBytes(POOL_CHARS).toString('base64url')
   /** Failed requests so far. */
   failures = 0
+  lastFailure: unknown
+  /** Ends all retries, which would otherwise keep the process alive after the run has failed. */
+  isAbandoned = false
 
-  constructor(cluster: BulkCluster, keys: number) {
+  constructor(cluster: BulkCluster, keys: number, shape = BULK_SHAPE) {
     this.#cluster = cluster
+    this.#shape = shape
     this.#keys = keys
   }
 
   load(): Promise<unknown> {
+    const order = this.#shape.isShuffled === true ? shuffled(this.#keys) : undefined
     return this.#inLanes(LOAD_LANES, Math.ceil(this.#keys / BATCH_KEYS), (batch, port) => {
       const first = batch * BATCH_KEYS
-      const entries = Array.from({ length: Math.min(BATCH_KEYS, this.#keys - first) }, (_, i) => this.#entry(first + i))
-      return this.#retried(() => this.#cluster.putAll(port, entries))
+      const entries = Array.from({ length: Math.min(BATCH_KEYS, this.#keys - first) }, (_, i) =>
+        this.entry(order?.[first + i] ?? first + i),
+      )
+      return this.retried(() => this.#cluster.putAll(port, entries))
     })
   }
 
@@ -42,11 +61,11 @@ export class Workload {
   }
 
   deleteAll(): Promise<unknown> {
-    return this.#retried(() => this.#cluster.deletePrefix(PREFIX))
+    return this.retried(() => this.#cluster.deletePrefix(this.#shape.prefix))
   }
 
   async verifyEmpty(): Promise<void> {
-    if (!(await this.#retried(() => this.#cluster.isEmpty(PREFIX))))
+    if (!(await this.retried(() => this.#cluster.isEmpty(this.#shape.prefix))))
       throw new OperatingError('keys survived the delete')
   }
 
@@ -64,8 +83,8 @@ export class Workload {
       const dueMs = startedMs + (sent * 1000) / rate
       if (dueMs > performance.now() || sent % GET_LANES === 0) await sleep(Math.max(1, dueMs - performance.now()))
       const port = this.#port(sent % 2)
-      const put = () => this.#cluster.put(port, this.#entry(randomInt(this.#keys)))
-      const request: Promise<unknown> = (sent % 4 < 2 ? this.#verify(port) : this.#retried(put))
+      const put = () => this.#cluster.put(port, this.entry(randomInt(this.#keys)))
+      const request: Promise<unknown> = (sent % 4 < 2 ? this.#verify(port) : this.retried(put))
         .then(() => latencies.record(performance.now() - dueMs), fail)
         .then(() => pending.delete(request))
       pending.add(request)
@@ -75,14 +94,16 @@ export class Workload {
     return latencies.percentileMs(0.99)
   }
 
-  #entry(index: number): Entry {
-    const offset = (index * VALUE_BYTES) % POOL_CHARS
-    return [PREFIX + String(index).padStart(10, '0'), this.#pool.slice(offset, offset + VALUE_BYTES)]
+  entry(index: number): Entry {
+    const { prefix, valueBytes, ttlEvery } = this.#shape
+    const offset = (index * valueBytes) % POOL_CHARS
+    const ttl = ttlEvery !== undefined && index % ttlEvery === 0 ? TTL_SECONDS : undefined
+    return [prefix + String(index).padStart(10, '0'), this.#pool.slice(offset, offset + valueBytes), ttl]
   }
 
   async #verify(port: number): Promise<void> {
-    const [key, value] = this.#entry(randomInt(this.#keys))
-    if ((await this.#retried(() => this.#cluster.get(port, key))) !== value)
+    const [key, value] = this.entry(randomInt(this.#keys))
+    if ((await this.retried(() => this.#cluster.get(port, key))) !== value)
       throw new OperatingError(`${key} is missing or has a wrong value`)
   }
 
@@ -99,15 +120,27 @@ export class Workload {
     return Promise.all(Array.from({ length: lanes }, run))
   }
 
-  async #retried<Result>(request: () => Promise<Result>): Promise<Result> {
+  async retried<Result>(request: () => Promise<Result>): Promise<Result> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await request()
       } catch (error) {
-        if (attempt === ATTEMPTS_MAX) throw error
+        if (attempt === this.#shape.attemptsMax || this.isAbandoned) throw error
         this.failures++
+        this.lastFailure = error
         await sleep(RETRY_MS)
       }
     }
   }
+}
+
+/** Returns a random permutation of the numbers below `count`, by the inside-out Fisher-Yates shuffle. */
+function shuffled(count: number): Uint32Array {
+  const order = new Uint32Array(count)
+  for (let i = 0; i < count; i++) {
+    const other = randomInt(i + 1)
+    order[i] = order[other] as number
+    order[other] = i
+  }
+  return order
 }

@@ -1,7 +1,7 @@
 /** The databases that `compare` starts, and what starting and measuring them needs. */
 
 export { fetchText, waitUntilReady } from '../../src/subprocess/index.ts'
-export { ChildProcesses } from './child-processes.ts'
+export { type Child, ChildProcesses } from './child-processes.ts'
 export { EtcdSystem } from './etcd.ts'
 export { FlotillaSystem, type RunningFlotilla } from './flotilla.ts'
 export { findProgram, freePorts, isListening } from './host.ts'

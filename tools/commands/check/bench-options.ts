@@ -70,6 +70,18 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'large',
+    description: 'fill one local store with gigabytes of data, and compare the cost of each operation between sizes',
+    options: [
+      ['--records <list>', 'record counts to compare'],
+      ['--engine <name>', 'storage engine'],
+      ['--rate <n>', 'foreground requests per second during the move'],
+      ['--idle <time>', 'idle time after the load, the restore and the delete'],
+      ['--dir <path>', 'directory for temporary data'],
+      ['--json <file>', 'also write the results as JSON'],
+    ],
+  },
+  {
     name: 'primitives',
     description: 'measure counters, lock handoff, queues and state machines under contention, beside etcd and Redis',
     options: [
