@@ -257,8 +257,9 @@ test('an engine that is gone although there are logs is one that was lost', asyn
 })
 
 test('a new table is scrubbed only after some minutes', async (t) => {
-  let aheadMs = 0
-  const store = await open(copy(), { ...testClock, nowMs: () => testClock.nowMs() + aheadMs })
+  // The clock stands still, because the scrubber slows down when its timers are late, as on a busy machine.
+  let nowMs = 0
+  const store = await open(copy(), { ...testClock, nowMs: () => nowMs })
   t.after(() => store.close())
   const ended = new Ended()
   store.setScrubRate(2 ** 40)
@@ -275,7 +276,7 @@ test('a new table is scrubbed only after some minutes', async (t) => {
   await new Promise((resolve) => setTimeout(resolve, 2_500))
   assert.equal(store.scrub.bytes, read)
   assert.ok(store.scrub.unseen > 0)
-  aheadMs = 11 * 60_000
+  nowMs = 11 * 60_000
   await poll('they were looked at, too', 30_000, async () => store.scrub.unseen === 0)
 })
 
