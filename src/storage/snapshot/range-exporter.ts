@@ -17,6 +17,10 @@ import {
 } from './format.ts'
 
 const FORWARD = { reverse: false, pageBytes: 1024 * 1024 }
+/** Data that keeps more of its size, such as base64 or encrypted values, costs more to compress than to send. */
+const COMPRESSED_RATIO_MAX = 0.6
+/** After such a block, this many are sent uncompressed before the next attempt. */
+const PLAIN_BLOCKS = 15
 
 export interface ExportSource {
   readonly group: GroupId
@@ -41,6 +45,7 @@ export class RangeExporter {
   #checksum = 0
   #records = 0
   #recordBytes = 0
+  #plainBlocksLeft = 0
 
   private constructor(snapshot: EngineSnapshot, source: ExportSource) {
     assert(source.blockBytes <= BLOCK_BYTES_MAX, `blocks of ${source.blockBytes} bytes fit chunks`)
@@ -128,7 +133,11 @@ export class RangeExporter {
     const bytes = await this.#fillBlock()
     if (bytes === 0) return undefined
     this.#recordBytes += bytes
-    return this.#emit(kind, this.#block.subarray(0, bytes), false)
+    const isPlain = this.#plainBlocksLeft > 0
+    const chunk = this.#emit(kind, this.#block.subarray(0, bytes), isPlain)
+    if (isPlain) this.#plainBlocksLeft--
+    else if (chunk.length > COMPRESSED_RATIO_MAX * bytes) this.#plainBlocksLeft = PLAIN_BLOCKS
+    return chunk
   }
 
   /** Fills the block, splitting the last record if necessary. Returns its size, or 0 at the end. */
