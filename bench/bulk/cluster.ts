@@ -17,6 +17,16 @@ export interface Member {
   child: Child
 }
 
+/** Why the replicas of a member move to an empty one. */
+export type MoveReason = 'repair' | 'balance'
+
+export interface PreparedMove {
+  /** Lets the scheduler start, and waits until all data has moved. */
+  run(): Promise<void>
+  /** Removes the old member and restores the settings. */
+  finish(): Promise<void>
+}
+
 export interface BulkCluster {
   /** The first two members stay for the whole run. */
   readonly members: readonly Member[]
@@ -40,6 +50,8 @@ export interface BulkCluster {
   fill(): Promise<void>
   /** Returns to three members after `fill`. */
   shrink(): Promise<void>
+  /** Prepares the replacement of the last member, if the system has schedulers. Both reasons move the same data. */
+  prepareMove?(reason: MoveReason): Promise<PreparedMove>
   backup(path: string, format: string): Promise<unknown>
   /** Creates a cluster from a backup, after `destroy`. `timed` wraps the restore itself, without starting servers. */
   restore(path: string, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void>

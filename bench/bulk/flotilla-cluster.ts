@@ -1,13 +1,29 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { waitUntilReady } from '../../src/subprocess/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import type { ChildProcesses } from '../systems/child-processes.ts'
 import { FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
-import { type BulkCluster, type Entry, Http, type Member, removeMember, runTool, STEP_MS_MAX } from './cluster.ts'
+import {
+  type BulkCluster,
+  type Entry,
+  Http,
+  type Member,
+  type MoveReason,
+  type PreparedMove,
+  removeMember,
+  runTool,
+  STEP_MS_MAX,
+} from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 
 /** Longer than the scheduler's pause between two splits of a shard. */
 const QUIET_MS = 12_000
+/** Listing the shards queries every leader, which must not add much load. */
+const POLL_MS = 250
+const PAUSE_SECONDS = String(STEP_MS_MAX / 1000)
+/** Short, because the run waits for it, but long enough for a busy store not to be taken for dead. */
+const DOWN_AFTER = '15s'
 
 export class FlotillaCluster implements BulkCluster {
   readonly members: Member[] = []
@@ -84,12 +100,29 @@ export class FlotillaCluster implements BulkCluster {
 
   async fill(): Promise<void> {
     const leaving = present(this.members.at(-1), 'a member')
-    const id = `s${++this.#lastId}`
-    await this.#launcher.reserve(id)
-    this.#launcher.start(id)
-    this.#addMember(id)
-    await this.#ready()
-    await this.#cli(['store', 'decommission', leaving.id, '--yes', '--wait', `${STEP_MS_MAX}ms`])
+    await this.#join()
+    await this.#decommission(leaving)
+  }
+
+  async prepareMove(reason: MoveReason): Promise<PreparedMove> {
+    const leaving = present(this.members.at(-1), 'a member')
+    for (const name of ['balance-replicas', 'repair']) await this.#cli(['scheduler', 'pause', name, PAUSE_SECONDS])
+    await this.#join()
+    if (reason === 'repair') await this.#lose(leaving)
+    else await this.#cli(['store', 'label', leaving.id, 'weight=0'])
+    const resume = (name: string): Promise<unknown> => this.#call('POST', `/admin/schedulers/${name}/resume`)
+    return {
+      run: async () => {
+        await resume(reason === 'repair' ? 'repair' : 'balance-replicas')
+        await this.#until(async () => !(await sleep(POLL_MS).then(() => this.#holdsData(leaving).catch(() => true))))
+      },
+      finish: async () => {
+        for (const name of ['repair', 'balance-replicas']) await resume(name)
+        await this.#decommission(leaving)
+        if (reason === 'repair') await this.#cli(['config', 'set', 'placement.downAfter', 'null'])
+        else await this.shrink()
+      },
+    }
   }
 
   async shrink(): Promise<void> {
@@ -107,6 +140,40 @@ export class FlotillaCluster implements BulkCluster {
 
   get #launcher(): RunningFlotilla['launcher'] {
     return present(this.#running, 'a running cluster').launcher
+  }
+
+  async #join(): Promise<void> {
+    const id = `s${++this.#lastId}`
+    await this.#launcher.reserve(id)
+    this.#launcher.start(id)
+    this.#addMember(id)
+    await this.#ready()
+  }
+
+  /** Kills the member, and waits until it is due to be replaced. */
+  async #lose(member: Member): Promise<void> {
+    await this.#cli(['config', 'set', 'placement.downAfter', DOWN_AFTER])
+    this.members.splice(this.members.indexOf(member), 1)
+    await removeMember(member)
+    await this.#until(async () => {
+      const store = await this.#call<{ state: string }>('GET', `/admin/stores/${member.id}`).catch(() => undefined)
+      return store?.state === 'down'
+    })
+  }
+
+  #decommission({ id }: Member): Promise<string> {
+    return this.#cli(['store', 'decommission', id, '--yes', '--wait', `${STEP_MS_MAX}ms`])
+  }
+
+  async #holdsData({ id }: Member): Promise<boolean> {
+    type Page = { shards: { kind: string; replicas: { store: string }[] }[]; next: string | null }
+    for (let query = '?limit=1000'; ; ) {
+      const { shards, next } = await this.#call<Page>('GET', `/admin/shards${query}`)
+      if (shards.some(({ kind, replicas }) => kind === 'data' && replicas.some(({ store }) => store === id)))
+        return true
+      if (next === null) return false
+      query = `?limit=1000&cursor=${encodeURIComponent(next)}`
+    }
   }
 
   #addMember(id: string): void {

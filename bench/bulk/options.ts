@@ -14,6 +14,10 @@ const PARTS = [
   'backup-p99',
   'fill',
   'fill-p99',
+  'repair',
+  'repair-p99',
+  'balance',
+  'balance-p99',
   'delete',
   'restore',
 ] as const
@@ -33,7 +37,7 @@ export interface BulkOptions {
 export function addBulk(program: Command, action: (options: BulkOptions) => Promise<void>): void {
   program
     .command('bulk')
-    .description('start local clusters and measure loading, backup, restore, replica fill and range deletion')
+    .description('start local clusters and measure loading, backup, restore, replica moves and range deletion')
     .option('--keys <n>', 'number of keys, each with 256 bytes of random text', '1000000')
     .addOption(
       new Option('--engine <name>', "Flotilla's engine").choices(['classic-level', 'rocksdb']).default('classic-level'),

@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { BulkCluster } from './cluster.ts'
+import type { BulkCluster, MoveReason } from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 import { diskMb, type Usage, usageOf } from './resources.ts'
 import { Workload } from './workload.ts'
@@ -28,6 +28,8 @@ export class SystemRun {
   readonly #report: (result: Result) => void
   readonly #workload: Workload
   readonly #usages: Usage[] = []
+  /** The duration of each measured operation, by name and format. */
+  readonly #seconds = new Map<string, number>()
 
   constructor(cluster: BulkCluster, options: BulkOptions, directory: string, report: (result: Result) => void) {
     this.#cluster = cluster
@@ -77,10 +79,16 @@ export class SystemRun {
       case 'fill':
       case 'fill-p99':
         if (part === 'fill') await this.#timed('fill a new member', () => cluster.fill())
-        else await this.#underLoad('fill', () => cluster.fill())
+        else await this.#underLoad('fill', () => cluster.fill(), undefined, 'fill a new member')
         await cluster.shrink()
         await this.#workload.gets(VERIFIED_KEYS)
         return cluster.settle()
+      case 'repair':
+      case 'repair-p99':
+        return this.#move('repair', part === 'repair-p99')
+      case 'balance':
+      case 'balance-p99':
+        return this.#move('balance', part === 'balance-p99')
       case 'delete':
         await this.#timed('delete a prefix', () => this.#workload.deleteAll())
         return this.#workload.verifyEmpty()
@@ -91,6 +99,16 @@ export class SystemRun {
           await this.#workload.gets(VERIFIED_KEYS)
         }
     }
+  }
+
+  async #move(reason: MoveReason, isLoaded: boolean): Promise<void> {
+    const move = await this.#cluster.prepareMove?.(reason)
+    if (move === undefined) return
+    if (isLoaded) await this.#underLoad(reason, move.run)
+    else await this.#timed(reason, move.run)
+    await move.finish()
+    await this.#workload.gets(VERIFIED_KEYS)
+    await this.#cluster.settle()
   }
 
   async #du(): Promise<void> {
@@ -109,21 +127,25 @@ export class SystemRun {
     }
   }
 
-  async #timed(name: string, work: () => Promise<unknown>, format?: string): Promise<void> {
+  async #timed(name: string, work: () => Promise<unknown>, format?: string, idleName?: string): Promise<void> {
     const failuresBefore = this.#workload.failures
     const usage = await usageOf(this.#cluster.members, work)
     this.#usages.push(usage)
     const memory = `${usage.residentMb.toFixed(0)} MB resident, ${usage.anonymousMb.toFixed(0)} MB anonymous`
     const failures = this.#workload.failures - failuresBefore
-    const details = `members: ${usage.cpuSeconds.toFixed(1)} s CPU, peak ${memory}; ${failures} failed requests`
+    this.#seconds.set(`${name} ${format}`, usage.seconds)
+    const idleSeconds = idleName === undefined ? undefined : this.#seconds.get(`${idleName} ${format}`)
+    const slowdown =
+      idleSeconds === undefined ? '' : `${(usage.seconds / idleSeconds).toFixed(2)} times its idle time; `
+    const details = `${slowdown}members: ${usage.cpuSeconds.toFixed(1)} s CPU, peak ${memory}; ${failures} failed requests`
     this.#report({ name, format, value: usage.seconds, unit: 's', details })
   }
 
-  async #underLoad(name: string, work: () => Promise<unknown>, format?: string): Promise<void> {
+  async #underLoad(name: string, work: () => Promise<unknown>, format?: string, idleName = name): Promise<void> {
     const { rate } = this.#options
     await this.#workload.p99During(rate, sleep(WARM_UP_MS))
     const before = await this.#workload.p99During(rate, sleep(BASELINE_MS))
-    const value = await this.#workload.p99During(rate, this.#timed(`${name} under load`, work, format))
+    const value = await this.#workload.p99During(rate, this.#timed(`${name} under load`, work, format, idleName))
     const details = `${(value / before).toFixed(2)} times the ${before.toFixed(1)} ms before it, at ${rate} requests/s`
     this.#report({ name: `p99 during ${name}`, format, value, unit: 'ms', details })
   }
