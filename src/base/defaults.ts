@@ -19,7 +19,7 @@ export const DEFAULTS = {
     maxMessageBytes: 256 * KiB,
     compactEntries: 10_000,
   },
-  placement: { downAfterMs: 300_000, snapshotBytesPerSecond: 512 * MiB },
+  placement: { downAfterMs: 300_000, snapshotBytesPerSecond: 512 * MiB, repairBytesPerSecond: 32 * MiB },
   gateway: {
     /** This many requests complete well within the default deadline. Admitting more would only add queueing. */
     inflightMax: 2000,

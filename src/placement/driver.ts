@@ -326,6 +326,7 @@ export class Driver {
       executor: this.#executor,
       movements: this.#context.options.clock.nowMs() < this.#warmAtMs ? undefined : this.#movements,
       snapshotBytesPerSecond: this.settings(machine).snapshotBytesPerSecond,
+      repairBytesPerSecond: this.settings(machine).repairBytesPerSecond,
       heat: this.#heat,
       ledNow: () => this.#context.liveness.ledNow(this.#context.options.clock.nowMs()),
       wallMs,

@@ -37,6 +37,7 @@ import { rejectAsNonLeader, whenConfirmed } from './leadership.ts'
 import { Liveness } from './liveness.ts'
 import { LivenessEvents } from './liveness-events.ts'
 import type { PlacementOptions } from './options.ts'
+import { isRepairing } from './progress/movements.ts'
 import { Registration } from './registration.ts'
 import { changesFor, isMergedAway, ShardReports } from './shard-reports.ts'
 import { TimeKeeper } from './time-keeper.ts'
@@ -282,6 +283,7 @@ export class PlacementService implements PlacementHandler {
       for (const { shard } of heartbeat.led) hasChanged = this.#reports.record(shard, map) || hasChanged
       if (hasChanged) this.#takeReports(map)
     }
+    const { snapshotBytesPerSecond, repairBytesPerSecond } = this.#driver.settings(machine)
     call.respond({
       kind: 'store-heartbeat',
       answer: {
@@ -289,7 +291,10 @@ export class PlacementService implements PlacementHandler {
         map: map.version > heartbeat.mapVersion ? map : undefined,
         leaders: this.#liveness.leadersFor(heartbeat, this.#options.clock.nowMs()),
         config: config.version > heartbeat.configVersion ? config : undefined,
-        snapshotBytesPerSecond: Math.round(this.#driver.settings(machine).snapshotBytesPerSecond),
+        snapshotBytesPerSecond: Math.round(snapshotBytesPerSecond),
+        repairBytesPerSecond: isRepairing(machine.operators.running, map)
+          ? Math.round(repairBytesPerSecond)
+          : undefined,
         formats,
         timeMs: isCaughtUp ? this.#timeFor(heartbeat, replica) : undefined,
       },

@@ -22,6 +22,8 @@ export interface PlacementDefaults {
   readonly operatorsPerStore: number
   /** The Raft snapshot rate limit per store and direction. */
   readonly snapshotBytesPerSecond: number
+  /** The floor of that rate during a repair or decommission. */
+  readonly repairBytesPerSecond: number
 }
 
 export const PLACEMENT_DEFAULTS: PlacementDefaults = {
@@ -32,6 +34,7 @@ export const PLACEMENT_DEFAULTS: PlacementDefaults = {
   downAfterMs: DEFAULTS.placement.downAfterMs,
   operatorsPerStore: PLAN_SETTINGS_DEFAULT.limits.operatorsPerStore,
   snapshotBytesPerSecond: DEFAULTS.placement.snapshotBytesPerSecond,
+  repairBytesPerSecond: DEFAULTS.placement.repairBytesPerSecond,
 }
 
 export interface DriverSettings {
@@ -39,6 +42,8 @@ export interface DriverSettings {
   readonly downAfterMs: number
   /** Distributed to stores in heartbeat responses. */
   readonly snapshotBytesPerSecond: number
+  /** Likewise. At most `snapshotBytesPerSecond`. */
+  readonly repairBytesPerSecond: number
 }
 
 /** Maps setting names to fields of `PlacementDefaults`. */
@@ -51,6 +56,7 @@ const NAMES = {
   'placement.downAfter': 'downAfterMs',
   'placement.limits.operatorsPerStore': 'operatorsPerStore',
   'placement.limits.snapshotBytesPerSecond': 'snapshotBytesPerSecond',
+  'placement.limits.repairBytesPerSecond': 'repairBytesPerSecond',
 } as const satisfies Readonly<Record<string, keyof PlacementDefaults>>
 
 const LEADER_ZONE = 'placement.leaderZone'
@@ -86,10 +92,12 @@ export function driverSettings(
     config.settings.has('placement.split.opsPerSecond') ||
     values.splitOpsPerSecond !== base.split.opsPerSecond
   const exemption = isRateChosen ? {} : { sparedStoreShare: EXEMPT_STORE_SHARE }
+  // The lower bound ensures that snapshots complete with any setting.
+  const snapshotBytesPerSecond = Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond)
   return {
     downAfterMs: values.downAfterMs,
-    // The lower bound ensures that snapshots complete with any setting.
-    snapshotBytesPerSecond: Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond),
+    snapshotBytesPerSecond,
+    repairBytesPerSecond: Math.min(snapshotBytesPerSecond, values.repairBytesPerSecond),
     plan: {
       ...base,
       replicas: Math.max(1, values.replicas),

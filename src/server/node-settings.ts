@@ -53,6 +53,7 @@ export function nodeSettings(
       downAfterMs: placement.downAfter,
       operatorsPerStore: placement.limits.operatorsPerStore,
       snapshotBytesPerSecond: placement.limits.snapshotBytesPerSecond,
+      repairBytesPerSecond: placement.limits.repairBytesPerSecond,
     },
   }
 }

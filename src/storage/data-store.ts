@@ -127,8 +127,11 @@ export interface PinnedData {
 export interface BulkWork {
   /** Takes ownership of the buffer of the packed records. */
   encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk>
-  /** Makes snapshot installations pause for this whole multiple of the time that each batch took. */
-  setPauseRatio(ratio: number): void
+  /**
+   * Makes snapshot installations pause between batches, so that together they write at this rate. Infinity means that
+   * the store is idle, which also permits larger batches.
+   */
+  setInstallRate(bytesPerSecond: number): void
 }
 
 /** Receives the findings of the scrubber. */

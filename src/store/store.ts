@@ -261,7 +261,7 @@ export class Store implements RequestContext {
       this.views.sweep(nowMs)
       this.#receiver.sweep(nowMs)
       this.conditions.sweep(nowMs)
-      this.bulk.sweep(this.loop.stats.entriesApplied)
+      this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in.pacedBytesPerSecond)
       this.#expiry.sweep(nowMs)
       this.#expiryPruner.sweep(nowMs)
       this.unfinished.sweep(nowMs)

@@ -4,9 +4,10 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EMPTY_MAP, planRound, type SchedulerName } from '../../shard-map/index.ts'
 import type { OperatorDocument } from '../../src/gateway/documents/index.ts'
+import type { OperatorRecord } from '../../src/machine/index.ts'
 import { CopyRate } from '../../src/placement/progress/copy-rate.ts'
 import { Movements } from '../../src/placement/progress/movements.ts'
-import { cluster as modelCluster, stores } from '../shard-map/plan-clusters.ts'
+import { MiB, cluster as modelCluster, planned, stores } from '../shard-map/plan-clusters.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { ask, ended, movements } from './admin.ts'
 
@@ -55,10 +56,32 @@ test('the imbalance that a repair is removing is not listed as a rebalance', () 
   )
   for (const operator of planRound(index, { nowMs: 0, round: 0 }).operators) index.begin(operator)
   const inputs = { map: EMPTY_MAP, running: new Map(), index, paused: new Set<SchedulerName>(), wallMs: 0 }
-  const listed = new Movements().list({ ...inputs, snapshotBytesPerSecond: 1 })
+  const listed = new Movements().list({ ...inputs, snapshotBytesPerSecond: 1, repairBytesPerSecond: 1 })
   assert.deepEqual(
     listed.map(({ kind }) => kind),
     ['repair'],
+  )
+})
+
+test('a repair at the repair rate names that setting, but only on a store that serves requests', () => {
+  /** The limit of a repair that copies 30 MiB in 10 s. */
+  const limitOf = (readsPerSecond: number, repairMiB: number, snapshotMiB = 512): string => {
+    const down = stores(4, (i) => (i === 2 ? { liveness: 'down' } : {}))
+    const model = modelCluster(down, [{ on: 's1 s2 s3', statistics: { readsPerSecond } }])
+    const plan = planned(model, 'repair')[0] ?? assert.fail()
+    model.index.begin(plan)
+    const record = (fields: Partial<OperatorRecord>) => ({ plan, ...fields }) as OperatorRecord
+    const tracker = new Movements()
+    tracker.onFinished(record({ state: 'finished', createdMs: 0, endedMs: 10_000 }), EMPTY_MAP)
+    const running = new Map([[2, record({ state: 'running', createdMs: 10_000 })]])
+    const rates = { repairBytesPerSecond: repairMiB * MiB, snapshotBytesPerSecond: snapshotMiB * MiB }
+    const inputs = { map: EMPTY_MAP, running, index: model.index, paused: new Set<SchedulerName>(), wallMs: 12_000 }
+    const { code, message } = tracker.describe({ kind: 'repair' }, { ...inputs, ...rates }).limit ?? assert.fail()
+    return /placement\.limits\.(\w+)/.exec(message)?.[1] ?? code
+  }
+  assert.deepEqual(
+    [limitOf(500, 3), limitOf(500, 3, 3), limitOf(0, 3), limitOf(500, 32), limitOf(500, 1), limitOf(500, 0)],
+    ['repairBytesPerSecond', 'snapshotBytesPerSecond', 'copying', 'copying', 'copying', 'copying'],
   )
 })
 

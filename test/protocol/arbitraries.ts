@@ -582,6 +582,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
         nil: undefined,
       }),
       timeMs: fc.option(u53, { nil: undefined }),
+      repairBytesPerSecond: fc.option(fc.nat(), { nil: undefined }),
     }),
   }),
   fc

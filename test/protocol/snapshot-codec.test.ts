@@ -25,6 +25,12 @@ const item: fc.Arbitrary<SnapshotItem> = fc.oneof(
   fc.record({ kind: fc.constant('end' as const), transfer: u48, chunks: u48 }),
   fc.record({ kind: fc.constant('acknowledged' as const), transfer: u48, sequence: u48 }),
   fc.record({ kind: fc.constant('aborted' as const), transfer: u48, reason: fc.string() }),
+  fc.record({
+    kind: fc.constant('aborted' as const),
+    transfer: u48,
+    reason: fc.string(),
+    isBusy: fc.constant(true as const),
+  }),
 )
 
 test('every item round-trips', () => {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Shard } from '../../shard-map/index.ts'
 import { type EventRecord, type EventSink, LIMITS } from '../../src/base/index.ts'
-import { decodeSnapshotItem, type SnapshotItem } from '../../src/protocol/index.ts'
+import { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from '../../src/protocol/index.ts'
 import { createMachine } from '../../src/server/machines.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
@@ -39,7 +39,7 @@ async function pass(clock: VirtualClock, ms: number, stepMs = 10): Promise<void>
 }
 
 function shardAt(group: number): Shard {
-  const shard = bootstrapped(3, 4).shards[group]
+  const shard = bootstrapped(3, 6).shards[group]
   assert(shard !== undefined)
   return shard
 }
@@ -104,7 +104,7 @@ function exporting(chunks: number): { data: DataStore; cancelled: () => number }
   const data = {
     exportSnapshot: (group: number) => {
       let left = chunks
-      const shard = [0, 1, 2, 3].map(shardAt).find(({ id }) => id === group)
+      const shard = [0, 1, 2, 3, 4].map(shardAt).find(({ id }) => id === group)
       assert(shard !== undefined)
       return {
         state: Promise.resolve(stateOf(shard)),
@@ -288,7 +288,7 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
     clock: wire.clock,
     events: wire.sink,
     createMachine,
-    table: tableOf([0, 1, 2].map(replicaOf)),
+    table: tableOf([0, 1, 2, 3, 4].map(replicaOf)),
     budget,
     received: () => {},
     receive: () => {},
@@ -308,10 +308,15 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
     })
   begin(0, 's1', 1)
   begin(1, 's3', 2)
+  begin(3, 's4', 5)
+  begin(4, 's4', 6)
   begin(2, 's1', 3)
   const [refusal] = wire.sent
   assert.ok(refusal?.item.kind === 'aborted' && refusal.item.transfer === 3 && refusal.to === 's1')
-  assert.match(refusal.item.reason, /\b2 snapshots/)
+  assert.deepEqual([refusal.item.isBusy, wire.events], [true, []])
+  for (const transfer of [5, 6]) receiver.handle('s4', { kind: 'aborted', transfer, reason: 'cancelled' })
+  await quiet(wire.clock)
+  cancelled.length = 0
   for (let sequence = 0; sequence < 4; sequence++) {
     receiver.handle('s1', { kind: 'chunk', transfer: 1, sequence, bytes: new Uint8Array(CHUNK) })
     receiver.handle('s3', { kind: 'chunk', transfer: 2, sequence, bytes: new Uint8Array(CHUNK) })
@@ -342,6 +347,77 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
   }
   assert.deepEqual([receiver.active, cancelled], [1, [shardAt(0).id, shardAt(1).id]])
   receiver.close()
+})
+
+test('waiting for a slot of the receiver is not a failure, in whichever release the receiver says so', async () => {
+  const rejections = [
+    [{ reason: 'no slot', isBusy: true }, 'snapshot_deferred'],
+    [{ reason: 'this store is already receiving 2 snapshots' }, 'snapshot_deferred'],
+    [{ reason: '2 snapshots are arriving here already' }, 'snapshot_deferred'],
+    [{ reason: 'the disk is full' }, 'snapshot_failed'],
+  ] as const
+  for (const [rejection, type] of rejections) {
+    const wire = new Wire()
+    const { data, cancelled } = exporting(1_000)
+    const sender = senderOn(wire, data, CHUNK)
+    const replica = replicaOf(0)
+    sender.start(replica, install(2))
+    await quiet(wire.clock)
+    const transfer = wire.sent[0]?.item.transfer ?? assert.fail()
+    const item = decodeSnapshotItem(encodeSnapshotItem({ kind: 'aborted', transfer, ...rejection }))
+    assert(item?.kind === 'aborted')
+    sender.aborted('s2', transfer, item.reason, item.isBusy)
+    await quiet(wire.clock)
+    const types = wire.events.map((event) => event.type)
+    assert.deepEqual(types, ['snapshot_created', 'snapshot_sending', type])
+    assert.deepEqual([sender.active, cancelled(), replica.reports], [0, 1, [false]])
+  }
+})
+
+test('the next export overlaps an installation, up to four transfers in all', async () => {
+  const wire = new Wire()
+  const sender = senderOn(wire, exporting(1).data, 64 * CHUNK)
+  for (const group of [0, 1, 2, 3, 4]) {
+    sender.start(replicaOf(group), install(2))
+    await pass(wire.clock, 100)
+  }
+  assert.deepEqual([sender.active, wire.sent.filter(({ item }) => item.kind === 'end').length], [4, 4])
+  sender.close()
+})
+
+test('installations occupy the slots of a receiver until they end', async () => {
+  const wire = new Wire()
+  const installing: (() => void)[] = []
+  const groups = [0, 1, 2, 3, 4]
+  const importSnapshot = (group: number) => ({
+    finish: async () => stateOf(groups.map(shardAt).find(({ id }) => id === group) ?? assert.fail()),
+    install: () => new Promise<void>((resolve) => installing.push(resolve)),
+  })
+  const receiver = new SnapshotReceiver({
+    data: { importSnapshot } as unknown as DataStore,
+    transport: wire.transport,
+    clock: wire.clock,
+    events: wire.sink,
+    createMachine,
+    table: tableOf(groups.map(replicaOf)),
+    budget: new ByteBudget(wire.clock),
+    received: (_, snapshot) => void snapshot.install(),
+    receive: () => {},
+    displace: () => Promise.resolve(() => {}),
+  })
+  const send = async (transfer: number): Promise<void> => {
+    const shard = shardAt(transfer)
+    const position = { from: 1, to: 2, term: 1, index: 50, indexTerm: 2 }
+    receiver.handle('s1', { kind: 'begin', transfer, group: shard.id, ...position, state: stateOf(shard) })
+    receiver.handle('s1', { kind: 'end', transfer, chunks: 0 })
+    await quiet(wire.clock)
+  }
+  for (const group of groups) await send(group)
+  assert.equal(installing.length, 4)
+  installing[0]?.()
+  await quiet(wire.clock)
+  await send(4)
+  assert.equal(installing.length, 5)
 })
 
 test('a free slot goes to the store that has waited longest, unless it stops retrying', async () => {

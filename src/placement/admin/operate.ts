@@ -46,6 +46,7 @@ export interface OperateContext extends ConfigureContext {
   /** Undefined while a new leader collects heartbeats, because every shard would appear leaderless and empty. */
   readonly movements: Movements | undefined
   readonly snapshotBytesPerSecond: number
+  readonly repairBytesPerSecond: number
   readonly heat: HeatHistory
   /** The latest shard reports from reachable leaders. */
   readonly ledNow: () => ReadonlyMap<ShardId, LeaderReport>
@@ -343,8 +344,10 @@ function progressOf(context: OperateContext, plan: PlannedOperator | StoreOperat
   }
 }
 
-function movementInputs({ machine, index, paused, snapshotBytesPerSecond, wallMs }: OperateContext): MovementInputs {
-  return { map: machine.map, running: machine.operators.running, index, paused, snapshotBytesPerSecond, wallMs }
+function movementInputs(context: OperateContext): MovementInputs {
+  const { machine, index, paused, snapshotBytesPerSecond, repairBytesPerSecond, wallMs } = context
+  const { map, operators } = machine
+  return { map, running: operators.running, index, paused, snapshotBytesPerSecond, repairBytesPerSecond, wallMs }
 }
 
 function withOperator(

@@ -26,6 +26,10 @@ const HISTORY_MS = 75_000
 const SMALL_REPLICA_BYTES = 64 * 1024
 /** A store counts as throttled from this fraction of the rate limit, because a move also has steps that send nothing. */
 const THROTTLED_RATIO = 0.6
+/** A store that exceeds the repair rate by more than this factor is not being held at it. */
+const ABOVE_FLOOR_RATIO = 1.25
+/** Stores do not pace bulk work below this load. */
+const LOADED_OPS_PER_SECOND = 10
 
 export interface MovementInputs {
   readonly map: ShardMap
@@ -33,6 +37,7 @@ export interface MovementInputs {
   readonly index: PlacementIndex
   readonly paused: ReadonlySet<SchedulerName>
   readonly snapshotBytesPerSecond: number
+  readonly repairBytesPerSecond: number
   readonly wallMs: number
 }
 
@@ -53,6 +58,13 @@ interface Copy {
   readonly to: StoreId
   readonly bytes: number
   readonly startMs: number
+}
+
+/** The copies that one store sends, or those that it receives. */
+interface Flow {
+  readonly store: StoreId
+  readonly verb: 'sends' | 'receives'
+  bytesPerSecond: number
 }
 
 interface History {
@@ -121,6 +133,8 @@ export class Movements {
     const copySeconds =
       rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
     const stall = unreachableLimit(copies, index)
+    const flows = flowsOf(copies, copySeconds, index)
+    const floor = subject.kind === 'rebalance' || rate === undefined ? null : floorLimit(flows, inputs)
     const isPredictable = rate !== undefined && stall === null && backlog.obstacle === undefined
     return {
       ...subject,
@@ -132,7 +146,7 @@ export class Movements {
       limit:
         copies.length === 0
           ? idleLimit(backlog, this.#recent(key, inputs))
-          : (stall ?? bandwidthLimit(copies, copySeconds, inputs) ?? backlog.limit ?? COPYING),
+          : (stall ?? bandwidthLimit(flows, inputs) ?? floor ?? backlog.limit ?? COPYING),
       obstacle: backlog.obstacle ?? null,
     }
   }
@@ -141,6 +155,16 @@ export class Movements {
     const history = this.#histories.get(key)
     return history !== undefined && wallMs - history.endedMs < HISTORY_MS ? history : undefined
   }
+}
+
+/**
+ * Whether a repair or decommission is copying a replica. The repair rate then applies to all Raft snapshots, because
+ * balancing starts no moves meanwhile, and the remaining transfers occupy slots that the repair needs.
+ */
+export function isRepairing(running: MovementInputs['running'], map: ShardMap): boolean {
+  for (const operator of running.values())
+    if (copiesOf(operator, map).some(({ key }) => key !== 'rebalance')) return true
+  return false
 }
 
 const COPYING = { code: 'copying', message: 'the speed of the disks and the network' }
@@ -157,21 +181,40 @@ function unreachableLimit(copies: readonly Copy[], index: PlacementIndex): Movem
   return { code: 'unreachable', message: `store ${copy.to} is unreachable, so the copy of shard ${copy.shard} waits` }
 }
 
-/** Finds a store whose rate limit accounts for most of the `seconds` that the copies take. Leaders send the data. */
-function bandwidthLimit(copies: readonly Copy[], seconds: number, inputs: MovementInputs): Movement['limit'] {
-  const bytesMax = THROTTLED_RATIO * inputs.snapshotBytesPerSecond * Math.max(1, seconds)
-  const flows = new Map<string, number>()
-  for (const { shard, to, bytes } of copies) {
-    const leader = inputs.index.shard(shard)?.leader
-    if (leader === undefined) continue
-    for (const flow of [`${to} receives`, `${leader.id} sends`]) {
-      const total = (flows.get(flow) ?? 0) + bytes
-      if (total >= bytesMax)
-        return { code: 'bandwidth', message: `store ${flow} at placement.limits.snapshotBytesPerSecond` }
-      flows.set(flow, total)
-    }
+/** The flows of copies that take `seconds`. Leaders send the data. */
+function flowsOf(copies: readonly Copy[], seconds: number, index: PlacementIndex): Flow[] {
+  const flows = new Map<string, Flow>()
+  const add = (store: StoreId, verb: Flow['verb'], bytes: number): void => {
+    const flow = flows.get(`${store} ${verb}`) ?? { store, verb, bytesPerSecond: 0 }
+    flow.bytesPerSecond += bytes / Math.max(1, seconds)
+    flows.set(`${store} ${verb}`, flow)
   }
-  return null
+  for (const { shard, to, bytes } of copies) {
+    const leader = index.shard(shard)?.leader
+    if (leader === undefined) continue
+    add(to, 'receives', bytes)
+    add(leader.id, 'sends', bytes)
+  }
+  return [...flows.values()]
+}
+
+/** Finds a store whose rate limit accounts for most of the time that the copies take. */
+function bandwidthLimit(flows: readonly Flow[], { snapshotBytesPerSecond }: MovementInputs): Movement['limit'] {
+  const flow = flows.find(({ bytesPerSecond }) => bytesPerSecond >= THROTTLED_RATIO * snapshotBytesPerSecond)
+  if (flow === undefined) return null
+  return { code: 'bandwidth', message: `store ${flow.store} ${flow.verb} at placement.limits.snapshotBytesPerSecond` }
+}
+
+/** Finds a store that its requests hold at the repair rate. An idle store is not paced, whatever its rate. */
+function floorLimit(flows: readonly Flow[], { repairBytesPerSecond, index }: MovementInputs): Movement['limit'] {
+  const flow = flows.find(({ store, bytesPerSecond }) => {
+    const ratio = bytesPerSecond / repairBytesPerSecond
+    const isLoaded = (index.store(store)?.planned.ops ?? 0) >= LOADED_OPS_PER_SECOND
+    return isLoaded && ratio >= THROTTLED_RATIO && ratio <= ABOVE_FLOOR_RATIO
+  })
+  if (flow === undefined) return null
+  const message = `store ${flow.store} ${flow.verb} at placement.limits.repairBytesPerSecond while it serves requests`
+  return { code: 'bandwidth', message }
 }
 
 function isSmall({ bytesPerSecond, replicasPerSecond }: Rate): boolean {

@@ -168,8 +168,9 @@ export function heartbeatResponseToPlain(response: StoreHeartbeatResponse): read
   const config = response.config === undefined ? null : configToPlain(response.config)
   const formats =
     response.formats === undefined ? null : [response.formats.mark, response.formats.blockedReason ?? null]
-  const { snapshotBytesPerSecond = null, timeMs = null } = response
-  return [response.resend, map, leadersToPlain(response.leaders), config, snapshotBytesPerSecond, formats, timeMs]
+  const { resend, snapshotBytesPerSecond = null, timeMs = null, repairBytesPerSecond } = response
+  const plain = [resend, map, leadersToPlain(response.leaders), config, snapshotBytesPerSecond, formats, timeMs]
+  return repairBytesPerSecond === undefined ? plain : [...plain, repairBytesPerSecond]
 }
 
 export function readHeartbeatResponse(fields: FieldReader): StoreHeartbeatResponse {
@@ -181,6 +182,7 @@ export function readHeartbeatResponse(fields: FieldReader): StoreHeartbeatRespon
     snapshotBytesPerSecond: fields.optional(() => Math.max(1, fields.count())),
     formats: fields.optional(() => fields.nested(readFormatsResponse)),
     timeMs: fields.optional(() => fields.count()),
+    repairBytesPerSecond: fields.optional(() => fields.count()),
   }
 }
 

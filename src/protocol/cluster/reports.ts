@@ -176,6 +176,8 @@ export interface StoreHeartbeatResponse {
   readonly formats?: FormatsResponse | undefined
   /** Cluster time. Undefined if the driver cannot vouch for it, and from older releases. */
   readonly timeMs?: number | undefined
+  /** The floor of the Raft snapshot rate. Undefined unless a repair or decommission is copying, and from older releases. */
+  readonly repairBytesPerSecond?: number | undefined
 }
 
 export interface FormatsResponse {

@@ -8,6 +8,7 @@ import { pack, unpack } from '../../machine/index.ts'
  *   [3, transfer, chunks]                                                  end
  *   [4, transfer, sequence]                                                acknowledge a stored chunk
  *   [5, transfer, reason]                                                  abort, from either side
+ *   [5, transfer, reason, true]                                            abort, because the receiver has no free slot
  *
  * `transfer` is unique within the sending process. Chunks are opaque here; the data store validates them.
  */
@@ -26,7 +27,7 @@ export type SnapshotItem =
   | { readonly kind: 'chunk'; readonly transfer: number; readonly sequence: number; readonly bytes: Uint8Array }
   | { readonly kind: 'end'; readonly transfer: number; readonly chunks: number }
   | { readonly kind: 'acknowledged'; readonly transfer: number; readonly sequence: number }
-  | { readonly kind: 'aborted'; readonly transfer: number; readonly reason: string }
+  | { readonly kind: 'aborted'; readonly transfer: number; readonly reason: string; readonly isBusy?: true }
 
 export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
   switch (item.kind) {
@@ -39,9 +40,12 @@ export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
     case 'acknowledged':
       return pack([4, item.transfer, item.sequence])
     case 'aborted':
-      return pack([5, item.transfer, item.reason])
+      return pack([5, item.transfer, item.reason, ...(item.isBusy ? [true] : [])])
   }
 }
+
+/** Older releases send no flag. */
+const OLDER_BUSY_REASONS = ['this store is already receiving 2 snapshots', '2 snapshots are arriving here already']
 
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
 
@@ -75,8 +79,12 @@ export function decodeSnapshotItem(bytes: Uint8Array): SnapshotItem | undefined 
       return isCount(fields[2]) ? { kind: 'end', transfer, chunks: fields[2] } : undefined
     case 4:
       return isCount(fields[2]) ? { kind: 'acknowledged', transfer, sequence: fields[2] } : undefined
-    case 5:
-      return typeof fields[2] === 'string' ? { kind: 'aborted', transfer, reason: fields[2] } : undefined
+    case 5: {
+      const reason: unknown = fields[2]
+      if (typeof reason !== 'string') return undefined
+      const isBusy = fields[3] === true || OLDER_BUSY_REASONS.includes(reason)
+      return isBusy ? { kind: 'aborted', transfer, reason, isBusy } : { kind: 'aborted', transfer, reason }
+    }
     default:
       return undefined
   }

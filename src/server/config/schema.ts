@@ -318,6 +318,11 @@ const placement = z.strictObject({
       'per-store rate limit for sending and for receiving Raft snapshots. A store stays below it while its request latency rises',
       { default: DEFAULTS.placement.snapshotBytesPerSecond, dynamic: true },
     ),
+    repairBytesPerSecond: setting(
+      size(0, 1024 * GiB),
+      'per-store rate that Raft snapshots keep during a repair or decommission, even if request latency rises. A lower `snapshotBytesPerSecond` overrides it, and 0 disables it',
+      { default: DEFAULTS.placement.repairBytesPerSecond, dynamic: true },
+    ),
   }),
 })
 

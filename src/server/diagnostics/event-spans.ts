@@ -10,6 +10,7 @@ const PHASES: Partial<Record<EventRecord['type'], readonly [SpanRecord['name'], 
   snapshot_sending: ['raft_snapshot', 'start'],
   snapshot_sent: ['raft_snapshot', 'end'],
   snapshot_failed: ['raft_snapshot', 'end'],
+  snapshot_deferred: ['raft_snapshot', 'end'],
   operator_started: ['operator', 'start'],
   operator_finished: ['operator', 'end'],
 }

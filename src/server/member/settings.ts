@@ -62,7 +62,7 @@ export interface StoreSettings {
     split: Section<{ bytes: Size; opsPerSecond: number }>
     merge: Section<{ bytes: Size; afterSplit: Duration }>
     downAfter: Duration
-    limits: Section<{ operatorsPerStore: number; snapshotBytesPerSecond: Size }>
+    limits: Section<{ operatorsPerStore: number; snapshotBytesPerSecond: Size; repairBytesPerSecond: Size }>
   }>
   readonly gateway?: Section<{
     /** Without it, the store opens no HTTP port. */

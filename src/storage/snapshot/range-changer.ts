@@ -24,10 +24,12 @@ import { SnapshotVerifier } from './verifier.ts'
 /** Small enough not to delay other writers, and large enough to amortise syncs. */
 const BATCH_OPS_MAX = 1024
 const BATCH_BYTES_MAX = 1024 * 1024
+/** On an idle store, batches are larger by this factor. */
+const IDLE_BATCH_FACTOR = 4
 const DELETE_SCAN = { reverse: false, keysOnly: false, pageBytes: 256 * 1024 }
 
-/** Yields to the event loop. */
-export type Pause = () => Promise<void>
+/** Yields to the event loop, after a batch of `bytes` was written. */
+export type Pause = (bytes?: number) => Promise<void>
 
 export interface Destruction {
   readonly range: KeyRange
@@ -59,11 +61,12 @@ export async function installRange(
   sequence: BatchSequence,
   marker: InstallMarker,
   pause: Pause,
+  isIdle?: () => boolean,
 ): Promise<void> {
   await deleteRange(kv, marker.range, sequence, pause)
   const file = await staging.open(marker.file)
   const verifier = new SnapshotVerifier(group)
-  const writer = new BatchWriter(kv, sequence, pause)
+  const writer = new BatchWriter(kv, sequence, pause, isIdle)
   const parsers = { records: new RecordParser(), side: new RecordParser() }
   let records = 0
   try {
@@ -136,14 +139,17 @@ class BatchWriter {
   readonly #kv: KvStore
   readonly #sequence: BatchSequence
   readonly #pause: Pause
+  readonly #isIdle: () => boolean
   #batch: EngineBatch | undefined
+  #sizeFactor = 1
   #ops = 0
   #bytes = 0
 
-  constructor(kv: KvStore, sequence: BatchSequence, pause: Pause) {
+  constructor(kv: KvStore, sequence: BatchSequence, pause: Pause, isIdle = () => false) {
     this.#kv = kv
     this.#sequence = sequence
     this.#pause = pause
+    this.#isIdle = isIdle
   }
 
   /** Returns whether the batch is full. A record's expiry index entry is written atomically with it. */
@@ -166,20 +172,21 @@ class BatchWriter {
   }
 
   #count(bytes: number): boolean {
-    this.#ops++
+    if (this.#ops++ === 0) this.#sizeFactor = this.#isIdle() ? IDLE_BATCH_FACTOR : 1
     this.#bytes += bytes
-    return this.#ops >= BATCH_OPS_MAX || this.#bytes >= BATCH_BYTES_MAX
+    return this.#ops >= BATCH_OPS_MAX * this.#sizeFactor || this.#bytes >= BATCH_BYTES_MAX * this.#sizeFactor
   }
 
   async flush(): Promise<void> {
     const batch = this.#batch
     if (batch === undefined) return
+    const bytes = this.#bytes
     this.#batch = undefined
     this.#ops = 0
     this.#bytes = 0
     this.#sequence.add(batch, true)
     await batch.write()
-    await this.#pause()
+    await this.#pause(bytes)
   }
 
   async discard(): Promise<void> {

@@ -63,7 +63,7 @@ export class InlineRunner implements SnapshotRunner {
   }
 
   /** Inline work yields to the event loop after every batch instead. */
-  setPauseRatio(): void {}
+  setInstallRate(): void {}
 
   async close(): Promise<void> {
     await Promise.all([...this.#exports].map((run) => run.end()))

@@ -29,8 +29,8 @@ export interface InstallTask {
   readonly group: GroupId
   readonly links: readonly number[]
   readonly marker: InstallMarker
-  /** One element of shared memory; see `BulkWork.setPauseRatio`. */
-  readonly pauseRatio: Int32Array
+  /** The memory of the store's `InstallRate`. */
+  readonly rate: SharedArrayBuffer
 }
 
 export interface EncodeTask {

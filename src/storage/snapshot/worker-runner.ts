@@ -6,6 +6,7 @@ import type { ChunkEncoding, EncodedChunk } from '../../chunks/index.ts'
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
+import { InstallRate } from './install-rate.ts'
 import type { Destruction } from './range-changer.ts'
 import type { SnapshotRunner } from './runner.ts'
 import { WorkerExport } from './worker-export.ts'
@@ -23,7 +24,7 @@ export class WorkerRunner implements SnapshotRunner {
   readonly #stagingDirectory: string
   readonly #exports = new Set<WorkerExport>()
   readonly #tasks = new WorkerTasks()
-  readonly #pauseRatio = new Int32Array(new SharedArrayBuffer(4))
+  readonly #installRate = new InstallRate()
 
   constructor(database: WorkerDatabase, stagingDirectory: string) {
     this.#database = database
@@ -47,9 +48,9 @@ export class WorkerRunner implements SnapshotRunner {
       group,
       links,
       marker,
-      pauseRatio: this.#pauseRatio,
+      rate: this.#installRate.memory,
     }
-    return linksAfter(await this.#tasks.run('installSnapshot', task, []))
+    return linksAfter(await this.#installRate.share(() => this.#tasks.run('installSnapshot', task, [])))
   }
 
   async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
@@ -61,8 +62,8 @@ export class WorkerRunner implements SnapshotRunner {
     return this.#tasks.encode(records, encoding)
   }
 
-  setPauseRatio(ratio: number): void {
-    Atomics.store(this.#pauseRatio, 0, ratio)
+  setInstallRate(bytesPerSecond: number): void {
+    this.#installRate.set(bytesPerSecond)
   }
 
   async close(): Promise<void> {

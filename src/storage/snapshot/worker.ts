@@ -14,6 +14,7 @@ import { LevelKvStore } from '../engines/level/index.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
+import { BATCH_MS_MAX, InstallRate } from './install-rate.ts'
 import { destroyRange, installRange, type Pause } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
 import { FileStaging } from './staging.ts'
@@ -32,16 +33,15 @@ import {
 
 lowerThreadPriority()
 
-/** Limits the batch time that counts towards a pause, because a slow batch has mostly waited for the disk. */
-const BATCH_MS_MAX = 50
-
-/** Pauses for a multiple of the time that each batch took, to leave disk and CPU capacity for requests. */
-function proportionalPause(ratio: () => number): Pause {
+/** Pauses after each batch, to leave disk and CPU capacity for requests. */
+function pauseFor(pauseMs: (workedMs: number, bytes: number) => number): Pause {
   let sinceMs = performance.now()
-  return async () => {
-    const pauseMs = ratio() * Math.min(BATCH_MS_MAX, performance.now() - sinceMs)
-    if (pauseMs > 0) await delay(pauseMs)
-    sinceMs = performance.now()
+  return async (bytes = 0) => {
+    const nowMs = performance.now()
+    const delayMs = pauseMs(nowMs - sinceMs, bytes)
+    // A late timer counts as work, which shortens the next pause of an installation.
+    sinceMs = delayMs >= 1 ? nowMs + delayMs : nowMs
+    if (delayMs >= 1) await delay(delayMs)
   }
 }
 
@@ -87,8 +87,9 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   const staging = new FileStaging(task.stagingDirectory)
   return await attempt('install a snapshot', task.database, async (kv) => {
     const sequence = new BatchSequence(task.group, task.links)
-    const pause = proportionalPause(() => Atomics.load(task.pauseRatio, 0))
-    await installRange(kv, staging, task.group, sequence, task.marker, pause)
+    const rate = new InstallRate(task.rate)
+    const pause = pauseFor((workedMs, bytes) => rate.pauseMs(workedMs, bytes))
+    await installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle)
     return sequence.numbers
   })
 }
@@ -97,7 +98,7 @@ export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
   return await attempt('delete the data of a group', task.database, async (kv) => {
     const sequence = new BatchSequence(task.group, task.links)
     // Deleting a replica is never urgent.
-    const pause = proportionalPause(() => 1)
+    const pause = pauseFor((workedMs) => Math.min(BATCH_MS_MAX, workedMs))
     await destroyRange(kv, task.group, sequence, task.destruction, pause)
     return sequence.numbers
   })

@@ -109,7 +109,7 @@ export class Inbox {
     } else if (item.kind === 'acknowledged') {
       sender.acknowledged(from, item.transfer, item.sequence)
     } else {
-      if (item.kind === 'aborted') sender.aborted(from, item.transfer, item.reason)
+      if (item.kind === 'aborted') sender.aborted(from, item.transfer, item.reason, item.isBusy)
       receiver.handle(from, item)
     }
   }

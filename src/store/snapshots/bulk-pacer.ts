@@ -1,54 +1,63 @@
 /**
  * Throttles a store's bulk work (Raft snapshots, backups and ingestion) on the measured latency of its foreground
- * requests. An idle store has no limit. Under load, a feedback controller halves the byte rate while the p99 is too far
- * above its baseline, which is the p99 without bulk work, and raises the rate slowly otherwise.
+ * requests. An idle store has no limit. Under load, a feedback controller keeps the p99 below a multiple of its
+ * baseline, which is the p99 without bulk work.
+ *
+ * A window has too few requests to estimate a p99. The controller therefore counts the requests above the target
+ * latency: the rate rises while they are fewer than 1%, and falls in proportion to the excess.
  *
  * Windows close lazily, so the pacer needs no timer.
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
 import type { Call, CallObserver } from '../replica/call.ts'
+import { Reservations } from './reservations.ts'
 
 const MIB = 1024 * 1024
-/** Guarantees progress, so that a busy cluster still repairs itself. */
+/** Guarantees progress on an overloaded store. */
 export const BYTES_PER_SECOND_MIN = 4 * MIB
-const BYTES_PER_SECOND_MAX = 1024 * MIB
-const GROWTH = 1.1
-/** Below the goal of twice the baseline, because the controller reacts only after a slow window. */
-const SLOWDOWN_MAX = 1.5
+export const BYTES_PER_SECOND_MAX = 1024 * MIB
+/** High enough that short work does not spend its time ramping up. Three slow windows lead to the minimum. */
+const BYTES_PER_SECOND_INITIAL = 32 * MIB
+/** Below the goal of twice the baseline, because the controller reacts only after requests were slow. */
+const SLOWDOWN_MAX = 1.7
 /** Smaller differences are noise. */
 const SLACK_MS = 0.5
+const SLOW_SHARE = 0.01
+/** The growth per window without slow requests. Each further `SLOW_SHARE` of them divides the rate by it. */
+const GROWTH = 1.1
+const DECREASE_MAX = 2
+/** Covers the timer lateness of a busy event loop. */
+export const CATCH_UP_MS = 50
 
 const WINDOW_MS = 250
-/** A store is idle if it serves fewer than `SAMPLES_MIN` requests in this time, as with only feeds and probes. */
+/** A store is idle if it serves fewer than `WINDOW_REQUESTS_MIN` requests in this time, as with only feeds and probes. */
 const IDLE_MS = 1_000
-const SAMPLES_MIN = 10
-const SAMPLES_MAX = 1_024
-/** Flushes, compactions and installations continue for a while after the last chunk. */
+const WINDOW_REQUESTS_MIN = 10
+const BASELINE_SAMPLES_MIN = 100
+const BASELINE_SAMPLES_MAX = 2_048
+/** Flushes and compactions continue for a while after the last chunk. */
 const COOLDOWN_MS = 3_000
-const BASELINE_WEIGHT = 0.1
-/** Latency that persists at the minimum rate is probably due to a changed workload, so the baseline follows slowly. */
-const THROTTLED_BASELINE_WEIGHT = 0.01
+/** Latency that persists this long at the minimum rate is probably due to a changed workload, and becomes the baseline. */
+const REBASE_MS = 10_000
 /** During ingestion, writes of this size are taken for a part of it. */
 const INGEST_COMMAND_BYTES = 4 * 1024
 
 export class BulkPacer implements CallObserver {
   readonly #clock: Clock
-  /** A ring of the window's most recent latencies. */
-  readonly #samples = new Float32Array(SAMPLES_MAX)
-  #count = 0
-  #windowMs: number
-  #baselineMs: number | undefined
+  readonly #reservations = new Reservations(CATCH_UP_MS)
+  readonly #baseline = new Baseline()
   #bytesPerSecond = Number.POSITIVE_INFINITY
-  #hasDecreased = false
-  #windowBytes = 0
-  /** When the reservations made so far end. */
-  #freeMs = Number.NEGATIVE_INFINITY
+  #window: { readonly startMs: number; requests: number; slow: number; bytes: number }
+  /** Until this time, latencies may reflect bulk work and are not part of the baseline. */
+  #disturbedUntilMs = Number.NEGATIVE_INFINITY
+  /** From this time, work at the minimum rate no longer counts as a disturbance. */
+  #rebaseMs = Number.NEGATIVE_INFINITY
   #ingestUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#windowMs = clock.nowMs()
+    this.#window = { startMs: clock.nowMs(), requests: 0, slow: 0, bytes: 0 }
   }
 
   /** Infinite while the store is idle. */
@@ -67,70 +76,89 @@ export class BulkPacer implements CallObserver {
     if (request.kind === 'write' && arrivedMs < this.#ingestUntilMs && request.command.length >= INGEST_COMMAND_BYTES)
       return
     const nowMs = this.#clock.nowMs()
-    this.#advance(nowMs, nowMs - arrivedMs > WINDOW_MS)
-    this.#samples[this.#count++ % SAMPLES_MAX] = nowMs - arrivedMs
+    const latencyMs = nowMs - arrivedMs
+    this.#advance(nowMs, latencyMs > WINDOW_MS)
+    this.#window.requests++
+    if (nowMs > this.#disturbedUntilMs) this.#baseline.add(latencyMs)
+    else if (latencyMs > SLOWDOWN_MAX * this.#baseline.p99Ms + SLACK_MS) this.#window.slow++
   }
 
   /** The time until all earlier reservations have ended. */
   get backlogMs(): number {
-    return this.isIdle ? 0 : Math.max(0, this.#freeMs - this.#clock.nowMs())
+    return this.isIdle ? 0 : this.#reservations.backlogMs(this.#clock.nowMs())
   }
 
   /**
    * Reserves `bytes` after all earlier reservations, and returns the delay in milliseconds before they may be moved.
    */
   reserve(bytes: number): number {
-    const delayMs = this.backlogMs
-    this.#freeMs = this.#clock.nowMs() + delayMs + (bytes * 1000) / this.#bytesPerSecond
-    this.#windowBytes += bytes
+    const nowMs = this.#clock.nowMs()
+    const rate = this.bytesPerSecond
+    const delayMs = this.#reservations.reserve(nowMs, bytes, rate)
+    if (rate > BYTES_PER_SECOND_MIN || nowMs < this.#rebaseMs) this.record(bytes)
     return delayMs
   }
 
   /** Like `reserve`, for bytes that will arrive as ordinary writes, which must not count as foreground load. */
   reserveIngest(bytes: number): number {
     const delayMs = this.reserve(bytes)
-    this.#ingestUntilMs = this.#freeMs + COOLDOWN_MS
+    this.#ingestUntilMs = this.#clock.nowMs() + this.backlogMs + COOLDOWN_MS
     return delayMs
   }
 
+  /** Records bulk work that does not wait for a reservation. */
+  record(bytes: number): void {
+    this.#disturbedUntilMs = this.#clock.nowMs() + this.backlogMs + COOLDOWN_MS
+    this.#window.bytes += bytes
+  }
+
   #advance(nowMs: number, isStalled = false): void {
-    const passedMs = nowMs - this.#windowMs
-    if (passedMs < (this.#count < SAMPLES_MIN ? IDLE_MS : WINDOW_MS)) return
+    const { startMs, requests } = this.#window
+    const passedMs = nowMs - startMs
+    if (passedMs < (requests < WINDOW_REQUESTS_MIN ? IDLE_MS : WINDOW_MS)) return
     // A window closes at the first call after its end, so a long one means that the requests have stopped.
     // A stall looks the same, except that the requests then complete slowly.
     if (passedMs >= IDLE_MS && !isStalled) this.#bytesPerSecond = Number.POSITIVE_INFINITY
-    else if (this.#count >= SAMPLES_MIN) this.#adjust(nowMs, passedMs)
-    this.#windowMs = nowMs
-    this.#count = 0
-    this.#windowBytes = 0
+    else if (requests >= WINDOW_REQUESTS_MIN) this.#bytesPerSecond = this.#nextRate(nowMs)
+    if (this.#bytesPerSecond > BYTES_PER_SECOND_MIN && this.#baseline.isKnown) this.#rebaseMs = nowMs + REBASE_MS
+    this.#window = { startMs: nowMs, requests: 0, slow: 0, bytes: 0 }
   }
 
-  #adjust(nowMs: number, passedMs: number): void {
-    const sorted = this.#samples.subarray(0, this.#count).sort()
-    const p99Ms = sorted[Math.floor(0.99 * sorted.length)] as number
+  #nextRate(nowMs: number): number {
     const rate = this.#bytesPerSecond
-    const baselineMs = this.#baselineMs ?? p99Ms
-    if (nowMs > this.#freeMs + COOLDOWN_MS) {
-      this.#baselineMs = baselineMs + (p99Ms - baselineMs) * BASELINE_WEIGHT
-      this.#bytesPerSecond = BYTES_PER_SECOND_MIN
-    } else if (rate === Number.POSITIVE_INFINITY) {
-      // The load began during unthrottled work, so this window says nothing about the baseline.
-      this.#decreaseTo(BYTES_PER_SECOND_MIN)
-    } else if (this.#hasDecreased) {
-      // The window after a decrease still contains requests that the earlier rate delayed.
-      this.#hasDecreased = false
-    } else {
-      const weight =
-        p99Ms < baselineMs ? BASELINE_WEIGHT : rate === BYTES_PER_SECOND_MIN ? THROTTLED_BASELINE_WEIGHT : 0
-      this.#baselineMs = baselineMs + (p99Ms - baselineMs) * weight
-      const isInUse = (this.#windowBytes * 1000) / passedMs >= rate / 2
-      if (p99Ms > SLOWDOWN_MAX * baselineMs + SLACK_MS) this.#decreaseTo(rate / 2)
-      else if (isInUse) this.#bytesPerSecond = Math.min(BYTES_PER_SECOND_MAX, rate * GROWTH)
-    }
+    // The load may have begun during bulk work, which must then yield for a first measurement.
+    if (!this.#baseline.isKnown) return BYTES_PER_SECOND_MIN
+    if (nowMs > this.#disturbedUntilMs || rate === Number.POSITIVE_INFINITY) return BYTES_PER_SECOND_INITIAL
+    const { startMs, requests, slow, bytes } = this.#window
+    const factor = Math.max(1 / DECREASE_MAX, GROWTH ** (1 - slow / requests / SLOW_SHARE))
+    // A rate far above its use is untested, and would take long to bring down.
+    const usedBytesPerSecond = (bytes * 1000) / (nowMs - startMs)
+    const ceiling = Math.min(BYTES_PER_SECOND_MAX, Math.max(rate, BYTES_PER_SECOND_INITIAL, 2 * usedBytesPerSecond))
+    return Math.max(BYTES_PER_SECOND_MIN, Math.min(ceiling, rate * factor))
+  }
+}
+
+/** The p99 of the most recent latencies without bulk work. */
+class Baseline {
+  readonly #ring = new Float32Array(BASELINE_SAMPLES_MAX)
+  #count = 0
+  #p99Ms: number | undefined
+
+  get isKnown(): boolean {
+    return this.#count >= BASELINE_SAMPLES_MIN
   }
 
-  #decreaseTo(bytesPerSecond: number): void {
-    this.#bytesPerSecond = Math.max(BYTES_PER_SECOND_MIN, bytesPerSecond)
-    this.#hasDecreased = true
+  /** Sorts the samples only once after a change. */
+  get p99Ms(): number {
+    if (this.#p99Ms === undefined) {
+      const sorted = this.#ring.slice(0, this.#count).sort()
+      this.#p99Ms = sorted[Math.floor((1 - SLOW_SHARE) * sorted.length)] ?? 0
+    }
+    return this.#p99Ms
+  }
+
+  add(latencyMs: number): void {
+    this.#ring[this.#count++ % BASELINE_SAMPLES_MAX] = latencyMs
+    this.#p99Ms = undefined
   }
 }

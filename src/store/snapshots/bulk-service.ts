@@ -10,7 +10,7 @@ import { overloaded, type Reply, type ViewRequest } from '../../protocol/index.t
 import type { DataStore, PinnedData } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
-import { type BulkPacer, BYTES_PER_SECOND_MIN } from './bulk-pacer.ts'
+import { type BulkPacer, BYTES_PER_SECOND_MAX } from './bulk-pacer.ts'
 
 /** Bounds memory. Routers retry the requests beyond it. */
 const EXPORTS_MAX = 8
@@ -97,11 +97,11 @@ export class BulkService {
     return { kind: 'view-chunk', keys: packer.count, rawBytes: packer.bytes, first, last, more, ...encoded }
   }
 
-  /** Passes the current load on to the workers that install Raft snapshots. Called several times a second. */
-  sweep(entriesApplied: number): void {
-    const isIdle = this.#pacer.isIdle && entriesApplied - this.#entriesApplied <= IDLE_ENTRIES_MAX
-    const isThrottled = this.#pacer.bytesPerSecond < 2 * BYTES_PER_SECOND_MIN
+  /** Passes the paced rate on to the workers that install Raft snapshots. Called several times a second. */
+  sweep(entriesApplied: number, installBytesPerSecond: number): void {
+    const isFollowing = entriesApplied - this.#entriesApplied > IDLE_ENTRIES_MAX
     this.#entriesApplied = entriesApplied
-    this.#data.bulk.setPauseRatio(isIdle ? 0 : isThrottled ? 3 : 1)
+    const isIdle = this.#pacer.isIdle
+    this.#data.bulk.setInstallRate(isIdle && isFollowing ? BYTES_PER_SECOND_MAX : installBytesPerSecond)
   }
 }

@@ -1,5 +1,6 @@
 import { type Clock, LIMITS } from '../../base/index.ts'
-import { BulkPacer } from './bulk-pacer.ts'
+import { BulkPacer, BYTES_PER_SECOND_MIN, CATCH_UP_MS } from './bulk-pacer.ts'
+import { Reservations } from './reservations.ts'
 
 /**
  * A bandwidth limiter shared by snapshot transfers. A transfer reserves each chunk in advance and waits for the
@@ -7,37 +8,43 @@ import { BulkPacer } from './bulk-pacer.ts'
  */
 export class ByteBudget {
   readonly #clock: Clock
-  readonly #pacer: BulkPacer | undefined
-  #bytesPerSecond = Number.POSITIVE_INFINITY
-  #freeMs = 0
+  readonly #pacer: BulkPacer
+  readonly #limited = new Reservations(0)
+  readonly #guaranteed = new Reservations(CATCH_UP_MS)
+  /** The upper limit, for the bytes on the wire. It must be positive. Changes do not affect existing reservations. */
+  bytesPerSecond = Number.POSITIVE_INFINITY
+  /** The rate below which the pacer must not push transfers, or 0 if no repair is running. */
+  floorBytesPerSecond = 0
 
   /** `pacer` lowers the rate further while foreground requests are slow. */
-  constructor(clock: Clock, pacer?: BulkPacer) {
+  constructor(clock: Clock, pacer = new BulkPacer(clock)) {
     this.#clock = clock
     this.#pacer = pacer
   }
 
-  /** Whether the store is known to have no foreground load. */
-  get isIdle(): boolean {
-    return this.#pacer?.isIdle === true
-  }
-
-  get bytesPerSecond(): number {
-    return this.#bytesPerSecond
-  }
-
-  /** The rate must be positive. Existing reservations are unaffected. */
-  set bytesPerSecond(bytesPerSecond: number) {
-    this.#bytesPerSecond = bytesPerSecond
+  /** The rate that the foreground load and the floor allow, before compression. Infinite on an idle store. */
+  get pacedBytesPerSecond(): number {
+    return Math.max(this.floorBytesPerSecond, this.#pacer.bytesPerSecond)
   }
 
   /** Reserves `bytes` after all earlier reservations, and returns the delay in milliseconds before they may be sent. */
   reserve(bytes: number): number {
     const nowMs = this.#clock.nowMs()
-    const startMs = Math.max(nowMs, this.#freeMs)
-    this.#freeMs = startMs + (bytes * 1000) / this.#bytesPerSecond
     // The work that a chunk causes depends on its size before compression.
-    return Math.max(startMs - nowMs, this.#pacer?.reserve(Math.max(bytes, LIMITS.snapshotChunkBytes)) ?? 0)
+    const pacedMs = this.#pace(nowMs, Math.max(bytes, LIMITS.snapshotChunkBytes))
+    return Math.max(pacedMs, this.#limited.reserve(nowMs, bytes, this.bytesPerSecond))
+  }
+
+  /** Records that an installation is running, so that the pacer does not take its effects for the baseline. */
+  recordInstallation(): void {
+    if (this.pacedBytesPerSecond > BYTES_PER_SECOND_MIN) this.#pacer.record(0)
+  }
+
+  #pace(nowMs: number, bytes: number): number {
+    if (this.floorBytesPerSecond === 0) return this.#pacer.reserve(bytes)
+    // Backups, ingestion and the other direction share the pacer's reservations, so a repair must not queue there.
+    this.#pacer.record(bytes)
+    return this.#guaranteed.reserve(nowMs, bytes, this.pacedBytesPerSecond)
   }
 }
 
@@ -53,7 +60,10 @@ export class SnapshotBudgets {
     this.in = new ByteBudget(clock, this.pacer)
   }
 
-  limit(bytesPerSecond: number): void {
-    for (const budget of [this.out, this.in]) budget.bytesPerSecond = bytesPerSecond
+  limit(bytesPerSecond: number, floorBytesPerSecond: number): void {
+    for (const budget of [this.out, this.in]) {
+      budget.bytesPerSecond = bytesPerSecond
+      budget.floorBytesPerSecond = floorBytesPerSecond
+    }
   }
 }

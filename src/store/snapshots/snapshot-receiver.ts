@@ -12,16 +12,16 @@ import type { ReplicaTable } from '../replica/replica-table.ts'
 import { decodeStateRecord, encodeDescriptor, encodeStateRecord, type StateRecord } from '../replica/state-record.ts'
 import type { ByteBudget } from './byte-budget.ts'
 import { FailureStreak } from './failure-streak.ts'
-import { progressTimeoutMs } from './snapshot-sender.ts'
+import { DELAY_MS_MIN, progressTimeoutMs, TRANSFERS_MAX } from './snapshot-sender.ts'
 
 /**
  * Receives Raft snapshots. Chunks are written to a staging area. The complete, verified snapshot is offered to the Raft
  * core, and replaces the replica's state only if the core accepts it. An interrupted transfer leaves nothing behind.
  *
  * Flow control is credit-based: a chunk is acknowledged once it is stored and the bandwidth limit allows another.
- * Transfers beyond the concurrency limit are rejected and retried by the sender.
+ * Transfers beyond the concurrency limit are rejected and retried by the sender. Installations count towards that
+ * limit, which therefore bounds the staging files.
  */
-const INCOMING_MAX = 2
 
 interface Incoming {
   readonly store: StoreId
@@ -68,6 +68,7 @@ export class SnapshotReceiver {
   readonly failures: FailureStreak
   readonly #options: SnapshotReceiverOptions
   readonly #incoming = new Map<number, Incoming>()
+  #installing = 0
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options
@@ -123,6 +124,7 @@ export class SnapshotReceiver {
 
   /** Frees the slots and staging files of transfers whose sender has failed, or whose abort was lost. */
   sweep(nowMs: number): void {
+    if (this.#installing > 0) this.#options.budget.recordInstallation()
     for (const incoming of this.#incoming.values()) if (nowMs > incoming.deadlineMs) this.#drop(incoming, 'no progress')
   }
 
@@ -153,8 +155,9 @@ export class SnapshotReceiver {
       return
     }
     const running = this.#incoming.get(item.group)
-    if (running === undefined && this.#incoming.size >= INCOMING_MAX) {
-      this.#abort(store, item.transfer, `this store is already receiving ${INCOMING_MAX} snapshots`)
+    if (running === undefined && this.#incoming.size + this.#installing >= TRANSFERS_MAX) {
+      const reason = `this store is already receiving ${TRANSFERS_MAX} snapshots`
+      this.#reply(store, { kind: 'aborted', transfer: item.transfer, reason, isBusy: true })
       return
     }
     if (running !== undefined) this.#drop(running, 'replaced by a newer transfer')
@@ -218,7 +221,7 @@ export class SnapshotReceiver {
       this.#reply(store, { kind: 'acknowledged', transfer, sequence })
     }
     const waitMs = this.#options.budget.reserve(bytes)
-    if (waitMs === 0) grantCredit()
+    if (waitMs < DELAY_MS_MIN) grantCredit()
     else this.#options.clock.after(waitMs, grantCredit)
   }
 
@@ -263,9 +266,14 @@ export class SnapshotReceiver {
       install: async () => {
         // Also clear the replica's old keys outside the snapshot's range, which have no other local owner.
         const covered = hull(dataRange(replica.shard), dataRange(record.shard))
-        const tombstoneDisplaced = await this.#options.displace(replica, covered)
-        await sink.install(covered, state)
-        tombstoneDisplaced()
+        this.#installing++
+        try {
+          const tombstoneDisplaced = await this.#options.displace(replica, covered)
+          await sink.install(covered, state)
+          tombstoneDisplaced()
+        } finally {
+          this.#installing--
+        }
       },
       confirm: () => {
         this.failures.succeed()

@@ -21,22 +21,17 @@ import { SnapshotQueue } from './snapshot-queue.ts'
  * removed member is aborted immediately.
  */
 const CHUNKS_UNACKNOWLEDGED_MAX = 16
-/**
- * Under foreground load, a transfer also pauses between chunks. Timer lateness measures the time that requests wait for
- * the event loop before the pacer sees them. The pause grows by a multiple of it, up to a limit that guarantees
- * progress.
- */
-const CHUNK_PAUSE_MS = 1
-const CHUNK_PAUSE_MS_MAX = 20
-const LATENESS_FACTOR = 4
-/** Weight of the newest sample in the moving average of lateness. */
-const LATENESS_NEWEST = 1 / 4
+/** A delay below the timer resolution stays in the budget and adds to the next one. */
+export const DELAY_MS_MIN = 1
 const PROGRESS_TIMEOUT_MS = 15_000
-const TRANSFERS_MAX = 2
+/** The transfers that a store sends, and those that it receives, including their installations. */
+export const TRANSFERS_MAX = 4
+/** Of those, the ones that a sender exports at a time. The next export overlaps the installation of the previous one. */
+const EXPORTS_MAX = 2
 
 /** How long either side waits for the other. Allows for the delay that bandwidth limits can add on both sides. */
 export function progressTimeoutMs({ bytesPerSecond }: ByteBudget): number {
-  const heldBytes = 2 * TRANSFERS_MAX * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
+  const heldBytes = (EXPORTS_MAX + TRANSFERS_MAX) * CHUNKS_UNACKNOWLEDGED_MAX * LIMITS.snapshotChunkBytes
   return PROGRESS_TIMEOUT_MS + (heldBytes * 1000) / bytesPerSecond
 }
 
@@ -126,7 +121,7 @@ export class SnapshotSender {
     }
     const nowMs = this.#clock.nowMs()
     const isTurn = store !== undefined && this.#queue.isTurnOf(store, replica, nowMs)
-    if (!isTurn || !this.#queue.takeSlot(store, TRANSFERS_MAX - this.#transfers.size, nowMs)) {
+    if (!isTurn || !this.#queue.takeSlot(store, this.#freeSlots(), nowMs)) {
       this.#report(replica, message.to, false)
       return
     }
@@ -158,6 +153,11 @@ export class SnapshotSender {
     })
   }
 
+  #freeSlots(): number {
+    const exports = [...this.#transfers.values()].filter(({ isFinished }) => !isFinished).length
+    return Math.min(EXPORTS_MAX - exports, TRANSFERS_MAX - this.#transfers.size)
+  }
+
   /** Handles a chunk acknowledgement. A sequence equal to the chunk count confirms the installation. */
   acknowledged(store: StoreId, id: number, sequence: number): void {
     const transfer = this.#transfers.get(id)
@@ -172,11 +172,18 @@ export class SnapshotSender {
     }
   }
 
-  aborted(store: StoreId, id: number, reason: string): void {
+  /** `isBusy` means that the receiver has no free slot, which is not a failure. */
+  aborted(store: StoreId, id: number, reason: string, isBusy = false): void {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
     this.#queue.refused(store, this.#clock.nowMs())
-    this.#end(transfer, `rejected by the receiver: ${reason}`)
+    if (!isBusy) {
+      this.#end(transfer, `rejected by the receiver: ${reason}`)
+      return
+    }
+    this.#release(transfer)
+    this.#events.emit({ type: 'snapshot_deferred', group: transfer.replica.group, peer: store })
+    this.#report(transfer.replica, transfer.to, false)
   }
 
   /** Aborts transfers to removed members, for example after an operator was cancelled. */
@@ -224,7 +231,6 @@ export class SnapshotSender {
       indexTerm: record.appliedTerm,
       state,
     })
-    let lateMs = 0
     while (this.#transfers.has(transfer.id)) {
       const bytes = await transfer.source.next()
       if (!this.#transfers.has(transfer.id)) return
@@ -233,24 +239,19 @@ export class SnapshotSender {
         this.#send(transfer, { kind: 'end', transfer: transfer.id, chunks: transfer.sent })
         return
       }
-      const pauseMs = this.#budget.isIdle ? 0 : Math.min(CHUNK_PAUSE_MS_MAX, CHUNK_PAUSE_MS + LATENESS_FACTOR * lateMs)
-      const delayMs = Math.max(pauseMs, this.#budget.reserve(bytes.length))
-      // A delay below the timer resolution stays in the budget and adds to the next one.
-      const dueMs = this.#clock.nowMs() + (delayMs < CHUNK_PAUSE_MS ? 0 : delayMs)
-      await this.#until(transfer, dueMs, () => this.#clock.nowMs() >= dueMs)
+      const delayMs = this.#budget.reserve(bytes.length)
+      if (delayMs >= DELAY_MS_MIN) await new Promise<void>((resolve) => this.#clock.after(delayMs, resolve))
       if (!this.#transfers.has(transfer.id)) return
-      lateMs += (this.#clock.nowMs() - dueMs - lateMs) * LATENESS_NEWEST
       this.#send(transfer, { kind: 'chunk', transfer: transfer.id, sequence: transfer.sent++, bytes })
-      await this.#until(transfer, undefined, () => transfer.sent - transfer.acknowledged < CHUNKS_UNACKNOWLEDGED_MAX)
+      await this.#awaitCredit(transfer)
     }
   }
 
-  /** Waits until `condition` holds or the transfer ends. Checks after each acknowledgement and at `dueMs`. */
-  async #until(transfer: Transfer, dueMs: number | undefined, condition: () => boolean): Promise<void> {
-    while (!condition() && this.#transfers.has(transfer.id)) {
+  /** Waits until the window has room or the transfer ends. */
+  async #awaitCredit(transfer: Transfer): Promise<void> {
+    while (transfer.sent - transfer.acknowledged >= CHUNKS_UNACKNOWLEDGED_MAX && this.#transfers.has(transfer.id)) {
       await new Promise<void>((resolve) => {
         transfer.wakeUp = resolve
-        if (dueMs !== undefined) this.#clock.after(Math.max(0, dueMs - this.#clock.nowMs()), resolve)
       })
       transfer.wakeUp = undefined
     }
@@ -281,10 +282,8 @@ export class SnapshotSender {
 
   /** Ends the transfer without notifying the core. Returns false if it had already ended. */
   #stop(transfer: Transfer, failure: string | undefined): boolean {
-    if (!this.#transfers.delete(transfer.id)) return false
-    transfer.timer?.cancel()
-    transfer.source.cancel()
-    transfer.wakeUp?.()
+    if (!this.#transfers.has(transfer.id)) return false
+    this.#release(transfer)
     if (failure !== undefined) {
       const aborted: SnapshotItem = { kind: 'aborted', transfer: transfer.id, reason: failure.slice(0, 200) }
       this.#transport.send(transfer.store, 'bulk', encodeSnapshotItem(aborted))
@@ -296,6 +295,13 @@ export class SnapshotSender {
       data: { chunks: transfer.sent, ...(failure === undefined ? {} : { reason: failure }) },
     })
     return true
+  }
+
+  #release(transfer: Transfer): void {
+    this.#transfers.delete(transfer.id)
+    transfer.timer?.cancel()
+    transfer.source.cancel()
+    transfer.wakeUp?.()
   }
 
   #report(replica: Replica, to: ReplicaId, ok: boolean): void {

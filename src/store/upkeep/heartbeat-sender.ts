@@ -129,9 +129,10 @@ export class HeartbeatSender {
         this.#full = reply.answer.resend
         for (const led of heartbeat.led) this.#reported.set(led.shard.id, led)
         for (const shard of heartbeat.noLongerLed) this.#reported.delete(shard)
-        const { map, leaders, config, snapshotBytesPerSecond, formats, timeMs } = reply.answer
+        const { map, leaders, config, snapshotBytesPerSecond, repairBytesPerSecond = 0, formats, timeMs } = reply.answer
         if (config !== undefined) this.#store.settings.learn(config)
-        if (snapshotBytesPerSecond !== undefined) this.#store.budgets.limit(snapshotBytesPerSecond)
+        if (snapshotBytesPerSecond !== undefined)
+          this.#store.budgets.limit(snapshotBytesPerSecond, repairBytesPerSecond)
         this.#store.formats.onResponse(formats, target ?? this.#store.id)
         this.#store.time.observe(timeMs, requestedMs)
         if (map !== undefined) this.#store.learnMap(map, leaders)

@@ -50,7 +50,7 @@ test('the defaults match the documentation', () => {
       replicas: undefined,
       leaderZone: undefined,
       downAfter: 300_000,
-      limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB },
+      limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB, repairBytesPerSecond: 32 * MiB },
     },
     gateway: {
       listen: { host: '127.0.0.1', port: 8080, text: '127.0.0.1:8080' },
