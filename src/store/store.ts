@@ -22,7 +22,7 @@ import { SnapshotReceiver } from './snapshots/snapshot-receiver.ts'
 import { SnapshotSender } from './snapshots/snapshot-sender.ts'
 import { Loop } from './turn/loop.ts'
 import type { LoopHooks } from './turn/loop-hooks.ts'
-import type { StoreOptions } from './turn/store-context.ts'
+import type { StoreContext, StoreOptions } from './turn/store-context.ts'
 import { ClusterClock } from './upkeep/cluster-clock.ts'
 import { Conditions } from './upkeep/conditions.ts'
 import { DiskMonitor } from './upkeep/disk-monitor.ts'
@@ -235,8 +235,8 @@ export class Store implements RequestContext {
     return this.#heartbeats.unansweredMs
   }
 
-  get snapshots(): { readonly sending: number; readonly receiving: number } {
-    return { sending: this.#sender.active, receiving: this.#receiver.active }
+  get snapshots(): StoreContext['snapshots'] {
+    return { sending: this.#sender.active, exporting: this.#sender.exports, receiving: this.#receiver.active }
   }
 
   /**
@@ -261,7 +261,7 @@ export class Store implements RequestContext {
       this.views.sweep(nowMs)
       this.#receiver.sweep(nowMs)
       this.conditions.sweep(nowMs)
-      this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in.pacedBytesPerSecond)
+      this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in)
       this.#expiry.sweep(nowMs)
       this.#expiryPruner.sweep(nowMs)
       this.unfinished.sweep(nowMs)

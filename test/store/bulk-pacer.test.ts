@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LIMITS, SeededRandom } from '../../src/base/index.ts'
+import type { DataStore } from '../../src/storage/index.ts'
 import { BYTES_PER_SECOND_MIN } from '../../src/store/snapshots/bulk-pacer.ts'
+import { BulkService } from '../../src/store/snapshots/bulk-service.ts'
 import { SnapshotBudgets } from '../../src/store/snapshots/byte-budget.ts'
 import { DELAY_MS_MIN } from '../../src/store/snapshots/snapshot-sender.ts'
 import { VirtualClock } from '../transport/clocks.ts'
@@ -46,6 +48,42 @@ test('the rate settles below the point where latency doubles, whichever started 
     const rates = run(120, doublesAt100)
     assert.ok(Math.min(...rates) > 25 && Math.max(...rates) < 100, `${Math.min(...rates)} to ${Math.max(...rates)}`)
   }
+})
+
+test('a stall before bulk work does not become its baseline', () => {
+  const { run } = model()
+  const doublesAt40 = (rate: number): number => 4 + rate / 10
+  run(20, doublesAt40, false)
+  run(0.3, () => 200, false)
+  run(2, doublesAt40, false)
+  run(10, doublesAt40)
+  assert.ok(Math.max(...run(30, doublesAt40)) < 40)
+})
+
+test('the latency during an installation becomes the baseline only after ten seconds', () => {
+  const { budgets, pacer, run } = model()
+  run(5, () => 4, false)
+  const install = (seconds: number): number => {
+    for (let step = 0; step < 10 * seconds; step++) {
+      budgets.in.recordInstallation()
+      run(0.1, () => 20, false)
+    }
+    return pacer.bytesPerSecond
+  }
+  assert.equal(install(8), BYTES_PER_SECOND_MIN)
+  assert.ok(install(20) > BYTES_PER_SECOND_MIN)
+})
+
+test('a store that only follows paces its installations, but not below the repair rate', () => {
+  const { clock, budgets, pacer } = model()
+  const rates: number[] = []
+  const data = { bulk: { setInstallRate: (rate: number) => rates.push(rate / MIB) } } as unknown as DataStore
+  const service = new BulkService({ clock, data }, pacer)
+  service.sweep(1, budgets.in)
+  service.sweep(1_000, budgets.in)
+  budgets.limit(512 * MIB, 100 * MIB)
+  service.sweep(2_000, budgets.in)
+  assert.deepEqual(rates, [Number.POSITIVE_INFINITY, 32, 100])
 })
 
 test('an overloaded store keeps the minimum rate', () => {

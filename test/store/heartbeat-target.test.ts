@@ -34,7 +34,7 @@ function believing(dead?: string): {
     loop: { stats: { syncSeconds: { sum: 0, count: 0 } }, recentlyActive: new RecentlyActive() },
     request: (_request: unknown, _timeoutMs: number, done: (reply: Reply) => void) => done(refusal('s2')),
     damaged: new Map(),
-    snapshots: { sending: 0, receiving: 0 },
+    snapshots: { sending: 0, exporting: 0, receiving: 0 },
     settings: { config: { version: 0, settings: {} } },
     fence: { requestIfNeeded: () => {} },
     formats: { report: undefined, onResponse: () => {} },

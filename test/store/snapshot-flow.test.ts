@@ -382,14 +382,16 @@ test('the next export overlaps an installation, up to four transfers in all', as
     await pass(wire.clock, 100)
   }
   assert.deepEqual([sender.active, wire.sent.filter(({ item }) => item.kind === 'end').length], [4, 4])
+  assert.equal(sender.exports, 0)
   sender.close()
 })
 
-test('installations occupy the slots of a receiver until they end', async () => {
+test('installations occupy the slots of a receiver until they end, and keep their senders waiting', async () => {
   const wire = new Wire()
   const installing: (() => void)[] = []
   const groups = [0, 1, 2, 3, 4]
   const importSnapshot = (group: number) => ({
+    write: async () => {},
     finish: async () => stateOf(groups.map(shardAt).find(({ id }) => id === group) ?? assert.fail()),
     install: () => new Promise<void>((resolve) => installing.push(resolve)),
   })
@@ -409,7 +411,8 @@ test('installations occupy the slots of a receiver until they end', async () => 
     const shard = shardAt(transfer)
     const position = { from: 1, to: 2, term: 1, index: 50, indexTerm: 2 }
     receiver.handle('s1', { kind: 'begin', transfer, group: shard.id, ...position, state: stateOf(shard) })
-    receiver.handle('s1', { kind: 'end', transfer, chunks: 0 })
+    receiver.handle('s1', { kind: 'chunk', transfer, sequence: 0, bytes: new Uint8Array(1) })
+    receiver.handle('s1', { kind: 'end', transfer, chunks: 1 })
     await quiet(wire.clock)
   }
   for (const group of groups) await send(group)
@@ -418,6 +421,14 @@ test('installations occupy the slots of a receiver until they end', async () => 
   await quiet(wire.clock)
   await send(4)
   assert.equal(installing.length, 5)
+  const keepalivesAfter = (ms: number): SnapshotItem[] => {
+    wire.sent.length = 0
+    receiver.sweep(wire.clock.nowMs() + ms)
+    return wire.sent.map(({ item }) => item)
+  }
+  const expected = [1, 2, 3, 4].map((transfer) => ({ kind: 'acknowledged', transfer, sequence: 0 }))
+  assert.deepEqual(keepalivesAfter(60_000), expected)
+  assert.deepEqual(keepalivesAfter(180_000), [])
 })
 
 test('a free slot goes to the store that has waited longest, unless it stops retrying', async () => {

@@ -16,9 +16,9 @@ import { Reservations } from './reservations.ts'
 const MIB = 1024 * 1024
 /** Guarantees progress on an overloaded store. */
 export const BYTES_PER_SECOND_MIN = 4 * MIB
-export const BYTES_PER_SECOND_MAX = 1024 * MIB
+const BYTES_PER_SECOND_MAX = 1024 * MIB
 /** High enough that short work does not spend its time ramping up. Three slow windows lead to the minimum. */
-const BYTES_PER_SECOND_INITIAL = 32 * MIB
+export const BYTES_PER_SECOND_INITIAL = 32 * MIB
 /** Below the goal of twice the baseline, because the controller reacts only after requests were slow. */
 const SLOWDOWN_MAX = 1.7
 /** Smaller differences are noise. */
@@ -35,7 +35,8 @@ const WINDOW_MS = 250
 const IDLE_MS = 1_000
 const WINDOW_REQUESTS_MIN = 10
 const BASELINE_SAMPLES_MIN = 100
-const BASELINE_SAMPLES_MAX = 2_048
+const SEGMENT_SAMPLES = 256
+const BASELINE_SAMPLES_MAX = 8 * SEGMENT_SAMPLES
 /** Flushes and compactions continue for a while after the last chunk. */
 const COOLDOWN_MS = 3_000
 /** Latency that persists this long at the minimum rate is probably due to a changed workload, and becomes the baseline. */
@@ -95,7 +96,7 @@ export class BulkPacer implements CallObserver {
     const nowMs = this.#clock.nowMs()
     const rate = this.bytesPerSecond
     const delayMs = this.#reservations.reserve(nowMs, bytes, rate)
-    if (rate > BYTES_PER_SECOND_MIN || nowMs < this.#rebaseMs) this.record(bytes)
+    this.record(bytes, rate)
     return delayMs
   }
 
@@ -106,9 +107,11 @@ export class BulkPacer implements CallObserver {
     return delayMs
   }
 
-  /** Records bulk work that does not wait for a reservation. */
-  record(bytes: number): void {
-    this.#disturbedUntilMs = this.#clock.nowMs() + this.backlogMs + COOLDOWN_MS
+  /** Records bulk work that runs at `bytesPerSecond`, whether or not it waits for a reservation. */
+  record(bytes: number, bytesPerSecond: number): void {
+    const nowMs = this.#clock.nowMs()
+    if (bytesPerSecond <= BYTES_PER_SECOND_MIN && nowMs >= this.#rebaseMs) return
+    this.#disturbedUntilMs = nowMs + this.backlogMs + COOLDOWN_MS
     this.#window.bytes += bytes
   }
 
@@ -138,7 +141,10 @@ export class BulkPacer implements CallObserver {
   }
 }
 
-/** The p99 of the most recent latencies without bulk work. */
+/**
+ * The p99 of the most recent latencies without bulk work. It is taken per segment, and the worst quarter of the segments
+ * is ignored. Otherwise one stall just before a long job would let that job run unthrottled.
+ */
 class Baseline {
   readonly #ring = new Float32Array(BASELINE_SAMPLES_MAX)
   #count = 0
@@ -151,8 +157,11 @@ class Baseline {
   /** Sorts the samples only once after a change. */
   get p99Ms(): number {
     if (this.#p99Ms === undefined) {
-      const sorted = this.#ring.slice(0, this.#count).sort()
-      this.#p99Ms = sorted[Math.floor((1 - SLOW_SHARE) * sorted.length)] ?? 0
+      const samples = this.#ring.slice(0, this.#count)
+      const p99s = new Float32Array(Math.ceil(samples.length / SEGMENT_SAMPLES)).map((_, i) =>
+        quantile(samples.subarray(i * SEGMENT_SAMPLES, (i + 1) * SEGMENT_SAMPLES), 1 - SLOW_SHARE),
+      )
+      this.#p99Ms = quantile(p99s, 3 / 4)
     }
     return this.#p99Ms
   }
@@ -161,4 +170,9 @@ class Baseline {
     this.#ring[this.#count++ % BASELINE_SAMPLES_MAX] = latencyMs
     this.#p99Ms = undefined
   }
+}
+
+/** Sorts the values in place. Returns 0 if there are none. */
+function quantile(values: Float32Array, share: number): number {
+  return values.sort()[Math.ceil(share * values.length) - 1] ?? 0
 }

@@ -10,7 +10,8 @@ import { overloaded, type Reply, type ViewRequest } from '../../protocol/index.t
 import type { DataStore, PinnedData } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { readRecord, secondsLeft } from '../replica/stored-record.ts'
-import { type BulkPacer, BYTES_PER_SECOND_MAX } from './bulk-pacer.ts'
+import { type BulkPacer, BYTES_PER_SECOND_INITIAL } from './bulk-pacer.ts'
+import type { ByteBudget } from './byte-budget.ts'
 
 /** Bounds memory. Routers retry the requests beyond it. */
 const EXPORTS_MAX = 8
@@ -98,10 +99,11 @@ export class BulkService {
   }
 
   /** Passes the paced rate on to the workers that install Raft snapshots. Called several times a second. */
-  sweep(entriesApplied: number, installBytesPerSecond: number): void {
+  sweep(entriesApplied: number, incoming: ByteBudget): void {
     const isFollowing = entriesApplied - this.#entriesApplied > IDLE_ENTRIES_MAX
     this.#entriesApplied = entriesApplied
-    const isIdle = this.#pacer.isIdle
-    this.#data.bulk.setInstallRate(isIdle && isFollowing ? BYTES_PER_SECOND_MAX : installBytesPerSecond)
+    // A follower's log writes count towards quorums, but its pacer sees no requests.
+    const followerRate = Math.max(incoming.floorBytesPerSecond, BYTES_PER_SECOND_INITIAL)
+    this.#data.bulk.setInstallRate(this.#pacer.isIdle && isFollowing ? followerRate : incoming.pacedBytesPerSecond)
   }
 }

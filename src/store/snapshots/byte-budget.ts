@@ -1,5 +1,5 @@
 import { type Clock, LIMITS } from '../../base/index.ts'
-import { BulkPacer, BYTES_PER_SECOND_MIN, CATCH_UP_MS } from './bulk-pacer.ts'
+import { BulkPacer, CATCH_UP_MS } from './bulk-pacer.ts'
 import { Reservations } from './reservations.ts'
 
 /**
@@ -37,13 +37,13 @@ export class ByteBudget {
 
   /** Records that an installation is running, so that the pacer does not take its effects for the baseline. */
   recordInstallation(): void {
-    if (this.pacedBytesPerSecond > BYTES_PER_SECOND_MIN) this.#pacer.record(0)
+    this.#pacer.record(0, this.pacedBytesPerSecond)
   }
 
   #pace(nowMs: number, bytes: number): number {
     if (this.floorBytesPerSecond === 0) return this.#pacer.reserve(bytes)
     // Backups, ingestion and the other direction share the pacer's reservations, so a repair must not queue there.
-    this.#pacer.record(bytes)
+    this.#pacer.record(bytes, this.pacedBytesPerSecond)
     return this.#guaranteed.reserve(nowMs, bytes, this.pacedBytesPerSecond)
   }
 }

@@ -23,6 +23,16 @@ import { DELAY_MS_MIN, progressTimeoutMs, TRANSFERS_MAX } from './snapshot-sende
  * limit, which therefore bounds the staging files.
  */
 
+/** Concurrent installations can outlast the sender's timeout. One on a hung disk must still release the sender's log. */
+const INSTALL_KEEPALIVE_MS_MAX = 120_000
+
+interface Installation {
+  readonly store: StoreId
+  /** Repeats the acknowledgement of the last chunk, which senders of every release take for progress. */
+  readonly keepalive: SnapshotItem
+  readonly untilMs: number
+}
+
 interface Incoming {
   readonly store: StoreId
   readonly transfer: number
@@ -68,16 +78,16 @@ export class SnapshotReceiver {
   readonly failures: FailureStreak
   readonly #options: SnapshotReceiverOptions
   readonly #incoming = new Map<number, Incoming>()
-  #installing = 0
+  readonly #installations = new Set<Installation>()
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options
     this.failures = new FailureStreak(options.clock)
   }
 
-  /** The number of incoming transfers. */
+  /** The number of incoming transfers, including installations. */
   get active(): number {
-    return this.#incoming.size
+    return this.#incoming.size + this.#installations.size
   }
 
   /** Aborts the transfer to a replica that has left the store. */
@@ -122,9 +132,12 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Frees the slots and staging files of transfers whose sender has failed, or whose abort was lost. */
+  /** Keeps installations alive, and drops the transfers whose sender has failed or whose abort was lost. */
   sweep(nowMs: number): void {
-    if (this.#installing > 0) this.#options.budget.recordInstallation()
+    for (const { store, keepalive, untilMs } of this.#installations) {
+      this.#options.budget.recordInstallation()
+      if (nowMs < untilMs) this.#reply(store, keepalive)
+    }
     for (const incoming of this.#incoming.values()) if (nowMs > incoming.deadlineMs) this.#drop(incoming, 'no progress')
   }
 
@@ -155,7 +168,7 @@ export class SnapshotReceiver {
       return
     }
     const running = this.#incoming.get(item.group)
-    if (running === undefined && this.#incoming.size + this.#installing >= TRANSFERS_MAX) {
+    if (running === undefined && this.active >= TRANSFERS_MAX) {
       const reason = `this store is already receiving ${TRANSFERS_MAX} snapshots`
       this.#reply(store, { kind: 'aborted', transfer: item.transfer, reason, isBusy: true })
       return
@@ -266,13 +279,18 @@ export class SnapshotReceiver {
       install: async () => {
         // Also clear the replica's old keys outside the snapshot's range, which have no other local owner.
         const covered = hull(dataRange(replica.shard), dataRange(record.shard))
-        this.#installing++
+        const installation: Installation = {
+          store: incoming.store,
+          keepalive: { kind: 'acknowledged', transfer: incoming.transfer, sequence: chunks - 1 },
+          untilMs: this.#options.clock.nowMs() + INSTALL_KEEPALIVE_MS_MAX,
+        }
+        this.#installations.add(installation)
         try {
           const tombstoneDisplaced = await this.#options.displace(replica, covered)
           await sink.install(covered, state)
           tombstoneDisplaced()
         } finally {
-          this.#installing--
+          this.#installations.delete(installation)
         }
       },
       confirm: () => {

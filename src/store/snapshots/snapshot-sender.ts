@@ -102,6 +102,11 @@ export class SnapshotSender {
     return this.#transfers.size
   }
 
+  /** The transfers that do not merely await their installation. */
+  get exports(): number {
+    return [...this.#transfers.values()].filter(({ isFinished }) => !isFinished).length
+  }
+
   /** Returns the highest index up to which the replica's running transfers allow log compaction. */
   retainIndex(replica: Replica): number {
     let index = Number.MAX_SAFE_INTEGER
@@ -154,8 +159,7 @@ export class SnapshotSender {
   }
 
   #freeSlots(): number {
-    const exports = [...this.#transfers.values()].filter(({ isFinished }) => !isFinished).length
-    return Math.min(EXPORTS_MAX - exports, TRANSFERS_MAX - this.#transfers.size)
+    return Math.min(EXPORTS_MAX - this.exports, TRANSFERS_MAX - this.active)
   }
 
   /** Handles a chunk acknowledgement. A sequence equal to the chunk count confirms the installation. */

@@ -89,7 +89,8 @@ export interface StoreContext {
   readonly time: ClusterTime
   readonly loop: Loop
   readonly budgets: SnapshotBudgets
-  readonly snapshots: { readonly sending: number; readonly receiving: number }
+  /** `exporting` omits the outgoing snapshots that only await their installation. */
+  readonly snapshots: { readonly sending: number; readonly exporting: number; readonly receiving: number }
   readonly uptimeSeconds: number
   /** Submits a request from this process. */
   request(request: Request, timeoutMs: number, done: (reply: Reply) => void): void

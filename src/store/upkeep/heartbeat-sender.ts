@@ -211,7 +211,7 @@ export class HeartbeatSender {
       uptimeSeconds: store.uptimeSeconds,
       led,
       noLongerLed,
-      snapshots: store.snapshots.sending + store.snapshots.receiving,
+      snapshots: store.snapshots.exporting + store.snapshots.receiving,
       capacityBytes: disk?.capacityBytes ?? 0,
       availableBytes: disk?.availableBytes ?? 0,
       damaged: [...store.damaged.keys()],

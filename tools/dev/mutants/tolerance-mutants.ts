@@ -94,7 +94,7 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
     id: 'receive snapshots regardless of running installations',
     area: 'store',
     file: 'src/store/snapshots/snapshot-receiver.ts',
-    before: 'this.#incoming.size + this.#installing',
+    before: 'this.#incoming.size + this.#installations.size',
     after: 'this.#incoming.size',
     breaks: 'the staging files of a store are bounded',
   },
