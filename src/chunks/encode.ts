@@ -2,10 +2,10 @@
  * Turns packed records into a part of a backup file, or into their range checksum. It is synchronous and meant for a
  * worker, because asynchronous compression would occupy the thread pool that syncs the Raft log.
  */
-import { isUtf8 } from 'node:buffer'
 import { crc32 } from 'node:zlib'
 import { encodeBlock } from './binary-block.ts'
-import { encodeMember } from './gzip-member.ts'
+import { LineWriter } from './line-writer.ts'
+import { MemberSeries } from './member-series.ts'
 import { checksumOfRecords, RecordCursor } from './records.ts'
 
 export type ChunkEncoding = 'ndjson' | 'binary' | 'checksum'
@@ -30,7 +30,7 @@ export interface ChunkHeader {
 }
 
 /** A gzip member is the unit that corruption destroys. */
-const MEMBER_CHARS = 128 * 1024
+const MEMBER_BYTES = 128 * 1024
 const MEMBER_LINES_MAX = 1_000
 
 export function encodeRecords(records: Uint8Array, encoding: ChunkEncoding): EncodedChunk {
@@ -41,36 +41,24 @@ export function encodeRecords(records: Uint8Array, encoding: ChunkEncoding): Enc
 }
 
 function membersOf(records: Uint8Array): Buffer {
-  const members: Buffer[] = []
-  let text = ''
-  let count = 0
+  const series = new MemberSeries()
+  const writer = new LineWriter(records)
   for (const cursor = new RecordCursor(records); cursor.next(); ) {
-    text += `${lineOf(cursor)}\n`
-    if (++count < MEMBER_LINES_MAX && text.length < MEMBER_CHARS && !cursor.isAtEnd) continue
-    members.push(encodeMember(Buffer.from(text, 'utf8'), count))
-    text = ''
-    count = 0
+    writer.add(cursor)
+    const { count, bytes } = writer
+    if (count === MEMBER_LINES_MAX || bytes >= MEMBER_BYTES || cursor.isAtEnd) series.add(writer.take(), count)
   }
-  return Buffer.concat(members)
+  return Buffer.concat(series.members)
 }
 
+/** The lines have no newline. */
 export function linesOfRecords(records: Uint8Array): string[] {
   const lines: string[] = []
-  for (const cursor = new RecordCursor(records); cursor.next(); ) lines.push(lineOf(cursor))
+  const writer = new LineWriter(records)
+  for (const cursor = new RecordCursor(records); cursor.next(); ) {
+    writer.add(cursor)
+    const line = writer.take()
+    lines.push(line.toString('utf8', 0, line.length - 1))
+  }
   return lines
-}
-
-/** Must equal the line of `flotilla export` exactly, because incremental backups compare lines. */
-function lineOf({ key, value, revision, expiresIn }: RecordCursor): string {
-  const content = isUtf8(value)
-    ? `${JSON.stringify(value.toString('utf8'))},"encoding":"utf8"`
-    : `"${value.toString('base64')}","encoding":"base64"`
-  const ttl = expiresIn === undefined ? '' : `,"expiresIn":${expiresIn}`
-  return `{"key":${keyFields(key)},"value":${content},"revision":${revision}${ttl}}`
-}
-
-function keyFields(key: string): string {
-  if (!/[\x80-\xff]/.test(key)) return JSON.stringify(key)
-  const bytes = Buffer.from(key, 'latin1')
-  return isUtf8(bytes) ? JSON.stringify(bytes.toString('utf8')) : `"${bytes.toString('base64')}","keyEncoding":"base64"`
 }

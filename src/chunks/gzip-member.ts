@@ -24,16 +24,17 @@ const DATA_AT = LENGTHS_AT + 8
 const TAIL_BYTES = 8
 /** A low compression level gives most of the size reduction without saturating a core. */
 const LEVEL = 1
+const STRATEGIES = { matching: zlib.constants.Z_DEFAULT_STRATEGY, 'huffman-only': zlib.constants.Z_HUFFMAN_ONLY }
 /** Decompression limit. Exceeds the largest scan page, even if every byte is escaped. */
 const LINES_BYTES_MAX = 256 * 1024 * 1024
-/** Holds a typical member, which is then inflated in one step. */
+/** Holds a typical member, which is then deflated or inflated in one step. */
 const OUTPUT_BYTES = 144 * 1024
 
 const inflate = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.inflateRaw)
 
-export function encodeMember(lines: Buffer, count: number): Buffer {
-  const deflated = zlib.deflateRawSync(lines, { level: LEVEL })
-  const member = Buffer.alloc(DATA_AT + deflated.length + TAIL_BYTES)
+export function encodeMember(lines: Buffer, count: number, strategy: keyof typeof STRATEGIES = 'matching'): Buffer {
+  const deflated = zlib.deflateRawSync(lines, { level: LEVEL, strategy: STRATEGIES[strategy], chunkSize: OUTPUT_BYTES })
+  const member = Buffer.allocUnsafe(DATA_AT + deflated.length + TAIL_BYTES)
   HEAD.copy(member)
   member.writeUInt32LE(member.length, LENGTHS_AT)
   member.writeUInt32LE(count, LENGTHS_AT + 4)

@@ -93,6 +93,19 @@ export class RecordCursor {
     return this.#end === this.#records.length
   }
 
+  /** The offset of the key, which the value follows. */
+  get keyAt(): number {
+    return this.#start + HEAD_BYTES
+  }
+
+  get valueAt(): number {
+    return this.#valueAt
+  }
+
+  get end(): number {
+    return this.#end
+  }
+
   get key(): string {
     return this.#records.toString('latin1', this.#start + HEAD_BYTES, this.#valueAt)
   }

@@ -86,6 +86,8 @@ export interface ScanOptions extends KeyRange {
   readonly keysOnly: boolean
   /** Truncates each value to this many bytes. */
   readonly headBytes?: number
+  /** Receives the records instead of the page, so that a long scan holds few of them in memory at a time. */
+  readonly visit?: (key: DataKey, value: Uint8Array) => void
 }
 
 export interface ScanPage {
@@ -228,7 +230,8 @@ export interface DataStore {
   diskBytes(range: KeyRange): Promise<number>
   /**
    * A more accurate estimate for repeated use. Small ranges are counted incrementally, up to `itemsMax` records per
-   * call. The caller changes `version` with every write; `isSettled` means that the result is final for that version.
+   * call, and the keys of others are sampled. The caller changes `version` with every write; `isSettled` means that the
+   * result is final for that version.
    */
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
   /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */

@@ -1,7 +1,8 @@
 /** The chunk formats, the range checksum, and the plans for pre-splitting and scattering. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { gunzipSync } from 'node:zlib'
+import { gunzipSync, gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import {
   addChecksums,
@@ -43,6 +44,36 @@ test('both formats reproduce the lines of an export exactly', async () => {
       assert.deepEqual(records && linesOfRecords(records), lines)
     }),
   )
+})
+
+const textOf = (items: readonly Item[]): string =>
+  items.map((each) => `${JSON.stringify(jsonItem(each, false))}\n`).join('')
+
+test('every byte is written as in an export, at each position in a word', () => {
+  const items = Array.from({ length: 256 * 9 }, (_, i) => {
+    const value = Buffer.from('abcdefghi').fill(i % 256, i >> 8, (i >> 8) + 1)
+    return { key: value.toString('latin1'), value, revision: 10 ** (i % 16) - (i % 3 === 0 ? 1 : 0) }
+  })
+  assert.equal(gunzipSync(encodeRecords(pack(...items), 'ndjson').bytes).toString(), textOf(items))
+})
+
+test('matching is skipped for random text, and resumes when the data changes', () => {
+  const noise = (seed: number, outputLength: number): string =>
+    createHash('shake256', { outputLength }).update(`${seed}`).digest('base64')
+  const run = (count: number, valueAt: (i: number) => string): Item[] =>
+    Array.from({ length: count }, (_, i) => item(`key/${i}`, valueAt(i)))
+  /** The size of a chunk, relative to gzip with matching. */
+  const growthOf = (items: readonly Item[]): number => {
+    const { bytes } = encodeRecords(pack(...items), 'ndjson')
+    assert.equal(gunzipSync(bytes).toString(), textOf(items))
+    return bytes.length / gzipSync(textOf(items), { level: 1 }).length
+  }
+  const random = growthOf(run(1_000, (i) => noise(i, 768)))
+  assert(random > 1.03 && random < 1.1, String(random))
+  const documents = run(4_000, (i) => JSON.stringify({ id: i, name: `user ${i}`, token: noise(i, 12), isActive: true }))
+  const halfRepeated = run(1_000, (i) => noise(i >> 1, 768))
+  for (const items of [documents, halfRepeated, [...run(125, (i) => noise(i, 768)), ...documents]])
+    assert(growthOf(items) < 1.03, String(growthOf(items)))
 })
 
 async function keysIn(file: Buffer): Promise<string[]> {

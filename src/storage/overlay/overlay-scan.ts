@@ -103,6 +103,8 @@ function nextCursor(cursors: readonly RunCursor[], reverse: boolean): RunCursor 
 
 /** The engine's read-ahead per page. */
 const PAGE_BYTES_MAX = 1024 * 1024
+/** Visited records are read in batches that rarely survive a garbage collection. */
+const VISITED_ITEMS_MAX = 500
 
 /** Merges the slice, which must be in scan order, with the engine. Calls `iterate` synchronously. */
 export function scanMerged(
@@ -123,7 +125,7 @@ async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options:
   try {
     for (;;) {
       // One extra entry determines `more`. Entries hidden by the overlay require another iteration.
-      const entries = await iterator.next(page.remaining + 1)
+      const entries = await iterator.next(page.wanted + 1)
       if (entries.length === 0) break
       for (const entry of entries) {
         position = mergeEntry(slice, position, entry, page, options.reverse)
@@ -173,6 +175,7 @@ function addOverlay(slice: OverlaySlice, position: number, page: PageBuilder): v
 class PageBuilder {
   readonly #options: ScanOptions
   readonly #items: { key: DataKey; value: Uint8Array }[] = []
+  #count = 0
   #bytes = 0
   #full = false
 
@@ -180,8 +183,12 @@ class PageBuilder {
     this.#options = options
   }
 
-  get remaining(): number {
-    return this.#options.itemsMax - this.#items.length
+  /** The number of records to read next: those that will probably fit, judging by the sizes so far. */
+  get wanted(): number {
+    const { itemsMax, bytesMax, visit } = this.#options
+    const fitting = this.#bytes === 0 ? itemsMax : Math.ceil((this.#count * (bytesMax - this.#bytes)) / this.#bytes)
+    const wanted = Math.min(itemsMax - this.#count, Math.max(0, fitting))
+    return visit === undefined ? wanted : Math.min(wanted, VISITED_ITEMS_MAX)
   }
 
   /** True once an item did not fit. */
@@ -194,12 +201,14 @@ class PageBuilder {
     const kept = this.#kept(value)
     const bytes = this.#bytes + key.length + kept.length
     // The first item always fits, so that a page makes progress whatever its limits.
-    if (this.#items.length >= this.#options.itemsMax || (this.#items.length > 0 && bytes > this.#options.bytesMax)) {
+    if (this.#count >= this.#options.itemsMax || (this.#count > 0 && bytes > this.#options.bytesMax)) {
       this.#full = true
       return
     }
     this.#bytes = bytes
-    this.#items.push({ key, value: kept })
+    this.#count++
+    if (this.#options.visit === undefined) this.#items.push({ key, value: kept })
+    else this.#options.visit(key, kept)
   }
 
   #kept(value: Uint8Array): Uint8Array {

@@ -73,6 +73,12 @@ export class BulkService {
     let first = ''
     let last = ''
     let more = true
+    const visit = (key: string, stored: Uint8Array): void => {
+      const { value, revision, dueMs } = readRecord(stored)
+      packer.add(key, value, revision, dueMs === undefined ? undefined : secondsLeft(dueMs, clusterMs))
+      first ||= key
+      last = key
+    }
     while (more && packer.bytes < chunkBytes) {
       const before = packer.bytes
       const page = await data.scan({
@@ -82,13 +88,8 @@ export class BulkService {
         keysOnly: false,
         itemsMax: pageItems,
         bytesMax: chunkBytes - before,
+        visit,
       })
-      for (const { key, value: stored } of page.items) {
-        const { value, revision, dueMs } = readRecord(stored)
-        packer.add(key, value, revision, dueMs === undefined ? undefined : secondsLeft(dueMs, clusterMs))
-        first ||= key
-        last = key
-      }
       more = page.more
       const delayMs = isPaced ? this.#pacer.reserve(packer.bytes - before) : 0
       if (delayMs >= 1) await new Promise<void>((resolve) => this.#clock.after(delayMs, resolve))

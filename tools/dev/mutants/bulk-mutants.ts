@@ -27,6 +27,14 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     breaks: 'the memory of a store does not grow with the size of a backup',
   },
   {
+    id: 'copy backslashes into a backup unescaped',
+    area: 'bulk',
+    file: 'src/chunks/line-writer.ts',
+    before: ' | ((word ^ 0x5c5c5c5c) - 0x01010101)',
+    after: '',
+    breaks: 'the lines of a backup equal those of an export',
+  },
+  {
     id: 'resume every backup range after the last saved file',
     area: 'bulk',
     file: 'tools/backup/copy-ranges.ts',
