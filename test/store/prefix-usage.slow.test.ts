@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
 import type { DataStore } from '../../src/storage/index.ts'
-import { boundAfter } from '../../src/store/lifecycle/middle-key.ts'
 import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
 import { bytes, engines, openStore } from '../storage/data-store/support.ts'
 
@@ -41,21 +40,6 @@ async function usageOf(store: DataStore, shardEnds: readonly string[]) {
 }
 
 for (const engine of engines.filter(({ missing }) => missing === undefined)) {
-  test(`a stride ends inside a long common prefix (${engine.name})`, async (t) => {
-    const place = engine.place()
-    const first = await openStore(place, 128 << 20)
-    for (const tenant of 'ab') fill(first, `t/${tenant.repeat(60)}/`, 0, 4_000, 1)
-    await first.flush()
-    await first.close()
-    const store = await openStore(place)
-    t.after(() => store.close())
-    for (const wanted of [1e6, 3.5e6]) {
-      const end = await boundAfter(store, { start: 't/', end: undefined }, wanted)
-      const share = (await store.diskBytes({ start: 't/', end })) / wanted
-      assert(share >= 0.75 && share <= 1, String(share))
-    }
-  })
-
   test(`usage estimates allow for mixed values and unflushed keys, and hide no child (${engine.name})`, async (t) => {
     const place = engine.place()
     const first = await openStore(place, 128 << 20)

@@ -145,13 +145,13 @@ function columns(palette: Palette): readonly Column<Shard>[] {
     },
     { name: 'Replicas', cell: ({ replicas }) => replicaDots(replicas, palette) },
     {
-      name: 'Size',
+      name: 'Size (est.)',
       cell: (shard) => shardSize(shard, 'bytes', bytes),
       sort: (shard) => rank(lastSize(shard, 'bytes')),
       isNumber: true,
     },
     {
-      name: 'Keys',
+      name: 'Keys (est.)',
       cell: (shard) => shardSize(shard, 'keys', count),
       sort: (shard) => rank(lastSize(shard, 'keys')),
       isNumber: true,

@@ -164,8 +164,8 @@ class ShardPage implements Page {
         'Epoch',
         h('span', { title: 'Membership version and range version' }, `${shard.epoch.membership}.${shard.epoch.range}`),
       ],
-      ['Size', shardSize(shard, 'bytes', bytes)],
-      ['Keys', shardSize(shard, 'keys', count)],
+      ['Estimated size', shardSize(shard, 'bytes', bytes)],
+      ['Estimated keys', shardSize(shard, 'keys', count)],
       ['Reads', known(shard.load.readsPerSecond, rate)],
       ['Writes', known(shard.load.writesPerSecond, rate)],
     )

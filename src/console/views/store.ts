@@ -212,7 +212,7 @@ class StorePage implements Page {
           { name: 'Shard', cell: ({ id }) => shardLink(id) },
           { name: 'Role here', cell: (shard) => this.#role(shard) },
           { name: 'Leader', cell: ({ leader }) => [palette.swatch(leader), storeLink(leader)] },
-          { name: 'Size', cell: (shard) => shardSize(shard, 'bytes', bytes), isNumber: true },
+          { name: 'Size (est.)', cell: (shard) => shardSize(shard, 'bytes', bytes), isNumber: true },
           { name: 'Behind the leader', cell: (shard) => this.#behind(shard), isNumber: true },
         ],
         here,

@@ -48,6 +48,7 @@ import {
   stateKey,
 } from '../layout.ts'
 import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
+import { KeyCounts } from '../sampling/key-counts.ts'
 import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from '../snapshot/index.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
 import { ExpiryIndex } from './expiry-index.ts'
@@ -93,6 +94,7 @@ export class OverlayDataStore implements DataStore {
   readonly #sizeScanner: SizeScanner
   readonly #compactor: RangeCompactor
   readonly #reclaimer: SpaceReclaimer
+  readonly #keyCounts: KeyCounts
   readonly #tombstones: TombstoneDetector
   readonly #states: Map<GroupId, GroupState>
   readonly #durableStates: Map<GroupId, Uint8Array>
@@ -126,6 +128,7 @@ export class OverlayDataStore implements DataStore {
       track: (work) => this.#track(work),
     })
     this.#sizeScanner = new SizeScanner(parts.kv, this.#tombstones)
+    this.#keyCounts = new KeyCounts(this, parts.clock)
     this.#reclaimer = new SpaceReclaimer({ ...parts, scanner: this.#sizeScanner, compactor: this.#compactor, budget })
     this.#states = new Map(parts.states)
     this.#durableStates = new Map(parts.states)
@@ -413,19 +416,21 @@ export class OverlayDataStore implements DataStore {
     const scan = await this.#sizeScanner.advance(range, itemsMax, asOf, isShort)
     const compaction = this.#compactor.consider(scan.walked)
     if (compaction !== undefined) this.#track(compaction)
+    const isCounted = scan.asOf === version
+    const sampled = isCounted ? undefined : await this.#keyCounts.estimate(range, asOf)
+    const countedKeys = Math.round(scan.count.keys + pending.keys)
     if (scan.isWhole && !scan.isLarge) {
-      const { bytes, keys } = scan.count
-      const isSettled = scan.asOf === version && !this.#compactor.isDue(scan.walked)
-      return { bytes: Math.round(bytes + pending.bytes), keys: Math.round(keys + pending.keys), isSettled }
+      const isSettled = isCounted && !this.#compactor.isDue(scan.walked)
+      return { bytes: Math.round(scan.count.bytes + pending.bytes), keys: sampled?.keys ?? countedKeys, isSettled }
     }
     const size = await estimateSize(this.#kv, this.#overlay, range)
     if (scan.isLarge) {
-      const mayHaveGarbage = this.#compactor.isSuspicious(scan.walked) || (isShort && scan.asOf !== version)
-      return { ...size, isSettled: pending.keys === 0 && !mayHaveGarbage }
+      const mayHaveGarbage = this.#compactor.isSuspicious(scan.walked) || (isShort && !isCounted)
+      const isSettled = pending.keys === 0 && !mayHaveGarbage && (isCounted || sampled?.isCurrent === true)
+      return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampled?.keys ?? size.keys), isSettled }
     }
     const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))
-    const keys = Math.max(size.keys, Math.round(scan.count.keys + pending.keys))
-    return { bytes, keys, isSettled: false }
+    return { bytes, keys: Math.max(sampled?.keys ?? size.keys, countedKeys), isSettled: false }
   }
 
   reclaim(context: SpaceContext): void {

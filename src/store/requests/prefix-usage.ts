@@ -2,8 +2,7 @@
 import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import type { PrefixUsage, UsageReply, UsageRequest } from '../../protocol/index.ts'
-import type { DataStore, KeyRange } from '../../storage/index.ts'
-import { boundAfter } from '../lifecycle/middle-key.ts'
+import { type DataStore, type ScanPage, sampleRange } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { notReady } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -13,25 +12,8 @@ import type { StoreContext } from '../turn/store-context.ts'
 
 const PAGE = { reverse: false, keysOnly: false, itemsMax: 2_000, bytesMax: LIMITS.scanPageBytesMax }
 const PREFIXES_MAX = 500
-const SAMPLE = { ...PAGE, bytesMax: 256 * 1024 }
-/** Bounds on the keys and values between two samples. */
-const STRIDE_BYTES_MIN = 1024 * 1024
-const STRIDE_BYTES_MAX = 8 * 1024 * 1024
-const STRIDES_MAX = 16
-/** Two samples agree if their densities and record sizes are within this factor. */
-const DEVIATION_MAX = 1.5
-/** A sample that seems to compress better than this is mostly not on disk yet. */
-const COMPRESSION_MAX = 32
 
 type Sum = { -readonly [Field in keyof PrefixUsage]: PrefixUsage[Field] }
-type Items = Awaited<ReturnType<DataStore['scan']>>['items']
-
-interface Sample {
-  readonly keys: number
-  readonly bytes: number
-  /** Bytes on disk per byte of keys and values. */
-  readonly density: number
-}
 
 /** `retry` handles the call again after it has waited for memory. */
 export function serveUsage(
@@ -81,50 +63,17 @@ export async function measureUsage(
   const [first] = sums.values()
   // Keys directly under the prefix are always read, because children may lie between them.
   if (more && next !== undefined && first?.keys === items.length && first.prefix !== prefix) {
-    const rest = { start: next, end: lowerEnd(keyPrefixEnd(first.prefix), limit) }
-    next = await skipAhead(data, first, await sampleOf(data, items), rest)
+    const childEnd = lowerEnd(keyPrefixEnd(first.prefix), limit)
+    const rest = await sampleRange(data, { start: next, end: childEnd }, sizeOf)
+    first.keys += rest.keys
+    first.bytes += rest.bytes
+    first.isEstimate = rest.isEstimate
+    next = childEnd
   }
   return { kind: 'usage', prefixes: [...sums.values()], next: next === end ? undefined : next }
 }
 
-/**
- * Advances through `range` in strides, for as long as the samples on both sides of a stride agree. Scales each stride's
- * size on disk by those samples, and adds it to `sum`. Returns the key from which the range must be read again.
- */
-async function skipAhead(data: DataStore, sum: Sum, head: Sample, range: KeyRange): Promise<Key> {
-  let rest = range
-  let before = head
-  for (let stride = 0; stride < STRIDES_MAX && before.density >= 1 / COMPRESSION_MAX; stride++) {
-    // The end is always read, because appended keys may not be on disk yet.
-    const strideBytes = Math.min(STRIDE_BYTES_MAX, (await data.diskBytes(rest)) / before.density - 2 * SAMPLE.bytesMax)
-    if (strideBytes < STRIDE_BYTES_MIN) break
-    const bound = await boundAfter(data, rest, strideBytes * before.density)
-    const { items, more } = await data.scan({ ...rest, start: bound, ...SAMPLE })
-    if (!more) break
-    const after = await sampleOf(data, items)
-    if (!agree(before.density, after.density) || !agree(before.bytes / before.keys, after.bytes / after.keys)) break
-    const skipped = (2 * (await data.diskBytes({ ...rest, end: bound }))) / (before.density + after.density)
-    sum.bytes += Math.round(skipped) + after.bytes
-    sum.keys += Math.round((skipped * (before.keys + after.keys)) / (before.bytes + after.bytes)) + after.keys
-    sum.isEstimate = true
-    rest = { ...rest, start: `${items.at(-1)?.key}\0` }
-    before = after
-  }
-  return rest.start
-}
-
-function agree(one: number, other: number): boolean {
-  return Math.max(one, other) <= DEVIATION_MAX * Math.min(one, other)
-}
-
-/** `items` are consecutive records in ascending order. */
-async function sampleOf(data: DataStore, items: Items): Promise<Sample> {
-  const bytes = items.reduce((total, item) => total + sizeOf(item), 0)
-  const range = { start: items[0]?.key ?? '', end: `${items.at(-1)?.key}\0` }
-  return { keys: items.length, bytes, density: (await data.diskBytes(range)) / bytes }
-}
-
-function sizeOf({ key, value }: Items[number]): number {
+function sizeOf({ key, value }: ScanPage['items'][number]): number {
   return key.length + readRecord(value).value.length
 }
 

@@ -40,6 +40,7 @@ const COLUMNS: readonly Column<ShardDocument>[] = [
 ]
 /** The subset of columns that fits a terminal. */
 const TABLE_COLUMNS = COLUMNS.filter(({ name }) => !/^(commitIndex|appliedIndex|lastKnown.*)$/.test(name))
+const ESTIMATES_NOTE = 'bytes and keys are estimates; flotilla count is exact'
 
 function bytesText({ bytes, lastKnown }: ShardDocument): string {
   return knownOrLast(bytes, lastKnown?.bytes, shortBytes)
@@ -49,10 +50,11 @@ function keysText({ keys, lastKnown }: ShardDocument): string {
   return knownOrLast(keys, lastKnown?.keys, String)
 }
 
-/** Appends a legend if the table contains last known values. */
+/** Appends a legend, which also explains last known values if there are any. */
 function withNote(shards: readonly ShardDocument[], text: string): string {
   const isOld = shards.some(({ lastKnown }) => lastKnown !== null && lastKnown !== undefined)
-  return isOld ? `${text}\n\n(in brackets): last known value from a replica; the shard has no leader` : text
+  const noted = `${text}\n\n${ESTIMATES_NOTE}`
+  return isOld ? `${noted}\n\n(in brackets): last known value from a replica; the shard has no leader` : noted
 }
 
 const REPLICA_COLUMNS: readonly Column<ReplicaDocument>[] = [
@@ -66,7 +68,7 @@ export function addShard(parent: Command, registry: Registry): void {
   const shard = parent.command('shard').description('inspect and manage shards (key ranges)')
   shard
     .command('ls')
-    .description('list all shards; shard 1 is the placement driver')
+    .description('list all shards with their estimated sizes; shard 1 is the placement driver')
     .addHelpText('after', examples('flotilla shard ls', 'flotilla shard ls -o ndjson'))
     .action((_flags: object, command: Command) =>
       withSession(registry, command, (session) =>
@@ -145,8 +147,8 @@ function shardTable(shard: ShardDocument): string {
     ['term', known(shard.term, String)],
     ['commit index', known(shard.commitIndex, String)],
     ['applied index', known(shard.appliedIndex, String)],
-    ['keys', keysText(shard)],
-    ['bytes', bytesText(shard)],
+    ['keys', keysText(shard) + (shard.keys === null ? '' : ' (estimate)')],
+    ['bytes', bytesText(shard) + (shard.bytes === null ? '' : ' (estimate)')],
     ['reads per second', known(shard.load.readsPerSecond, (value) => value.toFixed(1))],
     ['writes per second', known(shard.load.writesPerSecond, (value) => value.toFixed(1))],
     ...(shard.lastKnown ? [['last known', lastKnownText(shard.lastKnown)] as const] : []),

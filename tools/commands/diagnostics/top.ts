@@ -209,7 +209,7 @@ export function screen({ ts, status, stores, shards }: Sample, rows: number): st
     { name: 'shard', value: ({ id }) => id, align: 'right' },
     { name: 'leader', value: ({ leader }) => leader },
     {
-      name: 'keys',
+      name: '~keys',
       value: ({ keys }) => keys,
       show: ({ keys, lastKnown }) => knownOrLast(keys, lastKnown?.keys, String),
       align: 'right',

@@ -23,7 +23,7 @@ const COLUMNS = (['prefix', 'keyEncoding', 'keys', 'bytes', 'estimated'] as cons
 export function addDu(parent: Command, registry: Registry): void {
   parent
     .command('du')
-    .description('show the keys and bytes of each child prefix, largest first')
+    .description('show the keys and bytes of each child prefix, largest first; "about" marks an estimate')
     .argument('[prefix]', 'the parent prefix; a child ends at the next slash or colon')
     .option('--limit <n>', 'the number of prefixes to show', '100')
     .option('--key-base64', 'decode the prefix from base64')

@@ -16,7 +16,7 @@ export const store = z
     answers: z.boolean().describe('Whether the store responded. If not, the fields that it reports are null.'),
     replicas: z.int().describe('Taken from the shard map if the store is unreachable.'),
     leaders: z.int().nullable(),
-    bytes: z.number().nullable(),
+    bytes: z.number().nullable().describe('The sum of the estimated sizes of its replicas.'),
     load,
     version: z.string(),
     lag: z.record(z.string(), z.number()),
@@ -64,7 +64,7 @@ export const shard = z
     keys: z
       .number()
       .nullable()
-      .describe('An estimate: a key that was written again counts twice until both writes are in the engine.'),
+      .describe('An estimate, which lags behind writes. It is usually within 20% once they have stopped.'),
     load,
     lastKnown: z
       .object({
@@ -72,7 +72,7 @@ export const shard = z
         term: z.int(),
         commitIndex: z.int(),
         appliedIndex: z.int(),
-        bytes: z.number().nullable(),
+        bytes: z.number().nullable().describe('An estimate, like `keys`.'),
         keys: z.number().nullable(),
         ageSeconds: z.number().describe('How long this replica has been without a leader.'),
       })

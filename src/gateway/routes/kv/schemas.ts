@@ -174,7 +174,7 @@ export const usage = z
           keyEncoding: encoding.optional(),
           keys: z.int(),
           bytes: z.int().describe('Keys and values, before replication.'),
-          estimated: z.boolean(),
+          estimated: z.boolean().describe('Whether `keys` and `bytes` are extrapolated from samples.'),
         }),
       )
       .describe('In key order. Add up the rows of all pages that have the same prefix.'),

@@ -1,0 +1,175 @@
+/**
+ * Estimates the keys and bytes of a range by adaptive stratified sampling, at a bounded cost.
+ *
+ * The range is divided into strata. A window of records is read at both ends of each, and the unread gap between them is
+ * extrapolated from its size on disk. The stratum with the largest possible error is then divided again. Dividing the
+ * key space, not the bytes, finds where a prefix changes, and finds many small records that take little space.
+ */
+import type { DataKey, DataStore, KeyRange, ScanPage } from '../data-store.ts'
+import { keyBetween } from './key-between.ts'
+
+/** Sizes on disk are accurate to a block of 32 KiB in each table, so a window must span several blocks. */
+const WINDOW_BYTES = 256 * 1024
+/** Lets one page also hold the record that completes the window, unless that is large. */
+const PAGE = { keysOnly: false, itemsMax: 4_000, bytesMax: WINDOW_BYTES + 16 * 1024 }
+/** The cost of reading a record, in addition to its bytes. */
+const RECORD_COST_BYTES = 100
+/** Sampling stops at this cost. It covers a full memtable, whose records have no size on disk and must be read. */
+export const SAMPLE_COST_BYTES_MAX = 32 * 1024 * 1024
+/** Gaps that are this small in total are read. */
+const UNREAD_BYTES_MIN = 1024 * 1024
+/** The error assumed for a gap whose windows agree, as a share of the gap. */
+const BASE_ERROR = 0.25
+/** The tolerated error of one gap, as a share of the whole range. */
+const GAP_ERROR_MAX = 0.06
+/** A window that seems to compress better than this is mostly not on disk yet. */
+const COMPRESSION_MAX = 32
+
+export type SampledData = Pick<DataStore, 'scan' | 'diskBytes'>
+type Item = ScanPage['items'][number]
+
+export interface RangeSample {
+  readonly keys: number
+  readonly bytes: number
+  /** False if every record was read. */
+  readonly isEstimate: boolean
+  /** The bytes read, plus a charge for each record. */
+  readonly costBytes: number
+}
+
+/** Consecutive records. */
+interface Window {
+  readonly keys: number
+  readonly bytes: number
+  readonly diskBytes: number
+  /** The key that was read last, which borders on the gap. */
+  readonly edge: DataKey
+}
+
+interface Gap {
+  readonly before: Window
+  readonly after: Window
+  readonly diskBytes: number
+}
+
+type Measure = 'keys' | 'bytes'
+
+/** `sizeOf` defines the bytes of a record. The result is not a snapshot. Rejects with DataStoreError. */
+export function sampleRange(data: SampledData, range: KeyRange, sizeOf: (item: Item) => number): Promise<RangeSample> {
+  return new Sampler(data, sizeOf).sample(range)
+}
+
+class Sampler {
+  readonly #data: SampledData
+  readonly #sizeOf: (item: Item) => number
+  readonly #gaps = new Set<Gap>()
+  readonly #read = { keys: 0, bytes: 0 }
+
+  constructor(data: SampledData, sizeOf: (item: Item) => number) {
+    this.#data = data
+    this.#sizeOf = sizeOf
+  }
+
+  async sample(range: KeyRange): Promise<RangeSample> {
+    await this.#addStratum(range, undefined, undefined)
+    for (let gap = this.#worstGap(); gap !== undefined; gap = this.#worstGap()) {
+      this.#gaps.delete(gap)
+      const { before, after } = gap
+      const start = `${before.edge}\0`
+      const middle = keyBetween(before.edge, after.edge) ?? start
+      await this.#addStratum({ start, end: middle }, before, undefined)
+      await this.#addStratum({ start: middle, end: after.edge }, undefined, after)
+    }
+    return {
+      keys: Math.round(this.#total('keys')),
+      bytes: Math.round(this.#total('bytes')),
+      isEstimate: this.#gaps.size > 0,
+      costBytes: this.#costBytes,
+    }
+  }
+
+  get #costBytes(): number {
+    return this.#read.bytes + this.#read.keys * RECORD_COST_BYTES
+  }
+
+  /** Reads the windows that an unread range lacks, and records the gap that remains. */
+  async #addStratum(range: KeyRange, head: Window | undefined, tail: Window | undefined): Promise<void> {
+    const before = head ?? (await this.#readWindow(range, false))
+    if (before === undefined) return
+    const start = `${before.edge}\0`
+    const after = tail ?? (await this.#readWindow({ start, end: range.end }, true))
+    if (after === undefined) return
+    this.#gaps.add({ before, after, diskBytes: await this.#data.diskBytes({ start, end: after.edge }) })
+  }
+
+  /**
+   * Counts the records at one end of the range. Returns undefined if that were all. The window includes the record that
+   * fills it; otherwise it would tend to omit large records.
+   */
+  async #readWindow(range: KeyRange, reverse: boolean): Promise<Window | undefined> {
+    let keys = 0
+    let bytes = 0
+    for (let rest = range; ; ) {
+      const { items, more } = await this.#data.scan({ ...rest, ...PAGE, reverse })
+      let edge = ''
+      for (const item of items) {
+        if (more && isFull(keys, bytes)) break
+        keys++
+        bytes += this.#sizeOf(item)
+        edge = item.key
+      }
+      rest = reverse ? { start: range.start, end: edge } : { start: `${edge}\0`, end: range.end }
+      if (more && !isFull(keys, bytes)) continue
+      this.#read.keys += keys
+      this.#read.bytes += bytes
+      if (!more) return undefined
+      const covered = reverse ? { start: edge, end: range.end } : { start: range.start, end: rest.start }
+      return { keys, bytes, diskBytes: await this.#data.diskBytes(covered), edge }
+    }
+  }
+
+  #total(measure: Measure): number {
+    let total = this.#read[measure]
+    for (const gap of this.#gaps) total += gap.diskBytes * density(measure, gap.before, gap.after)
+    return total
+  }
+
+  /** Returns the gap to divide next, or undefined if the estimate is good enough or the budget is spent. */
+  #worstGap(): Gap | undefined {
+    if (this.#costBytes >= SAMPLE_COST_BYTES_MAX) return undefined
+    const keys = this.#total('keys')
+    const bytes = this.#total('bytes')
+    let unreadBytes = 0
+    let worst: Gap | undefined
+    let worstError = -1
+    for (const gap of this.#gaps) {
+      if (!isOnDisk(gap.before) || !isOnDisk(gap.after)) return gap
+      unreadBytes += gap.diskBytes
+      const error = Math.max(errorOf(gap, 'keys') / keys, errorOf(gap, 'bytes') / bytes)
+      if (error <= worstError) continue
+      worst = gap
+      worstError = error
+    }
+    return worstError > GAP_ERROR_MAX || unreadBytes < UNREAD_BYTES_MIN ? worst : undefined
+  }
+}
+
+function isFull(keys: number, bytes: number): boolean {
+  return keys >= PAGE.itemsMax || bytes >= WINDOW_BYTES
+}
+
+function isOnDisk({ bytes, diskBytes }: Window): boolean {
+  return diskBytes * COMPRESSION_MAX >= bytes
+}
+
+/** Keys or bytes per byte on disk, which allows for compression and for garbage. */
+function density(measure: Measure, one: Window, other = one): number {
+  const diskBytes = Math.max(one.diskBytes + other.diskBytes, (one.bytes + other.bytes) / COMPRESSION_MAX)
+  return (one[measure] + other[measure]) / diskBytes
+}
+
+function errorOf({ before, after, diskBytes }: Gap, measure: Measure): number {
+  const one = density(measure, before)
+  const other = density(measure, after)
+  return diskBytes * (Math.abs(one - other) + BASE_ERROR * Math.max(one, other))
+}

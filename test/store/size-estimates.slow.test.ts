@@ -1,0 +1,88 @@
+/** The key counts of shards and the results of `du`, on data whose first records are unlike the rest. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { type TestContext, test } from 'node:test'
+import { fnv1a } from '../../src/base/index.ts'
+import { encodeRecord } from '../../src/machine/kv/record.ts'
+import type { DataStore } from '../../src/storage/index.ts'
+import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
+import { bytes, type EngineUnderTest, engines, openStore } from '../storage/data-store/support.ts'
+
+const RANDOM = randomBytes(1 << 20)
+const ZEROS = Buffer.alloc(1 << 20)
+const SHARD = { start: 't/', end: 't0' }
+
+/** An undefined value is a deletion. */
+type Write = readonly [key: string, value: Uint8Array | undefined]
+
+function run(prefix: string, count: number, valueAt: (i: number) => Uint8Array | undefined): Write[] {
+  return Array.from({ length: count }, (_, i) => [`t/${prefix}${100_000 + i}`, valueAt(i)])
+}
+
+const random = (length: number): Uint8Array => RANDOM.subarray(0, length)
+
+const LAYOUTS: Record<string, () => Write[]> = {
+  'small values before large ones': () => [
+    ...run('a/', 20_000, () => random(60)),
+    ...run('b/', 2_000, () => random(40_000)),
+  ],
+  'small values between large ones': () => [
+    ...run('blob/', 3_000, () => random(12_000)),
+    ...run('index/', 40_000, () => random(1)),
+    ...run('photo/', 3_000, () => random(12_000)),
+  ],
+  'a few large values among small ones': () =>
+    run('', 40_000, (i) => random(fnv1a(`${i * 7_919}`) % 101 === 0 ? 180_000 : 50)),
+  'compressible values in the middle': () =>
+    run('', 36_000, (i) =>
+      i < 6_000 || i > 30_000 ? RANDOM.subarray(20 * i, 20 * i + 2_000) : ZEROS.subarray(0, 2_000),
+    ),
+  'deleted keys after live ones': () => [
+    ...run('', 36_000, () => random(2_000)),
+    ...run('', 36_000, () => undefined).filter((_, i) => i > 3_000 && i % 3 !== 0),
+  ],
+}
+
+async function load(t: TestContext, engine: EngineUnderTest, writes: readonly Write[]): Promise<DataStore> {
+  const store = await openStore(engine.place())
+  t.after(() => store.close())
+  for (const [i, [key, value]] of writes.entries()) {
+    if (value === undefined) store.delete(1, key)
+    else store.put(1, key, encodeRecord(1, value))
+    if (store.overlayBytes < 4 << 20 && i < writes.length - 1) continue
+    store.setState(1, bytes('state'))
+    await store.flush()
+  }
+  return store
+}
+
+function assertNear(actual: Record<string, number>, expected: Record<string, number>): void {
+  const isNear = Object.entries(expected).every(([name, value]) => Math.abs((actual[name] ?? 0) / value - 1) <= 0.2)
+  assert(isNear, JSON.stringify({ actual, expected }))
+}
+
+for (const engine of engines.filter(({ missing, name }) => missing === undefined && name !== 'memory')) {
+  for (const [name, layout] of Object.entries(LAYOUTS)) {
+    test(`estimates are within 20% with ${name} (${engine.name})`, async (t) => {
+      const writes = layout()
+      const store = await load(t, engine, writes)
+      const live = [...new Map(writes)].flatMap(([key, value]) =>
+        value === undefined ? [] : key.length + value.length,
+      )
+      const usage = { keys: 0, bytes: 0 }
+      for (let start: string | undefined = SHARD.start; start !== undefined; ) {
+        const page = await measureUsage(store, undefined, { prefix: '', start, end: undefined })
+        for (const row of page.prefixes) {
+          usage.keys += row.keys
+          usage.bytes += row.bytes
+        }
+        start = page.next
+      }
+      const shardKeys = (await store.scanSize(SHARD, 1, 8_000)).keys
+      assertNear(
+        { ...usage, shardKeys },
+        { keys: live.length, bytes: live.reduce((sum, size) => sum + size), shardKeys: live.length },
+      )
+    })
+  }
+}
