@@ -7,12 +7,12 @@ import { MemoryDisk } from '../../src/storage/index.ts'
 import { engineKey } from '../../src/storage/layout.ts'
 import type { StoreContext } from '../../src/store/turn/store-context.ts'
 import { ExpiryPruner } from '../../src/store/upkeep/expiry-pruner.ts'
-import { countReads, describeIndex, expiring } from '../storage/data-store/records.ts'
-import { bytes, openStore } from '../storage/data-store/support.ts'
+import { countReads, describeIndex, expiring, openCountable } from '../storage/data-store/records.ts'
+import { bytes } from '../storage/data-store/support.ts'
 
 test('a pass continues past a corrupt record, and reads only overdue entries', async (t) => {
   const disk = new MemoryDisk()
-  const data = await openStore({ kind: 'memory', disk })
+  const data = await openCountable(disk)
   const low = t.mock.fn(() => 60_000)
   const pruner = new ExpiryPruner({
     options: { data },

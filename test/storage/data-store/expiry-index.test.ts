@@ -9,12 +9,11 @@ import { type DataStore, MemoryDisk } from '../../../src/storage/index.ts'
 import { engineKey } from '../../../src/storage/layout.ts'
 import { ExpiryIndex } from '../../../src/storage/overlay/expiry-index.ts'
 import { withVirtualTime } from '../../store/virtual-time.ts'
-import { countReads, describeIndex, expiring, indexEntries, transfer } from './records.ts'
+import { countReads, describeIndex, expiring, indexEntries, openCountable as open, transfer } from './records.ts'
 import { bytes, engines, openStore } from './support.ts'
 
 const RANGE = { start: 'a', end: 'm' }
 const dedup = (key: string): string => metadataRowOf(key, METADATA_DEDUP, 'id')
-const open = (disk = new MemoryDisk()): Promise<DataStore> => openStore({ kind: 'memory', disk })
 const keysOf = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => prefix + i)
 
 function write(store: DataStore, keys: readonly string[], record: Uint8Array, group = 7): Promise<void> {

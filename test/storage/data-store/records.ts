@@ -1,9 +1,11 @@
 /** Helpers for tests that write, move and count stored records. */
+import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { EXPIRY_INDEX, readExpiryRowKey } from '../../../src/storage/data-keys.ts'
 import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
-import type { DataStore, KeyRange } from '../../../src/storage/index.ts'
+import { type DataStore, type KeyRange, MemoryDisk, openDataStore } from '../../../src/storage/index.ts'
 import type { EngineSnapshot } from '../../../src/storage/kv-store.ts'
+import { testClock } from './clock.ts'
 
 /** A stored record with an expiry time. */
 export function expiring(dueMs: number, value = ''): Uint8Array {
@@ -39,6 +41,12 @@ export async function indexEntries(store: DataStore): Promise<string[]> {
 /** The expiry index as `key@time`. */
 export async function describeIndex(store: DataStore): Promise<string[]> {
   return (await indexEntries(store)).map(readExpiryRowKey).map(({ key, dueMs }) => `${key}@${dueMs}`)
+}
+
+/** Opens a store whose reads can be counted. Its clock stands still, because it would read a slow page again. */
+export function openCountable(disk = new MemoryDisk()): Promise<DataStore> {
+  const clock = { ...testClock, nowMs: () => 0 }
+  return openDataStore({ engine: { kind: 'memory', disk }, overlayBytes: 32 << 20, clock, onFatal: assert.ifError })
 }
 
 /** Counts the records that all memory engines read until the test ends. */
