@@ -5,7 +5,7 @@
 import { encodeMember } from './gzip-member.ts'
 
 /** Matching is skipped if it saves less than this share of what Huffman coding alone produces. */
-const MATCHING_GAIN_MIN = 0.2
+const MATCHING_GAIN_MIN = 0.1
 /** A member whose entropy differs by more than this, in bits per byte, holds another kind of data. */
 const ENTROPY_CHANGE_MAX = 0.1
 /** A prime, so that the samples do not follow the length of the lines. */
