@@ -226,16 +226,14 @@ export const sortedPuts = fc
   )
   .map((puts) => puts.toSorted((one, other) => (one.key < other.key ? -1 : 1)))
 
-const ingest = fc
-  .tuple(epoch, sortedPuts.map(blockOf), moment)
-  .map(
-    ([rangeEpoch, block, ttlStartMs]): KvCommand => ({
-      kind: 'ingest',
-      rangeEpoch,
-      block,
-      ...(block.ttlSeconds && { ttlStartMs }),
-    }),
-  )
+const ingest = fc.tuple(epoch, sortedPuts.map(blockOf), moment).map(
+  ([rangeEpoch, block, ttlStartMs]): KvCommand => ({
+    kind: 'ingest',
+    rangeEpoch,
+    block,
+    ...(block.ttlSeconds && { ttlStartMs }),
+  }),
+)
 
 /** The same, with some wrapped as idempotent writes. */
 export const command: fc.Arbitrary<KvCommand> = fc.oneof(
