@@ -200,6 +200,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
       'src/machine/kv/basic-commands.ts#decodeDeleteRange',
       'src/machine/kv/basic-commands.ts#decodeWatched',
       'src/machine/kv/basic-commands.ts#decodeRaise',
+      'src/machine/kv/ingest-command.ts#decodeIngest',
       'src/machine/kv/result-codec.ts#readSummary',
       'src/machine/kv/operation-codec.ts#readOperation',
       'src/machine/kv/txn/transaction-command.ts#decodeTransaction',

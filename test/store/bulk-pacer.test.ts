@@ -51,10 +51,13 @@ test('the rate settles below the point where latency doubles, whichever started 
 })
 
 test('a stall before bulk work does not become its baseline', () => {
-  const { run } = model()
+  const { clock, pacer, run } = model()
   const doublesAt40 = (rate: number): number => 4 + rate / 10
   run(20, doublesAt40, false)
-  run(0.3, () => 200, false)
+  clock.advance(2_000)
+  const request = { kind: 'write', shard: 2, rangeEpoch: 1, command: new Uint8Array(100) } as const
+  for (let waitedMs = 2_000; waitedMs > 0; waitedMs--)
+    pacer.onResponse({ request, arrivedMs: clock.nowMs() - waitedMs })
   run(2, doublesAt40, false)
   run(10, doublesAt40)
   assert.ok(Math.max(...run(30, doublesAt40)) < 40)

@@ -105,6 +105,8 @@ function nextCursor(cursors: readonly RunCursor[], reverse: boolean): RunCursor 
 const PAGE_BYTES_MAX = 1024 * 1024
 /** Visited records are read in batches that rarely survive a garbage collection. */
 const VISITED_ITEMS_MAX = 500
+/** The most entries by which a read grows to pass unflushed deletions. */
+const HIDDEN_ITEMS_MAX = 1_000
 
 /** Merges the slice, which must be in scan order, with the engine. Calls `iterate` synchronously. */
 export function scanMerged(
@@ -122,10 +124,13 @@ export function scanMerged(
 async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options: ScanOptions): Promise<ScanPage> {
   const page = new PageBuilder(options)
   let position = 0
+  let read = 0
   try {
     for (;;) {
-      // One extra entry determines `more`. Entries hidden by the overlay require another iteration.
-      const entries = await iterator.next(page.wanted + 1)
+      // One extra entry determines `more`. Entries hidden by the overlay require another, larger read.
+      const hidden = Math.min(HIDDEN_ITEMS_MAX, Math.max(0, read - page.count))
+      const entries = await iterator.next(page.wanted + 1 + hidden)
+      read += entries.length
       if (entries.length === 0) break
       for (const entry of entries) {
         position = mergeEntry(slice, position, entry, page, options.reverse)
@@ -181,6 +186,10 @@ class PageBuilder {
 
   constructor(options: ScanOptions) {
     this.#options = options
+  }
+
+  get count(): number {
+    return this.#count
   }
 
   /** The number of records to read next: those that will probably fit, judging by the sizes so far. */

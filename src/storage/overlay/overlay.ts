@@ -214,7 +214,8 @@ export class Overlay {
     const kept: OverlayGeneration[] = []
     let bytes = 0
     for (const generation of [frozen, ...this.#flushed]) {
-      bytes += generation.bytes
+      // Lookups may still build the records of its runs.
+      bytes += generation.bytes + generation.sortedRuns.bytes
       if (bytes > FLUSHED_BYTES_MAX || kept.length === FLUSHED_MAX) break
       kept.push(generation)
     }

@@ -34,9 +34,11 @@ const WINDOW_MS = 250
 /** A store is idle if it serves fewer than `WINDOW_REQUESTS_MIN` requests in this time, as with only feeds and probes. */
 const IDLE_MS = 1_000
 const WINDOW_REQUESTS_MIN = 10
-const BASELINE_SAMPLES_MIN = 100
-const SEGMENT_SAMPLES = 256
-const BASELINE_SAMPLES_MAX = 8 * SEGMENT_SAMPLES
+/** A period of the baseline ends when it has both this length and the minimum of samples. */
+const PERIOD_MS = 500
+const PERIOD_SAMPLES_MIN = 100
+const PERIOD_SAMPLES_MAX = 1_024
+const PERIODS_MAX = 8
 /** Flushes and compactions continue for a while after the last chunk. */
 const COOLDOWN_MS = 3_000
 /** Latency that persists this long at the minimum rate is probably due to a changed workload, and becomes the baseline. */
@@ -80,7 +82,7 @@ export class BulkPacer implements CallObserver {
     const latencyMs = nowMs - arrivedMs
     this.#advance(nowMs, latencyMs > WINDOW_MS)
     this.#window.requests++
-    if (nowMs > this.#disturbedUntilMs) this.#baseline.add(latencyMs)
+    if (nowMs > this.#disturbedUntilMs) this.#baseline.add(nowMs, latencyMs)
     else if (latencyMs > SLOWDOWN_MAX * this.#baseline.p99Ms + SLACK_MS) this.#window.slow++
   }
 
@@ -131,7 +133,10 @@ export class BulkPacer implements CallObserver {
     const rate = this.#bytesPerSecond
     // The load may have begun during bulk work, which must then yield for a first measurement.
     if (!this.#baseline.isKnown) return BYTES_PER_SECOND_MIN
-    if (nowMs > this.#disturbedUntilMs || rate === Number.POSITIVE_INFINITY) return BYTES_PER_SECOND_INITIAL
+    const quietMs = nowMs - this.#disturbedUntilMs
+    // Work at the minimum rate stays there until the baseline has been renewed.
+    if (rate === BYTES_PER_SECOND_MIN && quietMs > 0 && quietMs < PERIODS_MAX * PERIOD_MS) return rate
+    if (quietMs > 0 || rate === Number.POSITIVE_INFINITY) return BYTES_PER_SECOND_INITIAL
     const { startMs, requests, slow, bytes } = this.#window
     const factor = Math.max(1 / DECREASE_MAX, GROWTH ** (1 - slow / requests / SLOW_SHARE))
     // A rate far above its use is untested, and would take long to bring down.
@@ -142,33 +147,31 @@ export class BulkPacer implements CallObserver {
 }
 
 /**
- * The p99 of the most recent latencies without bulk work. It is taken per segment, and the worst quarter of the segments
- * is ignored. Otherwise one stall just before a long job would let that job run unthrottled.
+ * The p99 of recent latencies without bulk work. It is taken per period, and the worst quarter of the periods is ignored.
+ * Otherwise one stall just before a long job would let that job run unthrottled. A stall of any length affects at most
+ * two periods, because its requests complete together.
  */
 class Baseline {
-  readonly #ring = new Float32Array(BASELINE_SAMPLES_MAX)
+  /** A ring of the current period's latest samples. */
+  readonly #samples = new Float32Array(PERIOD_SAMPLES_MAX)
   #count = 0
-  #p99Ms: number | undefined
+  #periodStartMs = 0
+  /** The p99 of each complete period, oldest first. */
+  #periods: number[] = []
+  p99Ms = 0
 
   get isKnown(): boolean {
-    return this.#count >= BASELINE_SAMPLES_MIN
+    return this.#periods.length > 0
   }
 
-  /** Sorts the samples only once after a change. */
-  get p99Ms(): number {
-    if (this.#p99Ms === undefined) {
-      const samples = this.#ring.slice(0, this.#count)
-      const p99s = new Float32Array(Math.ceil(samples.length / SEGMENT_SAMPLES)).map((_, i) =>
-        quantile(samples.subarray(i * SEGMENT_SAMPLES, (i + 1) * SEGMENT_SAMPLES), 1 - SLOW_SHARE),
-      )
-      this.#p99Ms = quantile(p99s, 3 / 4)
-    }
-    return this.#p99Ms
-  }
-
-  add(latencyMs: number): void {
-    this.#ring[this.#count++ % BASELINE_SAMPLES_MAX] = latencyMs
-    this.#p99Ms = undefined
+  add(nowMs: number, latencyMs: number): void {
+    if (this.#count === 0) this.#periodStartMs = nowMs
+    this.#samples[this.#count++ % PERIOD_SAMPLES_MAX] = latencyMs
+    if (this.#count < PERIOD_SAMPLES_MIN || nowMs - this.#periodStartMs < PERIOD_MS) return
+    const p99Ms = quantile(this.#samples.subarray(0, this.#count), 1 - SLOW_SHARE)
+    this.#periods = [...this.#periods, p99Ms].slice(-PERIODS_MAX)
+    this.p99Ms = quantile(Float32Array.from(this.#periods), 3 / 4)
+    this.#count = 0
   }
 }
 

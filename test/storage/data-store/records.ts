@@ -49,9 +49,9 @@ export function openCountable(disk = new MemoryDisk()): Promise<DataStore> {
   return openDataStore({ engine: { kind: 'memory', disk }, overlayBytes: 32 << 20, clock, onFatal: assert.ifError })
 }
 
-/** Counts the records that all memory engines read until the test ends. */
-export function countReads(t: TestContext): { records: number } {
-  const count = { records: 0 }
+/** Counts the records and iterator pages that all memory engines read until the test ends. */
+export function countReads(t: TestContext): { records: number; pages: number } {
+  const count = { records: 0, pages: 0 }
   const instrument = <Reader extends Omit<EngineSnapshot, 'close'>>(reader: Reader): Reader => {
     const { getMany, iterate } = reader
     reader.getMany = function (keys) {
@@ -64,6 +64,7 @@ export function countReads(t: TestContext): { records: number } {
       iterator.next = async (itemsMax) => {
         const page = await next(itemsMax)
         count.records += page.length
+        count.pages++
         return page
       }
       return iterator

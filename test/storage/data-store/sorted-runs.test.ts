@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type DataStore, MemoryDisk, type PinnedData } from '../../../src/storage/index.ts'
-import { describeIndex, expiring } from './records.ts'
+import { countReads, describeIndex, expiring, openCountable as open } from './records.ts'
 import { bytes, engines, openStore, runOf, text } from './support.ts'
 
 const ALL = { start: '', end: undefined }
@@ -13,7 +13,6 @@ const filled = (value: string | null, keys = KEYS) =>
     keys,
     keys.map(() => value),
   )
-const open = (disk = new MemoryDisk()): Promise<DataStore> => openStore({ kind: 'memory', disk })
 
 function flush(store: DataStore, group = 7): Promise<void> {
   store.setState(group, bytes('state'))
@@ -82,6 +81,19 @@ test('runs beyond the limit of a generation keep their order', async () => {
   assert.deepEqual(await tally(store), expected)
   await flush(store)
   assert.deepEqual(await tally(store), expected)
+})
+
+test('a scan passes a run of deletions in few engine reads', async (t) => {
+  const store = await open()
+  const keys = Array.from({ length: 2_000 }, (_, i) => `k${1000 + i}`)
+  store.put(7, 'a', new Uint8Array(2_000))
+  store.writeRun(7, filled('v', keys))
+  await flush(store)
+  store.writeRun(7, filled(null, keys))
+  const reads = countReads(t)
+  const page = await store.scan({ ...ALL, reverse: false, itemsMax: 10, bytesMax: 1_000_000, keysOnly: false })
+  assert.deepEqual([page.items.length, page.more], [1, false])
+  assert.ok(reads.pages < 15, `${reads.pages} reads`)
 })
 
 test('a flushed run replaces cached records and cached generations', async () => {
