@@ -413,8 +413,8 @@ export class OverlayDataStore implements DataStore {
     const countedKeys = Math.round(scan.count.keys + pending.keys)
     if (scan.isWhole && !scan.isLarge) {
       const isSettled = isCounted && !this.#compactor.isDue(scan.walked)
-      // After a deletion, either the count or the sample may be the older one.
-      const keys = Math.min(countedKeys, sampled?.keys ?? countedKeys)
+      // An outdated sample may predate a deletion that the count has seen, or the other way round.
+      const keys = sampled?.isCurrent ? sampled.keys : Math.min(countedKeys, sampled?.keys ?? countedKeys)
       return { bytes: Math.round(scan.count.bytes + pending.bytes), keys, isSettled }
     }
     const size = await estimateSize(this.#kv, this.#overlay, range)

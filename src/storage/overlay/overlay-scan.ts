@@ -124,13 +124,10 @@ export function scanMerged(
 async function mergePage(slice: OverlaySlice, iterator: EngineIterator, options: ScanOptions): Promise<ScanPage> {
   const page = new PageBuilder(options)
   let position = 0
-  let read = 0
   try {
-    for (;;) {
+    for (let extra = 0; ; extra = Math.min(HIDDEN_ITEMS_MAX, 2 * extra + 1)) {
       // One extra entry determines `more`. Entries hidden by the overlay require another, larger read.
-      const hidden = Math.min(HIDDEN_ITEMS_MAX, Math.max(0, read - page.count))
-      const entries = await iterator.next(page.wanted + 1 + hidden)
-      read += entries.length
+      const entries = await iterator.next(page.wanted + 1 + extra)
       if (entries.length === 0) break
       for (const entry of entries) {
         position = mergeEntry(slice, position, entry, page, options.reverse)
@@ -186,10 +183,6 @@ class PageBuilder {
 
   constructor(options: ScanOptions) {
     this.#options = options
-  }
-
-  get count(): number {
-    return this.#count
   }
 
   /** The number of records to read next: those that will probably fit, judging by the sizes so far. */

@@ -134,7 +134,7 @@ export class BulkPacer implements CallObserver {
     // The load may have begun during bulk work, which must then yield for a first measurement.
     if (!this.#baseline.isKnown) return BYTES_PER_SECOND_MIN
     const quietMs = nowMs - this.#disturbedUntilMs
-    // Work at the minimum rate stays there until the baseline has been renewed.
+    // Work at the minimum rate stays there for a while, so that the baseline receives new periods.
     if (rate === BYTES_PER_SECOND_MIN && quietMs > 0 && quietMs < PERIODS_MAX * PERIOD_MS) return rate
     if (quietMs > 0 || rate === Number.POSITIVE_INFINITY) return BYTES_PER_SECOND_INITIAL
     const { startMs, requests, slow, bytes } = this.#window

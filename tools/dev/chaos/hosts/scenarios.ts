@@ -146,7 +146,8 @@ async function longRoundTrip({ deployment, clients, keys }: Stage): Promise<stri
   const hops = Math.max(...delayedMs.map((ms, index) => Math.round((ms - (undelayedMs[index] ?? 0)) / (RTT_MS / 2))))
   const latency = `${Math.min(...delayedMs)} to ${Math.max(...delayedMs)} ms`
   const result = `all features work; a write takes ${latency} and at most ${hops} hops; target ${WRITE_HOPS_MAX} hops`
-  assert.ok(hops <= WRITE_HOPS_MAX, result)
+  // Fewer than two would mean that the delay was not applied.
+  assert.ok(hops >= 2 && hops <= WRITE_HOPS_MAX, result)
   return result
 }
 
