@@ -59,7 +59,8 @@ export class Execution {
       // A store with the machine may have just joined, or may return after losing an attempt.
       if (isMapFresh) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
       else await new Promise<void>((resolve) => refresher.refresh(Math.min(REFRESH_MS, leftMs), resolve))
-      isMapFresh = true
+      // A failed refresh proves nothing about the stores that have joined.
+      isMapFresh ||= refresher.isFresh
     }
   }
 

@@ -44,12 +44,17 @@ export class MapRefresher {
     this.#discover = discover
   }
 
+  /** Whether a fetch has just succeeded. */
+  get isFresh(): boolean {
+    return !this.#view.isEmpty && this.#clock.nowMs() - this.#lastMs < FRESH_MS
+  }
+
   /**
    * Calls `done` when a fetch ends, successfully or not, or after `waitMs`. The fetch may be shared with callers that
    * have longer deadlines.
    */
   refresh(waitMs: number, done: () => void): void {
-    if (!this.#view.isEmpty && this.#clock.nowMs() - this.#lastMs < FRESH_MS) {
+    if (this.isFresh) {
       done()
       return
     }

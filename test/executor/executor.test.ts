@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defineMachine, type Tx } from '../../src/client/index.ts'
 import { ANY_STORE, type FlotillaError } from '../../src/protocol/index.ts'
+import { Channel } from '../../src/router/channel.ts'
 import { delay, poll } from '../../tools/dev/cluster/poll.ts'
 import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 
@@ -303,5 +304,25 @@ test('any store with the machine evaluates its commands if the leader lacks it',
     cluster.crash(second)
     await delay(100)
     await assert.rejects(execute('4'), { code: 'MACHINE_NOT_FOUND', retryable: true })
+  })
+})
+
+test('a failed map refresh does not hide a store that has joined with the machine', async (t) => {
+  const machines = (store: string) => (store === 's4' ? [defineMachine({ name: 'where', apply: () => store })] : [])
+  await TestCluster.with({ stores: 4, late: ['s4'], machines }, async (cluster) => {
+    await cluster.client.put('a', 'caches a map without s4')
+    await cluster.start('s4')
+    await delay(5_000)
+    const { request } = Channel.prototype
+    let failures = 0
+    t.mock.method(Channel.prototype, 'request', function (this: Channel, ...call: Parameters<Channel['request']>) {
+      const [, sent, , done] = call
+      // Probes of silent stores are map requests too, but ask for no map.
+      const isRefresh = sent.kind === 'map' && sent.since < 0xffff_ffff && this.localId === undefined
+      if (isRefresh && failures++ === 0) setImmediate(done, 'no-answer')
+      else request.apply(this, call)
+    })
+    assert.equal(await cluster.client.execute('where', 'a', null), 's4')
+    assert.ok(failures > 0, 'the map was refreshed')
   })
 })
