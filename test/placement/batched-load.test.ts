@@ -11,7 +11,8 @@ const keysOf = (prefix: string): string[] => Array.from({ length: 100 }, (_, i) 
 const putsOf = (prefix: string) => keysOf(prefix).map((key) => ({ op: 'put' as const, key, value: 'v' }))
 
 function ingest({ router }: TestCluster, prefix: string): Promise<void> {
-  const put = { kind: 'put', value: new Uint8Array(1), condition: { kind: 'none' } } as const
+  // A block has no result per key, so only its size could count as load.
+  const put = { kind: 'put', value: new Uint8Array(4096), condition: { kind: 'none' } } as const
   return router.ingest(
     keysOf(prefix).map((key) => ({ ...put, key })),
     {},
