@@ -75,19 +75,23 @@ test('a range is sampled again only after it has changed', async () => {
   const records = new Records(10_000, 10_000)
   let nowMs = 0
   const counts = new KeyCounts(records, { nowMs: () => nowMs })
-  assert.deepEqual(await counts.estimate(ALL, 1), { keys: 10_000, isCurrent: true })
+  const estimate = async (range: KeyRange, version: number) => {
+    const { keys, isCurrent } = (await counts.estimate(range, version, 0)) ?? assert.fail('no sample')
+    return { keys, isCurrent }
+  }
+  assert.deepEqual(await estimate(ALL, 1), { keys: 10_000, isCurrent: true })
   records.bytesRead = 0
   nowMs += 1_000
   records.count = 5_000
-  assert.deepEqual(await counts.estimate(ALL, 2), { keys: 5_000, isCurrent: false })
+  assert.deepEqual(await estimate(ALL, 2), { keys: 5_000, isCurrent: false })
   assert.equal(records.bytesRead, 0, 'the old sample is scaled while writes continue')
-  assert.deepEqual(await counts.estimate(ALL, 2), { keys: 5_000, isCurrent: true })
+  assert.deepEqual(await estimate(ALL, 2), { keys: 5_000, isCurrent: true })
   records.bytesRead = 0
   nowMs += 86_400_000
-  assert.deepEqual(await counts.estimate(ALL, 2), { keys: 5_000, isCurrent: true })
+  assert.deepEqual(await estimate(ALL, 2), { keys: 5_000, isCurrent: true })
   assert.equal(records.bytesRead, 0)
-  assert.deepEqual(await counts.estimate(ALL, 3), { keys: 5_000, isCurrent: true })
-  assert.deepEqual(await counts.estimate({ start: '', end: keyOf(2_000) }, 3), { keys: 2_000, isCurrent: true })
+  assert.deepEqual(await estimate(ALL, 3), { keys: 5_000, isCurrent: true })
+  assert.deepEqual(await estimate({ start: '', end: keyOf(2_000) }, 3), { keys: 2_000, isCurrent: true })
 })
 
 test('many changing shards share one rate, and each gets a sample', async () => {
@@ -99,7 +103,7 @@ test('many changing shards share one rate, and each gets a sample', async () => 
   for (; sampled.size < shards; nowMs += 5_000) {
     for (let shard = 0; shard < shards; shard++) {
       const range = { start: keyOf(shard * 1_000), end: keyOf((shard + 1) * 1_000) }
-      if ((await counts.estimate(range, nowMs)) !== undefined) sampled.add(shard)
+      if ((await counts.estimate(range, nowMs, 0)) !== undefined) sampled.add(shard)
     }
     assert(records.bytesRead < 48 * MiB + (nowMs / 1_000) * 2.2 * MiB, `${records.bytesRead} bytes after ${nowMs} ms`)
     assert(nowMs < 600_000, `${sampled.size} shards have a sample`)

@@ -46,6 +46,11 @@ const LAYOUTS: Record<string, () => Write[]> = {
 async function load(t: TestContext, engine: EngineUnderTest, writes: readonly Write[]): Promise<DataStore> {
   const store = await openStore(engine.place())
   t.after(() => store.close())
+  await apply(store, writes)
+  return store
+}
+
+async function apply(store: DataStore, writes: readonly Write[]): Promise<void> {
   for (const [i, [key, value]] of writes.entries()) {
     if (value === undefined) store.delete(1, key)
     else store.put(1, key, encodeRecord(1, value))
@@ -53,7 +58,6 @@ async function load(t: TestContext, engine: EngineUnderTest, writes: readonly Wr
     store.setState(1, bytes('state'))
     await store.flush()
   }
-  return store
 }
 
 function assertNear(actual: Record<string, number>, expected: Record<string, number>): void {
@@ -62,6 +66,26 @@ function assertNear(actual: Record<string, number>, expected: Record<string, num
 }
 
 for (const engine of engines.filter(({ missing, name }) => missing === undefined && name !== 'memory')) {
+  test(`the size of a shard follows a load and a deletion while writes continue (${engine.name})`, async (t) => {
+    const store = await load(t, engine, [])
+    assert.equal((await store.scanSize(SHARD, 1, 8_000)).keys, 0)
+    await apply(
+      store,
+      run('', 24_000, (i) => RANDOM.subarray(20 * i, 20 * i + 2_000)),
+    )
+    await store.scanSize(SHARD, 2, 8_000)
+    await store.scanSize(SHARD, 3, 8_000)
+    const { keys, bytes } = await store.scanSize(SHARD, 4, 8_000)
+    assertNear({ keys, bytes }, { keys: 24_000, bytes: 48e6 })
+
+    await apply(
+      store,
+      run('', 23_900, () => undefined),
+    )
+    for (let version = 5; version < 8; version++) await store.scanSize(SHARD, version, 8_000)
+    assert.equal((await store.scanSize(SHARD, 8, 8_000)).keys, 100)
+  })
+
   for (const [name, layout] of Object.entries(LAYOUTS)) {
     test(`estimates are within 20% with ${name} (${engine.name})`, async (t) => {
       const writes = layout()

@@ -12,16 +12,7 @@
  *   rewritten or touched therefore survives, and replicas agree regardless of their clocks.
  */
 
-import {
-  isMetadataRow,
-  KeyMap,
-  LIMITS,
-  NONE,
-  ownerOfRow,
-  present,
-  revisionFloor,
-  unreachable,
-} from '../../base/index.ts'
+import { isMetadataRow, LIMITS, ownerOfRow, present, revisionFloor, unreachable } from '../../base/index.ts'
 import type { SortedRun } from '../../storage/index.ts'
 import type { FoundKey, MachineData, Needs, StateMachine, TransactionStep } from '../machine.ts'
 import {
@@ -34,14 +25,12 @@ import {
   transactionStepOf,
   withClusterTime,
 } from './command.ts'
+import { addNeeds } from './command-needs.ts'
 import { type DecodedCommand, DecodedCommands } from './decoded-commands.ts'
 import { hasReadLimit, hasTouchRevision, needsExtendedFlag } from './extended-commands.ts'
 import { applyIdempotent, dedupRowsOf, type WriteExecutor } from './idempotency/apply.ts'
-import { dedupRow } from './idempotency/dedup-record.ts'
-import { receiptRow } from './idempotency/receipts.ts'
 import { recordsOfBlock } from './ingest-command.ts'
 import { encodeState, readState } from './machine-state.ts'
-import { needsRecord, specOf } from './operation-table.ts'
 import { limitedBytesOf, OVERSIZED, valueKeysOf } from './read-limit.ts'
 import { recordExpiry } from './record.ts'
 import { forgetDue, RecordWriter } from './record-writer.ts'
@@ -50,17 +39,8 @@ import { deletable, operationsConflict, transactionConflict } from './txn/lock-c
 import type { LockSet } from './txn/lock-set.ts'
 import { clipLockSet, type LockConflict, LockTable } from './txn/lock-table.ts'
 import { Participant } from './txn/participant.ts'
-import { firstInvalidRead, needRanges } from './txn/read-set.ts'
-import { transactionRecordRow } from './txn/transaction-record.ts'
-import type {
-  Comparison,
-  KvCheck,
-  KvCommand,
-  KvIdempotentWrite,
-  KvOperation,
-  KvResult,
-  KvTransaction,
-} from './types.ts'
+import { firstInvalidRead } from './txn/read-set.ts'
+import type { Comparison, KvCommand, KvIdempotentWrite, KvResult, KvTransaction } from './types.ts'
 
 /** The fields of the shard descriptor that the machine needs. */
 export interface KvShard {
@@ -179,62 +159,7 @@ export class KvMachine implements StateMachine<KvResult> {
   needs(command: Uint8Array, needs: Needs): void {
     if (!commandReads(command)) return
     if (hasReadLimit(command)) needs.isLimited = true
-    this.#needsOfDecoded(this.#decoded.ahead(command), needs)
-  }
-
-  #needsOfDecoded(decoded: DecodedCommand, needs: Needs): void {
-    if (decoded.kind !== 'once') {
-      this.#needs(decoded, needs)
-      return
-    }
-    for (const row of dedupRowsOf(decoded)) if (row !== undefined) needs.keys.push(row)
-    const { command: inner } = decoded
-    // Include keys that the command writes before reading, because a retry skips writes that are already done.
-    if (inner.kind === 'operations') addReads(inner.operations, needs, true)
-    else this.#needs(inner, needs)
-  }
-
-  #needs(decoded: Exclude<DecodedCommand, { kind: 'once' }>, needs: Needs): void {
-    switch (decoded.kind) {
-      case 'malformed':
-        return
-      case 'delete-range':
-        // Fetch one extra key to detect whether more remain.
-        needs.ranges.push({ start: decoded.start, end: decoded.end, itemsMax: decoded.keysMax + 1, isWritten: true })
-        return
-      case 'operations':
-        addReads(decoded.operations, needs)
-        return
-      case 'transaction':
-        needTransaction(decoded, needs)
-        return
-      case 'prepare':
-        needTransaction(decoded.transaction, needs)
-        if (decoded.receipts !== undefined)
-          for (const receipt of decoded.receipts.items) needs.keys.push(receiptRow(decoded.receipts.instance, receipt))
-        return
-      case 'decide':
-        needs.keys.push(transactionRecordRow(decoded.attempt))
-        if (decoded.commit !== undefined) needTransaction(decoded.commit.transaction, needs)
-        if (decoded.commit?.once !== undefined)
-          needs.keys.push(dedupRow(decoded.attempt.home, 0, decoded.commit.once.key))
-        for (const receipt of decoded.commit?.receipts ?? NONE)
-          needs.keys.push(receiptRow(decoded.attempt.home, receipt))
-        return
-      case 'finish':
-        this.#participant.needsOfFinish(decoded, needs)
-        return
-      case 'expire':
-        // A key can have several expired index entries, but is fetched once.
-        for (const key of new Set(decoded.rows.map((row) => row.key))) needs.heads.push(key)
-        return
-      case 'ingest':
-      case 'watched':
-      case 'raise-revision':
-        return
-      default:
-        unreachable(decoded)
-    }
+    addNeeds(this.#decoded.ahead(command), needs, this.#participant)
   }
 
   apply(command: Uint8Array, data: MachineData): KvResult {
@@ -249,7 +174,7 @@ export class KvMachine implements StateMachine<KvResult> {
 
   #exceedsReadLimit(decoded: DecodedCommand, data: MachineData): boolean {
     const needs: Needs = { keys: [], heads: [], ranges: [] }
-    this.#needsOfDecoded(decoded, needs)
+    addNeeds(decoded, needs, this.#participant)
     let bytes = 0
     for (const key of needs.keys) {
       bytes += limitedBytesOf(key, data.get(key))
@@ -455,53 +380,4 @@ function conflictWith(
   return command.kind === 'transaction'
     ? transactionConflict(command, locks)
     : operationsConflict(command.operations, locks)
-}
-
-function needTransaction(transaction: KvTransaction, needs: Needs): void {
-  addReads(transaction.operations, needs, false, transaction.checks)
-  needRanges(transaction, needs)
-}
-
-/** Adds the distinct keys of a read set. */
-function addEach(checks: readonly KvCheck[], keys: string[]): void {
-  if (checks.length === 1) {
-    keys.push((checks[0] as KvCheck).key)
-    return
-  }
-  const seen = new KeyMap<true>()
-  for (const { key } of checks) if (seen.set(key, true) === undefined) keys.push(key)
-}
-
-/**
- * Adds the distinct keys that the command reads before it has unconditionally written them, including the read set in
- * `checks`. With `isRepeated`, earlier writes may be skipped as duplicates and so cannot replace a read.
- */
-function addReads(
-  operations: readonly KvOperation[],
-  { keys, heads }: Needs,
-  isRepeated = false,
-  checks: readonly KvCheck[] = [],
-): void {
-  const [only] = operations
-  if (operations.length === 1 && only !== undefined && checks.length === 0) {
-    if (needsRecord(only)) keys.push(only.key)
-    return
-  }
-  if (checks.length > 0 && !operations.some(needsRecord)) {
-    // Fast path for the common transaction: reads followed by unconditional puts.
-    addEach(checks, heads)
-    return
-  }
-  const whole = new Set<string>()
-  const compared = new Set(checks.map(({ key }) => key))
-  const written = new Set<string>()
-  for (const operation of operations) {
-    const { key } = operation
-    if (written.has(key)) continue
-    if (specOf(operation).reads === 'record') whole.add(key)
-    else if (needsRecord(operation)) compared.add(key)
-    else if (!isRepeated) written.add(key)
-  }
-  for (const key of whole) keys.push(key)
-  for (const key of compared) if (!whole.has(key)) heads.push(key)
 }

@@ -30,6 +30,8 @@ export interface SizeScan {
   readonly isWhole: boolean
   /** The caller's version when that count started. */
   readonly asOf: number | undefined
+  /** The value of `scans` when that count started. */
+  readonly startScan: number
   /** The engine's estimate should be used instead. */
   readonly isLarge: boolean
   readonly walked: Walked
@@ -51,10 +53,11 @@ interface Pass {
   bytes: number
   keys: number
   asOf: number | undefined
+  startScan: number
   /** The garbage found by this pass and by the previous one. It is measured per slice, so later writes do not count. */
   garbageBytes: number
   lastGarbageBytes: number
-  last: (Count & { readonly asOf: number | undefined }) | undefined
+  last: (Count & Pick<SizeScan, 'asOf' | 'startScan'>) | undefined
 }
 
 export class SizeScanner {
@@ -113,23 +116,27 @@ export class SizeScanner {
     const sliceBytes = before.next === range.start ? engineBytes : await this.#kv.approximateBytes(slice)
     pass.garbageBytes += sliceBytes - (storedBytes(pass) - before.bytes)
     if (isThrough) {
-      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf }
+      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf, startScan: pass.startScan }
       this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last, lastGarbageBytes: pass.garbageBytes })
     }
     this.#scans++
     const walked = { range: part, bytes: pass.bytes, engineBytes }
     const { last } = pass
-    if (last === undefined) return { count: pass, isWhole: false, asOf: undefined, isLarge, walked }
+    if (last === undefined)
+      return { count: pass, isWhole: false, asOf: undefined, startScan: pass.startScan, isLarge, walked }
     // Report growth before the pass completes.
     const count = { bytes: Math.max(last.bytes, pass.bytes), keys: Math.max(last.keys, pass.keys) }
-    return { count, isWhole: true, asOf: last.asOf, isLarge, walked }
+    return { count, isWhole: true, asOf: last.asOf, startScan: last.startScan, isLarge, walked }
   }
 
   #passOf(range: KeyRange, asOf: number | undefined): Pass {
     const known = this.#passes.get(range.start)
     const isUsable = known !== undefined && known.end === range.end
     const pass = isUsable ? known : begin(range, asOf)
-    if (pass.next === range.start) pass.asOf = asOf
+    if (pass.next === range.start) {
+      pass.asOf = asOf
+      pass.startScan = this.#scans
+    }
     // Reinsert to maintain LRU order.
     this.#passes.delete(range.start)
     this.#passes.set(range.start, pass)
@@ -168,7 +175,17 @@ export class SizeScanner {
 }
 
 function begin({ start, end }: KeyRange, asOf: number | undefined): Pass {
-  return { end, next: start, bytes: 0, keys: 0, asOf, garbageBytes: 0, lastGarbageBytes: 0, last: undefined }
+  return {
+    end,
+    next: start,
+    bytes: 0,
+    keys: 0,
+    asOf,
+    startScan: 0,
+    garbageBytes: 0,
+    lastGarbageBytes: 0,
+    last: undefined,
+  }
 }
 
 export function storedBytes({ bytes, keys }: Count): number {

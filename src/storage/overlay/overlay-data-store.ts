@@ -32,46 +32,32 @@ import { RangeCompactor } from '../engines/range-compactor.ts'
 import { SizeScanner } from '../engines/size-scanner.ts'
 import { SpaceReclaimer } from '../engines/space-reclaimer.ts'
 import { TombstoneDetector } from '../engines/tombstone-detector.ts'
-import { BatchSequence } from '../integrity/batch-sequence.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
-import type { CorruptionRecord } from '../integrity/corruption-record.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
-import {
-  destroyKey,
-  encodeInstallMarker,
-  encodeRange,
-  engineKey,
-  engineRange,
-  installKey,
-  METADATA_RANGE,
-  stateKey,
-} from '../layout.ts'
-import { type GroupId, UNKNOWN_GROUP } from '../log-store.ts'
+import { engineKey, engineRange, METADATA_RANGE } from '../layout.ts'
+import type { GroupId } from '../log-store.ts'
 import { KeyCounts } from '../sampling/key-counts.ts'
-import { type Pause, SnapshotReceiver, type SnapshotRunner, type Staging } from '../snapshot/index.ts'
+import { type Pause, SnapshotReceiver, type Staging } from '../snapshot/index.ts'
 import { wantsEarlyFlush } from './early-flush.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import { fillBatch } from './fill-batch.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
-import { estimateOverlay, estimateSize } from './overlay-estimate.ts'
+import { estimateSize } from './overlay-estimate.ts'
 import { captureOverlay, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
+import { RangeSizer } from './range-sizer.ts'
 import { ReadCache } from './read-cache.ts'
 import { getInSlices } from './sliced-read.ts'
+import { encodeStates, StoredGroups, type StoredGroupsParts } from './stored-groups.ts'
 
 /** The components and the recovered state. */
-export interface OverlayDataStoreParts {
+export interface OverlayDataStoreParts extends StoredGroupsParts {
   /** The engine, with checksum verification. */
   readonly kv: ChecksummedKvStore
   readonly scrubber: Scrubber
-  readonly corruption: CorruptionRecord
   readonly staging: Staging
-  readonly runner: SnapshotRunner
-  readonly states: ReadonlyMap<GroupId, Uint8Array>
-  readonly sequences: ReadonlyMap<GroupId, BatchSequence>
-  readonly damaged: readonly DamagedGroup[]
   /** The first unused staging file number. */
   readonly nextStagingNumber: number
   readonly overlayBytesMax: number
@@ -89,15 +75,11 @@ export class OverlayDataStore implements DataStore {
   readonly #readCache = new ReadCache()
   readonly #metadataFilter: MetadataFilter
   readonly #expiryIndex: ExpiryIndex
-  readonly #sizeScanner: SizeScanner
+  readonly #sizer: RangeSizer
   readonly #compactor: RangeCompactor
   readonly #reclaimer: SpaceReclaimer
-  readonly #keyCounts: KeyCounts
   readonly #tombstones: TombstoneDetector
-  readonly #states: Map<GroupId, GroupState>
-  readonly #durableStates: Map<GroupId, Uint8Array>
-  readonly #sequences: Map<GroupId, BatchSequence>
-  readonly #damaged: Map<GroupId, DamagedGroup>
+  readonly #groups: StoredGroups
   /** Groups being installed or destroyed, which must not be accessed. */
   readonly #busy = new Set<GroupId>()
   readonly #work = new Set<Promise<unknown>>()
@@ -126,13 +108,18 @@ export class OverlayDataStore implements DataStore {
       compact: (range) => this.#compactor.compact(range),
       track: (work) => this.#track(work),
     })
-    this.#sizeScanner = new SizeScanner(parts.kv, this.#tombstones)
-    this.#keyCounts = new KeyCounts(this, parts.clock)
-    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner: this.#sizeScanner, compactor: this.#compactor, budget })
-    this.#states = new Map(parts.states)
-    this.#durableStates = new Map(parts.states)
-    this.#sequences = new Map(parts.sequences)
-    this.#damaged = new Map(parts.damaged.map((entry) => [entry.group, entry]))
+    const scanner = new SizeScanner(parts.kv, this.#tombstones)
+    this.#reclaimer = new SpaceReclaimer({ ...parts, scanner, compactor: this.#compactor, budget })
+    this.#sizer = new RangeSizer({
+      kv: parts.kv,
+      overlay: this.#overlay,
+      scanner,
+      keyCounts: new KeyCounts(this, parts.clock),
+      compactor: this.#compactor,
+      reclaimer: this.#reclaimer,
+      track: (work) => this.#track(work),
+    })
+    this.#groups = new StoredGroups(parts)
     this.#stagingNumber = parts.nextStagingNumber
     this.#losses = new Losses({
       ...parts,
@@ -273,9 +260,8 @@ export class OverlayDataStore implements DataStore {
 
   setState(group: GroupId, state: GroupState): void {
     this.#rejectBusy(group)
-    if (this.#damaged.has(group)) assert(false, `group ${group} is damaged and must be installed or destroyed first`)
+    this.#groups.setState(group, state)
     this.#overlay.setState(group, state)
-    this.#states.set(group, state)
   }
 
   setLastState(group: GroupId, state: Uint8Array): void {
@@ -288,20 +274,19 @@ export class OverlayDataStore implements DataStore {
   }
 
   state(group: GroupId): Uint8Array | undefined {
-    const state = this.#states.get(group)
-    return state && encoded(state)
+    return this.#groups.state(group)
   }
 
   durableState(group: GroupId): Uint8Array | undefined {
-    return this.#durableStates.get(group)
+    return this.#groups.durableState(group)
   }
 
   groups(): Iterable<GroupId> {
-    return this.#states.keys()
+    return this.#groups.ids()
   }
 
   damaged(): readonly DamagedGroup[] {
-    return [...this.#damaged.values()]
+    return this.#groups.damaged()
   }
 
   watchLosses(listener: LossListener): void {
@@ -313,7 +298,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   forgetLostEngine(): void {
-    if (this.#damaged.delete(UNKNOWN_GROUP)) this.#parts.corruption.forgetLostEngine()
+    this.#groups.forgetLostEngine()
   }
 
   get scrub(): ScrubStats {
@@ -353,7 +338,7 @@ export class OverlayDataStore implements DataStore {
 
   async #runFlush(): Promise<void> {
     const frozen = this.#overlay.freeze()
-    const states = [...frozen.states].map(([group, state]) => [group, encoded(state)] as const)
+    const states = encodeStates(frozen.states)
     const passesOn = this.#passesOn
     this.#passesOn = false
     try {
@@ -361,34 +346,19 @@ export class OverlayDataStore implements DataStore {
       if (passesOn) await this.#kv.settle()
       const batch = this.#kv.batch()
       await fillBatch(batch, frozen, this.#metadataFilter, this.#parts.pause)
-      for (const [group, state] of states) {
-        batch.put(stateKey(group), state)
-        this.#sequenceOf(group).add(batch)
-      }
+      this.#groups.addToBatch(batch, states)
       const isFlushed = (entry: DataKey): boolean => frozen.get(entry) !== undefined
       await this.#expiryIndex.protect(isFlushed, () => batch.write())
     } catch (error) {
       // A failed flush is fatal and is never retried.
       throw this.#fail(error, 'flush')
     }
-    for (const [group, state] of states) {
-      this.#durableStates.set(group, state)
-      // Replace the lazy encoder with its result.
-      if (this.#states.get(group) === frozen.states.get(group)) this.#states.set(group, state)
-    }
+    this.#groups.markDurable(states)
     for (const part of frozen.parts()) this.#reclaimer.rowsChanged(part.keys)
     const isRead = this.#overlay.thaw()
     for (const keys of frozen.sortedRuns.keys()) this.#readCache.invalidate(keys)
     for (const part of frozen.parts()) this.#readCache.update(part, isRead)
     this.#flushing = undefined
-  }
-
-  #sequenceOf(group: GroupId): BatchSequence {
-    const known = this.#sequences.get(group)
-    if (known !== undefined) return known
-    const sequence = new BatchSequence(group, [])
-    this.#sequences.set(group, sequence)
-    return sequence
   }
 
   approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }> {
@@ -399,32 +369,8 @@ export class OverlayDataStore implements DataStore {
     return this.#kv.approximateBytes(engineRange(range))
   }
 
-  async scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
-    if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
-    const pending = estimateOverlay(this.#overlay, range)
-    // Unflushed writes could land behind the scan position, so the count is final only without them.
-    const asOf = pending.keys === 0 ? version : undefined
-    const { isShort } = this.#reclaimer
-    const scan = await this.#sizeScanner.advance(range, itemsMax, asOf, isShort)
-    const compaction = this.#compactor.consider(scan.walked)
-    if (compaction !== undefined) this.#track(compaction)
-    const isCounted = scan.asOf === version
-    const sampled = isCounted ? undefined : await this.#keyCounts.estimate(range, asOf)
-    const countedKeys = Math.round(scan.count.keys + pending.keys)
-    if (scan.isWhole && !scan.isLarge) {
-      const isSettled = isCounted && !this.#compactor.isDue(scan.walked)
-      // An outdated sample may predate a deletion that the count has seen, or the other way round.
-      const keys = sampled?.isCurrent ? sampled.keys : Math.min(countedKeys, sampled?.keys ?? countedKeys)
-      return { bytes: Math.round(scan.count.bytes + pending.bytes), keys, isSettled }
-    }
-    const size = await estimateSize(this.#kv, this.#overlay, range)
-    if (scan.isLarge) {
-      const mayHaveGarbage = this.#compactor.isSuspicious(scan.walked) || (isShort && !isCounted)
-      const isSettled = pending.keys === 0 && !mayHaveGarbage && (isCounted || sampled?.isCurrent === true)
-      return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampled?.keys ?? size.keys), isSettled }
-    }
-    const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))
-    return { bytes, keys: Math.max(sampled?.keys ?? size.keys, countedKeys), isSettled: false }
+  scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
+    return this.#sizer.measure(range, version, itemsMax)
   }
 
   reclaim(context: SpaceContext): void {
@@ -484,28 +430,16 @@ export class OverlayDataStore implements DataStore {
   async #install(group: GroupId, range: KeyRange, state: Uint8Array, file: string): Promise<void> {
     this.#overlay.drop(group, range)
     await this.#flushing
-    const marker = { range, file, state }
+    const isInstalled = (entry: DataKey): boolean => belongsTo(entry, range)
     try {
-      this.#parts.corruption.persist()
-      const batch = this.#kv.batch()
-      const sequence = this.#sequenceOf(group)
-      batch.put(installKey(group), encodeInstallMarker(marker))
-      batch.delete(destroyKey(group))
-      sequence.add(batch, true)
-      await batch.write()
-      const links = await this.#expiryIndex.protect(
-        (entry) => belongsTo(entry, range),
-        () => this.#parts.runner.install(group, sequence.numbers, marker),
-      )
-      this.#sequences.set(group, new BatchSequence(group, links))
+      const marker = { range, file, state }
+      await this.#groups.install(group, marker, (rewrite) => this.#expiryIndex.protect(isInstalled, rewrite))
       await this.#metadataFilter.addStored(engineRange(metadataRowsOf(range)))
-      this.#forgetDamage(group)
+      this.#groups.markReplaced(group, state)
     } catch (error) {
       // The range is inconsistent until the next open completes the operation.
       throw this.#fail(error, 'install a snapshot')
     }
-    this.#states.set(group, state)
-    this.#durableStates.set(group, state)
     await this.#parts.staging.remove(file).catch(() => {
       // The installation is complete. The next open removes a leftover file.
     })
@@ -519,35 +453,12 @@ export class OverlayDataStore implements DataStore {
     this.#overlay.drop(group, range)
     await this.#flushing
     try {
-      const batch = this.#kv.batch()
-      batch.put(destroyKey(group), encodeRange(range))
-      if (tombstone === undefined) batch.delete(stateKey(group))
-      else batch.put(stateKey(group), tombstone)
-      batch.delete(installKey(group))
-      const sequence = this.#sequenceOf(group)
-      sequence.add(batch, true)
-      await batch.write()
-      const destruction = { range, keepsState: tombstone !== undefined }
-      const links = await this.#parts.runner.destroy(group, sequence.numbers, destruction)
-      if (links.length === 0) this.#sequences.delete(group)
-      else this.#sequences.set(group, new BatchSequence(group, links))
-      this.#forgetDamage(group)
+      await this.#groups.destroy(group, range, tombstone)
+      this.#groups.markReplaced(group, tombstone)
     } catch (error) {
       // The range is inconsistent until the next open completes the operation.
       throw this.#fail(error, 'delete the data of a group')
     }
-    if (tombstone === undefined) {
-      this.#states.delete(group)
-      this.#durableStates.delete(group)
-    } else {
-      this.#states.set(group, tombstone)
-      this.#durableStates.set(group, tombstone)
-    }
-  }
-
-  #forgetDamage(group: GroupId): void {
-    this.#damaged.delete(group)
-    this.#parts.corruption.forget(group)
   }
 
   async close(): Promise<void> {
@@ -613,8 +524,4 @@ export class OverlayDataStore implements DataStore {
     this.#parts.onFatal(this.#failure)
     return this.#failure
   }
-}
-
-function encoded(state: GroupState): Uint8Array {
-  return typeof state === 'function' ? state() : state
 }

@@ -1,5 +1,5 @@
 /**
- * Caches the sampled key counts of ranges that the size scan has not counted, and limits the rate of sampling for the
+ * Caches the sampled sizes of ranges that the size scan has not counted, and limits the rate of sampling for the
  * whole store. An unchanged range is never sampled again.
  */
 import type { Clock } from '../../base/index.ts'
@@ -22,7 +22,9 @@ const RANGES_MAX = 20_000
 interface Sample {
   readonly end: DataKey | undefined
   readonly keys: number
+  readonly bytes: number
   readonly diskBytes: number
+  readonly scan: number
   readonly version: number | undefined
   readonly takenMs: number
   /** The version at the last call. */
@@ -31,6 +33,9 @@ interface Sample {
 
 export interface KeyCount {
   readonly keys: number
+  readonly bytes: number
+  /** The caller's `scan` when the sample was taken. */
+  readonly scan: number
   /** Whether the sample was taken at this version. */
   readonly isCurrent: boolean
 }
@@ -49,9 +54,9 @@ export class KeyCounts {
 
   /**
    * Returns undefined if the range is small, or must wait for its first sample. `version` is undefined while the range
-   * has unflushed writes.
+   * has unflushed writes. `scan` is the number of size scans so far, which orders samples and counts.
    */
-  async estimate(range: KeyRange, version: number | undefined): Promise<KeyCount | undefined> {
+  async estimate(range: KeyRange, version: number | undefined, scan: number): Promise<KeyCount | undefined> {
     const diskBytes = await this.#data.diskBytes(range)
     let sample = this.#samples.get(range.start)
     if (sample?.end !== range.end || diskBytes < SAMPLED_BYTES_MIN) {
@@ -60,11 +65,17 @@ export class KeyCounts {
     }
     if (diskBytes < SAMPLED_BYTES_MIN) return undefined
     const isDue = sample === undefined || this.#isOutdated(sample, version, diskBytes)
-    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs) sample = await this.#take(range, version, diskBytes)
+    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs) sample = await this.#take(range, version, diskBytes, scan)
     if (sample === undefined) return undefined
     sample.seenVersion = version
-    if (version !== undefined && version === sample.version) return { keys: sample.keys, isCurrent: true }
-    return { keys: Math.round((sample.keys * diskBytes) / sample.diskBytes), isCurrent: false }
+    const isCurrent = version !== undefined && version === sample.version
+    const scale = isCurrent ? 1 : diskBytes / sample.diskBytes
+    return {
+      keys: Math.round(sample.keys * scale),
+      bytes: Math.round(sample.bytes * scale),
+      scan: sample.scan,
+      isCurrent,
+    }
   }
 
   #isOutdated(sample: Sample, version: number | undefined, diskBytes: number): boolean {
@@ -75,14 +86,14 @@ export class KeyCounts {
     return this.#clock.nowMs() - sample.takenMs >= refreshMs
   }
 
-  async #take(range: KeyRange, version: number | undefined, diskBytes: number): Promise<Sample> {
+  async #take(range: KeyRange, version: number | undefined, diskBytes: number, scan: number): Promise<Sample> {
     const takenMs = this.#clock.nowMs()
     const { start, end } = range
-    const { keys, costBytes } = await sampleRange(this.#data, { start, end }, storedSize)
+    const { keys, bytes, costBytes } = await sampleRange(this.#data, { start, end }, storedSize)
     // An idle store saves up for a burst of samples.
     const savedFromMs = takenMs - SAMPLE_COST_BYTES_MAX / COST_BYTES_PER_MS
     this.#spentUntilMs = Math.max(this.#spentUntilMs, savedFromMs) + costBytes / COST_BYTES_PER_MS
-    const sample = { end, keys, diskBytes, version, takenMs, seenVersion: version }
+    const sample = { end, keys, bytes, diskBytes, scan, version, takenMs, seenVersion: version }
     this.#samples.delete(start)
     this.#samples.set(start, sample)
     const [oldest] = this.#samples.keys()

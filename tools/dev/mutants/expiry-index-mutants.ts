@@ -54,8 +54,8 @@ export const EXPIRY_INDEX_MUTANTS: readonly Mutant[] = [
     id: 'prune the entries of a running installation',
     area: 'data store',
     file: 'src/storage/overlay/overlay-data-store.ts',
-    before: '(entry) => belongsTo(entry, range)',
-    after: '() => false',
+    before: 'boolean => belongsTo(entry, range)',
+    after: 'boolean => false',
     breaks: 'an expiry index entry is never missing',
   },
   {

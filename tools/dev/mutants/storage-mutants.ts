@@ -239,10 +239,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'call a state durable when it is set',
     area: 'data store',
-    file: 'src/storage/overlay/overlay-data-store.ts',
-    before: '    this.#overlay.setState(group, state)\n    this.#states.set(group, state)',
-    after:
-      '    this.#overlay.setState(group, state)\n    this.#states.set(group, state)\n    this.#durableStates.set(group, state)',
+    file: 'src/storage/overlay/stored-groups.ts',
+    before: 'destroyed first`)\n',
+    after: 'destroyed first`)\n    this.#durableStates.set(group, encoded(state))\n',
     breaks: 'the log keeps what is not flushed',
   },
   {
@@ -299,7 +298,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: 'src/storage/overlay/overlay-data-store.ts',
     before: '      const batch = this.#kv.batch()\n      await fillBatch',
     after:
-      '      const early = this.#kv.batch()\n      for (const [group, state] of states) early.put(stateKey(group), state)\n      await early.write()\n      const batch = this.#kv.batch()\n      await fillBatch',
+      '      const early = this.#kv.batch()\n      this.#groups.addToBatch(early, states)\n      await early.write()\n      const batch = this.#kv.batch()\n      await fillBatch',
     breaks: 'data and applied index become durable in one atomic batch',
   },
   {
@@ -321,8 +320,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'install a snapshot without a marker',
     area: 'data store',
-    file: 'src/storage/overlay/overlay-data-store.ts',
-    before: '      batch.put(installKey(group), encodeInstallMarker(marker))\n',
+    file: 'src/storage/overlay/stored-groups.ts',
+    before: '    batch.put(installKey(group), encodeInstallMarker(marker))\n',
     after: '',
     breaks: 'an interrupted install is finished at the next start',
   },
@@ -409,7 +408,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'leave the chain of a group as it is at a flush',
     area: 'data store',
-    file: 'src/storage/overlay/overlay-data-store.ts',
+    file: 'src/storage/overlay/stored-groups.ts',
     before: '      this.#sequenceOf(group).add(batch)\n',
     after: '      if (!this.#sequences.has(group)) this.#sequenceOf(group).add(batch)\n',
     breaks: 'a flush that is missing from the middle is noticed',
