@@ -34,6 +34,7 @@ const STEP_BYTES = 256 * 1024
 export class Manifest {
   readonly #path: string
   readonly #tables = new Map<number, LiveTable>()
+  #changed = new Set<number>()
   /** The offset read so far. */
   #end = 0
 
@@ -78,6 +79,13 @@ export class Manifest {
     }
   }
 
+  /** Returns the numbers of the tables that were added or deleted since the previous call. */
+  takeChanged(): ReadonlySet<number> {
+    const changed = this.#changed
+    this.#changed = new Set()
+    return changed
+  }
+
   /** Returns false for a malformed edit. */
   #apply(edit: VarintReader): boolean {
     const added: LiveTable[] = []
@@ -96,10 +104,13 @@ export class Manifest {
           edit.number()
           edit.text()
           break
-        case 6:
+        case 6: {
           edit.number()
-          this.#tables.delete(edit.number())
+          const number = edit.number()
+          this.#tables.delete(number)
+          this.#changed.add(number)
           break
+        }
         case 7:
           added.push({
             level: edit.number(),
@@ -114,7 +125,10 @@ export class Manifest {
       }
     }
     // Add after deleting: a table that changes level is deleted and added in one edit.
-    for (const table of added) this.#tables.set(table.number, table)
+    for (const table of added) {
+      this.#tables.set(table.number, table)
+      this.#changed.add(table.number)
+    }
     return !edit.isBroken
   }
 }

@@ -9,13 +9,13 @@ import { DataStoreError } from '../../data-store.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { Lanes } from '../lanes.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
-import { checkTable, type Defect, type IndexEntry, URGENT_STEP_BYTES } from './table-check.ts'
+import { checkTable, type Defect, URGENT_STEP_BYTES } from './table-check.ts'
+import type { IndexEntry, TableIndex } from './table-index.ts'
 import type { TableLinks } from './table-links.ts'
 
 const CONCURRENT_CHECKS = 4
+/** Enough for about 20 GB of tables with short keys. Beyond that, a read may have to load an index again. */
 const INDEX_CACHE_BYTES = 32 * 1024 * 1024
-/** The heap size of an index entry, without its key. */
-const INDEX_ENTRY_BYTES = 300
 
 /** Rejects with DAMAGED if a completed read of these ranges may be wrong. */
 export type ReadCheck = (ranges: readonly EngineRange[]) => Promise<void>
@@ -44,7 +44,7 @@ export class ReadVerifier {
   readonly #pending = new Map<number, Unverified>()
   /** Sorted runs of disjoint tables, about one per level. */
   readonly #runs: Unverified[][] = []
-  readonly #indexes = new Map<Unverified, readonly IndexEntry[]>()
+  readonly #indexes = new Map<Unverified, TableIndex>()
   #indexBytes = 0
   #releases = 0
 
@@ -126,7 +126,7 @@ export class ReadVerifier {
   #needsCheck(entry: Unverified, spans: readonly Span[]): boolean {
     if (!this.#pending.has(entry.table.number) || entry.defects.some(({ kind }) => kind !== 'block')) return false
     const index = this.#indexes.get(entry)
-    return index === undefined || uncheckedBlocks(entry, index, spans).length > 0
+    return index === undefined ? entry.checked?.includes(0) !== false : uncheckedBlocks(entry, index, spans).length > 0
   }
 
   async #check(entry: Unverified, spans: readonly Span[]): Promise<void> {
@@ -134,12 +134,13 @@ export class ReadVerifier {
     const { table } = entry
     let index = this.#indexes.get(entry)
     let blocks: number[] = []
-    const select = (all: readonly IndexEntry[]): IndexEntry[] => {
+    const select = (all: TableIndex): IndexEntry[] => {
       index = all
       blocks = uncheckedBlocks(entry, all, spans)
-      return blocks.map((block) => all[block] as IndexEntry)
+      return blocks.map((block) => all.entry(block))
     }
-    const defects = await checkTable(this.#links.fileOf(table), table, { index, select, stepBytes: URGENT_STEP_BYTES })
+    const options = { index, select, skipsFilter: entry.checked !== undefined, stepBytes: URGENT_STEP_BYTES }
+    const defects = await checkTable(this.#links.fileOf(table), table, options)
     if (defects === undefined)
       throw new DataStoreError('IO_ERROR', `${this.#links.fileOf(table)} was deleted while in use`)
     entry.defects = [...entry.defects, ...defects]
@@ -150,10 +151,10 @@ export class ReadVerifier {
     this.#cache(entry, index)
   }
 
-  #cache(entry: Unverified, index: readonly IndexEntry[]): void {
+  #cache(entry: Unverified, index: TableIndex): void {
     if (this.#indexes.has(entry)) return
     this.#indexes.set(entry, index)
-    this.#indexBytes += bytesOf(index)
+    this.#indexBytes += index.memoryBytes
     for (const oldest of this.#indexes.keys()) {
       if (this.#indexBytes <= INDEX_CACHE_BYTES) break
       this.#evict(oldest)
@@ -161,33 +162,25 @@ export class ReadVerifier {
   }
 
   #evict(entry: Unverified): void {
-    this.#indexBytes -= bytesOf(this.#indexes.get(entry) ?? [])
+    this.#indexBytes -= this.#indexes.get(entry)?.memoryBytes ?? 0
     this.#indexes.delete(entry)
   }
 }
 
-function uncheckedBlocks(
-  { checked, isCompacted }: Unverified,
-  index: readonly IndexEntry[],
-  spans: readonly Span[],
-): number[] {
-  const blocks = new Set<number>(isCompacted ? index.keys() : [])
-  for (const { start, end } of spans) {
-    for (let block = partitionPoint(index, ({ upTo }) => start.compare(upTo) > 0); block < index.length; block++) {
-      blocks.add(block)
-      if (end.compare((index[block] as IndexEntry).upTo) <= 0) break
-    }
+function uncheckedBlocks({ checked, isCompacted }: Unverified, index: TableIndex, spans: readonly Span[]): number[] {
+  const blocks = new Set<number>()
+  const add = (first: number, last: number): void => {
+    for (let block = first; block <= last && block < index.length; block++)
+      if (checked?.[block] !== 1) blocks.add(block)
   }
-  return [...blocks].filter((block) => checked?.[block] !== 1).sort((a, b) => a - b)
+  if (isCompacted) add(0, index.length)
+  else for (const { start, end } of spans) add(index.blocksBelow(start), index.blocksBelow(end))
+  return [...blocks].sort((a, b) => a - b)
 }
 
 function affects(defect: Defect, { start, end }: Span): boolean {
   if (defect.kind !== 'block') return true
   return start.compare(defect.upTo) <= 0 && (defect.after === undefined || end.compare(defect.after) > 0)
-}
-
-function bytesOf(index: readonly IndexEntry[]): number {
-  return index.reduce((bytes, { upTo }) => bytes + upTo.length + INDEX_ENTRY_BYTES, 0)
 }
 
 /** Binary search for the number of leading items that satisfy `isBefore`. */

@@ -24,12 +24,12 @@ export class ScrubSchedule {
     return this.#checkedMs.has(table)
   }
 
-  /** Adds the new tables, and forgets those that the engine has deleted. */
-  update(live: ReadonlyMap<number, unknown>, nowMs: number): void {
-    for (const known of [this.#listedMs, this.#checkedMs])
-      for (const table of known.keys()) if (!live.has(table)) known.delete(table)
-    for (const table of live.keys())
-      if (!this.#checkedMs.has(table) && !this.#listedMs.has(table)) this.#listedMs.set(table, nowMs)
+  /** Of the `changed` tables, adds the new ones and forgets those that the engine has deleted. */
+  update(live: ReadonlyMap<number, unknown>, nowMs: number, changed: Iterable<number>): void {
+    for (const table of changed) {
+      if (!live.has(table)) for (const known of [this.#listedMs, this.#checkedMs]) known.delete(table)
+      else if (!this.#checkedMs.has(table) && !this.#listedMs.has(table)) this.#listedMs.set(table, nowMs)
+    }
   }
 
   recordCheck(table: number, nowMs: number): void {

@@ -12,8 +12,9 @@ import { exciseBlocks } from './block-excision.ts'
 import { type LiveTable, Manifest, nameOf } from './manifest.ts'
 import { RecordCheck } from './record-check.ts'
 import { rangeBetween } from './stored-keys.ts'
-import { checkTable, type Defect, type IndexEntry, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
+import { checkTable, type Defect, type Pace, URGENT_STEP_BYTES } from './table-check.ts'
 import { COMPACTED, describe, limited, whole } from './table-findings.ts'
+import type { IndexEntry, TableIndex } from './table-index.ts'
 import type { TableLinks } from './table-links.ts'
 
 const FIRST_USER_KEY = Buffer.from(DATA_RANGE.start)
@@ -86,6 +87,6 @@ async function findDefects(
   return isDeferred ? [] : await checkTable(file, table, reading)
 }
 
-function ownBlocks(index: readonly IndexEntry[]): IndexEntry[] {
-  return index.filter(({ after }) => after === undefined || FIRST_USER_KEY.compare(after) > 0)
+function ownBlocks(index: TableIndex): IndexEntry[] {
+  return index.entries(index.blocksBelow(FIRST_USER_KEY) + 1)
 }

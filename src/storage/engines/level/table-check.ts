@@ -4,19 +4,18 @@
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
-import { EMPTY_BYTES } from '../../../base/index.ts'
 import { engineError } from '../engine-error.ts'
 import {
   type BlockHandle,
   decodeFooter,
   decodeHandle,
   FOOTER_BYTES,
-  INTERNAL_BYTES,
   isSound,
   TRAILER_BYTES,
   visitEntries,
 } from './block.ts'
 import type { LiveTable } from './manifest.ts'
+import { type IndexEntry, TableIndex } from './table-index.ts'
 
 export type Defect =
   /** The whole table is unusable. */
@@ -40,9 +39,11 @@ export interface CheckOptions {
   readonly pace?: Pace
   readonly visit?: VisitBlock | undefined
   /** Chooses the data blocks to check. Defaults to all. */
-  readonly select?: ((index: readonly IndexEntry[]) => readonly IndexEntry[]) | undefined
+  readonly select?: ((index: TableIndex) => readonly IndexEntry[]) | undefined
   /** The index from an earlier check. If given, only data blocks are read. */
-  readonly index?: readonly IndexEntry[] | undefined
+  readonly index?: TableIndex | undefined
+  /** Whether an earlier check has covered the filter. */
+  readonly skipsFilter?: boolean
   /** Overrides the read size, for a check that a caller waits for. */
   readonly stepBytes?: number
 }
@@ -51,13 +52,6 @@ export interface CheckOptions {
 const STEP_BYTES = 32 * 1024
 
 export const URGENT_STEP_BYTES: number = 512 * 1024
-
-/** A data block with keys from `after` to `upTo`. Versions of a boundary key can be on both sides. */
-export interface IndexEntry {
-  readonly after: Uint8Array | undefined
-  readonly handle: BlockHandle
-  readonly upTo: Uint8Array
-}
 
 /** Undefined if the file does not exist, whether compacted away or lost. */
 export async function checkTable(
@@ -107,25 +101,11 @@ class TableCheck {
     const footerAt = Math.max(0, this.#fileBytes - FOOTER_BYTES)
     const footer = decodeFooter(await this.#read(footerAt, this.#fileBytes - footerAt), this.#fileBytes)
     if (footer === undefined) return [unusable('has a damaged end')]
-    const index = await this.#readIndex(footer.index)
+    const indexBlock = await this.#readBlock(footer.index)
+    const index = indexBlock && TableIndex.parse(indexBlock, this.#fileBytes)
     if (index === undefined) return [unusable('has a damaged index')]
-    await this.#checkFilter(footer.meta)
+    if (this.#options.skipsFilter !== true) await this.#checkFilter(footer.meta)
     return await this.#checkData(index)
-  }
-
-  async #readIndex(handle: BlockHandle): Promise<IndexEntry[] | undefined> {
-    const block = await this.#readBlock(handle)
-    if (block === undefined) return undefined
-    const entries: IndexEntry[] = []
-    let isWhole = true
-    const isWellFormed = visitEntries(block, (key, keyBytes, value) => {
-      const handle = decodeHandle(value, this.#fileBytes)
-      const upTo = Uint8Array.from(key.subarray(0, Math.max(0, keyBytes - INTERNAL_BYTES)))
-      // A corrupt key that breaks the order hides the keys after it.
-      if (handle === undefined || Buffer.compare(entries.at(-1)?.upTo ?? EMPTY_BYTES, upTo) > 0) isWhole = false
-      else entries.push({ handle, after: entries.at(-1)?.upTo, upTo })
-    })
-    return isWellFormed && isWhole ? entries : undefined
   }
 
   async #checkFilter(meta: BlockHandle): Promise<void> {
@@ -145,9 +125,9 @@ class TableCheck {
   }
 
   /** Reads adjacent blocks together. */
-  async #checkData(all: readonly IndexEntry[]): Promise<readonly Defect[]> {
+  async #checkData(all: TableIndex): Promise<readonly Defect[]> {
     const { visit, select, stepBytes = STEP_BYTES } = this.#options
-    const index = select?.(all) ?? all
+    const index = select?.(all) ?? all.entries()
     for (let first = 0; first < index.length; ) {
       const start = (index[first] as IndexEntry).handle.offset
       let end = start

@@ -157,11 +157,15 @@ export class TableScrubber implements Scrubber {
   }
 
   async #walk(hooks: ScrubberHooks): Promise<void> {
+    // The engine may have compacted tables while it opened, which its new MANIFEST does not mention.
+    await this.#readTables()
+    this.#update(this.#verifier?.tables.map(({ number }) => number) ?? [])
     while (!this.#stopped) {
-      const tables = [...(await this.#readTables()).values()]
-      this.#sort(tables)
+      await this.#readTables()
+      this.#update(this.#manifest?.takeChanged() ?? [])
+      this.#markExamined()
       const [compacted] = this.#compacted
-      const table = compacted ?? this.#due(tables, hooks)
+      const table = compacted ?? this.#due(hooks)
       if (table === undefined) {
         await this.#sleep(alignedDelayMs(this.#options.clock, IDLE_MS))
         continue
@@ -175,12 +179,16 @@ export class TableScrubber implements Scrubber {
     }
   }
 
-  #sort(tables: readonly LiveTable[]): void {
-    this.#schedule.update(this.#tables, this.#options.clock.nowMs())
+  /** Visits only the tables that have changed, because a large store has a hundred thousand. */
+  #update(changed: ReadonlySet<number> | readonly number[]): void {
+    this.#schedule.update(this.#tables, this.#options.clock.nowMs(), changed)
+    for (const number of changed) if (!this.#tables.has(number)) this.#recordCompacted(number)
     for (const number of this.#urgent) if (!this.#tables.has(number)) this.#urgent.delete(number)
-    for (const { number } of this.#verifier?.tables ?? []) if (!this.#tables.has(number)) this.#recordCompacted(number)
+  }
+
+  #markExamined(): void {
     for (const range of this.#examined) {
-      for (const { number, firstKey, lastKey } of tables) {
+      for (const { number, firstKey, lastKey } of this.#tables.values()) {
         const has = rangeBetween(firstKey, lastKey)
         if (has.start < range.end && range.start < has.end) this.#urgent.add(number)
       }
@@ -196,9 +204,9 @@ export class TableScrubber implements Scrubber {
   }
 
   /** Urgent tables come first. */
-  #due(tables: readonly LiveTable[], hooks: ScrubberHooks): LiveTable | undefined {
-    const urgent = tables.find(({ number }) => this.#urgent.has(number))
-    if (urgent !== undefined || this.#bytesPerSecond === 0) return urgent
+  #due(hooks: ScrubberHooks): LiveTable | undefined {
+    for (const urgent of this.#urgent) return this.#tables.get(urgent)
+    if (this.#bytesPerSecond === 0) return undefined
     if (this.#schedule.finishFirstPass()) hooks.finished()
     const number = this.#schedule.next(this.#options.clock.nowMs())
     return number === undefined ? undefined : this.#tables.get(number)
