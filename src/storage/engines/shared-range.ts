@@ -40,10 +40,13 @@ export class SharedRange {
     this.#versionMin = ++this.#version
   }
 
-  /** Scans some more rows if a count is due. With `isUrgent`, any change makes it due. */
-  async advance(scanner: SizeScanner, isUrgent: boolean): Promise<void> {
+  /** Scans up to `steps` times `SCAN_ITEMS` more rows if a count is due. With `isUrgent`, any change makes it due. */
+  async advance(scanner: SizeScanner, isUrgent: boolean, steps: number): Promise<void> {
     if (isUrgent ? this.#counted?.version === this.#version : this.isSettled) return
-    const { asOf, count } = await scanner.advance(this.range, SCAN_ITEMS, this.#version)
-    if (asOf !== undefined) this.#counted = { version: asOf, rows: count.keys }
+    const before = this.#counted?.version
+    for (let step = 0; step < steps && this.#counted?.version === before; step++) {
+      const { asOf, count } = await scanner.advance(this.range, SCAN_ITEMS, this.#version)
+      if (asOf !== undefined) this.#counted = { version: asOf, rows: count.keys }
+    }
   }
 }

@@ -252,12 +252,14 @@ export class SpaceReclaimer {
     ]
     const parts = [...partition(owned)]
     const liveInGaps = await this.#measureGaps(context, parts)
+    // Surveys of many ranges are rare, so each counts more of the shared rows.
+    const steps = Math.ceil((parts.length * PAUSE_MS_PER_RANGE) / ROUND_MS)
     const residues = new Map<EngineKey, number>()
     const extents: Extent[] = []
     for (const { start, end, owner } of parts) {
       if (this.#stopped) break
       const bytes = await kv.approximateBytes({ start, end })
-      if (bytes >= GARBAGE_BYTES_MIN) await owner?.shared?.advance(scanner, this.#isFull)
+      if (bytes >= GARBAGE_BYTES_MIN) await owner?.shared?.advance(scanner, this.#isFull, steps)
       const isCounted = owner === undefined || scanner.isCounted(owner.range, owner.shared?.version ?? owner.version)
       const isSettled = isCounted || owner?.shared?.isSettled === true
       const unownedBytes = this.#hasCorruptTables ? 0 : Math.max(0, bytes - (liveInGaps.get(start) ?? 0))

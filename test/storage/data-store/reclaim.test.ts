@@ -68,6 +68,21 @@ test('rows that all replicas share are recounted only after many of them have ch
   assert.ok((await scansAfterWriting(row, 4)) > 0)
 })
 
+test('a survey of many shards counts more of the shared rows, because it is rare', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  t.after(() => store.close())
+  for (let i = 0; i < 4_500; i++) store.put(2, metadataRowKey(`a\0\x01${i}`), VALUE.subarray(0, 100))
+  await write(store, 2, 'a', undefined)
+  await store.compact(contextOf([LEFT, RIGHT]))
+  await write(store, 2, metadataRowKey('b\0\x01'), VALUE.subarray(0, 100))
+  const shards = Array.from({ length: 400 }, (_, i) => ({ start: `k${1_000 + i}`, end: `k${1_001 + i}` }))
+  const scan = t.mock.method(SizeScanner.prototype, 'advance')
+  store.reclaim(contextOf(shards))
+  const isCounted = async () => (await scan.mock.calls.at(-1)?.result)?.isWhole
+  await poll('the rows are counted', 5_000, isCounted)
+  assert.ok(scan.mock.callCount() >= 4)
+})
+
 for (const engine of engines.filter(({ name }) => name === 'classic-level' || name === 'rocksdb')) {
   /** Two groups with one MiB each, in tables. */
   async function filled(t: TestContext, place = engine.place()): Promise<DataStore> {
