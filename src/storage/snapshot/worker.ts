@@ -2,11 +2,11 @@
  * The entry file of a snapshot worker: each exported function is one task, called by Piscina by name. A task opens the
  * LevelDB database that the main thread holds open (same process, same native handle), works, and closes its handle. No
  * state is kept between tasks.
+ *
+ * Workers keep the normal CPU priority. The pacer makes them yield to requests, whereas a lower priority would also starve
+ * a repair on a busy machine.
  */
 
-import { readlinkSync } from 'node:fs'
-import { constants, setPriority } from 'node:os'
-import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { LIMITS } from '../../base/index.ts'
 import { type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
@@ -30,8 +30,6 @@ import {
   type ToWorker,
   type WorkerDatabase,
 } from './worker-protocol.ts'
-
-lowerThreadPriority()
 
 /** Pauses after each batch, to leave disk and CPU capacity for requests. */
 function pauseFor(pauseMs: (workedMs: number, bytes: number) => number): Pause {
@@ -153,20 +151,5 @@ class Credits {
     }
     this.#credits--
     return !this.#cancelled
-  }
-}
-
-/**
- * Lowers the calling thread's CPU priority, so that snapshots yield to requests. It relies on Linux's per-thread nice
- * values and /proc, and does nothing elsewhere.
- */
-function lowerThreadPriority(): void {
-  if (process.platform !== 'linux') return
-  try {
-    // Linux accepts a thread id in place of a process id.
-    const thread = Number(path.basename(readlinkSync('/proc/thread-self')))
-    setPriority(thread, constants.priority.PRIORITY_BELOW_NORMAL)
-  } catch {
-    // Continue at normal priority.
   }
 }
