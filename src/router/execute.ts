@@ -45,6 +45,7 @@ export class Execution {
   /** Resolves with the result as JSON text. */
   async run(): Promise<string> {
     const { clock, refresher } = this.#context
+    const pause = () => new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
     for (let isMapFresh = false; ; ) {
       const outcome = await this.#search()
       if (outcome.kind === 'result') return outcome.json
@@ -57,10 +58,11 @@ export class Execution {
       const lost = this.#retry?.lost
       if (leftMs <= RETRY_MS || (isMapFresh && lost === undefined)) throw new FlotillaError(lost ?? this.#notFound())
       // A store with the machine may have just joined, or may return after losing an attempt.
-      if (isMapFresh) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+      if (isMapFresh) await pause()
       else await new Promise<void>((resolve) => refresher.refresh(Math.min(REFRESH_MS, leftMs), resolve))
       // A failed refresh proves nothing about the stores that have joined.
       isMapFresh ||= refresher.isFresh
+      if (!isMapFresh) await pause()
     }
   }
 
