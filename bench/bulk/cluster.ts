@@ -8,6 +8,9 @@ import type { Child } from '../systems/child-processes.ts'
 /** No step is cut short, however large the data set. */
 export const STEP_MS_MAX = 6 * 3_600_000
 
+/** Ends the run if a member is frozen. etcd takes longest, because it deletes a prefix in one request. */
+const REQUEST_MS_MAX = 15 * 60_000
+
 /** Only Flotilla's cluster supports the TTL. */
 export type Entry = readonly [key: string, value: string, ttlSeconds?: number | undefined]
 
@@ -58,6 +61,9 @@ export interface BulkCluster {
   restore(path: string, timed: (work: () => Promise<unknown>) => Promise<void>): Promise<void>
 }
 
+/** A request that must not be retried, because it has already waited for `REQUEST_MS_MAX`. */
+export class UnresponsiveError extends OperatingError {}
+
 /** A plain `node:http` client for loopback. */
 export class Http {
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 256, timeout: 2_000 })
@@ -67,7 +73,8 @@ export class Http {
     const isJson = typeof body === 'object'
     const headers = isJson ? { 'Content-Type': 'application/json' } : {}
     return new Promise((resolve, reject) => {
-      request({ host: '127.0.0.1', port, method, path, headers, agent: this.#agent }, (response) => {
+      const options = { host: '127.0.0.1', port, method, path, headers, agent: this.#agent, timeout: REQUEST_MS_MAX }
+      const sent = request(options, (response) => {
         let text = ''
         response.setEncoding('utf8').on('error', reject)
         response.on('data', (part: string) => {
@@ -78,8 +85,8 @@ export class Http {
           else reject(new OperatingError(`${method} ${path} returned ${response.statusCode}: ${text.slice(0, 300)}`))
         })
       })
-        .on('error', reject)
-        .end(isJson ? JSON.stringify(body) : body)
+      sent.on('timeout', () => sent.destroy(new UnresponsiveError(`${method} ${path} received no response`)))
+      sent.on('error', reject).end(isJson ? JSON.stringify(body) : body)
     })
   }
 

@@ -87,11 +87,13 @@ export class FlotillaCluster implements BulkCluster {
   }
 
   async settle(): Promise<void> {
-    let last = ''
+    let last: string | undefined
     let changedMs = 0
     await this.#until(async () => {
-      const operators = JSON.stringify(await this.#call('GET', '/admin/operators').catch(String))
-      if (operators !== last || operators.includes('"running"')) changedMs = performance.now()
+      await sleep(POLL_MS)
+      const operators = await this.#call('GET', '/admin/operators').then(JSON.stringify, () => undefined)
+      if (operators === undefined || operators !== last || operators.includes('"running"'))
+        changedMs = performance.now()
       last = operators
       return performance.now() - changedMs > QUIET_MS
     })

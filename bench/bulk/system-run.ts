@@ -146,6 +146,7 @@ export class SystemRun {
     await this.#workload.p99During(rate, sleep(WARM_UP_MS))
     const before = await this.#workload.p99During(rate, sleep(BASELINE_MS))
     const value = await this.#workload.p99During(rate, this.#timed(`${name} under load`, work, format, idleName))
+    await this.#workload.revertUpdates()
     const details = `${(value / before).toFixed(2)} times the ${before.toFixed(1)} ms before it, at ${rate} requests/s`
     this.#report({ name: `p99 during ${name}`, format, value, unit: 'ms', details })
   }

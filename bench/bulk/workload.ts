@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { LatencyRecorder } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
-import type { BulkCluster, Entry } from './cluster.ts'
+import { type BulkCluster, type Entry, UnresponsiveError } from './cluster.ts'
 
 /** A prime, and far larger than a compression window, so that values do not repeat within one. */
 const POOL_CHARS = 16_777_213
@@ -32,6 +32,8 @@ export class Workload {
   readonly #keys: number
   readonly #shape: WorkloadShape
   readonly #pool = randomBytes(POOL_CHARS).toString('base64url')
+  /** The keys to which `p99During` has sent their second value, and whether a put of it was acknowledged. */
+  readonly #updates = new Map<number, boolean>()
   /** Failed requests so far. */
   failures = 0
   lastFailure: unknown
@@ -57,7 +59,7 @@ export class Workload {
 
   /** Reads and verifies random keys. */
   gets(count: number): Promise<unknown> {
-    return this.#inLanes(GET_LANES, count, (_, port) => this.#verify(port))
+    return this.#inLanes(GET_LANES, count, (_, port) => this.#verify(port, randomInt(this.#keys)))
   }
 
   deleteAll(): Promise<unknown> {
@@ -69,7 +71,10 @@ export class Workload {
       throw new OperatingError('keys survived the delete')
   }
 
-  /** Returns the p99 of an open loop of gets and puts while `work` runs. Latency counts from when a request was due. */
+  /**
+   * Returns the p99 of an open loop of gets and puts while `work` runs. Latency counts from when a request was due. The
+   * puts change the values, so `revertUpdates` must follow.
+   */
   async p99During(rate: number, work: Promise<unknown>): Promise<number> {
     const latencies = new LatencyRecorder()
     const pending = new Set<Promise<unknown>>()
@@ -83,8 +88,8 @@ export class Workload {
       const dueMs = startedMs + (sent * 1000) / rate
       if (dueMs > performance.now() || sent % GET_LANES === 0) await sleep(Math.max(1, dueMs - performance.now()))
       const port = this.#port(sent % 2)
-      const put = () => this.#cluster.put(port, this.entry(randomInt(this.#keys)))
-      const request: Promise<unknown> = (sent % 4 < 2 ? this.#verify(port) : this.retried(put))
+      const index = randomInt(this.#keys)
+      const request: Promise<unknown> = (sent % 4 < 2 ? this.#verify(port, index) : this.#update(port, index))
         .then(() => latencies.record(performance.now() - dueMs), fail)
         .then(() => pending.delete(request))
       pending.add(request)
@@ -94,17 +99,37 @@ export class Workload {
     return latencies.percentileMs(0.99)
   }
 
-  entry(index: number): Entry {
+  /** Verifies that no put of `p99During` was lost, and writes the original values again. */
+  async revertUpdates(): Promise<void> {
+    const indexes = [...this.#updates.keys()]
+    await this.#inLanes(GET_LANES, indexes.length, (at, port) => this.#verify(port, indexes[at] as number))
+    await this.#inLanes(LOAD_LANES, Math.ceil(indexes.length / BATCH_KEYS), (batch, port) => {
+      const entries = indexes.slice(batch * BATCH_KEYS, (batch + 1) * BATCH_KEYS).map((index) => this.entry(index))
+      return this.retried(() => this.#cluster.putAll(port, entries))
+    })
+    this.#updates.clear()
+  }
+
+  entry(index: number, isUpdated = false): Entry {
     const { prefix, valueBytes, ttlEvery } = this.#shape
-    const offset = (index * valueBytes) % POOL_CHARS
+    const offset = (index * valueBytes + Number(isUpdated)) % POOL_CHARS
     const ttl = ttlEvery !== undefined && index % ttlEvery === 0 ? TTL_SECONDS : undefined
     return [prefix + String(index).padStart(10, '0'), this.#pool.slice(offset, offset + valueBytes), ttl]
   }
 
-  async #verify(port: number): Promise<void> {
-    const [key, value] = this.entry(randomInt(this.#keys))
-    if ((await this.retried(() => this.#cluster.get(port, key))) !== value)
-      throw new OperatingError(`${key} is missing or has a wrong value`)
+  async #update(port: number, index: number): Promise<void> {
+    if (!this.#updates.has(index)) this.#updates.set(index, false)
+    await this.retried(() => this.#cluster.put(port, this.entry(index, true)))
+    this.#updates.set(index, true)
+  }
+
+  async #verify(port: number, index: number): Promise<void> {
+    const [key, original] = this.entry(index)
+    const wasUpdated = this.#updates.get(index) === true
+    const value = await this.retried(() => this.#cluster.get(port, key))
+    const isCorrect =
+      value === original ? !wasUpdated : this.#updates.has(index) && value === this.entry(index, true)[1]
+    if (!isCorrect) throw new OperatingError(`${key} is missing or has a wrong value`)
   }
 
   #port(lane: number): number {
@@ -125,7 +150,7 @@ export class Workload {
       try {
         return await request()
       } catch (error) {
-        if (attempt === this.#shape.attemptsMax || this.isAbandoned) throw error
+        if (attempt === this.#shape.attemptsMax || this.isAbandoned || error instanceof UnresponsiveError) throw error
         this.failures++
         this.lastFailure = error
         await sleep(RETRY_MS)

@@ -1,4 +1,4 @@
-/** Measures one phase, and then verifies the data. */
+/** Measures one phase. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
 import { diskMb, usageOf } from '../bulk/index.ts'
@@ -18,6 +18,8 @@ export interface Phase {
   readonly records: number
   /** An idle phase has no probe writes, which would keep the shards active. */
   readonly isIdle?: boolean
+  /** Whether all records are counted afterwards, which takes minutes and warms the caches. */
+  readonly isVerified?: boolean
   /** May add figures that only this phase has to `details`. */
   run(details: Record<string, number>): Promise<unknown>
   /** Runs after the measurement, before the data is verified. */
@@ -99,7 +101,7 @@ export class PhaseMeter {
     const endDiskMb = diskMb(present(cluster.members.at(-1), 'a store').directory)
     await phase.afterwards?.()
     const state = await storeStateOf(cluster, this.#data)
-    await this.#data.verify()
+    if (phase.isVerified === true) await this.#data.verify()
     const warnings: Record<string, number> = {}
     for (const { child } of cluster.members) processes.add(child)
     for (const { lines } of processes) takeWarnings(lines, warnings)

@@ -10,6 +10,7 @@ const GETS_MAX = 100_000
 const SHORT_SCANS_MAX = 2_000
 /** Enough to fill the overlay, so that the restart has a log to replay. */
 const RECENT_RECORDS_MAX = 32_000
+const VERIFIED = { isVerified: true }
 
 export interface RunOptions {
   /** Foreground requests per second during the move. */
@@ -26,11 +27,10 @@ export async function runPhases(
   const data = new DataSet(cluster, 'large/', records)
   const { workload } = data
   const meter = new PhaseMeter(cluster, data)
-  const measure = async (name: string, count: number, run: Phase['run']): Promise<void> =>
-    report(await meter.measure({ name, records: count, run }))
+  const measure = async (name: string, count: number, run: Phase['run'], options?: Partial<Phase>): Promise<void> =>
+    report(await meter.measure({ name, records: count, run, ...options }))
   const idle = async (name: string): Promise<void> => {
-    const run = () => Promise.all([cluster.settle(), sleep(idleMs)])
-    if (idleMs > 0) report(await meter.measure({ name, records, isIdle: true, run }))
+    if (idleMs > 0) await measure(name, records, () => Promise.all([cluster.settle(), sleep(idleMs)]), { isIdle: true })
   }
   const gets = Math.min(GETS_MAX, records)
   const scans = Math.min(SHORT_SCANS_MAX, Math.floor(records / SHORT_SCAN_RECORDS))
@@ -48,12 +48,13 @@ export async function runPhases(
     await recent.scanAll()
     await recent.deleteFirst(recent.records)
   }
-  report(await meter.measure({ name: 'restart', records, run: () => cluster.restart(), afterwards }))
-  await measure('gets after restart', gets, () => workload.gets(gets))
+  await measure('restart', records, () => cluster.restart(), { afterwards })
+  await measure('gets after restart', gets, () => workload.gets(gets), VERIFIED)
 
-  await measure('move under load', records, async (details) => {
+  const move: Phase['run'] = async (details) => {
     details.p99Ms = await workload.p99During(rate, cluster.fill())
-  })
+  }
+  await measure('move under load', records, move, { ...VERIFIED, afterwards: () => workload.revertUpdates() })
   await cluster.shrink()
 
   await measure('backup', records, async (details) => {
@@ -62,12 +63,12 @@ export async function runPhases(
   })
   await cluster.destroy()
   await cluster.start()
-  await measure('restore', records, () => cluster.runTool('restore'))
+  await measure('restore', records, () => cluster.runTool('restore'), VERIFIED)
   await rm(cluster.backupDirectory, { recursive: true })
   await idle('idle after restore')
 
   const half = Math.floor(records / 2)
-  await measure('delete half', half, () => data.deleteFirst(half))
+  await measure('delete half', half, () => data.deleteFirst(half), VERIFIED)
   await idle('idle after delete')
   await cluster.destroy()
 }

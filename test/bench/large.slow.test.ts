@@ -5,6 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { DataSet } from '../../bench/large/data-set.ts'
 import type { PhaseResult } from '../../bench/large/phase-meter.ts'
@@ -75,6 +76,21 @@ test('verification detects a wrong value, a lost TTL, and a missing or surplus r
       await assert.rejects(data.verify(), OperatingError)
       await assert.rejects(data.scanAll(), OperatingError)
     }
+    await cluster.destroy()
+  }),
+)
+
+test('a foreground put that is acknowledged but lost fails the run', { skip }, (t) =>
+  withServersAndData(directory, async (children, root) => {
+    const cluster = new SingleStore(children, root, 'classic-level')
+    await cluster.start()
+    const data = new DataSet(cluster, 'large/', 100)
+    const run = () => data.workload.p99During(100, sleep(300)).then(() => data.workload.revertUpdates())
+    await data.workload.load()
+    await run()
+    await data.scanAll()
+    t.mock.method(cluster, 'put', async () => '')
+    await assert.rejects(run(), OperatingError)
     await cluster.destroy()
   }),
 )
