@@ -11,7 +11,7 @@ import { checksumOfRecords, RecordCursor } from './records.ts'
 export type ChunkEncoding = 'ndjson' | 'binary' | 'checksum'
 
 export interface EncodedChunk {
-  /** Gzip members or a binary block. Empty for `checksum`, and if there are no records. */
+  /** Gzip members or a binary block, which is empty if there are no records. For `checksum`, see `ttlChecksumOf`. */
   readonly bytes: Uint8Array
   /** The range checksum for `checksum`, and otherwise the CRC-32 of `bytes`. */
   readonly checksum: number
@@ -32,12 +32,22 @@ export interface ChunkHeader {
 /** A gzip member is the unit that corruption destroys. */
 const MEMBER_BYTES = 128 * 1024
 const MEMBER_LINES_MAX = 1_000
+const TTL_CHECKSUM_BYTES = 8
 
 export function encodeRecords(records: Uint8Array, encoding: ChunkEncoding): EncodedChunk {
-  if (encoding === 'checksum' || records.length === 0)
-    return { bytes: new Uint8Array(0), checksum: checksumOfRecords(records) }
+  if (encoding === 'checksum') {
+    const bytes = new Uint8Array(TTL_CHECKSUM_BYTES)
+    new DataView(bytes.buffer).setFloat64(0, checksumOfRecords(records, 'expiring'))
+    return { bytes, checksum: checksumOfRecords(records) }
+  }
+  if (records.length === 0) return { bytes: new Uint8Array(0), checksum: 0 }
   const bytes = encoding === 'binary' ? encodeBlock(records, true) : membersOf(records)
   return { bytes, checksum: crc32(bytes) }
+}
+
+/** The range checksum of the records with a TTL, in a `checksum` chunk. Stores before 0.5.0 send no bytes. */
+export function ttlChecksumOf({ bytes }: Pick<EncodedChunk, 'bytes'>): number | undefined {
+  return bytes.length === TTL_CHECKSUM_BYTES ? new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0) : undefined
 }
 
 function membersOf(records: Uint8Array): Buffer {

@@ -137,12 +137,13 @@ export class RecordCursor {
 
 /**
  * The range checksum: the sum of 2^32 plus the CRC-32 of each record, modulo 2^52. A sum does not depend on how shards
- * and pages divide the range. It omits revisions, which a restore changes, and records with a TTL, which may expire.
+ * and pages divide the range. It omits revisions, which a restore changes. Records with a TTL may expire, so they have a
+ * separate sum, which omits the remaining time.
  */
-export function checksumOfRecords(records: Uint8Array): number {
+export function checksumOfRecords(records: Uint8Array, kind: 'permanent' | 'expiring' = 'permanent'): number {
   let sum = 0
   for (const cursor = new RecordCursor(records); cursor.next(); )
-    if (cursor.expiresIn === undefined) sum = addChecksums(sum, U32 + cursor.crc)
+    if ((cursor.expiresIn === undefined) === (kind === 'permanent')) sum = addChecksums(sum, U32 + cursor.crc)
   return sum
 }
 

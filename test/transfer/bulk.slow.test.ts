@@ -37,7 +37,7 @@ async function startSource(t: TestContext) {
 }
 
 for (const format of ['ndjson', 'binary']) {
-  test(`a parallel ${format} backup resumes at its point in time, and only keys with a TTL are read back`, async (t) => {
+  test(`a parallel ${format} backup resumes at its point in time, and no key is read back`, async (t) => {
     const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
     const expected = await source.contents()
     // The first range fails after the second has been saved.
@@ -72,7 +72,7 @@ for (const format of ['ndjson', 'binary']) {
     await flotilla(observed, 'restore', folder)
     assert.deepEqual(await target.contents(), expected)
     await target.assertTtl('session', 600)
-    assert.deepEqual([observed.targets.includes('/ingest'), read], [true, ['session']])
+    assert.deepEqual([observed.targets.includes('/ingest'), read], [true, []])
   })
 }
 
@@ -98,6 +98,19 @@ test('verification counts changed and deleted keys, but not additional ones', as
   const ran = await run(['-e', proxy.url, 'restore', folder])
   assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different], [1, 2])
 })
+
+for (const change of ['changed', 'deleted'])
+  test(`verification finds a ${change} key with a TTL, and reads back no permanent keys`, async (t) => {
+    const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]
+    await flotilla(source, 'backup', folder)
+    const read: string[] = []
+    const proxy = await startProxy(t, target, (url, body) => {
+      if (url === '/batch') read.push(...JSON.parse(String(body)).ops.map(keyOf))
+      return url === '/snapshots' && (change === 'changed' ? target.put('session', 'y', 600) : target.delete('session'))
+    })
+    const ran = await run(['-e', proxy.url, 'restore', folder])
+    assert.deepEqual([ran.exitCode, JSON.parse(ran.stdout).different, read], [1, 1, ['session']])
+  })
 
 test('verification reads the keys back if a proxy fails the checksums, and retries those reads', async (t) => {
   const [source, target, folder] = [await startSource(t), await startTarget(t), temporaryFolder(t)]

@@ -12,6 +12,7 @@ import {
   encodeRecords,
   linesOfRecords,
   RecordPacker,
+  ttlChecksumOf,
 } from '../../src/chunks/index.ts'
 import { jsonItem } from '../../src/gateway/encoding/json-bytes.ts'
 import type { Item } from '../../src/protocol/index.ts'
@@ -100,6 +101,15 @@ test('the range checksum covers keys and values, but not revisions, expiring key
   assert.equal(sum(a, { ...b, revision: 9 }, { ...item('c', ''), expiresInSeconds: 0 }), sum(a, b))
   for (const other of [[a], [a, item('b', '3')], [a, item('b2', '')], [item('a', '2'), item('b', '1')]])
     assert.notEqual(sum(...other), sum(a, b))
+})
+
+test('keys with a TTL have a separate checksum, which omits the remaining time', () => {
+  const sum = (...items: Item[]) => ttlChecksumOf(encodeRecords(pack(...items), 'checksum'))
+  const expiring = (value: string, expiresInSeconds: number): Item => ({ ...item('b', value), expiresInSeconds })
+  assert.equal(sum(item('a', '1'), expiring('2', 5)), checksumOfRecords(pack(item('b', '2'))))
+  assert.equal(sum(expiring('2', 4)), sum(expiring('2', 5)))
+  assert.notEqual(sum(expiring('3', 5)), sum(expiring('2', 5)))
+  assert.deepEqual([sum(), ttlChecksumOf({ bytes: new Uint8Array(0) })], [0, undefined])
 })
 
 test('scattering spreads replicas and leaders, keeps zones apart and skips stores without weight', () => {

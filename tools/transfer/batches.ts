@@ -98,12 +98,16 @@ export function writeBytes(write: Write): number {
 }
 
 /** Returns the puts whose key is missing or has a different value in the cluster. */
-export async function mismatchesOf(session: Session, puts: readonly Put[]): Promise<readonly Mismatch[]> {
+export async function mismatchesOf(
+  session: Session,
+  puts: readonly Put[],
+  client = session.client,
+): Promise<readonly Mismatch[]> {
   const mismatches: Mismatch[] = []
   for (const batch of splitBatches(puts)) {
     const gets = batch.map(({ key }) => ({ kind: 'get', key }) as const)
     const results = await withRetries(session, async (untilMs) => {
-      const read = await sendBatch(session, gets, { untilMs }).catch((error: unknown) => {
+      const read = await sendBatch({ client }, gets, { untilMs }).catch((error: unknown) => {
         throw error instanceof CliError ? asTransient(error) : error
       })
       // A failed read is not a missing key.
@@ -115,7 +119,7 @@ export async function mismatchesOf(session: Session, puts: readonly Put[]): Prom
     for (const [index, put] of batch.entries()) {
       const result = results[index]
       // Other values have grown and filled the response, which says nothing about this one.
-      if (result?.ok === false) mismatches.push(...(await mismatchesOf(session, [put])))
+      if (result?.ok === false) mismatches.push(...(await mismatchesOf(session, [put], client)))
       else if (result?.value === undefined) mismatches.push({ ...put, exists: false })
       else if (Buffer.compare(result.value, put.value) !== 0) mismatches.push({ ...put, exists: true })
     }
@@ -129,7 +133,7 @@ function isSettled(result: BulkResult | undefined): boolean {
 
 /** Sends one batch without retries. */
 export async function sendBatch(
-  { client }: Session,
+  { client }: Pick<Session, 'client'>,
   operations: readonly (Write | Operation<'get'>)[],
   options: DataOptions,
 ): Promise<readonly BulkResult[]> {

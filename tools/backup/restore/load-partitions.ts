@@ -50,10 +50,12 @@ export async function loadData(
         const span = { start: extent.first, end: keyAfter(extent.last) }
         const { data, jobs } = withoutJobs(records)
         load.jobs += jobs
-        const checksum = checksumOfRecords(without(data, skipped))
-        load.chunks.push({ span, keys: extent.keys, bytes: records.length, checksum, hasTtl: extent.hasTtl })
+        const written = without(data, skipped)
+        const checksum = checksumOfRecords(written)
+        const ttlChecksum = extent.hasTtl ? checksumOfRecords(written, 'expiring') : undefined
+        load.chunks.push({ span, keys: extent.keys, bytes: records.length, checksum, ttlChecksum })
         const unwritten = Math.min(extent.keys, load.position + extent.keys - done)
-        if (unwritten > 0 && data.length > 0) await send(without(data, skipped), lane.client)
+        if (unwritten > 0 && data.length > 0) await send(written, lane.client)
         load.position += extent.keys
         if (unwritten > 0) {
           keys += unwritten

@@ -1,7 +1,7 @@
 /**
  * Verifies a restore by range checksum: the stores checksum the key range of each chunk, without sending its records. A
  * chunk is read back key by key only if its checksum differs, which other keys in its range also cause, or if the
- * cluster cannot compute it. Checksums omit keys with a TTL, so those are read back unless they may have expired.
+ * cluster cannot compute it. Keys with a TTL have their own checksum, so that an expiry causes only those to be read back.
  */
 
 import type { Key } from '../../../shard-map/index.ts'
@@ -12,7 +12,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { mismatchesOf, type Put } from '../../transfer/batches.ts'
 import { putsOfRecords } from '../../transfer/bulk/ingester.ts'
 import { inParallel } from '../../transfer/bulk/parallel.ts'
-import { rangeChecksum } from '../../transfer/bulk/read-chunks.ts'
+import { type RangeChecksums, rangeChecksums } from '../../transfer/bulk/read-chunks.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { withoutJobs } from './jobs.ts'
 import { type Partition, without } from './partitions.ts'
@@ -26,7 +26,8 @@ export interface RestoredChunk {
   readonly keys: number
   readonly bytes: number
   readonly checksum: number
-  readonly hasTtl: boolean
+  /** Undefined if no record has a TTL. */
+  readonly ttlChecksum: number | undefined
 }
 
 export interface RestoredPartition {
@@ -66,10 +67,10 @@ export async function verifyRestore(
   const mustExist = ({ ttlSeconds }: Put): boolean =>
     ttlSeconds === undefined || session.context.clock.wallMs() + EXPIRY_MARGIN_MS < startedMs + ttlSeconds * 1000
   let hasChecksums = true
-  const matches = async (client: HttpClient, { span, checksum }: RestoredChunk): Promise<boolean> => {
-    if (snapshot === undefined || !hasChecksums) return false
+  const checksumsOf = async (client: HttpClient, span: KeySpan): Promise<RangeChecksums | undefined> => {
+    if (snapshot === undefined || !hasChecksums) return undefined
     try {
-      return (await rangeChecksum(session, { client, snapshot: snapshot.id, span })) === checksum
+      return await rangeChecksums(session, { client, snapshot: snapshot.id, span })
     } catch (error) {
       // A proxy may time out or reject a URL with long keys. Reading the keys back reports any real outage.
       if (!(error instanceof CliError)) throw error
@@ -77,35 +78,40 @@ export async function verifyRestore(
         hasChecksums = false
         await write(session.context.stderr, `warning: verifying key by key, which is slower: ${error.message}\n`)
       }
-      return false
+      return undefined
     }
   }
-  /** The chunks to read back, and whether their checksum matched. */
+  /** The chunks to read back, and whether the checksum of their permanent keys matched. */
   const suspects = new Map<RestoredChunk, boolean>()
   try {
     await inParallel(session, partitions, concurrency, async ({ chunks }, lane) => {
       for (const chunk of chunks) {
         lane.check()
         interrupted()
-        const isMatch = await matches(lane.client, chunk)
-        if (isMatch && !chunk.hasTtl) await verified(chunk)
+        const stored = await checksumsOf(lane.client, chunk.span)
+        const isMatch = stored?.checksum === chunk.checksum
+        const isTtlMatch = chunk.ttlChecksum === undefined || stored?.ttlChecksum === chunk.ttlChecksum
+        if (isMatch && isTtlMatch) await verified(chunk)
         else suspects.set(chunk, isMatch)
       }
     }).finally(() => closeSnapshot(session, snapshot))
-    for (const { read, chunks } of partitions.filter((each) => each.chunks.some((chunk) => suspects.has(chunk)))) {
+    const unverifiedPartitions = partitions.filter(({ chunks }) => chunks.some((chunk) => suspects.has(chunk)))
+    await inParallel(session, unverifiedPartitions, concurrency, async ({ read, chunks }, lane) => {
       let index = 0
       for await (const records of read()) {
         const chunk = chunks[index++]
         const isMatch = chunk && suspects.get(chunk)
         if (chunk === undefined || !suspects.delete(chunk)) continue
+        lane.check()
         interrupted()
         const unverified = putsOfRecords(without(withoutJobs(records).data, skipped)).filter(
           ({ ttlSeconds }) => !isMatch || ttlSeconds !== undefined,
         )
-        different += (await mismatchesOf(session, unverified)).filter(mustExist).length
+        const mismatches = await mismatchesOf(session, unverified, lane.client)
+        different += mismatches.filter(mustExist).length
         await verified(chunk)
       }
-    }
+    })
     if (suspects.size > 0) throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', 'the backup is no longer readable')
     return different
   } finally {

@@ -71,18 +71,27 @@ async function* scanChunks(session: Session, options: ChunkOptions): AsyncGenera
   }
 }
 
-/** Returns undefined if the cluster is too old to compute it. */
-export async function rangeChecksum(session: Session, range: SnapshotRange): Promise<number | undefined> {
-  let sum = 0
+export interface RangeChecksums {
+  readonly checksum: number
+  /** Covers the records with a TTL. Undefined if a store or gateway is too old to compute it. */
+  readonly ttlChecksum?: number | undefined
+}
+
+/** Returns undefined if the cluster is too old to compute any. */
+export async function rangeChecksums(session: Session, range: SnapshotRange): Promise<RangeChecksums | undefined> {
+  let checksum = 0
+  let ttlChecksum: number | undefined = 0
   for (let span: KeySpan | undefined = range.span; span !== undefined; ) {
     const path = `/snapshots/${range.snapshot}/checksum?${boundsOf(span).join('&')}`
     const body = await sendBulk(session, range.client, { method: 'GET', path })
     if (body === undefined) return undefined
-    const { checksum, next } = parseResponse<Pick<ChunkHeader, 'checksum' | 'next'>>(body.toString('utf8'))
-    sum = addChecksums(sum, checksum)
-    span = next === null ? undefined : restOf(span, keyFromBase64(next))
+    const page = parseResponse<RangeChecksums & Pick<ChunkHeader, 'next'>>(body.toString('utf8'))
+    checksum = addChecksums(checksum, page.checksum)
+    if (ttlChecksum !== undefined)
+      ttlChecksum = page.ttlChecksum === undefined ? undefined : addChecksums(ttlChecksum, page.ttlChecksum)
+    span = page.next === null ? undefined : restOf(span, keyFromBase64(page.next))
   }
-  return sum
+  return { checksum, ttlChecksum }
 }
 
 /** The part of the span from `next`, if any. The successor of a longest key is too long for a query. */

@@ -1,7 +1,7 @@
 /** Reads a snapshot as backup chunks or range checksums. The gateway forwards chunks without decoding them. */
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
-import type { ChunkEncoding, ChunkHeader } from '../../../chunks/index.ts'
+import { type ChunkEncoding, type ChunkHeader, ttlChecksumOf } from '../../../chunks/index.ts'
 import { commonSpan } from '../../../protocol/index.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -20,6 +20,7 @@ const parameters: readonly ParameterDefinition[] = [
 const checksumDocument = z.object({
   keys: z.int(),
   checksum: z.int().describe('Covers keys and values without a TTL. Add the pages modulo 2^52.'),
+  ttlChecksum: z.int().optional().describe('The same for keys with a TTL. Absent if the store is older than 0.5.0.'),
   next: z.string().nullable().describe('The start of the rest of the range in base64, or null at its end.'),
 })
 
@@ -65,8 +66,8 @@ async function sendChunk(exchange: Exchange): Promise<void> {
 }
 
 async function sendChecksum(exchange: Exchange): Promise<void> {
-  const { keys, checksum, next } = await read(exchange, 'checksum')
-  exchange.sendJson(200, { keys, checksum, next })
+  const { keys, checksum, bytes, next } = await read(exchange, 'checksum')
+  exchange.sendJson(200, { keys, checksum, ttlChecksum: ttlChecksumOf({ bytes }), next })
 }
 
 async function read(exchange: Exchange, encoding: ChunkEncoding): Promise<ChunkHeader & { bytes: Uint8Array }> {
