@@ -24,7 +24,7 @@ export class HotSpells {
   #sampledMs = Number.NEGATIVE_INFINITY
 
   /** Samples the load of all stores. Call this before each planning round. */
-  look(index: PlacementIndex, nowMs: number): void {
+  sample(index: PlacementIndex, nowMs: number): void {
     const heat = new Heat(index)
     const elapsedMs = Math.max(0, Math.min(SAMPLE_GAP_MS_MAX, nowMs - this.#sampledMs))
     const periods = new Map<StoreId, HotPeriod>()
@@ -42,6 +42,11 @@ export class HotSpells {
     }
     this.#periods = periods
     this.#sampledMs = nowMs
+  }
+
+  /** An alias of `sample`. */
+  look(index: PlacementIndex, nowMs: number): void {
+    this.sample(index, nowMs)
   }
 
   /** Whether the store was hot in every sample for at least five seconds. */

@@ -53,7 +53,7 @@ export class Scheduling {
 
   /** Runs one round of the unpaused schedulers. Uses wall-clock time, as the operator records do. */
   run(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
-    this.#hotSpells.look(index, wallMs)
+    this.#hotSpells.sample(index, wallMs)
     const { operators, decisions } = planRound(index, this.#options(++this.#round, wallMs, paused))
     this.#decided(decisions)
     for (const scheduler of SCHEDULERS) if (!paused.has(scheduler)) this.#lastRunMs.set(scheduler, wallMs)

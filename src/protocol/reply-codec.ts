@@ -175,7 +175,7 @@ export function encodeReply(reply: Reply): Uint8Array {
     case 'recall':
       return cold(reply.kind, [reply.document])
     case 'identity':
-      return cold(reply.kind, [reply.life === undefined ? null : instanceToPlain(reply.life)])
+      return cold(reply.kind, [reply.instance === undefined ? null : instanceToPlain(reply.instance)])
     case 'survey':
       return cold(reply.kind, inventoryToPlain(reply.survey))
     default:
@@ -363,7 +363,7 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
     case 'recall':
       return { kind, document: fields.any() ?? null }
     case 'identity':
-      return { kind, life: fields.optional(() => fields.nested(readInstance)) }
+      return { kind, instance: fields.optional(() => fields.nested(readInstance)) }
     case 'survey':
       return { kind, survey: readInventory(fields) }
     default:

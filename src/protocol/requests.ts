@@ -147,7 +147,7 @@ export interface DecisionRequest {
   readonly kind: 'decision'
   readonly shard: ShardId
   readonly rangeEpoch: number
-  readonly home: Key
+  readonly primaryKey: Key
   /** The attempt id. */
   readonly id: string
 }
@@ -362,7 +362,7 @@ export type Reply =
   | { readonly kind: 'allocate-ids'; readonly first: number }
   | { readonly kind: 'operate'; readonly answer: OperateResponse }
   /** Undefined if the store is unknown, or ran only releases that do not announce their instances. */
-  | { readonly kind: 'identity'; readonly life: StoreInstance | undefined }
+  | { readonly kind: 'identity'; readonly instance: StoreInstance | undefined }
   /** A JSON response. */
   | { readonly kind: 'recall'; readonly document: unknown }
   | { readonly kind: 'execute'; readonly outcome: CommandOutcome }

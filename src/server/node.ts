@@ -80,7 +80,7 @@ export interface NodeOptions extends StorageOptions {
 export interface SharedId {
   /** The cluster id, for error messages. */
   readonly cluster: string
-  readonly whereabouts: ProcessInfo
+  readonly processInfo: ProcessInfo
   /** Opens a transport with a unique temporary address, used to claim the store id. */
   readonly openProbeTransport: () => Promise<Transport>
 }
@@ -119,7 +119,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
   try {
     const resources = await openResources({ options, storage, closers, fail })
     const { log, data, transport } = resources
-    const identity: Identity = { presence: undefined }
+    const identity: Identity = { guard: undefined }
     const store = await createStore(resources, identity)
     await startStore(resources, store, identity)
     const router = createRouter({
@@ -184,7 +184,7 @@ interface Resources extends Composition {
 
 /** A late-bound reference: the store is created before its identity guard, which exists only with identity checks. */
 interface Identity {
-  presence: IdentityGuard | undefined
+  guard: IdentityGuard | undefined
 }
 
 async function openResources(composition: Composition): Promise<Resources> {
@@ -243,9 +243,9 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     queryDiagnostics: (topic, query) =>
       topic === 'audit' ? audit.query(query) : options.queryDiagnostics?.(topic, query),
     auditDelete: audit.observe,
-    identify: (other) => identity.presence?.identify(other),
-    onRollback: (setBack) => identity.presence?.recordRollback(setBack),
-    recovery: new RecoveryRecords(() => identity.presence, storage.reports),
+    identify: (other) => identity.guard?.identify(other),
+    onRollback: (setBack) => identity.guard?.recordRollback(setBack),
+    recovery: new RecoveryRecords(() => identity.guard, storage.reports),
     onFatal: fail,
   })
   resources.closers.add(() => audit.close())
@@ -254,10 +254,10 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     onItems: (from, lane, items, theirs) => store.onItems(from, lane, items, theirs),
     onRequest: (request) => store.onRequest(request),
     onState: (state) => {
-      if (state === 'open') identity.presence?.connected()
+      if (state === 'open') identity.guard?.connected()
       events.emit({ type: `transport_${state}` })
     },
-    onAnnouncement: (word) => identity.presence?.onAnnouncement(word),
+    onAnnouncement: (announcement) => identity.guard?.onAnnouncement(announcement),
   })
   return store
 }
@@ -279,7 +279,7 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     const found = await mayBootstrap(resources, store)
     // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
-    await store.start(placement, found, identity.presence?.setBack)
+    await store.start(placement, found, identity.guard?.setBack)
     if (found && options.startsWithNewestFormat) store.formats.requestNewest()
   }
   closers.add(() => store.stop())
@@ -300,12 +300,12 @@ async function startUnderSharedId(
   start: () => Promise<void>,
 ): Promise<void> {
   const { options, closers, fail, probeOpening } = resources
-  const presence = createIdentityGuard(resources, store)
-  identity.presence = presence
+  const guard = createIdentityGuard(resources, store)
+  identity.guard = guard
   const probeTransport = await probeOpening
-  const taken = claimStoreId(resources, presence, probeTransport).then(start)
+  const taken = claimStoreId(resources, guard, probeTransport).then(start)
   closers.add(async () => {
-    presence.close()
+    guard.close()
     await probeTransport.close()
     // Any error has already been reported below.
     await taken.catch(() => {})
@@ -344,18 +344,18 @@ function createIdentityGuard(
 /** Runs the startup sequence of `IdentityGuard`. */
 async function claimStoreId(
   { options, storage, closers, late }: SharedResources,
-  presence: IdentityGuard,
+  guard: IdentityGuard,
   probeTransport: Transport,
 ): Promise<void> {
-  await presence.claim(probeTransport)
+  await guard.claim(probeTransport)
   await probeTransport.close()
   if (closers.isClosing) return
   storage.join?.()
-  await presence.begin()
-  const instance = { session: presence.session, admit: presence.admit.bind(presence) }
+  await guard.begin()
+  const instance = { session: guard.session, admit: guard.admit.bind(guard) }
   await late.become(await options.openTransport(storage.incarnation, instance))
-  await presence.settle()
-  if (!closers.isClosing) presence.watch()
+  await guard.confirmUnique()
+  if (!closers.isClosing) guard.startAnnouncing()
 }
 
 /** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */

@@ -165,7 +165,7 @@ function serviceOptions(
       openNatsTransport({ ...connection, address: config.store.id, incarnation, role: 'store', ...instance }),
     shared: {
       cluster: config.cluster.id,
-      whereabouts: processInfo(config),
+      processInfo: processInfo(config),
       openProbeTransport: () =>
         openNatsTransport({ ...connection, address: `asks-${uniqueName()}`, incarnation: '', role: 'client' }),
     },

@@ -164,8 +164,8 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
       const files = new EngineFiles(engine.directory, database.directory)
       const { corruption } = files
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
-      const runnerOn = ({ mayBeOld }: ChecksummedKvStore): SnapshotRunner =>
-        new WorkerRunner({ level: database, mayBeOld }, files.snapshots)
+      const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
+        new WorkerRunner({ level: database, allowsUnchecksummed }, files.snapshots)
       return {
         corruption,
         scrubber,

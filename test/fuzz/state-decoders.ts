@@ -186,8 +186,8 @@ export const STATE_DECODERS: readonly Decoder[] = [
     // A checksum stands before it.
     allows: (error) => error instanceof SyntaxError,
     seeds: fc.sample(life, { seed: 11, numRuns: 20 }).map((each) => {
-      const setBack = each.hasData ? { reason: each.store, upTo: each.stamp } : undefined
-      return Buffer.from(writeGenerations({ stamp: each.stamp, stores: [each], setBack }))
+      const setBack = each.hasData ? { reason: each.store, upTo: each.generation } : undefined
+      return Buffer.from(writeGenerations({ stamp: each.generation, stores: [each], setBack }))
     }),
   },
   {

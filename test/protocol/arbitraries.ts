@@ -330,7 +330,12 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
   fc.record({ kind: fc.constant('recover' as const), step: recoveryStep }),
   fc.record({ kind: fc.constant('locks' as const), ...routed }),
   attempt.chain(({ id, home }) =>
-    fc.record({ kind: fc.constant('decision' as const), ...routed, home: fc.constant(home), id: fc.constant(id) }),
+    fc.record({
+      kind: fc.constant('decision' as const),
+      ...routed,
+      primaryKey: fc.constant(home),
+      id: fc.constant(id),
+    }),
   ),
   fc.record({ kind: fc.constant('map' as const), since: u53 }),
   fc.record({ kind: fc.constant('map' as const), since: u53, isConfirmed: fc.constant(true as const) }),
@@ -524,14 +529,14 @@ export const life: fc.Arbitrary<StoreInstance> = fc.record({
   store: fc.string(),
   incarnation: fc.string(),
   session: u53,
-  stamp: u32,
+  generation: u32,
   hasData: fc.boolean(),
-  whereabouts: fc.record({ host: fc.string(), directory: fc.string(), pid: u32, sinceMs: u48 }),
+  processInfo: fc.record({ host: fc.string(), directory: fc.string(), pid: u32, sinceMs: u48 }),
 })
 
 export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({ kind: fc.constant('survey' as const), survey }),
-  fc.record({ kind: fc.constant('identity' as const), life: fc.option(life, { nil: undefined }) }),
+  fc.record({ kind: fc.constant('identity' as const), instance: fc.option(life, { nil: undefined }) }),
   fc.record({ kind: fc.constant('error' as const), error: errorOf }),
   fc.record({ kind: fc.constant('done' as const) }),
   fc.record({ kind: fc.constant('locks' as const), locks: fc.array(lock, { maxLength: 3 }) }),
@@ -682,10 +687,10 @@ export const supportItem: fc.Arbitrary<SupportItem> = fc.oneof(
   fc.record({
     kind: fc.constant('exchange' as const),
     request: fc.option(fc.record({ instanceId: u48, id: u48, forMs: fc.nat() }), { nil: undefined }),
-    response: fc.option(fc.record({ instanceId: u48, id: u48, series: u48 }), { nil: undefined }),
+    response: fc.option(fc.record({ instanceId: u48, id: u48, supportEpoch: u48 }), { nil: undefined }),
     notices: fc.array(fc.record({ group: u48, replica: u48, term: u48 })),
   }),
-  fc.record({ kind: fc.constant('watch' as const), groups: watchedGroups }),
-  fc.record({ kind: fc.constant('watching' as const), series: u48, groups: watchedGroups }),
-  fc.record({ kind: fc.constant('frames' as const), inOneMessage: fc.nat(255) }),
+  fc.record({ kind: fc.constant('fortify' as const), groups: watchedGroups }),
+  fc.record({ kind: fc.constant('fortified' as const), supportEpoch: u48, groups: watchedGroups }),
+  fc.record({ kind: fc.constant('frames' as const), framesPerMessage: fc.nat(255) }),
 )

@@ -10,25 +10,32 @@ const count = fc.oneof(fc.nat(9), fc.maxSafeNat())
 const shard: fc.Arbitrary<Shard> = history
   .map((maps) => maps.at(-1)?.shards[0])
   .filter((first): first is Shard => first !== undefined)
-const givenUp = fc.array(fc.record({ store: fc.string(), incarnation: fc.string() }), { maxLength: 3 })
+const fencedStores = fc.array(fc.record({ store: fc.string(), incarnation: fc.string() }), { maxLength: 3 })
 const bytes = fc.uint8Array({ maxLength: 20 })
 const last = { lastIndex: count, lastTerm: count }
 
 export const recoveryStep: fc.Arbitrary<RecoveryStep> = fc.oneof(
-  fc.record({ kind: fc.constant('survey' as const), after: count }),
-  fc.record({ kind: fc.constant('give-up' as const), stores: givenUp, atMs: count }),
-  fc.record({ kind: fc.constant('settle' as const), shard: count, replica: count }),
-  fc.record({ kind: fc.constant('yield' as const), shard: count, replica: count, to: count, term: count, ...last }),
-  fc.record({ kind: fc.constant('renew' as const), shard, replica: count, term: count, index: count, ...last }),
-  fc.record({ kind: fc.constant('found' as const), shard, replica: count, machine: bytes }),
-  fc.record({ kind: fc.constant('note' as const), report: fc.string() }),
+  fc.record({ kind: fc.constant('inventory' as const), after: count }),
+  fc.record({ kind: fc.constant('fence' as const), stores: fencedStores, atMs: count }),
+  fc.record({ kind: fc.constant('force-commit' as const), shard: count, replica: count }),
+  fc.record({ kind: fc.constant('vote' as const), shard: count, replica: count, to: count, term: count, ...last }),
+  fc.record({
+    kind: fc.constant('force-configuration' as const),
+    shard,
+    replica: count,
+    term: count,
+    index: count,
+    ...last,
+  }),
+  fc.record({ kind: fc.constant('bootstrap' as const), shard, replica: count, machine: bytes }),
+  fc.record({ kind: fc.constant('report' as const), report: fc.string() }),
 )
 
 export const survey: fc.Arbitrary<StoreInventory> = fc.record({
   store: fc.string(),
   info: fc.string().map((id) => store(id)),
-  known: givenUp,
-  givenUp: fc.array(fc.string(), { maxLength: 2 }),
+  known: fencedStores,
+  fencedIncarnations: fc.array(fc.string(), { maxLength: 2 }),
   replicas: fc.array(
     fc.record({
       shard,
@@ -41,7 +48,7 @@ export const survey: fc.Arbitrary<StoreInventory> = fc.record({
       leader: fc.option(fc.string(), { nil: undefined }),
       leaderlessMs: fc.nat(),
       merging: fc.option(shard, { nil: undefined }),
-      isBare: fc.boolean(),
+      lacksState: fc.boolean(),
     }),
     { maxLength: 3 },
   ),

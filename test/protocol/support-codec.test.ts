@@ -31,7 +31,7 @@ test('the encoding matches the golden bytes', () => {
 })
 
 test('a newer format, a wrong count and trailing bytes are rejected', () => {
-  const bytes = encodeSupportItem({ kind: 'watch', groups: [{ group: 1, leader: 2, member: 3, term: 4, index: 5 }] })
+  const bytes = encodeSupportItem({ kind: 'fortify', groups: [{ group: 1, leader: 2, member: 3, term: 4, index: 5 }] })
   assert.notEqual(decodeSupportItem(bytes), undefined)
   assert.equal(decodeSupportItem(Uint8Array.of(2, ...bytes.subarray(1))), undefined)
   assert.equal(decodeSupportItem(Uint8Array.of(...bytes.subarray(0, 2), 0xff, ...bytes.subarray(3))), undefined)

@@ -60,7 +60,7 @@ class Fixture {
     assert.equal(request.rangeEpoch, epoch.range)
     const said = (result: KvResult): Reply => ({ kind: 'write', result, timing: TIMING, epoch })
     if (request.kind === 'decision') {
-      assert.deepEqual([place, request.home, request.id], [0, HOLDER.home, HOLDER.id])
+      assert.deepEqual([place, request.primaryKey, request.id], [0, HOLDER.home, HOLDER.id])
       return { kind: 'decision', clockMs: this.clockMs, decision: this.decision }
     }
     if (request.kind === 'locks') {

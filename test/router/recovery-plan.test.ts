@@ -29,7 +29,7 @@ function shard(id: number, range: readonly [string, string?], stores: string, ep
 /** `at`: the last entry's term and index, and how far it is applied where that is not all. */
 function held(of: Shard, at: readonly [number, number, number?], more: Partial<InventoryEntry> = {}): InventoryEntry {
   const [lastTerm, lastIndex, appliedIndex = lastIndex] = at
-  const known = { revision: 0, leader: undefined, leaderlessMs: 5_000, merging: undefined, isBare: false }
+  const known = { revision: 0, leader: undefined, leaderlessMs: 5_000, merging: undefined, lacksState: false }
   return {
     shard: of,
     replica: 0,
@@ -56,7 +56,7 @@ function outlook(
       store,
       info: { id: store, address: '', labels: {}, incarnation: `disk of ${store}`, version: '', state: 'up' },
       known: [],
-      givenUp: [],
+      fencedIncarnations: [],
       replicas: replicas.map((replica) => ({ ...replica, replica: replica.replica || idOf(replica.shard.id, store) })),
       hasMore: false,
       damaged: damaged[store] === undefined ? [] : [{ shard: damaged[store], reason: 'a test' }],
@@ -95,7 +95,7 @@ test('it goes on from the log with the last entry of the highest term, then from
   assert.equal(best({ a: [held(it, [3, 90])], b: [held(it, [4, 20])] }), 'b')
   assert.equal(best({ a: [held(it, [4, 21])], b: [held(it, [4, 20])] }), 'a')
   assert.equal(best({ a: [held(it, [4, 21])], e: [held(it, [4, 22])] }), 'e')
-  assert.equal(best({ a: [held(it, [4, 1])], b: [held(it, [9, 99], { isBare: true })] }), 'a')
+  assert.equal(best({ a: [held(it, [4, 1])], b: [held(it, [9, 99], { lacksState: true })] }), 'a')
 })
 
 test('the chosen replica exceeds all known terms and indexes, and the others become learners', () => {
@@ -103,8 +103,8 @@ test('the chosen replica exceeds all known terms and indexes, and the others bec
   const old = shard(5, ['c', 'z'], 'a x y', [4, 2])
   const living = { a: [held(it, [3, 90], { term: 12 })], b: [held(it, [4, 20])], x: [held(old, [2, 200])] }
   const found = outlook(living, [shard(4, ['', 'c'], 'x y z'), shard(5, ['c'], 'a q r', [9, 8])])[1]
-  assert(found?.renewal !== undefined)
-  const { shard: next, term, index, lastTerm, lastIndex } = found.renewal
+  assert(found?.forceStep !== undefined)
+  const { shard: next, term, index, lastTerm, lastIndex } = found.forceStep
   assert.deepEqual([lastTerm, lastIndex], [4, 20])
   assert(term > 12 && index > 200 && next.epoch.membership > 9 && next.epoch.range > 8)
   assert.deepEqual([next.start, next.end], ['c', 'm'])
@@ -128,7 +128,7 @@ test('a shard with a newer epoch keeps its keys', () => {
   const child = shard(6, ['m', 'z'], 'd e f', [1, 2])
   const living = { a: [held(parent, [3, 9])], d: [held(child, [3, 9])], e: [held(child, [3, 9])] }
   const [five, six] = outlook(living)
-  assert.deepEqual([five?.renewal?.shard.start, five?.renewal?.shard.end], ['a', 'm'])
+  assert.deepEqual([five?.forceStep?.shard.start, five?.forceStep?.shard.end], ['a', 'm'])
   assert.equal(six?.state, 'served')
   // Shard 7 absorbed it.
   const heir = shard(7, [''], 'd e f', [1, 4])
@@ -144,8 +144,8 @@ test('a shard known only from the map is gone, and a surviving parent keeps its 
   const map = [shard(5, ['', 'm'], 'a b c', [1, 2]), shard(6, ['m'], 'b c d', [1, 2])]
   const [five, ...others] = outlook({ a: [held(parent, [3, 9])] }, map)
   assert.equal(others.length, 0)
-  assert.equal(five?.renewal?.shard.end, undefined)
-  assert((five?.renewal?.shard.epoch.range ?? 0) > 2)
+  assert.equal(five?.forceStep?.shard.end, undefined)
+  assert((five?.forceStep?.shard.epoch.range ?? 0) > 2)
   const settled = shard(5, ['', 'm'], 'a b c', [1, 2])
   const without = outlook({ a: [held(settled, [3, 9])] }, map)
   assert.deepEqual(states(without), ['5 lost a', '6 gone'])
@@ -154,6 +154,6 @@ test('a shard known only from the map is gone, and a surviving parent keeps its 
 
 test('ranges are decided only after the logs are fully applied', () => {
   const it = shard(5, [''], 'a b c')
-  assert.equal(outlook({ a: [held(it, [3, 9, 7])] })[0]?.isSettled, false)
-  assert.equal(outlook({ a: [held(it, [3, 9])] })[0]?.isSettled, true)
+  assert.equal(outlook({ a: [held(it, [3, 9, 7])] })[0]?.isFullyApplied, false)
+  assert.equal(outlook({ a: [held(it, [3, 9])] })[0]?.isFullyApplied, true)
 })

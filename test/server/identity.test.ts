@@ -15,19 +15,19 @@ import { VirtualClock } from '../transport/clocks.ts'
 type Peer = (request: Request) => Reply | RequestFailure
 
 function lifeOf(more: Partial<StoreInstance> = {}): StoreInstance {
-  const whereabouts = { host: 'host-a', directory: '/data/s1', pid: 7, sinceMs: 0 }
-  return { store: 's1', incarnation: 'mine', session: 2 ** 52 + 1, stamp: 5, hasData: true, whereabouts, ...more }
+  const processInfo = { host: 'host-a', directory: '/data/s1', pid: 7, sinceMs: 0 }
+  return { store: 's1', incarnation: 'mine', session: 2 ** 52 + 1, generation: 5, hasData: true, processInfo, ...more }
 }
 
 /** A peer that returns its record of s1, and a map in which s1 has `incarnation`. */
-function remembering(life: StoreInstance | undefined, incarnation = 'mine'): Peer {
+function remembering(instance: StoreInstance | undefined, incarnation = 'mine'): Peer {
   const info = (id: string): StoreInfo => {
     const own = id === 's1' ? incarnation : `of-${id}`
     return { id, address: '', labels: {}, incarnation: own, version: '1', state: 'up' }
   }
   const { change } = planBootstrap({ stores: ['s1', 's2', 's3'].map(info), replicas: 3, shards: 1 })
   const map = { ...EMPTY_MAP, version: 1, shards: change.shards, stores: change.stores }
-  return ({ kind }) => (kind === 'identify' ? { kind: 'identity', life } : { kind: 'map', map, leaders: {} })
+  return ({ kind }) => (kind === 'identify' ? { kind: 'identity', instance } : { kind: 'map', map, leaders: {} })
 }
 
 const SILENT: Peer = () => 'no-answer'
@@ -67,7 +67,7 @@ test('grants an unused id immediately, even with unreachable or older peers', as
   for (const peers of [
     {},
     { s2: OLDER_RELEASE },
-    { s2: remembering(undefined), s3: remembering(lifeOf({ stamp: 4 })) },
+    { s2: remembering(undefined), s3: remembering(lifeOf({ generation: 4 })) },
   ]) {
     const [verdict, tookMs] = await judge(peers)
     assert.deepEqual(verdict, { kind: 'granted' })
@@ -79,7 +79,7 @@ test('grants an unused id immediately, even with unreachable or older peers', as
 })
 
 test('any response from the id rejects the claim, naming the holder if possible', async () => {
-  const holder = lifeOf({ whereabouts: { host: 'host-b', directory: '/copy', pid: 9, sinceMs: 0 } })
+  const holder = lifeOf({ processInfo: { host: 'host-b', directory: '/copy', pid: 9, sinceMs: 0 } })
   for (const [peer, pattern] of [
     [remembering(holder), /process 9 on host-b, .* \/copy.*process 7 on host-a, .* \/data\/s1/],
     [OLDER_RELEASE, /a process of an older release/],
@@ -108,24 +108,27 @@ test('detects a rollback if any peer has seen a newer generation', async () => {
     [5, true],
     [900, true],
   ] as const) {
-    const [verdict] = await judge({ s2: remembering(lifeOf({ stamp: 2 })), s3: remembering(lifeOf({ stamp: heard })) })
-    assert.equal(verdict.kind, isOld ? 'set-back' : 'granted', `stamp ${heard}`)
-    if (verdict.kind === 'set-back') assert.equal(verdict.furthest.stamp, heard)
+    const [verdict] = await judge({
+      s2: remembering(lifeOf({ generation: 2 })),
+      s3: remembering(lifeOf({ generation: heard })),
+    })
+    assert.equal(verdict.kind, isOld ? 'rolled-back' : 'granted', `generation ${heard}`)
+    if (verdict.kind === 'rolled-back') assert.equal(verdict.newest.generation, heard)
   }
 })
 
 test('all stores that know two instances choose the same one', () => {
   const [older, later] = [
-    lifeOf({ stamp: 5, session: 2 ** 52 + 5 * 2 ** 20 }),
-    lifeOf({ stamp: 9, session: 2 ** 52 + 9 * 2 ** 20 }),
+    lifeOf({ generation: 5, session: 2 ** 52 + 5 * 2 ** 20 }),
+    lifeOf({ generation: 9, session: 2 ** 52 + 9 * 2 ** 20 }),
   ]
   for (const order of [
     [older, later],
     [later, older],
   ]) {
     const lives = new InstanceRegistry(() => 'mine')
-    for (const life of order) lives.record(life)
-    assert.equal(lives.of('s1')?.stamp, 9)
+    for (const instance of order) lives.record(instance)
+    assert.equal(lives.of('s1')?.generation, 9)
     assert.equal(lives.admit('s1', 'mine', older.session), 'never')
     assert.equal(lives.admit('s1', 'mine', later.session), 'now')
     assert.equal(lives.admit('s1', 'other data', later.session), 'when-gone')
@@ -145,11 +148,11 @@ function begin(
     read: () => writeGenerations({ stamp, stores: [], setBack: undefined }),
     write: async () => {},
   }
-  const presence = new IdentityGuard({
+  const guard = new IdentityGuard({
     id: 's1',
     incarnation: 'mine',
     cluster: 'c',
-    whereabouts: { host: name, directory: `/data/${seed}`, pid: seed, sinceMs: 0 },
+    processInfo: { host: name, directory: `/data/${seed}`, pid: seed, sinceMs: 0 },
     clock,
     random: new SeededRandom(seed),
     logger: silentLogger,
@@ -163,8 +166,8 @@ function begin(
     promises: () => 0,
     onSuperseded: ({ message }) => defeats.push(`${name}: ${message}`),
   })
-  everybody.push(presence)
-  return presence
+  everybody.push(guard)
+  return guard
 }
 
 test('exactly one of two simultaneously started copies exits during startup', async () => {
@@ -180,7 +183,7 @@ test('exactly one of two simultaneously started copies exits during startup', as
     // Whether each was defeated before its startup completed.
     const ended = Promise.all(
       both.map((each, i) =>
-        each.settle().then(
+        each.confirmUnique().then(
           () => false,
           (reason: Error) => defeats.includes(`process ${i + 1}: ${reason.message}`),
         ),

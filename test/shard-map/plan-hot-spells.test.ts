@@ -44,7 +44,7 @@ function firstPlans(demand: Demand, early: string, hotSpells?: HotSpells): Recor
   for (let second = 0; second < SECONDS; second++) {
     const nowMs = second * 1_000
     report(model, demand, second, early)
-    hotSpells?.look(model.index, nowMs)
+    hotSpells?.sample(model.index, nowMs)
     const { operators } = planRound(model.index, { nowMs, round: second, ...(hotSpells && { hotSpells }) })
     for (const { scheduler } of operators) first[scheduler] ??= second
   }
@@ -66,6 +66,14 @@ test('a store that stays hot transfers a leader after five seconds', () => {
   assert.equal(firstPlans(onOne, 's2', new HotSpells())['balance-load'], 16)
 })
 
+test('look is an alias of sample', () => {
+  const model = newCluster()
+  report(model, (store) => (store === 's1' ? 1_000 : 0), 60, 'none')
+  const hotSpells = new HotSpells()
+  for (let second = 0; second <= 5; second++) hotSpells.look(model.index, second * 1_000)
+  assert.equal(hotSpells.hasLasted('s1'), true)
+})
+
 test('a briefly hot store is not rebalanced while its rates decay', () => {
   const moment: Demand = (store, second) => (store === 's1' && second === 10 ? 9_000 : 0)
   assert.deepEqual(firstPlans(moment, 's2', new HotSpells()), {})
@@ -81,7 +89,7 @@ test('gaps between samples do not count as hot time, and explain reports the wai
   const model = newCluster()
   report(model, (store) => (store === 's1' ? 1_000 : 0), 60, 'none')
   const hotSpells = new HotSpells()
-  for (const nowMs of [0, 60_000]) hotSpells.look(model.index, nowMs)
+  for (const nowMs of [0, 60_000]) hotSpells.sample(model.index, nowMs)
   const [decision] = explainStore(model.index, 's1', { nowMs: 60_000, round: 2, hotSpells }) ?? []
   assert.equal(decision?.action, null)
   assert.match(decision.reason, /s1 .*recently/)

@@ -26,7 +26,7 @@ test('a store that returns after a long silence receives the latest notice per r
   assert.deepEqual(endings.due(60_000), [])
   // That request carried no notices.
   endings.onResponse('s2', 300)
-  endings.renewing('s2', 60_000)
+  endings.resume('s2', 60_000)
   assert.deepEqual(endings.due(60_000), ['s2'])
   assert.deepEqual(endings.noticesFor('s2', 301), [{ ...ENDED, term: 5 }])
 })

@@ -29,7 +29,7 @@ function world() {
   const liveness = new StoreLiveness({
     storeId: 's1',
     clock,
-    passed: new SuspendAwareClock(clock),
+    suspendAwareClock: new SuspendAwareClock(clock),
     random: new SeededRandom(1),
     transport: {
       send(to) {
@@ -45,8 +45,8 @@ function world() {
     tickMs: TICK_MS,
     isLeasing: true,
     wake() {},
-    contain() {},
-    isStuck: () => false,
+    isolateFault() {},
+    isLogStalled: () => false,
   })
   const pass = (ms: number): void => {
     for (let passedMs = 0; passedMs < ms; passedMs += TICK_MS) {

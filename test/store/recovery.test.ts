@@ -135,20 +135,20 @@ test('a recovery interrupted at any step is completed by the next one', async ()
       })
       const step = async (id: string, asked: Parameters<TestCluster['ask']>[1] & { readonly kind: 'recover' }) =>
         (await cluster.ask(id, asked)).kind
-      const giveUp = { kind: 'give-up', stores: [], atMs: 0 } as const
-      for (const id of ['s1', 's2']) assert.equal(await step(id, { kind: 'recover', step: giveUp }), 'done')
-      const { renewal, best, holders } = view.shards.find(({ shard }) => shard.id === 2) ?? assert.fail()
-      assert(renewal !== undefined && best !== undefined)
-      const other = holders.find(({ store }) => store !== best.store) ?? assert.fail()
-      const { term, lastIndex, lastTerm, replica: to } = renewal
-      const vote = { kind: 'yield', shard: 2, replica: other.replica, to, term, lastIndex, lastTerm } as const
+      const fence = { kind: 'fence', stores: [], atMs: 0 } as const
+      for (const id of ['s1', 's2']) assert.equal(await step(id, { kind: 'recover', step: fence }), 'done')
+      const { forceStep, best, survivors } = view.shards.find(({ shard }) => shard.id === 2) ?? assert.fail()
+      assert(forceStep !== undefined && best !== undefined)
+      const other = survivors.find(({ store }) => store !== best.store) ?? assert.fail()
+      const { term, lastIndex, lastTerm, replica: to } = forceStep
+      const vote = { kind: 'vote', shard: 2, replica: other.replica, to, term, lastIndex, lastTerm } as const
       if (steps > 1) assert.equal(await step(other.store, { kind: 'recover', step: vote }), 'done')
       // A replica that has voted does not force a configuration by itself.
-      const rival = { ...renewal, replica: other.replica }
+      const rival = { ...forceStep, replica: other.replica }
       if (steps > 1) assert.equal(await step(other.store, { kind: 'recover', step: rival }), 'error')
       if (steps > 2) {
         // Crash while the new configuration is being forced.
-        void cluster.ask(best.store, { kind: 'recover', step: renewal }).catch(() => {})
+        void cluster.ask(best.store, { kind: 'recover', step: forceStep }).catch(() => {})
         await new Promise((resolve) => setTimeout(resolve, 1))
       }
       await cluster.restart(best.store)

@@ -31,18 +31,18 @@ function renew(one: Hands, other: Hands, delayMs = 0): number | undefined {
   one.pass(delayMs)
   other.pass(delayMs)
   if (answer !== undefined) one.table.onResponse('other', answer)
-  return answer?.series
+  return answer?.supportEpoch
 }
 
 test('support is measured from before the request and tolerates 5% clock drift', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const series = renew(one, other, 100) as number
-  assert.equal(one.table.isSupportedBy('other', series), true)
-  assert.equal(one.table.isSupportedBy('other', series + 1), false, 'agreed on under another series')
+  const supportEpoch = renew(one, other, 100) as number
+  assert.equal(one.table.isSupportedBy('other', supportEpoch), true)
+  assert.equal(one.table.isSupportedBy('other', supportEpoch + 1), false, 'another support epoch')
   // The requester's clock ran 5% slow and the supporter's 5% fast.
   one.pass((SUPPORT_MS / 1.05) * 0.95 - 100)
   other.pass(SUPPORT_MS - 100)
-  assert.equal(one.table.isSupportedBy('other', series), false)
+  assert.equal(one.table.isSupportedBy('other', supportEpoch), false)
   assert.deepEqual(other.table.takeExpired(), ['one'])
 })
 
@@ -65,46 +65,46 @@ test('a quiescent store wakes only when given or received support expires', () =
 
 test('timely renewal keeps the support epoch, and an interruption starts a new one', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const series = renew(one, other)
+  const supportEpoch = renew(one, other)
   for (let i = 0; i < 5; i++) {
     one.pass(SUPPORT_MS - 1)
     other.pass(SUPPORT_MS - 1)
     assert.deepEqual(other.table.takeExpired(), [])
-    assert.equal(renew(one, other), series)
+    assert.equal(renew(one, other), supportEpoch)
   }
   other.pass(SUPPORT_MS)
   assert.deepEqual(other.table.takeExpired(), ['one'])
-  assert.notEqual(renew(one, other), series)
+  assert.notEqual(renew(one, other), supportEpoch)
 })
 
 test('after a suspension, received support has expired and given support has not', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const series = renew(one, other) as number
+  const supportEpoch = renew(one, other) as number
   renew(other, one)
   one.wall += 60_000
-  assert.equal(one.table.isSupportedBy('other', series), false)
+  assert.equal(one.table.isSupportedBy('other', supportEpoch), false)
   assert.deepEqual(one.table.takeExpired(), [])
 })
 
 test('setting the wall clock back does not extend support', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const series = renew(one, other) as number
+  const supportEpoch = renew(one, other) as number
   one.wall -= 3_600_000
-  assert.equal(one.table.isSupportedBy('other', series), true)
+  assert.equal(one.table.isSupportedBy('other', supportEpoch), true)
   one.pass(SUPPORT_MS)
-  assert.equal(one.table.isSupportedBy('other', series), false)
+  assert.equal(one.table.isSupportedBy('other', supportEpoch), false)
 })
 
 test('a new instance gets support only after that of the old instance has expired', () => {
   const [old, next, other] = [new Hands(1), new Hands(3), new Hands(2)]
-  const series = renew(old, other)
+  const supportEpoch = renew(old, other)
   assert.equal(renew(next, other), undefined)
   // Traffic from the new instance must not extend the old one's support.
   other.pass(SUPPORT_MS - 1)
   other.table.recordTraffic('one')
   other.pass(1)
   assert.deepEqual(other.table.takeExpired(), ['one'])
-  assert.notEqual(renew(next, other), series)
+  assert.notEqual(renew(next, other), supportEpoch)
 })
 
 test('other traffic extends support by a bounded time', () => {
@@ -181,17 +181,17 @@ test('a new request overrides the broker’s report that the store is gone', () 
 
 test('a stalled store extends its peers once, without extending its own lease', () => {
   const [one, other] = [new Hands(1), new Hands(2)]
-  const series = renew(one, other) as number
+  const supportEpoch = renew(one, other) as number
   const standStill = (): readonly string[] => {
     for (const hands of [one, other]) {
       hands.pass(5_000)
       hands.table.onLocalStall()
     }
-    assert.equal(one.table.isSupportedBy('other', series), false)
+    assert.equal(one.table.isSupportedBy('other', supportEpoch), false)
     return [...other.table.takeExpired(), ...one.table.takeLapsed()]
   }
   assert.deepEqual(standStill(), [])
-  assert.equal(renew(one, other), series)
+  assert.equal(renew(one, other), supportEpoch)
   assert.deepEqual(standStill(), [])
   assert.deepEqual(standStill(), ['one', 'other'], 'neither was heard in between')
 })

@@ -50,14 +50,14 @@ function isUsual({ code }: PlanRefusal): boolean {
 export function mergePlan(planning: Planning, left: IndexedShard, shardsMin = mergeFloor(planning)): Plan {
   const { index, settings, nowMs } = planning
   const right = rightNeighbour(index, left)
-  const kept = right && keptProblem(right, settings, nowMs)
+  const kept = right && checkBoundary(right, settings, nowMs)
   if (kept !== undefined) return kept
   if (index.dataShardCountAfterMerges <= shardsMin) {
     return refusePlan('nothing-to-do', `the cluster keeps at least ${shardsMin} shards`)
   }
   if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
   for (const entry of [left, right]) {
-    const problem = smallProblem(entry, settings, nowMs)
+    const problem = checkEligible(entry, settings, nowMs)
     if (problem !== undefined) return problem
   }
   const numbers = { leftBytes: left.statistics.bytes, rightBytes: right.statistics.bytes }
@@ -96,7 +96,7 @@ export function mergeInto(left: IndexedShard, right: IndexedShard, settings: Pla
   if (left.shard.end === undefined || left.shard.end !== right.shard.start) {
     return refusePlan('no-neighbour', `shards ${left.shard.id} and ${right.shard.id} are not neighbours in this order`)
   }
-  const unreachable = unreachableProblem(left) ?? unreachableProblem(right)
+  const unreachable = checkStoresUp(left) ?? checkStoresUp(right)
   if (unreachable !== undefined) return unreachable
   const movesLeft = left.statistics.bytes < right.statistics.bytes
   const moved = movesLeft ? left : right
@@ -165,7 +165,7 @@ export function rightNeighbour(index: PlacementIndex, left: IndexedShard): Index
 }
 
 /** Rejects a merge that would remove the start of `right` while that boundary is kept. */
-function keptProblem({ shard }: IndexedShard, { merge }: PlanSettings, nowMs: number): PlanRefusal | undefined {
+function checkBoundary({ shard }: IndexedShard, { merge }: PlanSettings, nowMs: number): PlanRefusal | undefined {
   let keptMs = 0
   for (const { first, last, untilMs } of merge.kept ?? [])
     if (first <= shard.start && shard.start <= last) keptMs = Math.max(keptMs, untilMs - nowMs)
@@ -174,7 +174,7 @@ function keptProblem({ shard }: IndexedShard, { merge }: PlanSettings, nowMs: nu
 }
 
 /** Returns the reason why a shard cannot merge now. Two eligible shards together stay within `SPLIT_FRACTION_MAX`. */
-function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
+function checkEligible(entry: IndexedShard, settings: PlanSettings, nowMs: number): PlanRefusal | undefined {
   const { shard, statistics } = entry
   const { merge, split } = settings
   if (!isIdle(entry)) return refusePlan('shard-busy', `shard ${shard.id} has a running operator or is in cooldown`)
@@ -214,7 +214,7 @@ function smallProblem(entry: IndexedShard, settings: PlanSettings, nowMs: number
 /**
  * Freezing a shard requires the progress of every replica, so a merge would keep failing while a store is unreachable.
  */
-function unreachableProblem(entry: IndexedShard): PlanRefusal | undefined {
+function checkStoresUp(entry: IndexedShard): PlanRefusal | undefined {
   const unreachable = entry.stores.find((store) => store.statistics.liveness !== 'up')
   if (unreachable === undefined) return undefined
   const { id, statistics: of } = unreachable

@@ -24,7 +24,7 @@ export class Locks {
   readonly #client: Client
   readonly #world: LocksOptions
   readonly #fallback: ClientSideLocks
-  readonly #passed: SuspendAwareClock
+  readonly #suspendAwareClock: SuspendAwareClock
   readonly #held = new Set<HeldLock>()
   #timer: Timer | undefined
 
@@ -32,13 +32,13 @@ export class Locks {
   constructor(client: Client, world: LocksOptions, send?: SendOperation) {
     this.#client = client
     this.#world = world
-    this.#passed = new SuspendAwareClock(world.clock)
+    this.#suspendAwareClock = new SuspendAwareClock(world.clock)
     this.#fallback = new ClientSideLocks(client, world, this)
     this.leader = send && new LeaderOperations(send, world, this.nowMs)
   }
 
   /** Includes time spent suspended. */
-  readonly nowMs = (): number => this.#passed.nowMs()
+  readonly nowMs = (): number => this.#suspendAwareClock.nowMs()
 
   /** See `Client.lock`. */
   async take(key: Bytes, options: LockOptions): Promise<Lock> {

@@ -1,18 +1,20 @@
 /**
  * Encodes recovery steps and replica inventories as MessagePack arrays. A step starts with its index in `STEPS`.
  *
- *   survey     after
- *   give-up    [store, incarnation, ...], time
- *   settle     shard, replica
- *   yield      shard, replica, to, term, last index, last term
- *   renew      shard, replica, term, index, last index, last term
- *   found      shard, replica, machine state
- *   note       report
+ *   0  inventory            after
+ *   1  fence                [store, incarnation, ...], time
+ *   2  force-commit         shard, replica
+ *   3  vote                 shard, replica, to, term, last index, last term
+ *   4  force-configuration  shard, replica, term, index, last index, last term
+ *   5  bootstrap            shard, replica, machine state
+ *   6  report               report
+ *
+ * The response to the first step is an inventory:
  *
  *   inventory  [store, store descriptor, [store, incarnation, ...], [fenced incarnation, ...], [replica, ...],
  *               has more, [shard, reason, ...], map version, config (see `heartbeat-codec.ts`), [report, ...]]
  *   replica    [shard, replica, term, last index, last term, commit index, applied index, revision,
- *               leader or null, leaderless ms, merge target or null, is bare]
+ *               leader or null, leaderless ms, merge target or null, lacks state]
  */
 import { shardFromPlain, shardToPlain, storeFromPlain, storeToPlain } from '../../../shard-map/index.ts'
 import { unreachable } from '../../base/index.ts'
@@ -22,33 +24,33 @@ import type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from '
 
 /** Append only: a step is encoded as its index. */
 const STEPS = [
-  'survey',
-  'give-up',
-  'settle',
-  'yield',
-  'renew',
-  'found',
-  'note',
+  'inventory',
+  'fence',
+  'force-commit',
+  'vote',
+  'force-configuration',
+  'bootstrap',
+  'report',
 ] as const satisfies readonly RecoveryStep['kind'][]
 
 export function recoveryStepToPlain(step: RecoveryStep): readonly unknown[] {
   const code = STEPS.indexOf(step.kind)
   switch (step.kind) {
-    case 'survey':
+    case 'inventory':
       return [code, step.after]
-    case 'give-up':
+    case 'fence':
       return [code, storesToPlain(step.stores), step.atMs]
-    case 'settle':
+    case 'force-commit':
       return [code, step.shard, step.replica]
-    case 'yield':
+    case 'vote':
       return [code, step.shard, step.replica, step.to, step.term, step.lastIndex, step.lastTerm]
-    case 'renew': {
+    case 'force-configuration': {
       const { replica, term, index, lastIndex, lastTerm } = step
       return [code, shardToPlain(step.shard), replica, term, index, lastIndex, lastTerm]
     }
-    case 'found':
+    case 'bootstrap':
       return [code, shardToPlain(step.shard), step.replica, step.machine]
-    case 'note':
+    case 'report':
       return [code, step.report]
     default:
       return unreachable(step)
@@ -59,13 +61,13 @@ export function recoveryStepToPlain(step: RecoveryStep): readonly unknown[] {
 export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined {
   const kind = fields.choice(STEPS)
   switch (kind) {
-    case 'survey':
+    case 'inventory':
       return { kind, after: fields.count() }
-    case 'give-up':
+    case 'fence':
       return { kind, stores: fields.flat(2, readStore), atMs: fields.count() }
-    case 'settle':
+    case 'force-commit':
       return { kind, shard: fields.count(), replica: fields.count() }
-    case 'yield':
+    case 'vote':
       return {
         kind,
         shard: fields.count(),
@@ -75,19 +77,19 @@ export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined 
         lastIndex: fields.count(),
         lastTerm: fields.count(),
       }
-    case 'renew': {
+    case 'force-configuration': {
       const shard = fields.model(shardFromPlain)
       const replica = fields.count()
       const where = { term: fields.count(), index: fields.count(), lastIndex: fields.count(), lastTerm: fields.count() }
       return shard && { kind, shard, replica, ...where }
     }
-    case 'found': {
+    case 'bootstrap': {
       const shard = fields.model(shardFromPlain)
       const replica = fields.count()
       const machine = fields.any()
       return shard && machine instanceof Uint8Array ? { kind, shard, replica, machine } : undefined
     }
-    case 'note':
+    case 'report':
       return { kind, report: fields.text() }
     default:
       return unreachable(kind)
@@ -107,7 +109,7 @@ export function inventoryToPlain(inventory: StoreInventory): readonly unknown[] 
     inventory.store,
     storeToPlain(inventory.info),
     storesToPlain(inventory.known),
-    inventory.givenUp,
+    inventory.fencedIncarnations,
     inventory.replicas.map(replicaToPlain),
     inventory.hasMore,
     inventory.damaged.flatMap(({ shard, reason }) => [shard, reason]),
@@ -125,7 +127,7 @@ export function readInventory(fields: FieldReader): StoreInventory {
     store: fields.text(),
     info: fields.model(storeFromPlain) ?? NO_STORE,
     known: fields.flat(2, readStore),
-    givenUp: fields.flat(1, (incarnation) => incarnation.text()),
+    fencedIncarnations: fields.flat(1, (incarnation) => incarnation.text()),
     replicas: fields.list(readReplica),
     hasMore: fields.flag(),
     damaged: fields.flat(2, (pair) => ({ shard: pair.count(), reason: pair.text() })),
@@ -148,7 +150,7 @@ function replicaToPlain(replica: InventoryEntry): readonly unknown[] {
     replica.leader ?? null,
     replica.leaderlessMs,
     replica.merging === undefined ? null : shardToPlain(replica.merging),
-    replica.isBare,
+    replica.lacksState,
   ]
 }
 
@@ -167,6 +169,6 @@ function readReplica(fields: FieldReader): InventoryEntry {
     leader: fields.optional(() => fields.text()),
     leaderlessMs: fields.measure(),
     merging: fields.optional(() => fields.model(shardFromPlain)),
-    isBare: fields.flag(),
+    lacksState: fields.flag(),
   }
 }

@@ -7,14 +7,14 @@ import type { ClusterConfig } from '../../machine/index.ts'
  */
 export type RecoveryStep =
   /** Returns a page of the store's replica inventory, for shard ids above `after`. */
-  | { readonly kind: 'survey'; readonly after: ShardId }
+  | { readonly kind: 'inventory'; readonly after: ShardId }
   /** Durably fences these store incarnations: their messages are rejected from now on, and they are notified. */
-  | { readonly kind: 'give-up'; readonly stores: readonly FencedStore[]; readonly atMs: number }
+  | { readonly kind: 'fence'; readonly stores: readonly FencedStore[]; readonly atMs: number }
   /** Force-commits the replica's whole log. Completes when it is applied. */
-  | { readonly kind: 'settle'; readonly shard: ShardId; readonly replica: ReplicaId }
+  | { readonly kind: 'force-commit'; readonly shard: ShardId; readonly replica: ReplicaId }
   /** Durably votes for `to` in `term`, given the end of its log. The replica rejects a vote that would be unsafe. */
   | {
-      readonly kind: 'yield'
+      readonly kind: 'vote'
       readonly shard: ShardId
       readonly replica: ReplicaId
       readonly to: ReplicaId
@@ -28,7 +28,7 @@ export type RecoveryStep =
    * does not end as stated.
    */
   | {
-      readonly kind: 'renew'
+      readonly kind: 'force-configuration'
       readonly shard: Shard
       readonly replica: ReplicaId
       readonly term: number
@@ -37,9 +37,9 @@ export type RecoveryStep =
       readonly lastTerm: number
     }
   /** Bootstraps a group that has no surviving replica, from the saved state `machine`. */
-  | { readonly kind: 'found'; readonly shard: Shard; readonly replica: ReplicaId; readonly machine: Uint8Array }
+  | { readonly kind: 'bootstrap'; readonly shard: Shard; readonly replica: ReplicaId; readonly machine: Uint8Array }
   /** Stores a human-readable recovery report. */
-  | { readonly kind: 'note'; readonly report: string }
+  | { readonly kind: 'report'; readonly report: string }
 
 /** A permanently lost store, identified by its incarnation. */
 export interface FencedStore {
@@ -54,7 +54,7 @@ export interface StoreInventory {
   /** The stores known to this store. An incarnation is empty if it is unknown. */
   readonly known: readonly FencedStore[]
   /** The incarnations of fenced stores. */
-  readonly givenUp: readonly string[]
+  readonly fencedIncarnations: readonly string[]
   /** Sorted by shard id. */
   readonly replicas: readonly InventoryEntry[]
   /** Whether more replicas follow this page. */
@@ -86,5 +86,5 @@ export interface InventoryEntry {
   /** The merge target, if the shard is frozen. */
   readonly merging: Shard | undefined
   /** True if the replica is uninitialised or is installing a snapshot. */
-  readonly isBare: boolean
+  readonly lacksState: boolean
 }

@@ -26,10 +26,10 @@ export interface StoreInstance {
   /** Identifies the process's frames. Derived from its initial directory generation; see `transport/session.ts`. */
   readonly session: number
   /** The directory generation. It increases while the store runs, so a stale copy of the directory has a lower one. */
-  readonly stamp: number
+  readonly generation: number
   /** Whether the store has ever had replicas. */
   readonly hasData: boolean
-  readonly whereabouts: ProcessInfo
+  readonly processInfo: ProcessInfo
 }
 
 const FORMAT = 1
@@ -56,12 +56,12 @@ export function instanceToPlain({
   store,
   incarnation,
   session,
-  stamp,
+  generation,
   hasData,
-  whereabouts,
+  processInfo,
 }: StoreInstance): unknown[] {
-  const { host, directory, pid, sinceMs } = whereabouts
-  return [store, incarnation, session, stamp, hasData, host, directory.slice(0, TEXT_CHARS_MAX), pid, sinceMs]
+  const { host, directory, pid, sinceMs } = processInfo
+  return [store, incarnation, session, generation, hasData, host, directory.slice(0, TEXT_CHARS_MAX), pid, sinceMs]
 }
 
 export function readInstance(fields: FieldReader): StoreInstance {
@@ -69,9 +69,9 @@ export function readInstance(fields: FieldReader): StoreInstance {
     store: shortText(fields),
     incarnation: shortText(fields),
     session: fields.count(),
-    stamp: fields.count(),
+    generation: fields.count(),
     hasData: fields.flag(),
-    whereabouts: {
+    processInfo: {
       host: shortText(fields),
       directory: shortText(fields),
       pid: fields.count(),

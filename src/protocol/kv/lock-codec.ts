@@ -35,8 +35,8 @@ export function readLock(fields: FieldReader): LockConflict {
   }
 }
 
-export function decisionRequestToPlain({ shard, rangeEpoch, home, id }: DecisionRequest): readonly unknown[] {
-  return [shard, rangeEpoch, home, id]
+export function decisionRequestToPlain({ shard, rangeEpoch, primaryKey, id }: DecisionRequest): readonly unknown[] {
+  return [shard, rangeEpoch, primaryKey, id]
 }
 
 export function readDecisionRequest(fields: FieldReader): DecisionRequest {
@@ -44,7 +44,7 @@ export function readDecisionRequest(fields: FieldReader): DecisionRequest {
     kind: 'decision',
     shard: fields.count(),
     rangeEpoch: fields.count(),
-    home: readBound(fields),
+    primaryKey: readBound(fields),
     id: readAttemptId(fields),
   }
 }

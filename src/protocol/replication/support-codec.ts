@@ -3,8 +3,8 @@
  * using Raft heartbeats. Each item starts with the format byte 1 and a kind byte.
  *
  *   1  exchange   support request, support grant, de-fortification notices
- *   2  watch      groups to fortify
- *   3  watching   support epoch, fortified groups
+ *   2  fortify    groups to fortify
+ *   3  fortified  support epoch, fortified groups
  *   4  frames     1 frames per broker message
  */
 import { ByteReader, ByteWriter } from '../../machine/index.ts'
@@ -17,13 +17,11 @@ export interface SupportRequest {
   readonly forMs: number
 }
 
-/**
- * Grants request `id` of instance `instanceId`. `series` is the support epoch, which changes after any interruption.
- */
+/** Grants request `id` of instance `instanceId`. The support epoch changes after any interruption. */
 export interface SupportResponse {
   readonly instanceId: number
   readonly id: number
-  readonly series: number
+  readonly supportEpoch: number
 }
 
 /** A de-fortification notice from `replica`, as leader or follower in `term`. */
@@ -50,14 +48,14 @@ export type SupportItem =
       readonly notices: readonly DefortificationNotice[]
     }
   /** Asks the recipient's replicas to fortify these leaders. */
-  | { readonly kind: 'watch'; readonly groups: readonly FortifiedGroup[] }
+  | { readonly kind: 'fortify'; readonly groups: readonly FortifiedGroup[] }
   /** Confirms the fortification for the duration of this support epoch. */
-  | { readonly kind: 'watching'; readonly series: number; readonly groups: readonly FortifiedGroup[] }
+  | { readonly kind: 'fortified'; readonly supportEpoch: number; readonly groups: readonly FortifiedGroup[] }
   /** Advertises how many frames the sender accepts in one broker message. */
-  | { readonly kind: 'frames'; readonly inOneMessage: number }
+  | { readonly kind: 'frames'; readonly framesPerMessage: number }
 
 const FORMAT = 1
-const KINDS = ['exchange', 'watch', 'watching', 'frames'] as const
+const KINDS = ['exchange', 'fortify', 'fortified', 'frames'] as const
 const REQUEST_BYTES = 20
 const RESPONSE_BYTES = 24
 const NOTICE_BYTES = 18
@@ -72,16 +70,16 @@ export function encodeSupportItem(item: SupportItem): Uint8Array {
     writer.flag(request !== undefined)
     if (request !== undefined) writer.u53(request.instanceId).u53(request.id).u32(request.forMs)
     writer.flag(response !== undefined)
-    if (response !== undefined) writer.u53(response.instanceId).u53(response.id).u53(response.series)
+    if (response !== undefined) writer.u53(response.instanceId).u53(response.id).u53(response.supportEpoch)
     writer.u32(notices.length)
     for (const { group, replica, term } of notices) writer.u48(group).u48(replica).u48(term)
     return writer.finish()
   }
-  if (item.kind === 'frames') return new ByteWriter(3).u8(FORMAT).u8(kind).u8(item.inOneMessage).finish()
-  const writer = new ByteWriter((item.kind === 'watching' ? 14 : 6) + item.groups.length * GROUP_BYTES)
+  if (item.kind === 'frames') return new ByteWriter(3).u8(FORMAT).u8(kind).u8(item.framesPerMessage).finish()
+  const writer = new ByteWriter((item.kind === 'fortified' ? 14 : 6) + item.groups.length * GROUP_BYTES)
     .u8(FORMAT)
     .u8(kind)
-  if (item.kind === 'watching') writer.u53(item.series)
+  if (item.kind === 'fortified') writer.u53(item.supportEpoch)
   writer.u32(item.groups.length)
   for (const { group, leader, member, term, index } of item.groups)
     writer.u48(group).u48(leader).u48(member).u48(term).u48(index)
@@ -100,12 +98,14 @@ export function decodeSupportItem(bytes: Uint8Array): SupportItem | undefined {
 
 function readItem(reader: ByteReader, kind: (typeof KINDS)[number]): SupportItem {
   if (kind === 'exchange') return readExchange(reader)
-  return kind === 'frames' ? { kind, inOneMessage: reader.u8() } : readFortification(reader, kind)
+  return kind === 'frames' ? { kind, framesPerMessage: reader.u8() } : readFortification(reader, kind)
 }
 
 function readExchange(reader: ByteReader): SupportItem {
   const request = reader.flag() ? { instanceId: reader.u53(), id: reader.u53(), forMs: reader.u32() } : undefined
-  const response = reader.flag() ? { instanceId: reader.u53(), id: reader.u53(), series: reader.u53() } : undefined
+  const response = reader.flag()
+    ? { instanceId: reader.u53(), id: reader.u53(), supportEpoch: reader.u53() }
+    : undefined
   const notices = readList(reader, NOTICE_BYTES, () => ({
     group: reader.u48(),
     replica: reader.u48(),
@@ -114,8 +114,8 @@ function readExchange(reader: ByteReader): SupportItem {
   return { kind: 'exchange', request, response, notices }
 }
 
-function readFortification(reader: ByteReader, kind: 'watch' | 'watching'): SupportItem {
-  const series = kind === 'watching' ? reader.u53() : 0
+function readFortification(reader: ByteReader, kind: 'fortify' | 'fortified'): SupportItem {
+  const supportEpoch = kind === 'fortified' ? reader.u53() : 0
   const groups = readList(reader, GROUP_BYTES, () => ({
     group: reader.u48(),
     leader: reader.u48(),
@@ -123,7 +123,7 @@ function readFortification(reader: ByteReader, kind: 'watch' | 'watching'): Supp
     term: reader.u48(),
     index: reader.u48(),
   }))
-  return kind === 'watching' ? { kind, series, groups } : { kind, groups }
+  return kind === 'fortified' ? { kind, supportEpoch, groups } : { kind, groups }
 }
 
 function readList<T>(reader: ByteReader, bytesEach: number, read: () => T): T[] {

@@ -15,7 +15,7 @@ import { EPOCHS_SKIPPED, type Inventories, type ShardPlan } from './plan.ts'
  * settings, and data shards start empty. The plan is deterministic, so concurrent coordinators choose the same store,
  * which rejects a second shard for the same keys.
  */
-export type BootstrapStep = RecoveryStep & { readonly kind: 'found' }
+export type BootstrapStep = RecoveryStep & { readonly kind: 'bootstrap' }
 
 /** Chooses the first surviving store. The placement driver rebalances later. */
 export function bootstrapStore(inventories: ReadonlyMap<StoreId, StoreInventory>): StoreId {
@@ -38,7 +38,7 @@ export function bootstrapPlacement(
     .sort((one, other) => other.version - one.version)
   const settings: ClusterConfig = config ?? { version: 0, settings: new Map() }
   return {
-    kind: 'found',
+    kind: 'bootstrap',
     shard,
     replica,
     machine: PlacementMachine.revive({ ...known, placement: shard }, settings).save(),
@@ -92,7 +92,7 @@ export function bootstrapEmpty(
     for (const each of replicas) revision = Math.max(revision, each.revision)
   const machine = new KvMachine(shard, revision)
   machine.skipAhead(wallMs)
-  return { kind: 'found', shard, replica, machine: machine.save() }
+  return { kind: 'bootstrap', shard, replica, machine: machine.save() }
 }
 
 function emptyShard({ start, end, epoch }: Shard, id: ShardId, replica: ReplicaId, store: StoreId): Shard {

@@ -2,7 +2,7 @@ import { locate, type Shard, type ShardId } from '../../../shard-map/index.ts'
 import type { Reply, ShardRequest } from '../../protocol/index.ts'
 import type { Channel } from '../channel.ts'
 import { query } from './inventory.ts'
-import type { Holder, ShardPlan } from './plan.ts'
+import type { ShardPlan, Survivor } from './plan.ts'
 import type { RecoveryView } from './recovery-view.ts'
 
 /**
@@ -12,12 +12,12 @@ import type { RecoveryView } from './recovery-view.ts'
 const STEP_MS = 3_000
 
 export async function unfreezeShards(channel: Channel, { shards, inventory }: RecoveryView): Promise<void> {
-  const leaders = new Map<ShardId, Holder>()
+  const leaders = new Map<ShardId, Survivor>()
   for (const plan of shards) {
     const leader = leaderOf(plan)
     if (leader !== undefined) leaders.set(plan.shard.id, leader)
   }
-  const change = (leader: Holder, request: ShardRequest): Promise<Reply | undefined> =>
+  const change = (leader: Survivor, request: ShardRequest): Promise<Reply | undefined> =>
     query(channel, leader.store, request, STEP_MS)
   for (const source of leaders.values()) {
     if (source.merging === undefined) continue
@@ -32,15 +32,15 @@ export async function unfreezeShards(channel: Channel, { shards, inventory }: Re
   }
 }
 
-function leaderOf({ holders }: ShardPlan): Holder | undefined {
-  return holders.find(({ leader, store }) => leader === store)
+function leaderOf({ survivors }: ShardPlan): Survivor | undefined {
+  return survivors.find(({ leader, store }) => leader === store)
 }
 
 function ownerOf(
   { start }: Shard,
-  leaders: ReadonlyMap<ShardId, Holder>,
+  leaders: ReadonlyMap<ShardId, Survivor>,
   map: RecoveryView['inventory']['map'],
-): Holder | undefined {
+): Survivor | undefined {
   const owner = map === undefined || map.shards.length === 0 ? undefined : locate(map, start)
   return owner === undefined ? undefined : leaders.get(owner.id)
 }

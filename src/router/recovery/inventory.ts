@@ -12,9 +12,9 @@ import type { Inventories } from './plan.ts'
 /** Discovers all stores transitively from a few seeds, and collects their replica inventories. */
 export interface ClusterInventory extends Inventories {
   /** Unreachable stores and their incarnations, which are empty if unknown. */
-  readonly silent: ReadonlyMap<StoreId, string>
+  readonly unreachable: ReadonlyMap<StoreId, string>
   /** Unreachable stores that an earlier recovery has fenced. */
-  readonly givenUp: ReadonlySet<StoreId>
+  readonly fencedStores: ReadonlySet<StoreId>
 }
 
 /** Allows for a store with many thousands of replicas. */
@@ -24,11 +24,11 @@ const INVENTORY_TIMEOUT_MS = 3_000
 export async function collectInventories(
   channel: Channel,
   first: readonly StoreId[],
-  awaits: WaitForStore,
+  waitForStore: WaitForStore,
 ): Promise<ClusterInventory> {
   const inventories = new Map<StoreId, StoreInventory>()
   const incarnations = new Map<StoreId, string>(first.map((store) => [store, '']))
-  const silent = new Map<StoreId, string>()
+  const unreachable = new Map<StoreId, string>()
   const queried = new Set<StoreId>()
   const fenced = new Set<string>()
   const isFenced = (store: StoreId): boolean => fenced.has(incarnations.get(store) ?? '')
@@ -36,19 +36,19 @@ export async function collectInventories(
     const next = [...incarnations.keys()].filter((store) => !queried.has(store) && !isFenced(store))
     if (next.length === 0) break
     for (const store of next) queried.add(store)
-    const found = await Promise.all(next.map((store) => fetchWithRetry(channel, store, awaits)))
+    const found = await Promise.all(next.map((store) => fetchWithRetry(channel, store, waitForStore)))
     for (const [index, inventory] of found.entries()) {
-      if (inventory === undefined) silent.set(next[index] as StoreId, '')
+      if (inventory === undefined) unreachable.set(next[index] as StoreId, '')
       else inventories.set(inventory.store, inventory)
-      for (const incarnation of inventory?.givenUp ?? []) fenced.add(incarnation)
+      for (const incarnation of inventory?.fencedIncarnations ?? []) fenced.add(incarnation)
       for (const { store, incarnation } of inventory?.known ?? [])
         if (incarnation !== '' || !incarnations.has(store)) incarnations.set(store, incarnation)
     }
   }
-  const givenUp = new Set([...incarnations.keys()].filter((store) => isFenced(store) && !inventories.has(store)))
-  for (const store of silent.keys()) silent.set(store, incarnations.get(store) ?? '')
-  for (const store of givenUp) silent.delete(store)
-  return { inventories, silent, givenUp, map: await newestMap(channel, inventories) }
+  const fencedStores = new Set([...incarnations.keys()].filter((store) => isFenced(store) && !inventories.has(store)))
+  for (const store of unreachable.keys()) unreachable.set(store, incarnations.get(store) ?? '')
+  for (const store of fencedStores) unreachable.delete(store)
+  return { inventories, unreachable, fencedStores, map: await newestMap(channel, inventories) }
 }
 
 /** Waits for an unreachable store. One that has just started is discovered within a second or two. */
@@ -57,11 +57,11 @@ export type WaitForStore = (store: StoreId) => Promise<boolean>
 async function fetchWithRetry(
   channel: Channel,
   store: StoreId,
-  awaits: WaitForStore,
+  waitForStore: WaitForStore,
 ): Promise<StoreInventory | undefined> {
   for (;;) {
     const inventory = await fetchInventory(channel, store)
-    if (inventory !== undefined || !(await awaits(store))) return inventory
+    if (inventory !== undefined || !(await waitForStore(store))) return inventory
   }
 }
 
@@ -71,7 +71,7 @@ async function fetchInventory(channel: Channel, store: StoreId): Promise<StoreIn
     const reply = await query(
       channel,
       store,
-      { kind: 'recover', step: { kind: 'survey', after } },
+      { kind: 'recover', step: { kind: 'inventory', after } },
       INVENTORY_TIMEOUT_MS,
     )
     if (reply?.kind === 'error') throw new FlotillaError(reply.error)

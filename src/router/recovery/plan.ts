@@ -30,11 +30,11 @@ export interface Inventories {
   readonly map: ShardMap | undefined
 }
 
-export interface Holder extends InventoryEntry {
+export interface Survivor extends InventoryEntry {
   readonly store: StoreId
 }
 
-export type Renewal = RecoveryStep & { readonly kind: 'renew' }
+export type ForceConfigurationStep = RecoveryStep & { readonly kind: 'force-configuration' }
 
 export interface ShardPlan {
   /** The newest surviving descriptor or, without a surviving replica, the one in the map. */
@@ -48,15 +48,15 @@ export interface ShardPlan {
    */
   readonly state: 'served' | 'lost' | 'covered' | 'divided' | 'gone'
   /** The surviving replicas. */
-  readonly holders: readonly Holder[]
+  readonly survivors: readonly Survivor[]
   /** Members that are unreachable or corrupt. */
   readonly missing: readonly StoreId[]
   /** The most up-to-date survivor. Set only if the quorum is lost. */
-  readonly best: Holder | undefined
+  readonly best: Survivor | undefined
   /** Whether `best` has applied its whole log. */
-  readonly isSettled: boolean
+  readonly isFullyApplied: boolean
   /** The configuration to force, known once every `best` has applied its log. */
-  readonly renewal: Renewal | undefined
+  readonly forceStep: ForceConfigurationStep | undefined
 }
 
 /** Far more splits, merges and moves than a lagging replica could plausibly have missed. */
@@ -69,11 +69,11 @@ export function planRecovery(cluster: Inventories): readonly ShardPlan[] {
   const { map = EMPTY_MAP } = cluster
   const mapped = shardsById(map)
   const found: ShardPlan[] = []
-  for (const [id, holders] of holdersByShard(cluster)) {
+  for (const [id, survivors] of survivorsByShard(cluster)) {
     // Skip shards with only uninitialised replicas. Their data is still in the parent shard.
-    if (!holders.every(({ isBare }) => isBare)) found.push(planShard(id, holders, mapped.get(id), cluster))
+    if (!survivors.every(({ lacksState }) => lacksState)) found.push(planShard(id, survivors, mapped.get(id), cluster))
   }
-  const ranges = settleRanges(found.filter(({ shard }) => shard.id !== PLACEMENT_SHARD))
+  const ranges = assignRanges(found.filter(({ shard }) => shard.id !== PLACEMENT_SHARD))
   const placed = found.map((plan) => withRange(plan, ranges.get(plan.shard.id), map))
   return [...placed, ...goneShards(placed, map)].sort((one, other) => order(one.shard, other.shard))
 }
@@ -84,14 +84,14 @@ function order(one: Shard, other: Shard): number {
   return one.id - other.id
 }
 
-function holdersByShard({ inventories }: Inventories): Map<ShardId, Holder[]> {
-  const groups = new Map<ShardId, Holder[]>()
+function survivorsByShard({ inventories }: Inventories): Map<ShardId, Survivor[]> {
+  const groups = new Map<ShardId, Survivor[]>()
   for (const { store, replicas } of inventories.values()) {
     for (const replica of replicas) {
-      const holder = { ...replica, store }
+      const survivor = { ...replica, store }
       const known = groups.get(replica.shard.id)
-      if (known === undefined) groups.set(replica.shard.id, [holder])
-      else known.push(holder)
+      if (known === undefined) groups.set(replica.shard.id, [survivor])
+      else known.push(survivor)
     }
   }
   return groups
@@ -99,32 +99,40 @@ function holdersByShard({ inventories }: Inventories): Map<ShardId, Holder[]> {
 
 function planShard(
   id: ShardId,
-  holders: readonly Holder[],
+  survivors: readonly Survivor[],
   mapped: Shard | undefined,
   cluster: Inventories,
 ): ShardPlan {
-  const shard = newestOf(holders.filter(({ isBare }) => !isBare).map((holder) => holder.shard))
+  const shard = newestOf(survivors.filter(({ lacksState }) => !lacksState).map((survivor) => survivor.shard))
   // The map may list members that no survivor has applied yet.
   const { replicas } = newestOf(mapped === undefined ? [shard] : [shard, mapped])
-  const isLive = (member: Replica): boolean => isAlive(id, member, holders, cluster)
+  const isLive = (member: Replica): boolean => isAlive(id, member, survivors, cluster)
   const missing = replicas.filter((member) => !isLive(member)).map(({ store }) => store)
-  const best = hasQuorum(replicas, isLive) ? undefined : furthest(holders)
-  const isSettled = best === undefined || best.appliedIndex === best.lastIndex
-  return { shard, state: best === undefined ? 'served' : 'lost', holders, missing, best, isSettled, renewal: undefined }
+  const best = hasQuorum(replicas, isLive) ? undefined : mostUpToDate(survivors)
+  const isFullyApplied = best === undefined || best.appliedIndex === best.lastIndex
+  return {
+    shard,
+    state: best === undefined ? 'served' : 'lost',
+    survivors,
+    missing,
+    best,
+    isFullyApplied,
+    forceStep: undefined,
+  }
 }
 
 function newestOf(shards: readonly Shard[]): Shard {
   const [first, ...others] = shards
-  if (first === undefined) throw new Error('a surveyed shard must have a replica')
+  if (first === undefined) throw new Error('a shard in an inventory must have a replica')
   return others.reduce((one, other) => (other.epoch.membership > one.epoch.membership ? other : one), first)
 }
 
 /** A replica that is not created yet can still vote if its store is up. A corrupt one has lost its votes and cannot. */
-function isAlive(id: ShardId, member: Replica, holders: readonly Holder[], { inventories }: Inventories): boolean {
+function isAlive(id: ShardId, member: Replica, survivors: readonly Survivor[], { inventories }: Inventories): boolean {
   const inventory = inventories.get(member.store)
   if (inventory === undefined || inventory.damaged.some(({ shard }) => shard === id)) return false
-  const holder = holders.find(({ store }) => store === member.store)
-  return holder === undefined || holder.replica === member.id
+  const survivor = survivors.find(({ store }) => store === member.store)
+  return survivor === undefined || survivor.replica === member.id
 }
 
 /** Raft §6: a joint configuration needs a majority of both voter sets. */
@@ -135,9 +143,9 @@ function hasQuorum(members: readonly Replica[], isLive: (member: Replica) => boo
   })
 }
 
-function furthest(holders: readonly Holder[]): Holder | undefined {
-  const [best] = holders
-    .filter(({ isBare }) => !isBare)
+function mostUpToDate(survivors: readonly Survivor[]): Survivor | undefined {
+  const [best] = survivors
+    .filter(({ lacksState }) => !lacksState)
     .sort(
       (one, other) => other.lastTerm - one.lastTerm || other.lastIndex - one.lastIndex || one.replica - other.replica,
     )
@@ -145,30 +153,30 @@ function furthest(holders: readonly Holder[]): Holder | undefined {
 }
 
 /** The ranges that each shard keeps after those with higher range epochs have claimed theirs. */
-function settleRanges(plans: readonly ShardPlan[]): Map<ShardId, readonly Range[]> {
+function assignRanges(plans: readonly ShardPlan[]): Map<ShardId, readonly Range[]> {
   const ranges = new Map<ShardId, readonly Range[]>()
-  const shards = plans.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
+  const shards = plans.map(sourceDescriptor).sort((one, other) => (one.start < other.start ? -1 : 1))
   // Overlaps are rare, so process only short runs of overlapping shards together.
   let run: Shard[] = []
   let end: Range['end'] = ''
   for (const shard of shards) {
     if (end !== undefined && shard.start >= end) {
-      settleRun(run, ranges)
+      assignOverlapping(run, ranges)
       run = []
       end = shard.end
     } else if (end !== undefined && (shard.end === undefined || shard.end > end)) end = shard.end
     run.push(shard)
   }
-  settleRun(run, ranges)
+  assignOverlapping(run, ranges)
   return ranges
 }
 
 /** The descriptor of the replica from which the shard is rebuilt. */
-function holdingOf({ best, shard, renewal }: ShardPlan): Shard {
-  return renewal?.shard ?? best?.shard ?? shard
+function sourceDescriptor({ best, shard, forceStep }: ShardPlan): Shard {
+  return forceStep?.shard ?? best?.shard ?? shard
 }
 
-function settleRun(run: readonly Shard[], ranges: Map<ShardId, readonly Range[]>): void {
+function assignOverlapping(run: readonly Shard[], ranges: Map<ShardId, readonly Range[]>): void {
   const taken: Range[] = []
   for (const shard of [...run].sort((one, other) => other.epoch.range - one.epoch.range)) {
     const parts = without(shard, taken)
@@ -183,23 +191,28 @@ function withRange(plan: ShardPlan, parts: readonly Range[] | undefined, map: Sh
   const range = best.shard.id === PLACEMENT_SHARD ? ALL_KEYS : parts?.[0]
   if (range === undefined) return { ...plan, state: 'covered' }
   if (parts !== undefined && parts.length > 1) return { ...plan, state: 'divided' }
-  return { ...plan, renewal: renewalOf(best, range, plan.holders, map) }
+  return { ...plan, forceStep: forceStepFor(best, range, plan.survivors, map) }
 }
 
-function renewalOf(best: Holder, range: Range, holders: readonly Holder[], map: ShardMap): Renewal {
+function forceStepFor(
+  best: Survivor,
+  range: Range,
+  survivors: readonly Survivor[],
+  map: ShardMap,
+): ForceConfigurationStep {
   const { shard, replica, lastIndex, lastTerm } = best
-  const others = holders.filter((other) => other !== best)
-  const isMember = ({ replica: id }: Holder): boolean => shard.replicas.some((member) => member.id === id)
+  const others = survivors.filter((other) => other !== best)
+  const isMember = ({ replica: id }: Survivor): boolean => shard.replicas.some((member) => member.id === id)
   const replicas: Replica[] = [
     { id: replica, store: best.store, role: 'voter' },
     // The other survivors keep their data until a snapshot replaces it.
     ...others.filter(isMember).map(({ replica: id, store }): Replica => ({ id, store, role: 'learner' })),
   ]
-  const epochs = [...holders.map((holder) => holder.shard), ...mappedOver(map, shard.id, range)].map(
+  const epochs = [...survivors.map((survivor) => survivor.shard), ...mappedOver(map, shard.id, range)].map(
     ({ epoch }) => epoch,
   )
   return {
-    kind: 'renew',
+    kind: 'force-configuration',
     shard: {
       ...shard,
       ...range,
@@ -210,8 +223,8 @@ function renewalOf(best: Holder, range: Range, holders: readonly Holder[], map: 
       replicas: replicas.sort((one, other) => one.id - other.id),
     },
     replica,
-    term: Math.max(...holders.map(({ term }) => term)) + TERMS_SKIPPED,
-    index: Math.max(...holders.map((holder) => holder.lastIndex)) + 1,
+    term: Math.max(...survivors.map(({ term }) => term)) + TERMS_SKIPPED,
+    index: Math.max(...survivors.map((survivor) => survivor.lastIndex)) + 1,
     lastIndex,
     lastTerm,
   }
@@ -229,7 +242,7 @@ const PLACEMENT_UNKNOWN: Shard = {
 /** The ranges without a surviving replica, divided at the map's shard boundaries. */
 function goneShards(plans: readonly ShardPlan[], map: ShardMap): ShardPlan[] {
   const data = plans.filter(({ shard }) => shard.id !== PLACEMENT_SHARD)
-  const held = data.map(holdingOf).sort((one, other) => (one.start < other.start ? -1 : 1))
+  const held = data.map(sourceDescriptor).sort((one, other) => (one.start < other.start ? -1 : 1))
   const gone: Shard[] = []
   let end: Range['end'] = ''
   for (const next of [...held, { start: undefined, end: undefined }]) {
@@ -244,11 +257,11 @@ function goneShards(plans: readonly ShardPlan[], map: ShardMap): ShardPlan[] {
   return gone.map((shard) => ({
     shard,
     state: 'gone',
-    holders: [],
+    survivors: [],
     missing: shard.replicas.map(({ store }) => store),
     best: undefined,
-    isSettled: true,
-    renewal: undefined,
+    isFullyApplied: true,
+    forceStep: undefined,
   }))
 }
 
@@ -259,8 +272,8 @@ function mappedOver(map: ShardMap, id: ShardId, range: Range): readonly Shard[] 
 
 /** The survivors that must vote for the chosen replica. */
 export function votersFor({
-  holders,
-  renewal,
+  survivors,
+  forceStep,
 }: ShardPlan): readonly { readonly store: StoreId; readonly replica: ReplicaId }[] {
-  return holders.filter(({ replica }) => replica !== renewal?.replica)
+  return survivors.filter(({ replica }) => replica !== forceStep?.replica)
 }

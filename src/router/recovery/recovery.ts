@@ -4,7 +4,7 @@ import type { RoutingContext } from '../routing-context.ts'
 import { bootstrapEmpty, bootstrapPlacement, bootstrapStore } from './bootstrap.ts'
 import { unfreezeShards } from './frozen-shards.ts'
 import { collectInventories, query } from './inventory.ts'
-import { type Inventories, planRecovery, type Renewal, type ShardPlan, votersFor } from './plan.ts'
+import { type ForceConfigurationStep, type Inventories, planRecovery, type ShardPlan, votersFor } from './plan.ts'
 import type { RecoveryReport, RecoveryRequest, RecoveryView } from './recovery-view.ts'
 
 /**
@@ -30,7 +30,7 @@ const CONCURRENCY = 16
 const REPORTED_MAX = 1_000
 const PAUSE_MS = 100
 /** The time allowed for discovering stores that have just started. */
-const RETURN_MS = 2_000
+const DISCOVERY_MS = 2_000
 /** The number of arbitrary stores contacted by a router that knows none for certain. */
 const SEED_STORES = 8
 
@@ -46,8 +46,8 @@ export class Recovery {
 
   async inspect(lost: readonly StoreId[]): Promise<RecoveryView> {
     const { channel, view, clock } = this.#context
-    const untilMs = clock.nowMs() + RETURN_MS
-    const awaits = async (store: StoreId): Promise<boolean> => {
+    const untilMs = clock.nowMs() + DISCOVERY_MS
+    const waitForStore = async (store: StoreId): Promise<boolean> => {
       if (lost.includes(store) || clock.nowMs() >= untilMs) return false
       await this.#pause()
       return true
@@ -57,9 +57,9 @@ export class Recovery {
     const inventory = await collectInventories(
       channel,
       channel.localId === undefined ? likely : [channel.localId],
-      awaits,
+      waitForStore,
     )
-    const awaited = [...inventory.silent.keys()].filter((store) => !lost.includes(store)).sort()
+    const awaited = [...inventory.unreachable.keys()].filter((store) => !lost.includes(store)).sort()
     return { inventory, shards: planRecovery(inventory), awaited }
   }
 
@@ -71,12 +71,12 @@ export class Recovery {
     const { clock } = this.#context
     const untilMs = clock.nowMs() + timeoutMs
     let view = await this.inspect(request.lost)
-    refuse(view, request.lost)
+    checkPreconditions(view, request.lost)
     if (view.shards.some(({ state }) => state !== 'served')) await this.#fence(view, request.lost)
     while (clock.nowMs() < untilMs && (await this.#nextPhase(view, request))) {
       await this.#pause()
       view = await this.inspect(request.lost)
-      refuse(view, request.lost)
+      checkPreconditions(view, request.lost)
     }
     // Unless a recovery has happened, the placement driver still has the merge operator and completes it itself.
     if ([...view.inventory.inventories.values()].some(({ reports }) => reports.length > 0))
@@ -91,31 +91,31 @@ export class Recovery {
   }
 
   async #fence({ inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
-    const stores = [...inventory.silent]
+    const stores = [...inventory.unreachable]
       .filter(([store]) => lost.includes(store))
       .map(([store, incarnation]): FencedStore => ({ store, incarnation }))
-    const step = { kind: 'give-up', stores, atMs: Math.floor(this.#context.clock.wallMs()) } as const
-    const responses = await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, step)))
+    const step = { kind: 'fence', stores, atMs: Math.floor(this.#context.clock.wallMs()) } as const
+    const responses = await Promise.all([...inventory.inventories.keys()].map((store) => this.#send(store, step)))
     const failure = responses.find((response) => response !== undefined)
     if (failure !== undefined) throw new FlotillaError(errorValue('NOT_READY', failure, { hint: 'retry shortly' }))
   }
 
   /** Force-commits and applies the logs of the chosen replicas. Returns true when all are done. */
   async #forceCommit({ shards }: RecoveryView): Promise<boolean> {
-    const unsettled = shards.filter(({ state, isSettled }) => isUnserved(state) && !isSettled)
+    const unapplied = shards.filter(({ state, isFullyApplied }) => isUnserved(state) && !isFullyApplied)
     // In key order, so that a left shard commits its merge before the right shard's log is force-committed.
     const byStore = new Map<StoreId, ShardPlan[]>()
-    for (const plan of unsettled) {
+    for (const plan of unapplied) {
       const { store } = plan.best ?? { store: '' }
       byStore.set(store, [...(byStore.get(store) ?? []), plan])
     }
     await Promise.all(
       [...byStore].map(async ([store, plans]) => {
         for (const { shard, best } of plans)
-          await this.#do(store, { kind: 'settle', shard: shard.id, replica: best?.replica ?? 0 })
+          await this.#send(store, { kind: 'force-commit', shard: shard.id, replica: best?.replica ?? 0 })
       }),
     )
-    return unsettled.length === 0
+    return unapplied.length === 0
   }
 
   /** Performs the next phase. Returns false if nothing remains. */
@@ -123,11 +123,11 @@ export class Recovery {
     const { shards, inventory } = view
     const gone = shards.filter(({ state }) => state === 'gone').map(({ shard }) => shard)
     const placement = gone.find(({ id }) => id === PLACEMENT_SHARD)
-    if (!isWhole(view)) {
-      if (await this.#forceCommit(view)) await this.#renewAll(view, lost)
+    if (!allHaveQuorum(view)) {
+      if (await this.#forceCommit(view)) await this.#forceConfigurations(view, lost)
     } else if (placement !== undefined) {
       // The placement shard's state can be rebuilt from the survivors.
-      await this.#do(bootstrapStore(inventory.inventories), bootstrapPlacement(shards, inventory, placement))
+      await this.#send(bootstrapStore(inventory.inventories), bootstrapPlacement(shards, inventory, placement))
     } else if (beginEmpty && gone.length > 0) await this.#beginEmpty(gone, inventory.inventories)
     else return false
     return true
@@ -138,41 +138,41 @@ export class Recovery {
     for (const shard of gone) {
       const first = await this.#allocate(2)
       if (first === undefined) return
-      await this.#do(
+      await this.#send(
         bootstrapStore(inventories),
         bootstrapEmpty(shard, inventories, first, first + 1, this.#context.clock.wallMs()),
       )
     }
   }
 
-  async #renewAll({ shards, inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
-    const waiting = shards.filter(({ renewal }) => renewal !== undefined)
-    const renewed: ShardPlan[] = []
+  async #forceConfigurations({ shards, inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {
+    const waiting = shards.filter(({ forceStep }) => forceStep !== undefined)
+    const recovered: ShardPlan[] = []
     const work = async (): Promise<void> => {
       for (let plan = waiting.shift(); plan !== undefined; plan = waiting.shift())
-        if (await this.#renew(plan, plan.renewal as Renewal)) renewed.push(plan)
+        if (await this.#forceConfiguration(plan, plan.forceStep as ForceConfigurationStep)) recovered.push(plan)
     }
     await Promise.all(Array.from({ length: CONCURRENCY }, work))
-    if (renewed.length === 0) return
-    const report = JSON.stringify(this.#reportOf(renewed, lost))
-    await Promise.all([...inventory.inventories.keys()].map((store) => this.#do(store, { kind: 'note', report })))
+    if (recovered.length === 0) return
+    const report = JSON.stringify(this.#reportOf(recovered, lost))
+    await Promise.all([...inventory.inventories.keys()].map((store) => this.#send(store, { kind: 'report', report })))
   }
 
-  async #renew(plan: ShardPlan, renewal: Renewal): Promise<boolean> {
-    const { replica: to, term, lastIndex, lastTerm, shard } = renewal
-    const request = { kind: 'yield', shard: shard.id, to, term, lastIndex, lastTerm } as const
+  async #forceConfiguration(plan: ShardPlan, forceStep: ForceConfigurationStep): Promise<boolean> {
+    const { replica: to, term, lastIndex, lastTerm, shard } = forceStep
+    const request = { kind: 'vote', shard: shard.id, to, term, lastIndex, lastTerm } as const
     const votes = await Promise.all(
-      votersFor(plan).map(({ store, replica }) => this.#do(store, { ...request, replica })),
+      votersFor(plan).map(({ store, replica }) => this.#send(store, { ...request, replica })),
     )
     if (votes.some((rejection) => rejection !== undefined)) return false
-    return (await this.#do(plan.best?.store ?? '', renewal)) === undefined
+    return (await this.#send(plan.best?.store ?? '', forceStep)) === undefined
   }
 
-  #reportOf(renewed: readonly ShardPlan[], lost: readonly StoreId[]): RecoveryReport {
+  #reportOf(recovered: readonly ShardPlan[], lost: readonly StoreId[]): RecoveryReport {
     return {
       at: new Date(this.#context.clock.wallMs()).toISOString(),
       lost,
-      shards: renewed.slice(0, REPORTED_MAX).flatMap(({ shard, best }) =>
+      shards: recovered.slice(0, REPORTED_MAX).flatMap(({ shard, best }) =>
         best === undefined
           ? []
           : [
@@ -189,7 +189,7 @@ export class Recovery {
   }
 
   /** Sends a step. Returns the reason for a failure, or undefined on success. */
-  async #do(store: StoreId, step: RecoveryStep): Promise<string | undefined> {
+  async #send(store: StoreId, step: RecoveryStep): Promise<string | undefined> {
     const reply = await query(this.#context.channel, store, { kind: 'recover', step }, STEP_MS)
     if (reply?.kind === 'done') return undefined
     return reply?.kind === 'error' ? reply.error.message : `store ${store} did not respond`
@@ -197,7 +197,7 @@ export class Recovery {
 }
 
 /** Whether every shard with a surviving replica has a quorum. */
-function isWhole({ shards }: RecoveryView): boolean {
+function allHaveQuorum({ shards }: RecoveryView): boolean {
   return !shards.some(({ state }) => isUnserved(state))
 }
 
@@ -205,7 +205,7 @@ function isUnserved(state: ShardPlan['state']): boolean {
   return state === 'lost'
 }
 
-function refuse({ inventory, awaited, shards }: RecoveryView, lost: readonly StoreId[]): void {
+function checkPreconditions({ inventory, awaited, shards }: RecoveryView, lost: readonly StoreId[]): void {
   const alive = lost.filter((store) => inventory.inventories.has(store))
   if (alive.length > 0) {
     const message = `${names(alive)} ${alive.length === 1 ? 'is' : 'are'} reachable and therefore not lost`
@@ -215,8 +215,8 @@ function refuse({ inventory, awaited, shards }: RecoveryView, lost: readonly Sto
   }
   // Accept stores that an earlier recovery removed, so that the command is idempotent.
   const isKnown = (store: StoreId): boolean =>
-    inventory.silent.has(store) ||
-    inventory.givenUp.has(store) ||
+    inventory.unreachable.has(store) ||
+    inventory.fencedStores.has(store) ||
     inventory.map?.stores.some(({ id }) => id === store) === true
   const unknown = lost.filter((store) => !isKnown(store))
   if (unknown.length > 0) {

@@ -136,7 +136,7 @@ export class RouterLockResolver implements LockResolver {
       kind: 'decision',
       shard,
       rangeEpoch,
-      home,
+      primaryKey: home,
       id,
     }))
     assert(reply.kind === 'decision', `unexpected reply ${reply.kind} to a decision request`)

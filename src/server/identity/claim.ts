@@ -25,8 +25,8 @@ export interface ClaimOptions {
 export type ClaimVerdict =
   | { readonly kind: 'granted' }
   | { readonly kind: 'refused'; readonly refusal: IdentityError }
-  /** The id is free, but the directory is a stale copy. `furthest` is the newest instance that peers remember. */
-  | { readonly kind: 'set-back'; readonly furthest: StoreInstance }
+  /** The id is free, but the directory is a stale copy. `newest` is the latest instance that peers remember. */
+  | { readonly kind: 'rolled-back'; readonly newest: StoreInstance }
 
 const GRANTED: ClaimVerdict = { kind: 'granted' }
 
@@ -65,8 +65,8 @@ function mostSevere(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
   let worst = GRANTED
   for (const verdict of verdicts) {
     if (verdict.kind === 'refused') return verdict
-    if (verdict.kind !== 'set-back') continue
-    if (worst.kind !== 'set-back' || verdict.furthest.stamp > worst.furthest.stamp) worst = verdict
+    if (verdict.kind !== 'rolled-back') continue
+    if (worst.kind !== 'rolled-back' || verdict.newest.generation > worst.newest.generation) worst = verdict
   }
   return worst
 }
@@ -81,7 +81,7 @@ async function checkHolder(options: ClaimOptions): Promise<ClaimVerdict> {
   const [reply] = replies
   return {
     kind: 'refused',
-    refusal: alreadyRunningError(self, cluster, reply?.kind === 'identity' ? reply.life : undefined),
+    refusal: alreadyRunningError(self, cluster, reply?.kind === 'identity' ? reply.instance : undefined),
   }
 }
 
@@ -94,7 +94,7 @@ async function checkWithPeer(options: ClaimOptions, store: StoreId): Promise<Cla
   ])
   if (replies === undefined) return GRANTED
   const [identity, map] = replies
-  const instance = identity?.kind === 'identity' ? identity.life : undefined
+  const instance = identity?.kind === 'identity' ? identity.instance : undefined
   if (instance?.incarnation === self.incarnation && isFenced(instance))
     return { kind: 'refused', refusal: fencedError(self, instance) }
   if (map?.kind === 'map' && map.map !== undefined) {
@@ -103,8 +103,8 @@ async function checkWithPeer(options: ClaimOptions, store: StoreId): Promise<Cla
       return { kind: 'refused', refusal: new IdentityError('STORE_MISMATCH', verdict.reason) }
   }
   // Generations are announced only once durable, so a peer that has seen this one or a higher one saw newer data.
-  const isRolledBack = instance?.incarnation === self.incarnation && instance.stamp >= self.stamp
-  return isRolledBack ? { kind: 'set-back', furthest: instance } : GRANTED
+  const isRolledBack = instance?.incarnation === self.incarnation && instance.generation >= self.generation
+  return isRolledBack ? { kind: 'rolled-back', newest: instance } : GRANTED
 }
 
 /**

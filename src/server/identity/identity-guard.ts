@@ -21,10 +21,10 @@ import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
  * 1. `claim` checks, from a temporary address, for a running instance and for a rolled-back directory. After a rollback
  *    the process may run, but all its replicas must be rebuilt from peers.
  * 2. `begin` durably increments the directory generation. Only then does the transport open under the store id.
- * 3. `settle` announces this instance to its own address, which reaches every process with that id. Of two that start
- *    simultaneously, one exits here, before participating in Raft.
- * 4. `watch` repeats the announcement periodically and after reconnecting, to detect previously partitioned instances,
- *    and sends it to peers. If the log has been written, the generation is incremented first.
+ * 3. `confirmUnique` announces this instance to its own address, which reaches every process with that id. Of two that
+ *    start simultaneously, one exits here, before participating in Raft.
+ * 4. `startAnnouncing` repeats the announcement periodically and after reconnecting, to detect previously partitioned
+ *    instances, and sends it to peers. If the log has been written, the generation is incremented first.
  *
  * `instance-registry.ts` defines which instance wins. Unless the store has no peers, each increment requires a peer's
  * announcement since the previous one, so that a frozen or isolated machine cannot overtake its successor.
@@ -33,7 +33,7 @@ export interface IdentityGuardOptions {
   readonly id: StoreId
   readonly incarnation: string
   readonly cluster: string
-  readonly whereabouts: ProcessInfo
+  readonly processInfo: ProcessInfo
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -68,7 +68,7 @@ export class IdentityGuard {
   #generation: number
   #rollback: DirectoryRollback | undefined
   #timer: Timer | undefined
-  #isOver = false
+  #isClosed = false
   #supersededBy: IdentityError | undefined
   #promisesSeen = 0
   #hasPeerContact = false
@@ -106,8 +106,8 @@ export class IdentityGuard {
 
   /** This instance as announced to peers. */
   get self(): StoreInstance {
-    const { id: store, incarnation, whereabouts, hasData } = this.#options
-    return { store, incarnation, session: this.session, stamp: this.#generation, hasData: hasData(), whereabouts }
+    const { id: store, incarnation, processInfo, hasData } = this.#options
+    return { store, incarnation, session: this.session, generation: this.#generation, hasData: hasData(), processInfo }
   }
 
   /** Returns the known instance of a store id. */
@@ -131,12 +131,12 @@ export class IdentityGuard {
 
   /** See `claim.ts`. Rejects with IdentityError. */
   async claim(probeTransport: Transport): Promise<void> {
-    const { clock, cluster, random, stores, whereabouts } = this.#options
+    const { clock, cluster, random, stores, processInfo } = this.#options
     const verdict = await claim({ clock, probeTransport, cluster, self: this.self, others: stores() })
     if (verdict.kind === 'refused') throw verdict.refusal
     if (verdict.kind === 'granted') return
-    this.#rollback = { reason: rollbackReason(whereabouts, verdict.furthest), upTo: undefined }
-    this.#generation = verdict.furthest.stamp + 1
+    this.#rollback = { reason: rollbackReason(processInfo, verdict.newest), upTo: undefined }
+    this.#generation = verdict.newest.generation + 1
     this.#session = sessionForGeneration(this.#generation, random)
   }
 
@@ -155,7 +155,7 @@ export class IdentityGuard {
    * Resolves after two announcement round trips. A simultaneously starting instance receives the first, and its reply
    * arrives before the second returns. Rejects with IdentityError if that instance wins.
    */
-  async settle(): Promise<void> {
+  async confirmUnique(): Promise<void> {
     for (let round = 0; round < 2; round++) {
       await this.#echo()
       if (this.#supersededBy !== undefined) throw this.#supersededBy
@@ -170,19 +170,19 @@ export class IdentityGuard {
     })
   }
 
-  watch(): void {
+  startAnnouncing(): void {
     this.#timer = this.#options.clock.after(ANNOUNCE_INTERVAL_MS, () => {
-      void this.#raise().then(() => {
-        if (this.#isOver) return
+      void this.#advanceGeneration().then(() => {
+        if (this.#isClosed) return
         this.#announce()
         this.#announceToPeers()
-        this.watch()
+        this.startAnnouncing()
       })
     })
   }
 
   close(): void {
-    this.#isOver = true
+    this.#isClosed = true
     this.#timer?.cancel()
     this.#onEcho?.()
   }
@@ -190,8 +190,8 @@ export class IdentityGuard {
   /** Announces again after a reconnect, with an updated generation, in case another instance is now reachable. */
   connected(): void {
     if (this.#timer === undefined) return
-    void this.#raise().then(() => {
-      if (!this.#isOver) this.#announce()
+    void this.#advanceGeneration().then(() => {
+      if (!this.#isClosed) this.#announce()
     })
   }
 
@@ -204,7 +204,7 @@ export class IdentityGuard {
 
   onAnnouncement(announcement: Uint8Array): void {
     const instance = decodeAnnouncement(announcement)
-    if (instance === undefined || this.#isOver) return
+    if (instance === undefined || this.#isClosed) return
     if (instance.store === this.#options.id) {
       this.#onOwnIdAnnounced(instance)
     } else {
@@ -261,15 +261,15 @@ export class IdentityGuard {
   }
 
   /** Increments the generation if the log has been written since the last increment, and saves pending changes. */
-  async #raise(): Promise<void> {
+  async #advanceGeneration(): Promise<void> {
     const { id, clock, stores, promises } = this.#options
     const isOnlyStore = stores().every((store) => store === id)
     const promised = promises()
-    const mayRaise = promised !== this.#promisesSeen && (isOnlyStore || this.#hasPeerContact)
+    const mayAdvance = promised !== this.#promisesSeen && (isOnlyStore || this.#hasPeerContact)
     const isSaveDue =
       this.#registry.changes !== this.#changesWritten && clock.nowMs() - this.#writtenMs >= SAVE_INTERVAL_MS
-    if (!mayRaise && !isSaveDue) return
-    const generation = mayRaise ? this.#generation + 1 : this.#generation
+    if (!mayAdvance && !isSaveDue) return
+    const generation = mayAdvance ? this.#generation + 1 : this.#generation
     try {
       await this.#write(generation)
     } catch (error) {
@@ -277,7 +277,7 @@ export class IdentityGuard {
       return
     }
     this.#generation = generation
-    if (!mayRaise) return
+    if (!mayAdvance) return
     this.#promisesSeen = promised
     this.#hasPeerContact = false
   }

@@ -19,8 +19,8 @@ import { type Admission, sessionForGeneration, sessionGeneration } from '../../t
  */
 const FENCED_GENERATION = 2 ** 31
 
-export function isFenced({ stamp }: Pick<StoreInstance, 'stamp'>): boolean {
-  return stamp >= FENCED_GENERATION
+export function isFenced({ generation }: Pick<StoreInstance, 'generation'>): boolean {
+  return generation >= FENCED_GENERATION
 }
 
 export class InstanceRegistry {
@@ -50,15 +50,15 @@ export class InstanceRegistry {
     const known = this.of(instance.store)
     if (known === undefined || known.incarnation !== instance.incarnation || isAhead(instance, known))
       this.#keep(instance)
-    else if (known.session !== instance.session || known.stamp !== instance.stamp) return false
+    else if (known.session !== instance.session || known.generation !== instance.generation) return false
     return true
   }
 
   /** Permanently fences a store's incarnation. */
   fence({ store, incarnation }: FencedStore, atMs: number, random: Random): void {
     const session = sessionForGeneration(FENCED_GENERATION, random)
-    const whereabouts = { host: '', directory: '', pid: 0, sinceMs: atMs }
-    this.#keep({ store, incarnation, session, stamp: FENCED_GENERATION, hasData: true, whereabouts })
+    const processInfo = { host: '', directory: '', pid: 0, sinceMs: atMs }
+    this.#keep({ store, incarnation, session, generation: FENCED_GENERATION, hasData: true, processInfo })
   }
 
   /** Decides whether to accept frames from an instance under its store's address. */
@@ -66,15 +66,15 @@ export class InstanceRegistry {
     // The registered incarnation has priority. If it is gone, admit this one so that it can learn that its data was
     // lost.
     if (this.#isForeign(store, incarnation)) return 'when-gone'
-    const stamp = sessionGeneration(session)
+    const generation = sessionGeneration(session)
     const known = this.of(store)
     if (known?.incarnation === incarnation && isFenced(known)) return 'never'
-    if (stamp === undefined) return 'now'
+    if (generation === undefined) return 'now'
     if (known === undefined || known.incarnation !== incarnation) return 'now'
     if (known.session === session) return 'now'
     // A session encodes only the generation at startup. Later increases arrive through announcements.
-    if (!isAhead({ ...known, session, stamp }, known)) return 'never'
-    this.#keep({ ...known, session, stamp })
+    if (!isAhead({ ...known, session, generation }, known)) return 'never'
+    this.#keep({ ...known, session, generation })
     return 'now'
   }
 
@@ -89,12 +89,12 @@ export class InstanceRegistry {
   }
 }
 
-type Compared = Pick<StoreInstance, 'incarnation' | 'session' | 'stamp' | 'hasData'>
+type Compared = Pick<StoreInstance, 'incarnation' | 'session' | 'generation' | 'hasData'>
 
 /**
  * Returns whether `one` supersedes `other` under the same id. Across incarnations, one with data beats an empty one.
  */
 export function isAhead(one: Compared, other: Compared): boolean {
   if (one.incarnation !== other.incarnation && one.hasData !== other.hasData) return one.hasData
-  return one.stamp > other.stamp || (one.stamp === other.stamp && one.session > other.session)
+  return one.generation > other.generation || (one.generation === other.generation && one.session > other.session)
 }

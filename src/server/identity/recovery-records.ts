@@ -13,28 +13,28 @@ const FORMAT = 1
 const REPORTS_MAX = 20
 
 export class RecoveryRecords implements NonNullable<StoreOptions['recovery']> {
-  readonly #presence: () => IdentityGuard | undefined
+  readonly #guard: () => IdentityGuard | undefined
   readonly #record: SmallRecord | undefined
   reports: readonly string[]
 
-  /** `presence` returns undefined until the identity guard has been created. */
-  constructor(presence: () => IdentityGuard | undefined, record: SmallRecord | undefined) {
-    this.#presence = presence
+  /** `guard` returns undefined until the identity guard has been created. */
+  constructor(guard: () => IdentityGuard | undefined, record: SmallRecord | undefined) {
+    this.#guard = guard
     this.#record = record
     this.reports = readReports(record?.read())
   }
 
-  get givenUp(): readonly string[] {
-    const others = this.#presence()?.others ?? []
+  get fencedIncarnations(): readonly string[] {
+    const others = this.#guard()?.others ?? []
     return others.filter(isFenced).map(({ incarnation }) => incarnation)
   }
 
   get known(): readonly FencedStore[] {
-    return this.#presence()?.others.map(({ store, incarnation }) => ({ store, incarnation })) ?? []
+    return this.#guard()?.others.map(({ store, incarnation }) => ({ store, incarnation })) ?? []
   }
 
   async fence(stores: readonly FencedStore[], atMs: number): Promise<void> {
-    await this.#presence()?.fence(stores, atMs)
+    await this.#guard()?.fence(stores, atMs)
   }
 
   async addReport(report: string): Promise<void> {

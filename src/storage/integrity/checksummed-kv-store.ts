@@ -20,14 +20,14 @@ const SCRATCH_BYTES = 64 * 1024
 
 export class ChecksummedKvStore implements KvStore {
   readonly #kv: KvStore
-  readonly #mayBeOld: boolean
+  readonly #allowsUnchecksummed: boolean
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly getSync: KvStore['getSync']
 
-  /** `mayBeOld` permits values of format 1, which have no checksum. */
-  constructor(kv: KvStore, mayBeOld: boolean) {
+  /** `allowsUnchecksummed` permits values of format 1, which have no checksum. */
+  constructor(kv: KvStore, allowsUnchecksummed: boolean) {
     this.#kv = kv
-    this.#mayBeOld = mayBeOld
+    this.#allowsUnchecksummed = allowsUnchecksummed
     const { getSync } = kv
     this.getSync = getSync && ((key) => this.#open(key, getSync(key)))
   }
@@ -60,8 +60,8 @@ export class ChecksummedKvStore implements KvStore {
   }
 
   /** Whether there are values without an envelope. */
-  get mayBeOld(): boolean {
-    return this.#mayBeOld
+  get allowsUnchecksummed(): boolean {
+    return this.#allowsUnchecksummed
   }
 
   approximateBytes(range: EngineRange): Promise<number> {
@@ -98,7 +98,7 @@ export class ChecksummedKvStore implements KvStore {
 
   /** Verifies an entry read from the raw engine; undefined if it is corrupt. */
   contentOf([key, checksummed]: EngineEntry): Uint8Array | undefined {
-    return verifyChecksum(key, checksummed, this.#mayBeOld)
+    return verifyChecksum(key, checksummed, this.#allowsUnchecksummed)
   }
 
   #openAll(keys: readonly EngineKey[], values: (Uint8Array | undefined)[]): (Uint8Array | undefined)[] {
@@ -108,7 +108,7 @@ export class ChecksummedKvStore implements KvStore {
 
   #open(key: EngineKey, checksummed: Uint8Array | undefined): Uint8Array | undefined {
     if (checksummed === undefined) return undefined
-    const content = verifyChecksum(key, checksummed, this.#mayBeOld)
+    const content = verifyChecksum(key, checksummed, this.#allowsUnchecksummed)
     if (content === undefined) throw damagedRecord(checksummed.length)
     return content
   }

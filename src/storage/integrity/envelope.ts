@@ -40,10 +40,14 @@ export function addChecksum(key: EngineKey, content: Uint8Array, target: Buffer)
   return ENVELOPE_BYTES + content.length
 }
 
-/** Returns a view of the content, or undefined if the checksum fails. `mayBeOld` also accepts format 1 values. */
-export function verifyChecksum(key: EngineKey, checksummed: Uint8Array, mayBeOld: boolean): Uint8Array | undefined {
+/** Returns a view of the content, or undefined if the checksum fails. Format 1 values have no checksum. */
+export function verifyChecksum(
+  key: EngineKey,
+  checksummed: Uint8Array,
+  allowsUnchecksummed: boolean,
+): Uint8Array | undefined {
   if (checksummed[0] !== FIRST || checksummed[1] !== SECOND)
-    return mayBeOld && isOld(key, checksummed) ? checksummed : undefined
+    return allowsUnchecksummed && isFormat1Value(key, checksummed) ? checksummed : undefined
   if (checksummed.length < ENVELOPE_BYTES) return undefined
   const content = checksummed.subarray(ENVELOPE_BYTES)
   const checksum =
@@ -56,7 +60,7 @@ export function verifyChecksum(key: EngineKey, checksummed: Uint8Array, mayBeOld
 }
 
 /** Whether the bytes are a plausible format 1 value for this key. */
-function isOld(key: EngineKey, bytes: Uint8Array): boolean {
+function isFormat1Value(key: EngineKey, bytes: Uint8Array): boolean {
   const first = bytes[0] ?? 0xff
   const second = bytes[1] ?? 0xff
   switch (key.charCodeAt(0)) {
@@ -76,6 +80,6 @@ function isOld(key: EngineKey, bytes: Uint8Array): boolean {
 /** Seeding the CRC with the key's hash covers both with one native call. */
 function checksumOf(key: EngineKey, content: Uint8Array): number {
   const hash = fnv1a(key)
-  // Without bytes zlib gives back the beginning or 0, by whether there is memory behind the array.
+  // For empty input, zlib returns either the seed or 0, depending on whether the array has a backing buffer.
   return content.length === 0 ? hash : crc32(content, hash)
 }

@@ -37,8 +37,8 @@ export class Losses implements ScrubberHooks {
     })
   }
 
-  get mayBeOld(): boolean {
-    return this.#options.kv.mayBeOld
+  get allowsUnchecksummed(): boolean {
+    return this.#options.kv.allowsUnchecksummed
   }
 
   /** Synchronously reports the losses recorded by earlier processes. */

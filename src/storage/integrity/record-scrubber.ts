@@ -88,7 +88,7 @@ export class RecordScrubber implements Scrubber {
     let bytes = 0
     for (const [key, value] of entries) {
       bytes += key.length + value.length
-      if (verifyChecksum(key, value, hooks.mayBeOld) !== undefined) this.#reported.delete(key)
+      if (verifyChecksum(key, value, hooks.allowsUnchecksummed) !== undefined) this.#reported.delete(key)
       else if (!this.#reported.has(key)) {
         this.#reported.add(key)
         this.#findings++

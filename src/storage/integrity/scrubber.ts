@@ -14,7 +14,7 @@ export interface Loss {
 
 export interface ScrubberHooks {
   /** Whether the engine may contain format 1 values, which have no checksum. */
-  readonly mayBeOld: boolean
+  readonly allowsUnchecksummed: boolean
   /** Reports corruption, whether or not it affects a replica. */
   found(reason: string): void
   /** Reports the end of a complete pass. */

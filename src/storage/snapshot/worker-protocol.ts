@@ -13,7 +13,7 @@ import type { Destruction } from './range-changer.ts'
 export interface WorkerDatabase {
   readonly level: LevelOptions
   /** The engine may have format 1 values, without checksums. */
-  readonly mayBeOld: boolean
+  readonly allowsUnchecksummed: boolean
 }
 
 export interface ExportTask {

@@ -107,11 +107,11 @@ export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
 /** `run` returns the group's new batch sequence numbers. */
 async function attempt(
   action: string,
-  { level, mayBeOld }: WorkerDatabase,
+  { level, allowsUnchecksummed }: WorkerDatabase,
   run: (kv: ChecksummedKvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
-    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), mayBeOld)
+    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), allowsUnchecksummed)
     try {
       return { ok: true, links: await run(kv) }
     } finally {

@@ -24,7 +24,7 @@ export function inventoryOf(
     store: store.id,
     info: store.options.info,
     known: knownStores(store, journal),
-    givenUp: journal.givenUp,
+    fencedIncarnations: journal.fencedIncarnations,
     replicas: replicas.slice(0, REPLICAS_MAX).map((replica) => inventoryEntry(replica, nowMs)),
     hasMore: replicas.length > REPLICAS_MAX,
     damaged: [...store.damaged].map(([shard, reason]) => ({ shard, reason })),
@@ -61,6 +61,6 @@ function inventoryEntry(replica: Replica, nowMs: number): InventoryEntry {
     leader: leaderStore,
     leaderlessMs: leaderlessSinceMs === undefined ? 0 : nowMs - leaderlessSinceMs,
     merging: merging?.target,
-    isBare: replica.installing || !replica.isInitialised,
+    lacksState: replica.installing || !replica.isInitialised,
   }
 }

@@ -47,39 +47,39 @@ export class StoreRecovery {
    * committed.
    */
   get isInProgress(): boolean {
-    return this.#hasStarted || this.#journal.givenUp.length > 0 || this.#journal.reports.length > 0
+    return this.#hasStarted || this.#journal.fencedIncarnations.length > 0 || this.#journal.reports.length > 0
   }
 
   handle(call: Call, step: RecoveryStep): void {
     switch (step.kind) {
-      case 'survey':
+      case 'inventory':
         call.respond({
           kind: 'survey',
           survey: inventoryOf(this.#store, this.#journal, step.after, this.#parts.settings()),
         })
         return
-      case 'give-up':
+      case 'fence':
         this.#fence(call, step)
         return
-      case 'note':
+      case 'report':
         this.#respond(call, 0, this.#journal.addReport(step.report))
         return
-      case 'settle': {
+      case 'force-commit': {
         const replica = this.#replica(call, step)
         if (replica !== undefined) this.#forceCommit(call, replica)
         return
       }
-      case 'yield': {
+      case 'vote': {
         const replica = this.#replica(call, step)
-        if (replica !== undefined) this.#yield(call, replica, step)
+        if (replica !== undefined) this.#vote(call, replica, step)
         return
       }
-      case 'renew': {
+      case 'force-configuration': {
         const replica = this.#replica(call, { shard: step.shard.id, replica: step.replica })
         if (replica !== undefined) this.#forceConfiguration(call, replica, step)
         return
       }
-      case 'found':
+      case 'bootstrap':
         this.#recreateEmpty(call, step)
         return
       default:
@@ -87,7 +87,7 @@ export class StoreRecovery {
     }
   }
 
-  #fence(call: Call, { stores, atMs }: Step<'give-up'>): void {
+  #fence(call: Call, { stores, atMs }: Step<'fence'>): void {
     if (stores.some(({ store }) => store === this.#store.id)) {
       respondWithError(call, invalidChange(0, `store ${this.#store.id} is running and cannot be declared lost`))
       return
@@ -141,15 +141,15 @@ export class StoreRecovery {
     // This includes entries that are still being written.
     raft.commitAll()
     this.#store.loop.wake(replica)
-    this.#when(call, replica, () => isSettled(replica))
+    this.#respondWhen(call, replica, () => isFullyApplied(replica))
   }
 
   /** Polls until the condition holds. At the deadline it responds with NOT_READY, and the coordinator retries. */
-  #when(call: Call, replica: Replica, condition: () => boolean): void {
+  #respondWhen(call: Call, replica: Replica, condition: () => boolean): void {
     const { clock } = this.#store.options
     if (condition()) call.respond(DONE)
     else if (clock.nowMs() < call.deadlineMs - POLL_MS && !replica.isRetired)
-      clock.after(POLL_MS, () => this.#when(call, replica, condition))
+      clock.after(POLL_MS, () => this.#respondWhen(call, replica, condition))
     else
       respondWithError(
         call,
@@ -157,7 +157,7 @@ export class StoreRecovery {
       )
   }
 
-  #yield(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'yield'>): void {
+  #vote(call: Call, replica: Replica, { to, term, lastIndex, lastTerm }: Step<'vote'>): void {
     const { loop } = this.#store
     // Mark the request as a leadership transfer, so that an earlier leader's lease cannot block the vote.
     const log = { lastLogIndex: lastIndex, lastLogTerm: lastTerm }
@@ -176,17 +176,17 @@ export class StoreRecovery {
     })
   }
 
-  #forceConfiguration(call: Call, replica: Replica, step: Step<'renew'>): void {
+  #forceConfiguration(call: Call, replica: Replica, step: Step<'force-configuration'>): void {
     const { raft, group } = replica
     const { term, votedFor, lastIndex, lastTerm } = raft.status()
-    const isAsSeen = lastIndex === step.lastIndex && lastTerm === step.lastTerm && isSettled(replica)
+    const isUnchanged = lastIndex === step.lastIndex && lastTerm === step.lastTerm && isFullyApplied(replica)
     const mayLead = term < step.term || (term === step.term && (votedFor === 0 || votedFor === replica.id))
     const [problem] = shardProblems(step.shard)
-    if (!isAsSeen || !mayLead || problem !== undefined) {
+    if (!isUnchanged || !mayLead || problem !== undefined) {
       respondWithError(call, notReady(group, `shard ${group} has changed since the recovery was planned`))
       return
     }
-    const record = this.#renewed(replica, step)
+    const record = this.#forcedRecord(replica, step)
     const { loop, options } = this.#store
     const durable = (): Promise<void> => new Promise((resolve) => loop.writeSoon(resolve))
     options.events.emit({
@@ -202,7 +202,7 @@ export class StoreRecovery {
     this.#respond(call, group, this.#parts.creation.forceConfiguration(replica, record, durable))
   }
 
-  #renewed(replica: Replica, { shard, term, index }: Step<'renew'>): StateRecord {
+  #forcedRecord(replica: Replica, { shard, term, index }: Step<'force-configuration'>): StateRecord {
     const machine = this.#store.options.createMachine(shard, replica.machine.save())
     machine.skipAhead?.(this.#store.options.clock.wallMs())
     const learners = shard.replicas.filter(({ id }) => id !== replica.id).map(({ id }) => id)
@@ -219,7 +219,7 @@ export class StoreRecovery {
     }
   }
 
-  #recreateEmpty(call: Call, { shard, replica, machine }: Step<'found'>): void {
+  #recreateEmpty(call: Call, { shard, replica, machine }: Step<'bootstrap'>): void {
     const { table, creation } = this.#parts
     const present = this.#store.replicas.get(shard.id)
     if (present?.id === replica) {
@@ -243,6 +243,6 @@ function bootstrapRejection(shard: Shard, hasStarted: boolean): string | undefin
 }
 
 /** Returns whether the replica's whole log is durable and applied. */
-function isSettled({ raft, appliedIndex, queue }: Replica): boolean {
+function isFullyApplied({ raft, appliedIndex, queue }: Replica): boolean {
   return appliedIndex === raft.lastIndex && appliedIndex >= INITIAL_INDEX && !raft.isWriting && queue.isEmpty
 }

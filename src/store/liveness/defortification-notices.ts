@@ -8,7 +8,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import type { DefortificationNotice } from '../../protocol/index.ts'
 
 /** After this long without contact, notices are sent only when the peer requests support again. */
-const REPEATED_MS = 10_000
+const RESEND_MS = 10_000
 
 interface PendingNotices {
   /** The latest notice per replica, which bounds the map while a peer is down. */
@@ -25,13 +25,13 @@ export class DefortificationNotices {
     const all = this.#pending.get(store)?.notices ?? new Map<string, DefortificationNotice>()
     const name = `${notice.group} ${notice.replica}`
     if (notice.term >= (all.get(name)?.term ?? 0)) all.set(name, notice)
-    this.#pending.set(store, { notices: all, firstId: undefined, untilMs: nowMs + REPEATED_MS })
+    this.#pending.set(store, { notices: all, firstId: undefined, untilMs: nowMs + RESEND_MS })
   }
 
   /** Resumes resending, because this store is about to renew its support of the peer. */
-  renewing(store: StoreId, nowMs: number): void {
+  resume(store: StoreId, nowMs: number): void {
     const pending = this.#pending.get(store)
-    if (pending !== undefined) pending.untilMs = nowMs + REPEATED_MS
+    if (pending !== undefined) pending.untilMs = nowMs + RESEND_MS
   }
 
   /** Returns the stores that must receive notices now. */

@@ -18,8 +18,7 @@ import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.
  * Store liveness and leader fortification, which replace per-group heartbeats. A fortified follower supports its leader
  * for as long as its store supports the leader's store. This costs each pair of stores a few messages per second,
  * regardless of the number of groups. An idle fortified group quiesces and gets no ticks, and a leader with a
- * supporting quorum serves lease reads (`leasedReadIndex`). On the wire, `watch` requests fortification, `watching`
- * confirms it, `series` is the support epoch and `notices` lists de-fortification notices.
+ * supporting quorum serves lease reads (`leasedReadIndex`).
  *
  * When support expires, the supporting store wakes the affected replicas, which hold elections. A leader that steps
  * down and a member that is removed must send a notice, because their store remains live. Notices are resent until
@@ -30,7 +29,7 @@ import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.
 export interface LivenessOptions {
   readonly storeId: StoreId
   readonly clock: Clock
-  readonly passed: SuspendAwareClock
+  readonly suspendAwareClock: SuspendAwareClock
   readonly random: Random
   readonly transport: Pick<Transport, 'send' | 'isAbsent' | 'isTaken' | 'joinFramesTo' | 'selector'>
   readonly replicas: ReadonlyMap<number, Replica>
@@ -40,9 +39,9 @@ export interface LivenessOptions {
   readonly isLeasing: boolean
   readonly wake: (replica: Replica) => void
   /** Stops a replica whose stored state contradicts what it has acknowledged to its leader. */
-  readonly contain: (replica: Replica, error: unknown) => void
+  readonly isolateFault: (replica: Replica, error: unknown) => void
   /** Whether a log write has stalled. Such a store stops requesting support, so that it loses its leaderships. */
-  readonly isStuck: () => boolean
+  readonly isLogStalled: () => boolean
 }
 
 const REQUEST_INTERVAL_MS = 200
@@ -63,7 +62,7 @@ const GROUPS_MAX = 2_000
 /** Staggers the campaigns of a group's members by the duration of an election. */
 const TICKS_PER_RANK = 2
 const NO_REPLICAS: readonly ReplicaId[] = []
-const FRAMES: SupportItem = { kind: 'frames', inOneMessage: 2 }
+const FRAMES: SupportItem = { kind: 'frames', framesPerMessage: 2 }
 
 export class StoreLiveness {
   readonly #options: LivenessOptions
@@ -72,7 +71,7 @@ export class StoreLiveness {
   readonly #notices = new DefortificationNotices()
   readonly #fortifyRequests = new Map<StoreId, FortifiedGroup[]>()
   /** By group, the time until which a promise made by an earlier replica or process may still be in force. */
-  readonly #bound = new Map<number, number>()
+  readonly #inheritedUntilMs = new Map<number, number>()
   /** Stores that had no subscriber at the broker and have been silent since. */
   readonly #absent = new Set<StoreId>()
   #restartedUntilMs = Number.NEGATIVE_INFINITY
@@ -92,7 +91,7 @@ export class StoreLiveness {
 
   constructor(options: LivenessOptions) {
     this.#options = options
-    this.#table = new SupportTable(options.clock, options.passed, options.random)
+    this.#table = new SupportTable(options.clock, options.suspendAwareClock, options.random)
   }
 
   // Replica lifecycle
@@ -106,9 +105,9 @@ export class StoreLiveness {
    * Whether a new replica of this group may be bound by an earlier promise. If so, it must not vote or campaign yet.
    */
   mayHaveFortified(group: number): boolean {
-    const untilMs = Math.max(this.#bound.get(group) ?? Number.NEGATIVE_INFINITY, this.#restartedUntilMs)
+    const untilMs = Math.max(this.#inheritedUntilMs.get(group) ?? Number.NEGATIVE_INFINITY, this.#restartedUntilMs)
     if (this.#options.clock.nowMs() >= untilMs) return false
-    this.#bound.set(group, untilMs)
+    this.#inheritedUntilMs.set(group, untilMs)
     return true
   }
 
@@ -119,7 +118,7 @@ export class StoreLiveness {
   /** Handles the removal of a replica: peers must stop relying on it, and a successor must honour its promises. */
   replicaRemoved(replica: Replica): void {
     const { raft, group } = replica
-    if (raft.isFortifying) this.#bound.set(group, this.#options.clock.nowMs() + INHERITED_PROMISE_MS)
+    if (raft.isFortifying) this.#inheritedUntilMs.set(group, this.#options.clock.nowMs() + INHERITED_PROMISE_MS)
     if (raft.isFortifying && replica.fortification !== undefined)
       this.#notify(replica.fortification.store, { group, replica: replica.id, term: replica.fortification.term })
     // The Raft core may have changed role before the loop has observed it.
@@ -142,7 +141,7 @@ export class StoreLiveness {
 
   /** Returns the time until a tick is needed: the next request is due, or support expires. */
   idleMs(nowMs: number): number {
-    if (this.#hasNewNotice || this.#bound.size > 0) return 0
+    if (this.#hasNewNotice || this.#inheritedUntilMs.size > 0) return 0
     return Math.max(0, Math.min(this.#requestedMs + this.#requestIntervalMs - nowMs, this.#table.idleMs()))
   }
 
@@ -152,7 +151,7 @@ export class StoreLiveness {
     this.#expire()
     for (const store of this.#table.takeLapsed()) this.#dropSupportersOn(store)
     this.#expireInherited(nowMs)
-    if ((this.#hasNewNotice || nowMs - this.#requestedMs >= this.#requestIntervalMs) && !this.#options.isStuck())
+    if ((this.#hasNewNotice || nowMs - this.#requestedMs >= this.#requestIntervalMs) && !this.#options.isLogStalled())
       this.#sendRequests(nowMs)
   }
 
@@ -187,11 +186,11 @@ export class StoreLiveness {
 
   /** Releases groups whose inherited promises have expired. */
   #expireInherited(nowMs: number): void {
-    if (this.#bound.size === 0) return
+    if (this.#inheritedUntilMs.size === 0) return
     const free = new Set<number>()
-    for (const [group, untilMs] of this.#bound) if (nowMs >= untilMs) free.add(group)
+    for (const [group, untilMs] of this.#inheritedUntilMs) if (nowMs >= untilMs) free.add(group)
     if (free.size === 0) return
-    for (const group of free) this.#bound.delete(group)
+    for (const group of free) this.#inheritedUntilMs.delete(group)
     this.#release(({ group, fortification }) => fortification === undefined && free.has(group))
     for (const group of free) {
       const { raft, fortification } = this.#options.replicas.get(group) ?? {}
@@ -200,16 +199,16 @@ export class StoreLiveness {
   }
 
   #release(isAffected: (replica: Replica) => boolean, graceMs = 0): void {
-    const laterTicks = Math.ceil(graceMs / this.#options.tickMs)
+    const graceTicks = Math.ceil(graceMs / this.#options.tickMs)
     for (const replica of this.#options.replicas.values())
-      if (replica.raft.isFortifying && isAffected(replica)) this.#releaseOne(replica, laterTicks)
+      if (replica.raft.isFortifying && isAffected(replica)) this.#releaseOne(replica, graceTicks)
   }
 
-  #releaseOne(replica: Replica, laterTicks: number): void {
+  #releaseOne(replica: Replica, graceTicks: number): void {
     replica.fortification = undefined
     // An inherited promise ends only by expiry.
-    if (this.#bound.has(replica.group)) return
-    replica.raft.defortify(this.#delayTicks(replica) + laterTicks)
+    if (this.#inheritedUntilMs.has(replica.group)) return
+    replica.raft.defortify(this.#delayTicks(replica) + graceTicks)
     this.#options.wake(replica)
   }
 
@@ -220,7 +219,7 @@ export class StoreLiveness {
   }
 
   /** Wakes the leaders with a member on a store that has started or resumed its support. */
-  #returned(store: StoreId): void {
+  #wakeLeadersWithMemberOn(store: StoreId): void {
     const { replicas, wake } = this.#options
     for (const replica of replicas.values())
       if (replica.isLeader && !replica.isTicking && replica.replicaOn(store) !== undefined) wake(replica)
@@ -235,7 +234,7 @@ export class StoreLiveness {
 
   // Support between stores
 
-  /** When another store last answered a request for support. */
+  /** When another store last responded to a request for support. */
   get respondedMs(): number {
     return this.#respondedMs
   }
@@ -243,9 +242,9 @@ export class StoreLiveness {
   #sendRequests(nowMs: number): void {
     this.#requestedMs = nowMs
     this.#hasNewNotice = false
-    const arePeersOld = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
-    if (nowMs - this.#peersMs >= (arePeersOld ? PEERS_TTL_MS : UNCHANGED_PEERS_TTL_MS)) this.#findPeers(nowMs)
-    for (const store of this.#responses.keys()) this.#notices.renewing(store, nowMs)
+    const arePeersStale = this.#havePeersChanged || this.#options.replicas.size !== this.#groups
+    if (nowMs - this.#peersMs >= (arePeersStale ? PEERS_TTL_MS : UNCHANGED_PEERS_TTL_MS)) this.#findPeers(nowMs)
+    for (const store of this.#responses.keys()) this.#notices.resume(store, nowMs)
     const notified = this.#notices.due(nowMs)
     const targets = notified.length === 0 ? this.#peers : new Set([...this.#peers, ...notified])
     if (targets.size === 0) return
@@ -289,10 +288,10 @@ export class StoreLiveness {
   receive(from: StoreId, bytes: Uint8Array): void {
     this.#absent.delete(from)
     const item = decodeSupportItem(bytes)
-    if (item?.kind === 'watch') this.#onFortifyRequest(from, item.groups)
-    else if (item?.kind === 'watching') this.#onFortifyResponse(from, item.series, item.groups)
+    if (item?.kind === 'fortify') this.#onFortifyRequest(from, item.groups)
+    else if (item?.kind === 'fortified') this.#onFortifyResponse(from, item.supportEpoch, item.groups)
     else if (item?.kind === 'frames') {
-      if (item.inOneMessage > 1) this.#options.transport.joinFramesTo(from)
+      if (item.framesPerMessage > 1) this.#options.transport.joinFramesTo(from)
     } else if (item?.kind === 'exchange') {
       // Apply notices before renewing support.
       for (const notice of item.notices) this.#onNotice(from, notice)
@@ -303,18 +302,18 @@ export class StoreLiveness {
       if (response === undefined) return
       this.#responses.set(from, response)
       // Piggyback the response on our own request if that is due soon.
-      if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS && !this.#options.isStuck()) this.#sendRequests(nowMs)
-      else if (this.#isDistant(from) && !this.#options.isStuck())
+      if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS && !this.#options.isLogStalled()) this.#sendRequests(nowMs)
+      else if (this.#isDistant(from) && !this.#options.isLogStalled())
         this.#send(from, { kind: 'exchange', request: undefined, response, notices: [] })
     }
   }
 
   #onResponse(from: StoreId, response: SupportResponse): void {
-    const series = this.#table.epochOf(from)
+    const supportEpoch = this.#table.epochOf(from)
     if (!this.#table.onResponse(from, response)) return
     this.#respondedMs = this.#options.clock.nowMs()
-    if (series === undefined) this.#returned(from)
-    else if (series !== response.series) this.#dropSupportersOn(from)
+    if (supportEpoch === undefined) this.#wakeLeadersWithMemberOn(from)
+    else if (supportEpoch !== response.supportEpoch) this.#dropSupportersOn(from)
     this.#notices.onResponse(from, response.id)
   }
 
@@ -337,10 +336,10 @@ export class StoreLiveness {
   // Fortification
 
   /**
-   * Whether this replica can quiesce. If `watch` is set (a heartbeat is due), a leader queues fortification requests
-   * for members that are not fortified or lack the commit index.
+   * Whether this replica can quiesce. If a heartbeat is due, a leader queues fortification requests for members that
+   * are not fortified or lack the commit index.
    */
-  tryQuiesce(replica: Replica, watch: boolean): boolean {
+  tryQuiesce(replica: Replica, isHeartbeatDue: boolean): boolean {
     const { raft, shard } = replica
     if (!raft.isLeader) return raft.isFortifying
     const { commitIndex, term } = raft
@@ -352,10 +351,10 @@ export class StoreLiveness {
         unreachable = [...unreachable, id]
         continue
       }
-      const watcher = replica.supporters.get(id)
-      if (watcher !== undefined && watcher.term === term && watcher.index === commitIndex) continue
+      const supporter = replica.supporters.get(id)
+      if (supporter !== undefined && supporter.term === term && supporter.index === commitIndex) continue
       isFortified = false
-      if (!watch || this.#table.epochOf(store) === undefined) continue
+      if (!isHeartbeatDue || this.#table.epochOf(store) === undefined) continue
       const entry = { group: replica.group, leader: replica.id, member: id, term, index: raft.committedAt(id) }
       const groups = this.#fortifyRequests.get(store)
       if (groups === undefined) this.#fortifyRequests.set(store, [entry])
@@ -375,26 +374,26 @@ export class StoreLiveness {
   flush(): void {
     for (const [store, groups] of this.#fortifyRequests) {
       for (let i = 0; i < groups.length; i += GROUPS_MAX)
-        this.#send(store, { kind: 'watch', groups: groups.slice(i, i + GROUPS_MAX) })
+        this.#send(store, { kind: 'fortify', groups: groups.slice(i, i + GROUPS_MAX) })
     }
     this.#fortifyRequests.clear()
   }
 
   #onFortifyRequest(from: StoreId, groups: readonly FortifiedGroup[]): void {
-    const series = this.#table.grantedTo(from)
-    if (series === undefined) return
+    const supportEpoch = this.#table.grantedTo(from)
+    if (supportEpoch === undefined) return
     const fortified = groups.filter((each) => this.#fortify(from, each))
-    if (fortified.length > 0) this.#send(from, { kind: 'watching', series, groups: fortified })
+    if (fortified.length > 0) this.#send(from, { kind: 'fortified', supportEpoch, groups: fortified })
   }
 
   #fortify(from: StoreId, { group, leader, member, term, index }: FortifiedGroup): boolean {
-    const { replicas, wake, contain } = this.#options
+    const { replicas, wake, isolateFault } = this.#options
     const replica = replicas.get(group)
     if (replica === undefined || replica.id !== member || replica.installing) return false
     try {
       if (!replica.raft.fortify(leader, term, index)) return false
     } catch (error) {
-      contain(replica, error)
+      isolateFault(replica, error)
       return false
     }
     replica.fortification = { store: from, leader, term }
@@ -402,14 +401,14 @@ export class StoreLiveness {
     return true
   }
 
-  #onFortifyResponse(from: StoreId, series: number, groups: readonly FortifiedGroup[]): void {
+  #onFortifyResponse(from: StoreId, supportEpoch: number, groups: readonly FortifiedGroup[]): void {
     // The support epoch has ended or is not yet known here. The request will be repeated.
-    if (this.#table.epochOf(from) !== series) return
+    if (this.#table.epochOf(from) !== supportEpoch) return
     for (const { group, leader, member, term, index } of groups) {
       const replica = this.#options.replicas.get(group)
       if (replica?.id !== leader || !replica.raft.isLeader || replica.raft.term !== term) continue
       if (replica.storeOf(member) !== from) continue
-      replica.supporters.set(member, { series, term, index })
+      replica.supporters.set(member, { supportEpoch, term, index })
       replica.raft.setFortifiedBy(member, true)
     }
   }
@@ -429,10 +428,10 @@ export class StoreLiveness {
   #supportedReadIndex(replica: Replica): number | undefined {
     const { term } = replica.raft
     return replica.raft.supportedReadIndex((member) => {
-      const watcher = replica.supporters.get(member)
+      const supporter = replica.supporters.get(member)
       const store = replica.storeOf(member)
-      if (watcher === undefined || watcher.term !== term || store === undefined) return false
-      return this.#table.isSupportedBy(store, watcher.series)
+      if (supporter === undefined || supporter.term !== term || store === undefined) return false
+      return this.#table.isSupportedBy(store, supporter.supportEpoch)
     })
   }
 }

@@ -9,8 +9,8 @@ import type { SupportRequest, SupportResponse } from '../../protocol/index.ts'
  * of network delay. For the same reason, a machine suspension counts as elapsed time for the requester
  * (`SuspendAwareClock`) but not for the supporter.
  *
- * A support epoch (`series`) is one uninterrupted period of support. The supporter starts a new one after expiry or a
- * restart, which invalidates fortifications of the earlier epoch.
+ * A support epoch is one uninterrupted period of support. The supporter starts a new one after expiry or a restart,
+ * which invalidates fortifications of the earlier epoch.
  */
 
 /**
@@ -29,7 +29,7 @@ export const INHERITED_PROMISE_MS = SUPPORT_MS / 0.9
  * Other traffic extends support to at most this long after the request. It must expire before the requester resumes
  * heartbeats.
  */
-const STRETCHED_MS = 700
+const EXTENDED_MS_MAX = 700
 /**
  * Heartbeats resume after this long without a response. Safety does not depend on it, so it tolerates a few late
  * responses.
@@ -37,20 +37,20 @@ const STRETCHED_MS = 700
 const LAPSED_MS = 2 * SUPPORT_MS
 const REQUESTS_RETAINED = 16
 /** The longest interval between requests that counts as punctual. */
-const PUNCTUAL_PACE_MS = 260
+const PUNCTUAL_INTERVAL_MS = 260
 /** The interval assumed for a store with no history. */
-const UNKNOWN_PACE_MS = 360
+const ASSUMED_INTERVAL_MS = 360
 /** Decay per request; the half-life is about 30 seconds. */
 const DECAY = 0.995
 const GRACE_MS_MAX = 1_000
 /** A longer interval earns no more grace and would only take longer to decay. */
-const PACE_MS_MAX = PUNCTUAL_PACE_MS + GRACE_MS_MAX / 2
+const INTERVAL_MS_MAX = PUNCTUAL_INTERVAL_MS + GRACE_MS_MAX / 2
 /** After this long without a request, ask the broker whether the store's process is gone. */
 const OVERDUE_MS = 320
 
 interface Granted {
   readonly instanceId: number
-  readonly series: number
+  readonly supportEpoch: number
   requestedMs: number
   /** The end of the promise that the requester may rely on. */
   promisedMs: number
@@ -67,7 +67,7 @@ interface Granted {
 }
 
 interface Received {
-  series: number
+  supportEpoch: number
   /** The id of the latest request that got a response. */
   id: number
   requestedMs: number
@@ -83,21 +83,21 @@ interface SentRequest {
 
 export class SupportTable {
   readonly #clock: Clock
-  readonly #passed: SuspendAwareClock
+  readonly #suspendAwareClock: SuspendAwareClock
   readonly #instanceId: number
-  #series: number
+  #lastEpoch: number
   #lastId = 0
   #requests: SentRequest[] = []
   readonly #granted = new Map<StoreId, Granted>()
   /** By store, a decaying maximum of the interval between its requests, in milliseconds. */
-  readonly #pace = new Map<StoreId, number>()
+  readonly #slowestIntervalMs = new Map<StoreId, number>()
   readonly #received = new Map<StoreId, Received>()
 
-  constructor(clock: Clock, passed: SuspendAwareClock, random: Random) {
+  constructor(clock: Clock, suspendAwareClock: SuspendAwareClock, random: Random) {
     this.#clock = clock
-    this.#passed = passed
-    this.#instanceId = anyNumber(random)
-    this.#series = anyNumber(random)
+    this.#suspendAwareClock = suspendAwareClock
+    this.#instanceId = randomId(random)
+    this.#lastEpoch = randomId(random)
   }
 
   // Support received
@@ -105,19 +105,19 @@ export class SupportTable {
   /** Creates one request, to be sent to all peers. */
   createRequest(): SupportRequest {
     const id = ++this.#lastId
-    this.#requests.push({ id, ms: this.#passed.nowMs() })
+    this.#requests.push({ id, ms: this.#suspendAwareClock.nowMs() })
     if (this.#requests.length > REQUESTS_RETAINED) this.#requests.shift()
     return { instanceId: this.#instanceId, id, forMs: SUPPORT_MS }
   }
 
   /** Records a response. Returns false if it is stale or a duplicate. */
-  onResponse(store: StoreId, { instanceId, id, series }: SupportResponse): boolean {
+  onResponse(store: StoreId, { instanceId, id, supportEpoch }: SupportResponse): boolean {
     const request = this.#requests.find((each) => each.id === id)
     const known = this.#received.get(store)
     if (instanceId !== this.#instanceId || request === undefined || (known !== undefined && known.id >= id))
       return false
     this.#received.set(store, {
-      series,
+      supportEpoch,
       id,
       requestedMs: request.ms,
       lapsesMs: request.ms + LAPSED_MS,
@@ -128,19 +128,19 @@ export class SupportTable {
 
   /** The last known epoch of a store's support. Sufficient for suppressing heartbeats, but not for lease reads. */
   epochOf(store: StoreId): number | undefined {
-    return this.#received.get(store)?.series
+    return this.#received.get(store)?.supportEpoch
   }
 
   /** Whether a store's support in this epoch is guaranteed to be in force now. */
-  isSupportedBy(store: StoreId, series: number): boolean {
+  isSupportedBy(store: StoreId, supportEpoch: number): boolean {
     const received = this.#received.get(store)
-    if (received === undefined || received.series !== series) return false
-    return this.#passed.nowMs() - received.requestedMs < USABLE_MS
+    if (received === undefined || received.supportEpoch !== supportEpoch) return false
+    return this.#suspendAwareClock.nowMs() - received.requestedMs < USABLE_MS
   }
 
   /** Removes and returns the stores whose responses have lapsed. */
   takeLapsed(): StoreId[] {
-    const nowMs = this.#passed.nowMs()
+    const nowMs = this.#suspendAwareClock.nowMs()
     return takeFrom(this.#received, ({ lapsesMs }) => nowMs >= lapsesMs)
   }
 
@@ -152,11 +152,11 @@ export class SupportTable {
     // Reject a longer promise, which this release could not honour across a restart.
     if (forMs > SUPPORT_MS) return undefined
     const untilMs = nowMs + forMs
-    const given = this.#granted.get(store)
-    if (given === undefined)
+    const granted = this.#granted.get(store)
+    if (granted === undefined)
       this.#granted.set(store, {
         instanceId,
-        series: ++this.#series,
+        supportEpoch: ++this.#lastEpoch,
         requestedMs: nowMs,
         promisedMs: untilMs,
         untilMs,
@@ -164,19 +164,19 @@ export class SupportTable {
         isReplaced: false,
         isExtendedForStall: false,
       })
-    else if (given.instanceId !== instanceId) {
-      given.isReplaced = true
+    else if (granted.instanceId !== instanceId) {
+      granted.isReplaced = true
       return undefined
     } else {
-      const slowestMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) * DECAY
-      this.#pace.set(store, Math.max(slowestMs, Math.min(PACE_MS_MAX, nowMs - given.requestedMs)))
-      given.requestedMs = nowMs
-      given.promisedMs = untilMs
-      given.untilMs = untilMs
-      given.silence = 'none'
-      given.isExtendedForStall = false
+      const slowestMs = (this.#slowestIntervalMs.get(store) ?? ASSUMED_INTERVAL_MS) * DECAY
+      this.#slowestIntervalMs.set(store, Math.max(slowestMs, Math.min(INTERVAL_MS_MAX, nowMs - granted.requestedMs)))
+      granted.requestedMs = nowMs
+      granted.promisedMs = untilMs
+      granted.untilMs = untilMs
+      granted.silence = 'none'
+      granted.isExtendedForStall = false
     }
-    return { instanceId, id, series: given?.series ?? this.#series }
+    return { instanceId, id, supportEpoch: granted?.supportEpoch ?? this.#lastEpoch }
   }
 
   /**
@@ -184,10 +184,10 @@ export class SupportTable {
    * stalled disk keeps sending but stops requesting support.
    */
   recordTraffic(store: StoreId): void {
-    const given = this.#granted.get(store)
-    if (given === undefined || given.isReplaced || given.silence === 'gone') return
+    const granted = this.#granted.get(store)
+    if (granted === undefined || granted.isReplaced || granted.silence === 'gone') return
     const nowMs = this.#clock.nowMs()
-    given.untilMs = Math.max(given.untilMs, Math.min(nowMs + SUPPORT_MS, given.requestedMs + STRETCHED_MS))
+    granted.untilMs = Math.max(granted.untilMs, Math.min(nowMs + SUPPORT_MS, granted.requestedMs + EXTENDED_MS_MAX))
   }
 
   /**
@@ -197,12 +197,12 @@ export class SupportTable {
    */
   onLocalStall(): void {
     const untilMs = this.#clock.nowMs() + SUPPORT_MS
-    for (const given of this.#granted.values()) {
-      if (given.isExtendedForStall || given.isReplaced || given.silence === 'gone') continue
-      given.isExtendedForStall = true
-      given.untilMs = Math.max(given.untilMs, untilMs)
+    for (const granted of this.#granted.values()) {
+      if (granted.isExtendedForStall || granted.isReplaced || granted.silence === 'gone') continue
+      granted.isExtendedForStall = true
+      granted.untilMs = Math.max(granted.untilMs, untilMs)
     }
-    const lapsesMs = this.#passed.nowMs() + LAPSED_MS
+    const lapsesMs = this.#suspendAwareClock.nowMs() + LAPSED_MS
     for (const received of this.#received.values()) {
       if (!received.isExtendedForStall) received.lapsesMs = lapsesMs
       received.isExtendedForStall = true
@@ -213,9 +213,9 @@ export class SupportTable {
   takeOverdue(): StoreId[] {
     const nowMs = this.#clock.nowMs()
     const overdue: StoreId[] = []
-    for (const [store, given] of this.#granted) {
-      if (given.silence !== 'none' || nowMs - given.requestedMs < OVERDUE_MS) continue
-      given.silence = 'overdue'
+    for (const [store, granted] of this.#granted) {
+      if (granted.silence !== 'none' || nowMs - granted.requestedMs < OVERDUE_MS) continue
+      granted.silence = 'overdue'
       overdue.push(store)
     }
     return overdue
@@ -227,10 +227,10 @@ export class SupportTable {
    * support has ended.
    */
   markAbsent(store: StoreId): boolean {
-    const given = this.#granted.get(store)
-    if (given?.silence !== 'overdue') return false
-    given.silence = 'gone'
-    given.untilMs = given.promisedMs
+    const granted = this.#granted.get(store)
+    if (granted?.silence !== 'overdue') return false
+    granted.silence = 'gone'
+    granted.untilMs = granted.promisedMs
     return true
   }
 
@@ -239,13 +239,13 @@ export class SupportTable {
    * only be overloaded, and elections would add to its load.
    */
   graceMs(store: StoreId): number {
-    const lateMs = (this.#pace.get(store) ?? UNKNOWN_PACE_MS) - PUNCTUAL_PACE_MS
+    const lateMs = (this.#slowestIntervalMs.get(store) ?? ASSUMED_INTERVAL_MS) - PUNCTUAL_INTERVAL_MS
     return Math.min(GRACE_MS_MAX, Math.max(0, 2 * lateMs))
   }
 
   /** The current epoch of the support given to a store. */
   grantedTo(store: StoreId): number | undefined {
-    return this.#granted.get(store)?.series
+    return this.#granted.get(store)?.supportEpoch
   }
 
   /** Milliseconds until `takeOverdue`, `takeExpired` or `takeLapsed` can return a store; 0 if one would now. */
@@ -254,8 +254,8 @@ export class SupportTable {
     const nowMs = this.#clock.nowMs()
     for (const { requestedMs, untilMs, silence } of this.#granted.values())
       idleMs = Math.min(idleMs, untilMs - nowMs, silence === 'none' ? requestedMs + OVERDUE_MS - nowMs : idleMs)
-    const passedMs = this.#passed.nowMs()
-    for (const { lapsesMs } of this.#received.values()) idleMs = Math.min(idleMs, lapsesMs - passedMs)
+    const suspendAwareMs = this.#suspendAwareClock.nowMs()
+    for (const { lapsesMs } of this.#received.values()) idleMs = Math.min(idleMs, lapsesMs - suspendAwareMs)
     return Math.max(0, idleMs)
   }
 
@@ -266,14 +266,14 @@ export class SupportTable {
   }
 }
 
-function takeFrom<T>(table: Map<StoreId, T>, isOver: (value: T) => boolean): StoreId[] {
-  const over: StoreId[] = []
-  for (const [store, value] of table) if (isOver(value)) over.push(store)
-  for (const store of over) table.delete(store)
-  return over
+function takeFrom<T>(table: Map<StoreId, T>, isExpired: (value: T) => boolean): StoreId[] {
+  const expired: StoreId[] = []
+  for (const [store, value] of table) if (isExpired(value)) expired.push(store)
+  for (const store of expired) table.delete(store)
+  return expired
 }
 
 /** 48 random bits, enough to be unique across processes. */
-function anyNumber(random: Random): number {
+function randomId(random: Random): number {
   return 1 + random.below(2 ** 24) * 2 ** 24 + random.below(2 ** 24)
 }

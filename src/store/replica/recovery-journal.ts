@@ -3,7 +3,7 @@ import type { FencedStore } from '../../protocol/index.ts'
 /** The port for persistent records of unsafe recoveries. The composition root supplies the file-based adapter. */
 export interface RecoveryJournal {
   /** The incarnations that this store has permanently fenced. */
-  readonly givenUp: readonly string[]
+  readonly fencedIncarnations: readonly string[]
   /** The stores known to this one, with their incarnations. */
   readonly known: readonly FencedStore[]
   /** The most recent recovery reports, oldest first. */
@@ -15,12 +15,12 @@ export interface RecoveryJournal {
 
 /** An in-memory adapter for stores without a persistent identity. */
 export class MemoryJournal implements RecoveryJournal {
-  givenUp: readonly string[] = []
+  fencedIncarnations: readonly string[] = []
   readonly known: readonly FencedStore[] = []
   reports: readonly string[] = []
 
   async fence(stores: readonly FencedStore[]): Promise<void> {
-    this.givenUp = [...this.givenUp, ...stores.map(({ incarnation }) => incarnation)]
+    this.fencedIncarnations = [...this.fencedIncarnations, ...stores.map(({ incarnation }) => incarnation)]
   }
 
   async addReport(report: string): Promise<void> {

@@ -68,7 +68,7 @@ export interface Fortification {
  * A follower that fortifies this leader for the duration of one support epoch. `index` is the commit index it knows.
  */
 export interface Supporter {
-  readonly series: number
+  readonly supportEpoch: number
   readonly term: number
   readonly index: number
 }

@@ -224,7 +224,7 @@ export class RequestHandler {
     if (request.kind === 'store-leaves') store.shutdown.onAnnouncement(call, request)
     else if (request.kind === 'store-room') store.reserve.onPeerState(call, request)
     else if (request.kind === 'recover') store.recovery.handle(call, request.step)
-    else call.respond({ kind: 'identity', life: store.options.identify?.(request.store) })
+    else call.respond({ kind: 'identity', instance: store.options.identify?.(request.store) })
   }
 
   #sendMap(call: Call, since: number): void {
@@ -427,7 +427,7 @@ export class RequestHandler {
         // The engine is unreadable or closing.
         this.#splitKeySearches--
         respondWithError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
-        if (corruptionIn(error) !== undefined) this.#store.loop.contain(replica, error)
+        if (corruptionIn(error) !== undefined) this.#store.loop.isolateFault(replica, error)
       },
     )
   }

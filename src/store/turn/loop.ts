@@ -65,7 +65,7 @@ interface PendingAppend {
 /** Maximum time for which append messages wait for a running log write. */
 const LATE_TURN_MS = 1
 /** A log write that takes this long indicates a stalled disk. */
-const STUCK_MS = 1_000
+const LOG_STALLED_MS = 1_000
 
 export class Loop {
   readonly stats: LoopStats = newLoopStats()
@@ -138,7 +138,7 @@ export class Loop {
     this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
     this.valueWindow = new ValueWindow(options.data, this.#applyReads, options.clock)
     this.#readLimiter = new ReadLimiter(options.formats, options.clock)
-    const passed = new SuspendAwareClock(options.clock)
+    const suspendAwareClock = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
     this.polls = new ChangePolls({
       clock: options.clock,
@@ -168,7 +168,7 @@ export class Loop {
     this.reads = new ReadScheduler(options.memory, options.clock, () => this.#fetcher.flush())
     this.#reader = new ReadServer(
       options,
-      passed,
+      suspendAwareClock,
       this.#fetcher,
       damaged,
       crash,
@@ -177,17 +177,17 @@ export class Loop {
       this.contention,
       this.reads,
     )
-    this.stale = new StaleReads(options.clock, passed, (replica, calls) => this.#serveStale(replica, calls), wake)
+    this.stale = new StaleReads(options.clock, suspendAwareClock, this.#serveStale.bind(this), wake)
     this.#heartbeatTicks = options.raft.heartbeatTicks
     this.liveness = new StoreLiveness({
       ...options,
-      passed,
+      suspendAwareClock,
       electionMs: options.raft.electionTicks * options.raft.tickMs,
       tickMs: options.raft.tickMs,
       isLeasing: options.raft.reads !== 'readIndex',
       wake,
-      contain: (replica, error) => this.contain(replica, error),
-      isStuck: () => this.#isStuck,
+      isolateFault: (replica, error) => this.isolateFault(replica, error),
+      isLogStalled: () => this.#isLogStalled,
     })
     this.#ticker = this.#newTicker()
   }
@@ -229,8 +229,8 @@ export class Loop {
     return this.#syncing ? this.#syncStartedMs : undefined
   }
 
-  get #isStuck(): boolean {
-    return this.#syncing && this.#clock.nowMs() - this.#syncStartedMs >= STUCK_MS
+  get #isLogStalled(): boolean {
+    return this.#syncing && this.#clock.nowMs() - this.#syncStartedMs >= LOG_STALLED_MS
   }
 
   stop(): void {
@@ -345,7 +345,7 @@ export class Loop {
       try {
         this.#process(replica)
       } catch (error) {
-        this.contain(replica, error)
+        this.isolateFault(replica, error)
       }
     }
     this.contention.endTurn()
@@ -377,7 +377,7 @@ export class Loop {
     try {
       replica.raft.step(message)
     } catch (error) {
-      this.contain(replica, error)
+      this.isolateFault(replica, error)
     }
   }
 
@@ -386,10 +386,10 @@ export class Loop {
     this.#elections.begin(this.#ticker.take(this.#nowMs), (replica) => this.#keepTicking(replica))
     this.traces.sweep(this.#nowMs)
     this.liveness.tick(this.#nowMs)
-    const isStuck = this.#isStuck
+    const isLogStalled = this.#isLogStalled
     for (const replica of this.#ticking) {
       // A leader with a stalled disk must stop sending heartbeats, so that another replica can take over.
-      if (isStuck && replica.raft.isLeader) continue
+      if (isLogStalled && replica.raft.isLeader) continue
       if (replica.isRetired || !this.#tickReplica(replica)) {
         replica.isTicking = false
         this.#ticking.delete(replica)
@@ -411,7 +411,7 @@ export class Loop {
       // A tick can encounter corruption, because a replica reads its unapplied entries before it campaigns.
       raft.tick()
     } catch (error) {
-      this.contain(replica, error)
+      this.isolateFault(replica, error)
     }
     if (raft.hasReady()) this.wake(replica)
     const isQuiescent = this.liveness.tryQuiesce(replica, (this.#ticks + replica.group) % this.#heartbeatTicks === 0)
@@ -464,7 +464,7 @@ export class Loop {
   }
 
   /** Confines corruption to the affected replica, and reports a rolled-back log. Rethrows any other error as a bug. */
-  contain(replica: Replica, error: unknown): void {
+  isolateFault(replica: Replica, error: unknown): void {
     if (error instanceof LogRollbackError) this.#hooks.logRolledBack(error.message)
     else this.#hooks.replicaDamaged(replica, corruptionIn(error) ?? rethrow(error))
   }

@@ -43,7 +43,7 @@ const GET_BYTES_MAX = LIMITS.answerValuesBytesMax + 64 * LIMITS.batchOpsMax
 export class ReadServer {
   readonly #data: DataStore
   readonly #clock: Clock
-  readonly #passed: SuspendAwareClock
+  readonly #suspendAwareClock: SuspendAwareClock
   readonly #fetcher: Fetcher
   readonly #crash: (error: unknown) => void
   readonly #damaged: (replica: Replica, reason: string) => void
@@ -56,7 +56,7 @@ export class ReadServer {
   /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
   constructor(
     { data, clock, time }: Pick<LoopOptions, 'data' | 'clock' | 'time'>,
-    passed: SuspendAwareClock,
+    suspendAwareClock: SuspendAwareClock,
     fetcher: Fetcher,
     damaged: (replica: Replica, reason: string) => void,
     crash: (error: unknown) => void,
@@ -73,7 +73,7 @@ export class ReadServer {
     this.#traces = traces
     this.#data = data
     this.#clock = clock
-    this.#passed = passed
+    this.#suspendAwareClock = suspendAwareClock
     this.#fetcher = fetcher
     this.#crash = crash
   }
@@ -297,7 +297,7 @@ export class ReadServer {
       if (replica.dataGeneration !== dataGeneration) respondWithError(call, replicaReplaced(replica.group))
       else call.respond({ kind: 'decision', clockMs, decision: row && decodeTransactionRecord(row) })
     }
-    this.#fetcher.fetch([transactionRecordRow(request)], run, (reason) =>
+    this.#fetcher.fetch([transactionRecordRow({ id: request.id, home: request.primaryKey })], run, (reason) =>
       this.#rejectCorrupt(replica, dataGeneration, call, reason),
     )
   }
@@ -349,7 +349,7 @@ export class ReadServer {
   #staleness(call: Call, asOfMs: number): number {
     const { request } = call
     if ((request.kind !== 'get' && request.kind !== 'scan') || request.consistency === 'linearizable') return 0
-    return ageMs(asOfMs, this.#passed.nowMs())
+    return ageMs(asOfMs, this.#suspendAwareClock.nowMs())
   }
 }
 

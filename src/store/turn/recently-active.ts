@@ -42,6 +42,6 @@ export function isFullScanRound(round: number, replicas: number): boolean {
 }
 
 /** Whether the replica is ticking, has a non-zero load, or leads a group with an unfortified member. */
-function isBusy({ isTicking, load, isLeader, supporters: watchers, shard }: Replica): boolean {
-  return isTicking || !load.isIdle || (isLeader && watchers.size < shard.replicas.length - 1)
+function isBusy({ isTicking, load, isLeader, supporters, shard }: Replica): boolean {
+  return isTicking || !load.isIdle || (isLeader && supporters.size < shard.replicas.length - 1)
 }

@@ -21,7 +21,7 @@ interface Waiting {
 
 export class StaleReads {
   readonly #clock: Clock
-  readonly #passed: SuspendAwareClock
+  readonly #suspendAwareClock: SuspendAwareClock
   readonly #serve: (replica: Replica, calls: readonly Call[]) => void
   readonly #wake: (replica: Replica) => void
   readonly #waiting = new Map<Replica, Waiting>()
@@ -29,12 +29,12 @@ export class StaleReads {
   /** `passed` is the clock by which staleness is measured. */
   constructor(
     clock: Clock,
-    passed: SuspendAwareClock,
+    suspendAwareClock: SuspendAwareClock,
     serve: (replica: Replica, calls: readonly Call[]) => void,
     wake: (replica: Replica) => void,
   ) {
     this.#clock = clock
-    this.#passed = passed
+    this.#suspendAwareClock = suspendAwareClock
     this.#serve = serve
     this.#wake = wake
   }
@@ -46,7 +46,7 @@ export class StaleReads {
       return
     }
     const isRefreshing = this.refresh(replica)
-    if (!isRefreshing || this.#passed.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS)
+    if (!isRefreshing || this.#suspendAwareClock.nowMs() - replica.freshness.asOfMs <= FRESH_ENOUGH_MS)
       this.#respond(replica, [call])
     else this.#wait(replica, call, nowMs)
   }
@@ -71,7 +71,7 @@ export class StaleReads {
   /** Starts a freshness round unless one was started recently. Returns whether a response can be expected. */
   refresh(replica: Replica): boolean {
     const { freshness } = replica
-    const nowMs = this.#passed.nowMs()
+    const nowMs = this.#suspendAwareClock.nowMs()
     if (replica.leaderStore === undefined || replica.isRetired) return false
     if (!freshness.wantsRound(nowMs)) return true
     const round = replica.raft.readIndex()

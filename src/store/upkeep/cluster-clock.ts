@@ -32,19 +32,19 @@ interface TimeSample {
 
 export class ClusterClock implements ClusterTime {
   readonly #clock: Clock
-  readonly #passed: SuspendAwareClock
+  readonly #suspendAwareClock: SuspendAwareClock
   #sample: TimeSample | undefined
   #usedMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#passed = new SuspendAwareClock(clock)
+    this.#suspendAwareClock = new SuspendAwareClock(clock)
   }
 
   low(): number | undefined {
     this.#usedMs = this.#clock.nowMs()
     const sample = this.#sample
-    if (sample === undefined || this.#passed.nowMs() - sample.receivedMs >= FRESH_MS) return undefined
+    if (sample === undefined || this.#suspendAwareClock.nowMs() - sample.receivedMs >= FRESH_MS) return undefined
     return this.#low(sample)
   }
 
@@ -55,7 +55,7 @@ export class ClusterClock implements ClusterTime {
   }
 
   get #sleptMs(): number {
-    return this.#passed.nowMs() - this.#clock.nowMs()
+    return this.#suspendAwareClock.nowMs() - this.#clock.nowMs()
   }
 
   #low({ ms, receivedAtMs }: TimeSample): number {
@@ -63,12 +63,12 @@ export class ClusterClock implements ClusterTime {
   }
 
   #high({ ms, requestedMs }: TimeSample): number {
-    return Math.ceil(ms + (this.#passed.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
+    return Math.ceil(ms + (this.#suspendAwareClock.nowMs() - requestedMs) * CLOCK_RATE_RATIO_MAX)
   }
 
   /** The timestamp to take before a request and pass to `observe`. */
   get requestedMs(): number {
-    return this.#passed.nowMs()
+    return this.#suspendAwareClock.nowMs()
   }
 
   /** For a heartbeat. */
@@ -82,7 +82,7 @@ export class ClusterClock implements ClusterTime {
 
   /** `ms` is undefined if the driver has not established cluster time. */
   observe(ms: number | undefined, requestedMs: number): void {
-    const receivedMs = this.#passed.nowMs()
+    const receivedMs = this.#suspendAwareClock.nowMs()
     // A delay this long means that the machine was suspended meanwhile.
     if (ms === undefined || receivedMs - requestedMs >= SLEPT_MS_MAX) return
     this.#sample = { ms, requestedMs, receivedMs, receivedAtMs: this.#clock.nowMs(), sleptMs: this.#sleptMs }

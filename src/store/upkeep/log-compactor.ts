@@ -164,7 +164,7 @@ export class LogCompactor {
       replica.log.compact(upTo)
     } catch (error) {
       // Compaction rereads a partially retained record, and may find this replica's log corrupt.
-      this.#store.loop.contain(replica, error)
+      this.#store.loop.isolateFault(replica, error)
       return
     }
     this.#store.options.events.emit({ type: 'log_compacted', group: replica.group, index: upTo })

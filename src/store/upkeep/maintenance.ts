@@ -277,7 +277,7 @@ export class Maintenance {
       return await this.#store.options.data.scanSize(replica.shard, replica.changedIndex, itemsMax)
     } catch (error) {
       if (corruptionIn(error) === undefined) throw error
-      this.#store.loop.contain(replica, error)
+      this.#store.loop.isolateFault(replica, error)
       return undefined
     }
   }

@@ -70,7 +70,9 @@ function whenOld(world: World, store: SimulatedStore, use: (copy: DiskCopy) => v
     other === store ||
     readGenerations(other.disk.generations)?.stores.some(
       (instance) =>
-        instance.store === store.id && instance.incarnation === copy.incarnation && instance.stamp > generation + 1,
+        instance.store === store.id &&
+        instance.incarnation === copy.incarnation &&
+        instance.generation > generation + 1,
     ) === true
   const poll = (): void => {
     // Cancel when the fault phase ends or the disk is replaced.

@@ -135,7 +135,7 @@ export class SimulatedStore {
         },
         shared: {
           cluster: CLUSTER_ID,
-          whereabouts: { host: id, directory: `the disk of ${id}`, pid: process.number, sinceMs: clock.wallMs() },
+          processInfo: { host: id, directory: `the disk of ${id}`, pid: process.number, sinceMs: clock.wallMs() },
           openProbeTransport: async () => {
             const address = `asks-${process.number}`
             const wires = this.#connect(process, address, CONNECTIONS.client)

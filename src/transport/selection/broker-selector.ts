@@ -11,10 +11,10 @@
 import { alignedDelayMs, type Logger, type Timer } from '../../base/index.ts'
 import type { Wire } from '../wire.ts'
 import type { BrokerPort, NetworkMonitor, NetworkReport } from './broker-port.ts'
-import { Path, type PathOwner } from './path.ts'
+import { ConnectionMonitor, type MonitorOwner } from './connection-monitor.ts'
 import { type BrokerView, bestOf, isNearer, type Proposal, propose } from './policy.ts'
 
-export interface SelectorOptions extends PathOwner {
+export interface SelectorOptions extends MonitorOwner {
   readonly port: BrokerPort
   readonly main: Wire
   /** Adds frame authentication to a probe. */
@@ -46,11 +46,11 @@ const STORES_PER_ROUND = 16
 
 export class BrokerSelector implements NetworkMonitor {
   readonly #options: SelectorOptions
-  readonly #main: Path
+  readonly #main: ConnectionMonitor
   /** Empty outside a survey, and if there is no choice of broker. */
-  readonly #probes = new Map<string, Path>()
+  readonly #probes = new Map<string, ConnectionMonitor>()
   /** Further connections to the current address. Empty unless the main connection is silent. */
-  readonly #redials: Path[] = []
+  readonly #redials: ConnectionMonitor[] = []
   #isSurveying = false
   #timer: Timer | undefined
   #round = 0
@@ -69,7 +69,7 @@ export class BrokerSelector implements NetworkMonitor {
 
   constructor(options: SelectorOptions) {
     this.#options = options
-    this.#main = new Path(options, `${options.session}`, options.main)
+    this.#main = new ConnectionMonitor(options, `${options.session}`, options.main)
     if (options.port.role === 'store') this.#main.answerPings(() => this.#proposal !== undefined)
     this.#timer = options.clock.after(ROUND_MS, () => this.#tick())
   }
@@ -94,7 +94,7 @@ export class BrokerSelector implements NetworkMonitor {
   report(): NetworkReport {
     const { port } = this.#options
     const sinceMs = this.#freshSinceMs(IDLE_ROUND_MS)
-    const rounded = ({ lastMs, rttMs }: Path['broker']): number | null =>
+    const rounded = ({ lastMs, rttMs }: ConnectionMonitor['broker']): number | null =>
       lastMs < sinceMs ? null : Math.round(rttMs * 10) / 10
     const peers = [...this.#main.stores].map(([store, each]) => ({
       store,
@@ -138,8 +138,8 @@ export class BrokerSelector implements NetworkMonitor {
     const isSurveying = this.#isSurveying
     const withPing = (isSurveying || port.role === 'store') && this.#round % this.#pingRounds === 0
     this.#activity = port.activity()
-    for (const path of [this.#main, ...this.#probes.values()]) path.send(withPing)
-    for (const path of this.#redials) path.send(false)
+    for (const monitor of [this.#main, ...this.#probes.values()]) monitor.send(withPing)
+    for (const monitor of this.#redials) monitor.send(false)
     // Aligned with the store's other timers, but never too soon for a response.
     const alignedMs = alignedDelayMs(clock, IDLE_ROUND_MS)
     const idleMs = alignedMs < IDLE_ROUND_MS / 2 ? alignedMs + IDLE_ROUND_MS / 2 : alignedMs
@@ -162,9 +162,9 @@ export class BrokerSelector implements NetworkMonitor {
     for (const [index, broker] of brokers.entries()) this.#probes.set(broker, this.#probe(broker, `${index}`))
   }
 
-  #probe(broker: string, name: string): Path {
+  #probe(broker: string, name: string): ConnectionMonitor {
     const { port, secure, session } = this.#options
-    return new Path(this.#options, `${session}-${this.#round}-${name}`, secure(port.probe(broker)))
+    return new ConnectionMonitor(this.#options, `${session}-${this.#round}-${name}`, secure(port.probe(broker)))
   }
 
   async #endSurvey(): Promise<void> {
@@ -178,7 +178,7 @@ export class BrokerSelector implements NetworkMonitor {
 
   /** Dials the silent address once more, and returns whether an earlier such connection has responded. */
   #redial(broker: string): boolean {
-    if (this.#redials.some((path) => Number.isFinite(path.broker.lastMs))) return true
+    if (this.#redials.some((monitor) => Number.isFinite(monitor.broker.lastMs))) return true
     if (this.#redials.length < PROBES_MAX && this.#options.port.list().includes(broker))
       this.#redials.push(this.#probe(broker, 'again'))
     return false
@@ -187,9 +187,11 @@ export class BrokerSelector implements NetworkMonitor {
   #evaluate(broker: string): void {
     const { address, port, clock } = this.#options
     const sinceMs = this.#freshSinceMs(ROUND_MS)
-    const views = [...this.#probes].flatMap(([name, path]): BrokerView[] => {
-      const isResponding = clock.nowMs() - path.broker.lastMs <= FRESH_INTERVALS * ROUND_MS
-      return isResponding ? [{ broker: name, rttMs: path.broker.rttMs, stores: path.reached(sinceMs).sort() }] : []
+    const views = [...this.#probes].flatMap(([name, monitor]): BrokerView[] => {
+      const isResponding = clock.nowMs() - monitor.broker.lastMs <= FRESH_INTERVALS * ROUND_MS
+      return isResponding
+        ? [{ broker: name, rttMs: monitor.broker.rttMs, stores: monitor.reached(sinceMs).sort() }]
+        : []
     })
     this.#nearestMs = Math.min(this.#nearestMs, ...views.map(({ rttMs }) => rttMs))
     const others = views.filter((view) => view.broker !== broker)
@@ -257,6 +259,6 @@ export class BrokerSelector implements NetworkMonitor {
   }
 }
 
-async function closeAll(paths: readonly Path[]): Promise<void> {
-  await Promise.all(paths.map(({ wire }) => wire.close()))
+async function closeAll(monitors: readonly ConnectionMonitor[]): Promise<void> {
+  await Promise.all(monitors.map(({ wire }) => wire.close()))
 }

@@ -25,7 +25,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     id: 'a lock does not count the sleep of its machine',
     area: 'locks',
     file: LOCKS,
-    before: '=> this.#passed.nowMs()',
+    before: '=> this.#suspendAwareClock.nowMs()',
     after: '=> this.#world.clock.nowMs()',
     breaks: 'a holder detects an expired lease immediately after a suspension',
   },

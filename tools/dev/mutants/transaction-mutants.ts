@@ -100,7 +100,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     file: 'src/router/transactions/attempt.ts',
     before: "if (error.outcome === 'unknown') return this.#tryAbort()",
     after: "if (error.outcome === 'unknown') throw new AttemptAborted(retryResult(TIMED_OUT))",
-    breaks: 'only the shard of the home key says what became of a transaction',
+    breaks: 'only the shard of the primary key says what became of a transaction',
   },
   {
     id: 'lose the locks of a neighbour that is taken in',

@@ -79,7 +79,7 @@ function documentOf(
     next: adviceFor(unserved, awaited, lost),
     stores: { living, lost, silent: awaited },
     shards: { total: shards.length, served: shards.length - unserved.length },
-    lost: unserved.map((outlook) => shardOf(outlook, wallMs)),
+    lost: unserved.map((plan) => shardOf(plan, wallMs)),
     reports: [...reports]
       .map((report) => JSON.parse(report) as { readonly at: string })
       .sort((one, other) => (one.at < other.at ? 1 : -1)),
@@ -87,7 +87,7 @@ function documentOf(
 }
 
 function shardOf(
-  { shard, state, missing, holders, best }: ShardPlan,
+  { shard, state, missing, survivors, best }: ShardPlan,
   wallMs: number,
 ): RecoveryDocument['lost'][number] {
   const last = best?.lastIndex ?? 0
@@ -97,7 +97,7 @@ function shardOf(
     end: shard.end === undefined ? null : percentEncode(shard.end),
     state: state === 'served' ? 'lost' : state,
     missing,
-    replicas: holders.map(({ store, lastTerm, lastIndex }) => {
+    replicas: survivors.map(({ store, lastTerm, lastIndex }) => {
       return { store, lastTerm, lastIndex, behind: Math.max(0, last - lastIndex) }
     }),
     from: best?.store ?? null,

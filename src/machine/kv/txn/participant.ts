@@ -245,14 +245,14 @@ const WRITTEN: KvOperationResult = { kind: 'put', revision: 0 }
 
 /** For an idempotent commit, returns the stored result or a rejection. Returns undefined for a first attempt. */
 function previousResult(
-  { home }: KvAttempt,
+  { home: primaryKey }: KvAttempt,
   once: KvCommit['once'],
   clockMs: number,
   data: MachineData,
 ): KvResult | undefined {
   if (once === undefined) return undefined
   if (!isInRetryWindow(once.askedMs, clockMs)) return { kind: 'late', clockMs }
-  const stored = data.get(dedupRow(home, 0, once.key))
+  const stored = data.get(dedupRow(primaryKey, 0, once.key))
   if (stored === undefined) return undefined
   const { fingerprint, outcome } = decodeDedupRecord(stored)
   return fingerprint === once.fingerprint ? outcome : { kind: 'key-reused' }

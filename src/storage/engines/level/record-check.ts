@@ -13,11 +13,11 @@ const DELETION = 0
 export class RecordCheck {
   /** The suspect keys. Few are needed, because one is enough to quarantine a replica. */
   readonly suspects: EngineRange[] = []
-  readonly #mayBeOld: boolean
+  readonly #allowsUnchecksummed: boolean
   #last: EngineKey = ''
 
-  constructor(mayBeOld: boolean) {
-    this.#mayBeOld = mayBeOld
+  constructor(allowsUnchecksummed: boolean) {
+    this.#allowsUnchecksummed = allowsUnchecksummed
   }
 
   /** Returns false if LevelDB could not search the block correctly. */
@@ -35,7 +35,7 @@ export class RecordCheck {
         return
       }
       if (text === FORMAT_KEY) return
-      if (verifyChecksum(text, value, this.#mayBeOld) !== undefined) return
+      if (verifyChecksum(text, value, this.#allowsUnchecksummed) !== undefined) return
       // Versions of one key are adjacent.
       if (this.suspects.at(-1)?.start !== text) this.suspects.push({ start: text, end: `${text}\0` })
     })

@@ -206,7 +206,8 @@ export class TableScrubber implements Scrubber {
 
   async #scrubTable(table: LiveTable, hooks: ScrubberHooks): Promise<void> {
     const isUrgent = this.#urgent.has(table.number)
-    const records = isUrgent || !this.#schedule.isChecked(table.number) ? new RecordCheck(hooks.mayBeOld) : undefined
+    const records =
+      isUrgent || !this.#schedule.isChecked(table.number) ? new RecordCheck(hooks.allowsUnchecksummed) : undefined
     const weight = records === undefined ? 1 : RECORDS_WEIGHT
     const pace: Pace = (bytes) => this.#pace(bytes, isUrgent ? 0 : weight)
     const defects = await checkTable(this.#fileOf(table), table, { pace, visit: records?.visit })

@@ -3,9 +3,9 @@
  *
  * | message | subject after `flotilla.CLUSTER.p.` | text |
  * |---|---|---|
- * | echo | `PATH.ADDRESS` | `echo SENT_MS` |
- * | ping | `all` | `ping SENT_MS ADDRESS PATH` |
- * | pong | `PATH.ADDRESS` | `pong SENT_MS STORE moving`, or `staying` |
+ * | echo | `MONITOR.ADDRESS` | `echo SENT_MS` |
+ * | ping | `all` | `ping SENT_MS ADDRESS MONITOR` |
+ * | pong | `MONITOR.ADDRESS` | `pong SENT_MS STORE moving`, or `staying` |
  *
  * Unknown kinds and further words are ignored. Stores before 0.3.0 do not subscribe.
  */
@@ -13,7 +13,7 @@ import { bytesToLatin1, type Clock, latin1ToBytes } from '../../base/index.ts'
 import { isAddress } from '../subject.ts'
 import type { Wire } from '../wire.ts'
 
-export interface PathOwner {
+export interface MonitorOwner {
   readonly clusterId: string
   readonly address: string
   readonly clock: Clock
@@ -41,15 +41,15 @@ export class Responses {
   }
 }
 
-export class Path {
+export class ConnectionMonitor {
   readonly broker = new Responses()
   readonly stores = new Map<string, Responses>()
   readonly wire: Wire
-  readonly #owner: PathOwner
+  readonly #owner: MonitorOwner
   readonly #id: string
 
-  /** `id` must differ between the paths of all processes with this address. */
-  constructor(owner: PathOwner, id: string, wire: Wire) {
+  /** `id` must differ between the monitors of all processes with this address. */
+  constructor(owner: MonitorOwner, id: string, wire: Wire) {
     this.wire = wire
     this.#owner = owner
     this.#id = id
