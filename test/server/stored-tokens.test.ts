@@ -77,6 +77,21 @@ test('concurrent creations all succeed, tokens expire, and no page shows a hash'
   }
 })
 
+test('an invalid field of a new token is rejected with its rule', async (t) => {
+  const { send } = await start(t)
+  for (const [field, value, rule] of [
+    ['name', '-a', /starting with a letter or digit/],
+    ['role', 'root', /"read" or "write" or "admin"/],
+    ['prefixes', [''], /1 to 4096 bytes/],
+    ['rate', 0, /at least 1/],
+  ] as const) {
+    const response = await send('/admin/tokens', ROOT, { name: 'a', role: 'read', [field]: value })
+    const { error } = (await response.json()) as { error: { code: string; message: string } }
+    assert.equal(error.code, 'INVALID_ARGUMENT')
+    assert.match(error.message, new RegExp(`^${field}\\b.*${rule.source}`))
+  }
+})
+
 test('a rate counts each operation of a batch, spares renewals, and shows in the metrics', async (t) => {
   const { create, send } = await start(t)
   const token = await create('slow', '--rate', '1')

@@ -1,27 +1,39 @@
 /** The schema of `gateway.tokens`. It accepts only hashes, and rejects plaintext tokens. */
 import { z } from 'zod'
 import { LIMITS, utf8Encode } from '../../base/index.ts'
-import { document, IDENTIFIER, type Leaf } from './leaf.ts'
+import { document, IDENTIFIER, IDENTIFIER_EXPECTED, type Leaf } from './leaf.ts'
 
 const TOKEN_HASH = /^sha256:[0-9a-f]{64}$/
 /** Every request's token is compared with all of them. */
 const TOKENS_MAX = 100
 const PREFIXES_MAX = 100
+const HASH_HINT = 'generate a hash with flotilla token new or flotilla token hash'
 
 const prefix = z
   .string()
   .min(1)
   .refine((text) => utf8Encode(text).length <= LIMITS.keyBytesMax)
 
+/** A field whose errors state its own rule instead of that of the whole setting. */
+function field<T>(schema: z.ZodType<T>, expected: string): z.ZodType<T> {
+  return z.custom<T>((value) => schema.safeParse(value).success, { params: { expected } })
+}
+
 const tokenSchema = z.strictObject({
   /** Identifies the token in audit events and logs. */
-  name: z.string().regex(IDENTIFIER),
-  hash: z.string().regex(TOKEN_HASH),
-  role: z.literal(['read', 'write', 'admin']),
+  name: field(z.string().regex(IDENTIFIER), IDENTIFIER_EXPECTED),
+  hash: field(
+    z.string().regex(TOKEN_HASH),
+    `"sha256:" and 64 lower-case hexadecimal digits, not a plaintext token; ${HASH_HINT}`,
+  ),
+  role: field(z.literal(['read', 'write', 'admin']), 'one of read, write, admin'),
   /** Restricts access to these UTF-8 key prefixes. If absent, all keys are accessible. */
-  prefixes: z.array(prefix).min(1).max(PREFIXES_MAX).exactOptional(),
+  prefixes: field(
+    z.array(prefix).min(1).max(PREFIXES_MAX),
+    `a list of 1 to ${PREFIXES_MAX} strings of 1 to ${LIMITS.keyBytesMax} bytes each, or omitted to allow all keys`,
+  ).exactOptional(),
   /** Operations per second on each gateway. */
-  rate: z.int().min(1).exactOptional(),
+  rate: field(z.int().min(1), 'a whole number of operations per second, at least 1').exactOptional(),
 })
 
 type TokenSetting = z.output<typeof tokenSchema>
@@ -30,7 +42,7 @@ type AsRead = Pick<TokenSetting, 'name' | 'hash' | 'role'> & { readonly prefixes
 export function tokens(): Leaf<TokenSetting[]> {
   return document(
     z.array(tokenSchema).max(TOKENS_MAX),
-    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?, rate?}, without plaintext tokens; generate a hash with flotilla token new or flotilla token hash`,
+    `a list of at most ${TOKENS_MAX} maps {name, hash, role: read|write|admin, prefixes?, rate?}, without plaintext tokens; ${HASH_HINT}`,
     Object.keys(tokenSchema.shape),
   )
 }

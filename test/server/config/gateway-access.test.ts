@@ -80,16 +80,32 @@ gateway:
     '[hush-hush]',
     '[{ name: a, hash: hush-hush, role: read }]',
     `[{ name: a, hash: "${HASH.toUpperCase()}", role: read }]`,
-    `[{ name: a, hash: "${HASH}" }]`,
-    `[{ name: a, hash: "${HASH}", role: root }]`,
-    `[{ name: "a\\nb", hash: "${HASH}", role: read }]`,
-    `[{ name: a, hash: "${HASH}", role: read, prefixes: [] }]`,
-    `[{ name: a, hash: "${HASH}", role: read, prefixes: [""] }]`,
-    `[{ name: a, hash: "${HASH}", role: read, prefixes: [${'x'.repeat(4097)}] }]`,
   ]) {
     const errors = errorsOf(`gateway: { tokens: ${tokens} }`)
     assert.match(errors, /gateway\.tokens.*flotilla token new/)
     assert.doesNotMatch(errors, /hush-hush/)
+  }
+})
+
+test("an error in a token's field gives the rule of that field", () => {
+  const valid = { name: 'a', hash: HASH, role: 'read' }
+  const cases: [field: string, values: unknown[], rule: RegExp][] = [
+    ['name', [undefined, 'a\nb', '-a', 7], /1 to 64 letters/],
+    ['hash', [undefined, 'hush-hush', HASH.toUpperCase()], /64 lower-case hexadecimal digits/],
+    ['role', [undefined, 'hush-hush'], /one of read, write, admin/],
+    [
+      'prefixes',
+      ['hush-hush', [], [''], [7], ['x'.repeat(4097)], Array(101).fill('x')],
+      /1 to 100 strings of 1 to 4096 bytes/,
+    ],
+    ['rate', [0, 1.5, null, 'hush-hush'], /whole number of operations per second/],
+  ]
+  for (const [field, values, rule] of cases) {
+    for (const value of values) {
+      const errors = errorsOf(JSON.stringify({ gateway: { tokens: [{ ...valid, [field]: value }] } }))
+      assert.match(errors, new RegExp(`^.*gateway\\.tokens\\.0\\.${field} .*${rule.source}.*$`))
+      assert.doesNotMatch(errors, /hush-hush|maps/)
+    }
   }
 })
 

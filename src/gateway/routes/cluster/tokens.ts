@@ -25,7 +25,9 @@ const role = z.enum(['read', 'write', 'admin'])
 const isPrefix = (text: string): boolean =>
   text !== '' && text.isWellFormed() && utf8Encode(text).length <= LIMITS.keyBytesMax
 const creation = z.strictObject({
-  name: z.string().regex(/^[A-Za-z0-9][\w-]{0,63}$/, 'up to 64 letters, digits, "_" and "-"'),
+  name: z
+    .string()
+    .regex(/^[A-Za-z0-9][\w-]{0,63}$/, '1 to 64 letters, digits, "_" and "-", starting with a letter or digit'),
   role,
   prefixes: z
     .array(z.string().refine(isPrefix, 'text of 1 to 4096 bytes'))
