@@ -192,6 +192,7 @@ export type BatchOperation<Value = Bytes> =
       readonly value: Value
       readonly ifRevision?: number
       readonly ifAbsent?: boolean
+      /** Seconds until the key expires. */
       readonly ttl?: number
       readonly keepTtl?: boolean
     }
@@ -200,10 +201,12 @@ export type BatchOperation<Value = Bytes> =
       readonly key: Bytes
       /** Defaults to 1. */
       readonly delta?: number
+      /** Seconds until the key expires. Applies only if the key has no TTL yet. */
       readonly ttl?: number
       readonly min?: number
       readonly max?: number
     }
+  /** `ttl` is the new TTL in seconds. */
   | { readonly op: 'touch'; readonly key: Bytes; readonly ttl: number; readonly ifRevision?: number }
   | { readonly op: 'delete'; readonly key: Bytes; readonly ifRevision?: number; readonly ifAbsent?: boolean }
   | { readonly op: 'get'; readonly key: Bytes }

@@ -42,7 +42,10 @@ export interface ConnectOptions {
   readonly exactlyOnce?: boolean
   /** HTTP only. Added to every request, for example for the authentication of a host application. */
   readonly headers?: Readonly<Record<string, string>>
-  /** HTTP only. Limits concurrent data requests, each with many calls. Watches and lease renewals do not count. */
+  /**
+   * HTTP only. Limits concurrent data requests, except watches and lease renewals. A request carries many calls, and
+   * the default is 512. If the gateway lacks `POST /calls`, a request carries one call, and the default is 64.
+   */
   readonly maxConnections?: number
 }
 

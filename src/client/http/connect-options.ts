@@ -9,6 +9,9 @@ export interface HttpConnectOptions {
    * because `fetch` may send a request twice.
    */
   readonly exactlyOnce?: boolean
-  /** Limits concurrent data requests, each of which carries many calls. Watches and lease renewals do not count. */
+  /**
+   * Limits concurrent data requests, except watches and lease renewals. A request carries many calls, and the default
+   * is 512, or 5 in a browser. If the gateway lacks `POST /calls`, a request carries one call, and the default is 64.
+   */
   readonly maxConnections?: number
 }

@@ -44,6 +44,7 @@ Every route works through every store, whichever store leads. A running store de
 - **Conditions:** the \`ETag\` of a key is its revision. \`If-Match: "17"\` writes only over that revision, \`If-Match: *\` only where the key exists, \`If-None-Match: *\` only where it does not; otherwise \`412\` with the present revision. No key has revision 0: \`If-Match: "0"\` never holds, while \`ifRevision: 0\` in a batch demands that the key does not exist. [Proxies that compress](../operations/gateways.md#behind-a-load-balancer-or-proxy) alter tags; \`Flotilla-Revision\` has the bare number.
 - **Repeating a write:** send it with an \`Idempotency-Key\`, and the same one again when no answer came; it happens once. [More](../guides/idempotency.md)
 - **Deadlines:** a request is answered within 10 s, or within \`Flotilla-Timeout-Ms\` (1 to 60,000). Streams, \`?wait\` and profiles have bounds of their own.
+- **Durations:** \`ttl\` and \`expiresIn\` are in seconds. The other durations of locks and queues (\`wait\`, \`waited\`, \`delay\`, \`backoff\`, \`maxBackoff\`, \`oldestAge\`) are in milliseconds. A duration given as text carries its unit, such as \`30s\`.
 - **Errors** are problem documents with a stable \`code\`: [errors.md](errors.md).
 - **Tokens**, where they are configured: \`Authorization: Bearer TOKEN\`. Routes marked *open* need none.
 - Every answer carries \`Request-Id\`, the caller's own if it sent one of up to 128 characters of \`[A-Za-z0-9._-]\`. A valid \`traceparent\` is continued.
