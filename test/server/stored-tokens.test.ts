@@ -86,9 +86,9 @@ test('an invalid field of a new token is rejected with its rule', async (t) => {
     ['rate', 0, /at least 1/],
   ] as const) {
     const response = await send('/admin/tokens', ROOT, { name: 'a', role: 'read', [field]: value })
-    const { error } = (await response.json()) as { error: { code: string; message: string } }
-    assert.equal(error.code, 'INVALID_ARGUMENT')
-    assert.match(error.message, new RegExp(`^${field}\\b.*${rule.source}`))
+    const { code, detail } = (await response.json()) as { code: string; detail: string }
+    assert.equal(code, 'INVALID_ARGUMENT')
+    assert.match(detail, new RegExp(`^${field}\\b.*${rule.source}`))
   }
 })
 
