@@ -244,3 +244,8 @@ function malformedRecord(description: string, bytes: Uint8Array): DataStoreError
 function view(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
+
+/** An unused key above all records: that of an expiry in 8,000 years. Higher ranks give lower keys. */
+export function topKey(rank: number): EngineKey {
+  return `${METADATA_END}\xff\xff${Number.MAX_SAFE_INTEGER - rank}`
+}

@@ -3,9 +3,10 @@
  * otherwise look too large to merge, or would even be split. Compactions run one at a time, because each occupies a
  * libuv thread that the log also needs (`UV_THREADPOOL_SIZE`).
  */
+import type { Clock, Timer } from '../../base/index.ts'
 import type { DataKey } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
-import { engineRange, WHOLE_ENGINE } from '../layout.ts'
+import { engineRange, topKey, WHOLE_ENGINE } from '../layout.ts'
 import type { CompactionBudget } from './compaction-budget.ts'
 import type { Walked } from './size-scanner.ts'
 
@@ -18,9 +19,12 @@ const GARBAGE_BYTES_MAX = 8 * 1024 * 1024
 const SUSPICIOUS_BYTES = 1024 * 1024
 /** The oldest ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
+/** Less than the time in which a bulk load fills a memtable. */
+const MARK_MS = 200
 
 export class RangeCompactor {
   readonly #kv: KvStore
+  readonly #clock: Clock
   readonly #onWriteFailed: (error: unknown) => Error
   readonly #budget: CompactionBudget
   /** By start key, the apparent garbage that the last compaction left. */
@@ -36,7 +40,8 @@ export class RangeCompactor {
   /** The size of the live tables when obsolete ones were last deleted. */
   #settledBytes = 0
 
-  constructor(kv: KvStore, onWriteFailed: (error: unknown) => Error, budget: CompactionBudget) {
+  constructor(kv: KvStore, clock: Clock, onWriteFailed: (error: unknown) => Error, budget: CompactionBudget) {
+    this.#clock = clock
     this.#budget = budget
     this.#onWriteFailed = onWriteFailed
     this.#kv = kv
@@ -129,12 +134,35 @@ export class RangeCompactor {
    */
   async #compact({ start, end }: EngineRange): Promise<void> {
     await this.#kv.settle()
+    await this.#delete([start, end].map(unusedKeyBefore))
+    await this.#markUntil(this.#kv.compact({ start: unusedKeyBefore(start), end }))
+  }
+
+  /**
+   * LevelDB repeats the level-0 step of a manual compaction until no level-0 table reaches the previous step's last key,
+   * and other compactions rarely get a turn. Steady writes with TTLs or ascending keys would keep it repeating, and each
+   * step rewrites all earlier ones. Deleting ever lower keys above all records makes each new table end before the last.
+   */
+  async #markUntil(compaction: Promise<void>): Promise<void> {
+    const ended = Promise.allSettled([compaction]).then(() => true)
+    for (let rank = 0; ; rank++) {
+      let timer: Timer | undefined
+      const due = new Promise<boolean>((resolve) => {
+        timer = this.#clock.after(MARK_MS, () => resolve(false))
+      })
+      const hasEnded = await Promise.race([ended, due])
+      timer?.cancel()
+      if (hasEnded) return await compaction
+      await this.#delete([topKey(rank)]).catch((error: unknown) => ended.then(() => Promise.reject(error)))
+    }
+  }
+
+  async #delete(keys: readonly EngineKey[]): Promise<void> {
     const batch = this.#kv.batch()
-    for (const key of [start, end]) batch.delete(unusedKeyBefore(key))
+    for (const key of keys) batch.delete(key)
     await batch.write().catch((error: unknown) => {
       throw this.#onWriteFailed(error)
     })
-    await this.#kv.compact({ start: unusedKeyBefore(start), end })
   }
 
   async #recordSize({ range, bytes }: Walked): Promise<void> {

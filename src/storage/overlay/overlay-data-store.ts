@@ -102,7 +102,7 @@ export class OverlayDataStore implements DataStore {
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
     const budget = new CompactionBudget(() => this.#reclaimer.disk)
-    this.#compactor = new RangeCompactor(parts.kv, (error) => this.#fail(error, 'compact a range'), budget)
+    this.#compactor = new RangeCompactor(parts.kv, parts.clock, (error) => this.#fail(error, 'compact a range'), budget)
     this.#tombstones = new TombstoneDetector({
       ...parts,
       compact: (range) => this.#compactor.compact(range),

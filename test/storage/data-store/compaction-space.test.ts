@@ -12,6 +12,7 @@ import type { EngineIterator, KvStore } from '../../../src/storage/kv-store.ts'
 import { DATA_RANGE, engineKey, stateKey } from '../../../src/storage/layout.ts'
 import { RangeExporter } from '../../../src/storage/snapshot/range-exporter.ts'
 import { SnapshotVerifier } from '../../../src/storage/snapshot/verifier.ts'
+import { testClock } from './clock.ts'
 import { bytes, openKv, temporaryDirectory, withCode } from './support.ts'
 
 const MiB = 1024 * 1024
@@ -40,7 +41,7 @@ async function fill(kv: KvStore): Promise<RangeCompactor> {
   await kv.settle()
   const budget = new CompactionBudget(() => diskWith(41))
   budget.update([{ ...DATA_RANGE, bytes: 3 * MiB, garbageBytes: 0 }], () => 22 * MiB)
-  return new RangeCompactor(kv, (error) => assert.fail(String(error)), budget)
+  return new RangeCompactor(kv, testClock, (error) => assert.fail(String(error)), budget)
 }
 
 for (const kind of ['classic-level', 'rocksdb'] as const) {

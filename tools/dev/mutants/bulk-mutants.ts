@@ -178,4 +178,20 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     after: 'beforeMs = localMs',
     breaks: 'a second backup cannot displace a live one',
   },
+  {
+    id: 'let new tables prolong a range compaction',
+    area: 'data store',
+    file: 'src/storage/engines/range-compactor.ts',
+    before: '[topKey(rank)]',
+    after: '[topKey(0)]',
+    breaks: 'a range compaction ends while writes continue',
+  },
+  {
+    id: 'write batches regardless of the compaction backlog',
+    area: 'data store',
+    file: 'src/storage/engines/level/level-kv-store.ts',
+    before: 'await this.#throttle.admit(this.#bytes)',
+    after: '',
+    breaks: 'a bulk load does not stop all writes',
+  },
 ]

@@ -25,6 +25,7 @@ import { engineError } from '../engine-error.ts'
 import { ScanPosition } from '../scan-position.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadCheck, ReadVerifier } from './read-verifier.ts'
+import { WriteThrottle } from './write-throttle.ts'
 
 /**
  * LevelDB writes each block with its own system call, which also wakes the scrubber's directory watcher. Compared with
@@ -36,6 +37,8 @@ const BLOCK_BYTES = 32 * 1024
  * Each open table holds up to 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
  */
 const OPEN_TABLES_MAX = 5_000
+/** The memory that a memtable needs for each entry, besides its key and value. */
+const ENTRY_BYTES = 32
 
 type Level = ClassicLevel<string, Uint8Array>
 
@@ -54,13 +57,16 @@ const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 export class LevelKvStore implements KvStore {
   readonly #level: Level
   readonly #verifier: ReadVerifier | undefined
+  readonly #throttle: WriteThrottle
   /** An empty batch for the next caller; LevelDB closes it with the database. */
   #spare: BatchHooks | undefined
   readonly getSync: (key: EngineKey) => Uint8Array | undefined
 
-  private constructor(level: Level, verifier: ReadVerifier | undefined) {
+  private constructor(level: Level, options: LevelOptions, verifier: ReadVerifier | undefined) {
     this.#verifier = verifier
     this.#level = level
+    const countTables = (): number => Number(level.getProperty('leveldb.num-files-at-level0'))
+    this.#throttle = new WriteThrottle(countTables, options.writeBufferBytes)
     this.getSync = (key) => level.getSync(key)
   }
 
@@ -85,7 +91,7 @@ export class LevelKvStore implements KvStore {
       // Lock, corruption and I/O errors arrive wrapped in an open error.
       throw engineError(error instanceof Error && error.cause !== undefined ? error.cause : error, 'open the database')
     }
-    return new LevelKvStore(level, verifier)
+    return new LevelKvStore(level, options, verifier)
   }
 
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
@@ -103,7 +109,7 @@ export class LevelKvStore implements KvStore {
   batch(): EngineBatch {
     const native = this.#spare ?? openBatch(this.#level)
     this.#spare = undefined
-    return new LevelBatch(native, (used) => this.#reuse(used))
+    return new LevelBatch(native, this.#throttle, (used) => this.#reuse(used))
   }
 
   /**
@@ -259,22 +265,28 @@ interface BatchHooks {
 class LevelBatch implements EngineBatch {
   readonly #batch: BatchHooks
   readonly #done: (batch: BatchHooks) => Promise<void>
+  readonly #throttle: WriteThrottle
+  #bytes = 0
 
-  constructor(batch: BatchHooks, done: (batch: BatchHooks) => Promise<void>) {
+  constructor(batch: BatchHooks, throttle: WriteThrottle, done: (batch: BatchHooks) => Promise<void>) {
     this.#batch = batch
+    this.#throttle = throttle
     this.#done = done
   }
 
   put(key: EngineKey, value: Uint8Array): void {
     this.#batch._put(key, value)
+    this.#bytes += ENTRY_BYTES + key.length + value.length
   }
 
   delete(key: EngineKey): void {
     this.#batch._del(key)
+    this.#bytes += ENTRY_BYTES + key.length
   }
 
   async write(): Promise<void> {
     try {
+      await this.#throttle.admit(this.#bytes)
       await this.#batch._write({ sync: true })
     } catch (error) {
       throw engineError(error, 'write')

@@ -1,0 +1,127 @@
+/** LevelDB under writes that outpace its compaction. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { ClassicLevel } from 'classic-level'
+import { expiryRowKey } from '../../../src/storage/data-keys.ts'
+import { CompactionBudget } from '../../../src/storage/engines/compaction-budget.ts'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { WriteThrottle } from '../../../src/storage/engines/level/write-throttle.ts'
+import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
+import { DATA_RANGE, engineKey, stateKey, topKey } from '../../../src/storage/layout.ts'
+import { testClock } from './clock.ts'
+import { temporaryDirectory } from './support.ts'
+
+const MiB = 1024 * 1024
+
+/** Returns how long a batch waits. `tablesAt` gives the level-0 tables after that many milliseconds. */
+async function delayOf(bytes: number, tablesAt: (nowMs: number) => number): Promise<number> {
+  let nowMs = 0
+  const wait = async (delayMs: number) => (nowMs += delayMs)
+  await new WriteThrottle(() => tablesAt(nowMs), 16 * MiB, wait).admit(bytes)
+  return nowMs
+}
+
+test('a batch waits in proportion to its size and the level-0 tables beyond five', async () => {
+  const delays = (bytes: number) => Promise.all([0, 5, 6, 11].map((tables) => delayOf(bytes, () => tables)))
+  assert.deepEqual(await delays(16 * MiB), [0, 0, 1_000, 6_000])
+  assert.deepEqual(await delays(100 * MiB), [0, 0, 1_000, 6_000])
+  assert.deepEqual(await delays(4 * MiB), [0, 0, 250, 1_500])
+  assert.deepEqual(await delays(1_000), [0, 0, 0, 0])
+})
+
+test('the wait ends when compaction has caught up', async () => {
+  assert.equal(await delayOf(16 * MiB, (nowMs) => (nowMs < 300 ? 11 : 1)), 300)
+})
+
+test('a LevelDB batch is written only when the level-0 backlog allows it', async (t) => {
+  const kv = await LevelKvStore.open({ directory: temporaryDirectory(), cacheBytes: MiB, writeBufferBytes: MiB })
+  t.after(() => kv.close())
+  const { getProperty } = ClassicLevel.prototype
+  const seen: (Uint8Array | undefined)[] = []
+  t.mock.method(ClassicLevel.prototype, 'getProperty', function (this: ClassicLevel, name: string) {
+    assert.equal(getProperty.call(this, name), '0')
+    return seen.push(kv.getSync('a')) < 3 ? '11' : '0'
+  })
+  const batch = kv.batch()
+  batch.put('a', Buffer.alloc(MiB))
+  await batch.write()
+  assert.deepEqual([seen, kv.getSync('a')?.length], [[undefined, undefined, undefined], MiB])
+})
+
+test('the keys that end a compaction descend, and lie between the latest expiry and the end of the data', () => {
+  const keys = [engineKey(expiryRowKey(2 ** 47, '\xff')), topKey(1e6), topKey(1), topKey(0), DATA_RANGE.end]
+  assert.deepEqual(
+    keys
+      .map((key) => Buffer.from(key))
+      .sort(Buffer.compare)
+      .map(String),
+    keys,
+  )
+})
+
+test('ever lower keys are deleted while a range is compacted, and a failure of that write is fatal', async (t) => {
+  const kv = await LevelKvStore.open({ directory: temporaryDirectory(), cacheBytes: MiB, writeBufferBytes: MiB })
+  t.after(() => kv.close())
+  const deleted: string[] = []
+  let finish = (): void => {}
+  t.mock.method(kv, 'compact', () => new Promise<void>((resolve) => (finish = resolve)))
+  t.mock.method(kv, 'batch', () => ({
+    delete: (key: string) => deleted.push(key),
+    write: async () => assert.ok(deleted.length < 5),
+  }))
+  const fatal = new Error('fatal')
+  const onWriteFailed = (): Error => {
+    finish()
+    return fatal
+  }
+  const after = (_delayMs: number, run: () => void) => testClock.after(0, run)
+  const compactor = new RangeCompactor(
+    kv,
+    { ...testClock, after },
+    onWriteFailed,
+    new CompactionBudget(() => undefined),
+  )
+  const timeout = testClock.after(5_000, () => finish())
+  await assert.rejects(compactor.compactNext({ start: engineKey('a'), end: engineKey('b') }), fatal)
+  timeout.cancel()
+  assert.deepEqual(deleted.slice(2), [0, 1, 2].map(topKey))
+})
+
+test('a range compaction ends although new tables keep arriving with later expiry times', async (t) => {
+  const directory = temporaryDirectory()
+  const kv = await LevelKvStore.open({ directory, cacheBytes: MiB, writeBufferBytes: MiB / 4 })
+  t.after(() => kv.close())
+  // The throttle would let a slow machine finish a step before the next table arrives.
+  t.mock.method(WriteThrottle.prototype, 'admit', async () => {})
+  const value = randomBytes(100)
+  let written = 0
+  const write = (records: number): Promise<void> => {
+    const batch = kv.batch()
+    batch.put(stateKey(2), value)
+    for (let i = 0; i < records; i++) batch.put(engineKey(randomBytes(4).toString('hex')), value)
+    batch.put(engineKey(expiryRowKey(++written, 'key')), value)
+    return batch.write()
+  }
+  for (let i = 0; i < 3; i++) await write(100_000)
+  const steps = (): number =>
+    readFileSync(path.join(directory, 'LOG'), 'latin1').match(/Manual compaction at level-0.*stop at '/g)?.length ?? 0
+  // A mark follows each batch.
+  let mark: (() => void) | undefined
+  const after = (_delayMs: number, run: () => void) => {
+    mark = run
+    return { cancel: () => {} }
+  }
+  const budget = new CompactionBudget(() => undefined)
+  const compactor = new RangeCompactor(kv, { ...testClock, after }, (error) => assert.fail(String(error)), budget)
+  let isDone = false
+  const compaction = compactor.compactNext({ start: engineKey('4'), end: engineKey('8') }).then(() => (isDone = true))
+  while (!isDone && steps() < 10) {
+    await write(1_000)
+    mark?.()
+  }
+  await compaction
+  assert.ok(steps() >= 1 && steps() < 10, `${steps()} level-0 steps`)
+})
