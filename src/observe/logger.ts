@@ -94,7 +94,7 @@ export function prettyLine(
   fields: Record<string, unknown> | undefined,
 ): string {
   const name = colour === undefined ? level.padEnd(5) : `${colour}${level.padEnd(5)}\u001b[0m`
-  return `${isoTime.slice(11, 23)} ${name} ${store} ${oneLine(message)}${fieldsToText(fields)}\n`
+  return `${isoTime.slice(11)} ${name} ${store} ${oneLine(message)}${fieldsToText(fields)}\n`
 }
 
 function fieldsToText(fields: Record<string, unknown> | undefined): string {

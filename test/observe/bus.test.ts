@@ -213,5 +213,5 @@ test('text and JSON outputs write one line per event', async () => {
     data: { reason: 'evil\nline \u001b[31m' },
     msg: 'snapshot_failed',
   })
-  assert.equal(lines.text, '12:00:00.000 warn  s1 snapshot_failed group=3 peer=s2 reason=evil\\nline \\u001b[31m\n')
+  assert.equal(lines.text, '12:00:00.000Z warn  s1 snapshot_failed group=3 peer=s2 reason=evil\\nline \\u001b[31m\n')
 })

@@ -171,7 +171,7 @@ test('the terminal report is one line', () => {
   const line = { at: '2026-01-31T12:00:05.000Z', copied: 10, differed: 2, changes: 3, caughtUpTo: null } as const
   assert.equal(
     sentenceOf({ ...line, state: 'caught up', secondsBehind: 0.4 }),
-    '12:00:05  caught up           10 keys compared, 2 of them written, 3 changes, 0.4 s behind',
+    '12:00:05Z  caught up           10 keys compared, 2 of them written, 3 changes, 0.4 s behind',
   )
   assert.match(
     sentenceOf({ ...line, state: 'source unreachable', secondsBehind: null, reason: 'why' }),

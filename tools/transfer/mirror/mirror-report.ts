@@ -93,5 +93,5 @@ export class MirrorReport {
 export function sentenceOf({ at, state, copied, differed, changes, secondsBehind, reason }: MirrorLine): string {
   const behind = secondsBehind === null ? '' : `, ${secondsBehind} s behind`
   const why = reason === undefined ? '' : `: ${reason}`
-  return `${at.slice(11, 19)}  ${state.padEnd(STATE_CHARS)}  ${copied} keys compared, ${differed} of them written, ${changes} changes${behind}${why}`
+  return `${at.slice(11, 19)}Z  ${state.padEnd(STATE_CHARS)}  ${copied} keys compared, ${differed} of them written, ${changes} changes${behind}${why}`
 }
