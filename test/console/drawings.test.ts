@@ -36,7 +36,7 @@ test('a chart has a round maximum and leaves gaps for missing data', () => {
 
 test('a time axis has ticks at round times, with room for labels', () => {
   const words = (from: string, to: string): string[] =>
-    ticksOf({ fromMs: new Date(from).getTime(), toMs: new Date(to).getTime() }).map((tick) => tick.label)
+    ticksOf({ fromMs: Date.parse(`${from}Z`), toMs: Date.parse(`${to}Z`) }).map((tick) => tick.label)
   assert.deepEqual(words('2026-03-03T12:00:01', '2026-03-03T12:00:11'), ['12:00:05', '12:00:10'])
   assert.deepEqual(words('2026-03-03T11:58', '2026-03-03T12:58'), ['12:00', '12:20', '12:40'])
   assert.deepEqual(words('2026-02-20T12:00', '2026-03-06T12:00'), ['24 Feb', '28 Feb', '4 Mar'])

@@ -124,23 +124,13 @@ test('numbers have few digits and one unit', () => {
   assert.equal(format.ago('2026-01-01T00:00:00Z', Date.parse('2026-01-01T00:01:30Z')), '1 min ago')
 })
 
-test('times are local, with the date if needed and the UTC offset', () => {
-  const at = new Date(2026, 0, 2, 3, 4, 5, 6)
-  assert.equal(format.clockTime(at.toISOString(), new Date(2026, 0, 2, 23, 59).getTime()), '03:04:05.006')
-  assert.equal(format.clockTime(at.toISOString(), new Date(2026, 0, 3, 0, 0).getTime()), '2026-01-02 03:04:05.006')
-  assert.equal(format.clockTime('soon', at.getTime()), 'soon')
-  const zoneBefore = process.env.TZ
-  const zoneOf = (name: string): string => {
-    process.env.TZ = name
-    return format.zone(Date.parse('2026-07-01T12:00:00Z'))
-  }
-  try {
-    const names = ['UTC', 'Europe/Berlin', 'America/St_Johns', 'Asia/Kolkata']
-    assert.deepEqual(names.map(zoneOf), ['UTC', 'UTC+2', 'UTC−2:30', 'UTC+5:30'])
-  } finally {
-    if (zoneBefore === undefined) delete process.env.TZ
-    else process.env.TZ = zoneBefore
-  }
+test('times are in UTC, with the date unless it is today', () => {
+  const at = '2026-01-02T03:04:05.006Z'
+  assert.equal(format.clockTime(at, Date.parse('2026-01-02T23:59Z')), '03:04:05.006 UTC')
+  assert.equal(format.clockTime(at, Date.parse('2026-01-03T00:00Z')), '2026-01-02 03:04:05.006 UTC')
+  assert.equal(format.clockTime('2026-01-02T01:00+05:30', Date.parse(at)), '2026-01-01 19:30:00.000 UTC')
+  assert.equal(format.clockSecond(Date.parse(at), Date.parse(at)), '03:04:05 UTC')
+  assert.equal(format.clockTime('soon', 0), 'soon')
 })
 
 test('quantiles are computed from the difference between two samples', () => {

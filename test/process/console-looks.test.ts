@@ -3,9 +3,12 @@
  * Screenshots go to `.artifacts/console`.
  */
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe, it, type TestContext } from 'node:test'
 import type { Page } from 'playwright-core'
+import type { Status } from '../../src/console/api/shapes.ts'
+import { backupFindings } from '../../src/gateway/health/backups.ts'
 import { heatmapAnswer, MOVEMENTS, mockElection, operatorsAnswer } from '../console/answers.ts'
+import { mockBusyCluster } from '../console/busy-cluster.ts'
 import { consoleStory } from '../console/story.ts'
 import { assertFits, CHROMIUM_ABSENT, findChromium, openViewer, picture, type Viewer } from '../support/browser.ts'
 import { contrast, faintTexts, parseColour } from '../support/contrast.ts'
@@ -134,7 +137,98 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       await page.context().close()
     })
   }
+
+  async function openBusyCluster(t: TestContext, changes: Partial<Status> = {}): Promise<Viewer> {
+    const viewer = await openViewer(story.browser())
+    t.after(() => viewer.page.context().close())
+    const status = (await story.cluster().json('s1', '/admin/status')) as Status
+    await mockBusyCluster(viewer.page, { ...status, ...changes }, Date.parse('2026-03-03T23:30:00Z'))
+    return viewer
+  }
+
+  it('clips nothing with a dozen stores that have long names', async (t) => {
+    const viewer = await openBusyCluster(t)
+    for (const route of ['stores', '', 'history']) {
+      await story.visit(viewer, route)
+      await waitUntilShown(viewer, route)
+      if (route === 'stores') await viewer.page.getByRole('table', { name: 'Network' }).waitFor()
+      for (const width of [1440, 1024, 375]) {
+        await viewer.page.setViewportSize({ width, height: 900 })
+        await assertFits(viewer, `${route} at ${width}`)
+        assert.deepEqual(await viewer.page.evaluate(CLIPPED), [], `${route} at ${width}`)
+        await picture(viewer, `busy-${route || 'overview'}-${width}`)
+      }
+    }
+  })
+
+  it('labels the shard id and the first key of a tile, and shows only the id in a narrow tile', async (t) => {
+    const viewer = await openBusyCluster(t)
+    await story.visit(viewer, '')
+    const tile = (id: number) => viewer.page.getByRole('link', { name: `Shard ${id}:` }).innerText()
+    assert.equal(await tile(4), 'shard 4\nfrom "9"')
+    assert.equal(await tile(1206), 'shard 1206\nfrom "p<b>"')
+    assert.equal(await tile(3), '3')
+  })
+
+  it('marks events below the curves, and names those under the pointer', async (t) => {
+    const viewer = await openBusyCluster(t)
+    await story.visit(viewer, 'history')
+    const plot = viewer.page.locator('.plot').first()
+    const curves = await plot.getByRole('img').boundingBox()
+    const lane = await plot.locator('.event-lane').boundingBox()
+    assert.ok(curves !== null && lane !== null && lane.y >= curves.y + curves.height)
+    assert.equal((await plot.locator('.event-lane path').getAttribute('d'))?.match(/M/g)?.length, 120)
+    assert.equal(await plot.locator('line').count(), 0)
+    await plot.hover({ position: { x: (curves.width * 91.5) / 180, y: 50 } })
+    await plot.getByText('2026-03-03 23:00:20 UTC').waitFor()
+    assert.match((await plot.getAttribute('title')) ?? '', /elected for shard 91$/)
+  })
+
+  it('shows times in UTC in a browser with another time zone', async (t) => {
+    const viewer = await openBusyCluster(t)
+    const { page } = viewer
+    await story.visit(viewer, 'history')
+    assert.equal(await page.evaluate('new Date().getTimezoneOffset()'), -345)
+    await page.getByText('2026-03-03 22:30:00 UTC to 2026-03-03 23:30:00 UTC').waitFor()
+    const axis = page.locator('.time-axis').first()
+    assert.deepEqual(await axis.locator('span').allTextContents(), ['22:40', '23:00', '23:20'])
+    assert.equal(await page.locator('.marks time').first().textContent(), '2026-03-03 23:29:40.000 UTC')
+
+    const token = {
+      name: 'app',
+      source: 'cluster',
+      role: 'read',
+      prefixes: [],
+      rate: null,
+      expiresAt: '2026-03-03T23:30:00Z',
+    }
+    await page.route('**/admin/tokens', (route) => route.fulfill({ json: { tokens: [token] } }))
+    await story.visit(viewer, 'tokens')
+    await page.getByText('2026-03-03 23:30:00 UTC (expired)').waitFor()
+  })
+
+  const recent = { location: '/backups', key: 'a', intervalSeconds: 10, ageSeconds: 12 }
+  const old = { location: 's3://<b>bucket</b>', key: 'b', intervalSeconds: 10, ageSeconds: 97_000 }
+  const findings = backupFindings(old)
+  for (const [name, changes, expected] of [
+    ['no backup', {}, /–\s+no continuous backup reported$/],
+    ['a stale backup', { backups: [old], findings }, /1 d 2 h\s+stale, in\s+s3:\/\/<b>bucket<\/b>$/],
+    ['a stale and a recent backup', { backups: [old, recent], findings }, /\d s\s+newest, in\s+\/backups$/],
+  ] satisfies [string, Partial<Status>, RegExp][]) {
+    it(`shows the age of the newest restore point: ${name}`, async (t) => {
+      const viewer = await openBusyCluster(t, changes)
+      await story.visit(viewer, '')
+      await viewer.page.locator('.sentence').waitFor()
+      assert.match(await viewer.page.locator('.figure', { hasText: 'Restore point age' }).innerText(), expected)
+      assert.deepEqual(await faintTexts(viewer.page), [])
+    })
+  }
 })
+
+/** Finds tables, cells and lists whose content is wider than they are, and cells squeezed into a column of letters. */
+const CLIPPED = `[...document.querySelectorAll('.table, td, .rows')]
+  .filter((element) => element.scrollWidth > element.clientWidth || (element.matches('.store-list td') && element.offsetHeight > 150))
+  .map((element) => element.textContent.slice(0, 40))`
 
 async function waitUntilShown({ page, complaints }: Viewer, route: string): Promise<void> {
   try {

@@ -56,6 +56,8 @@ export async function openViewer(browser: Browser, options: ViewerOptions = {}):
     viewport: options.phone === true ? { width: 375, height: 812 } : { width: 1280, height: 860 },
     colorScheme: options.dark === true ? 'dark' : 'light',
     reducedMotion: 'reduce',
+    // An offset that is not a whole hour exposes any use of local time.
+    timezoneId: 'Asia/Kathmandu',
   })
   context.setDefaultTimeout(PATIENCE_MS)
   const page = await context.newPage()

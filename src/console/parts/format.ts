@@ -61,37 +61,17 @@ export function ago(timestamp: string, nowMs: number): string {
   return `${span(passedMs / 1000).replace(/^(\d+ \w+) .*$/, '$1')} ago`
 }
 
-/** Formats local time with milliseconds, and adds the date unless it is today. */
-export function clockTime(timestamp: string, nowMs: number): string {
-  const date = new Date(timestamp)
-  if (Number.isNaN(date.getTime())) return timestamp
-  const fraction = String(date.getMilliseconds()).padStart(3, '0')
-  const time = `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}.${fraction}`
-  return dayOf(date) === dayOf(new Date(nowMs)) ? time : `${dayOf(date)} ${time}`
+/** Formats a time as in `03:04:05.006 UTC`, and adds the date unless it is today in UTC. */
+export function clockTime(at: string | number, nowMs: number): string {
+  const date = new Date(at)
+  if (Number.isNaN(date.getTime())) return String(at)
+  const [day = '', time] = date.toISOString().split(/[TZ]/)
+  return new Date(nowMs).toISOString().startsWith(day) ? `${time} UTC` : `${day} ${time} UTC`
 }
 
-function dayOf(date: Date): string {
-  return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`
-}
-
-const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'] as const
-
-/** Formats a local date, as in `3 Jan`. */
-export function shortDay(atMs: number): string {
-  const date = new Date(atMs)
-  return `${date.getDate()} ${MONTHS[date.getMonth()]}`
-}
-
-/** Formats the local UTC offset, as in `UTC`, `UTC+2` or `UTC−3:30`. */
-export function zone(nowMs: number): string {
-  const minutes = -new Date(nowMs).getTimezoneOffset()
-  if (minutes === 0) return 'UTC'
-  const rest = Math.abs(minutes) % 60
-  return `UTC${minutes < 0 ? '−' : '+'}${Math.floor(Math.abs(minutes) / 60)}${rest === 0 ? '' : `:${two(rest)}`}`
-}
-
-function two(value: number): string {
-  return String(value).padStart(2, '0')
+/** Like `clockTime`, without the milliseconds. */
+export function clockSecond(at: string | number, nowMs: number): string {
+  return clockTime(at, nowMs).replace(/\.\d+/, '')
 }
 
 export function plural(value: number, one: string, many = `${one}s`): string {

@@ -23,6 +23,8 @@ export interface TableOptions<Row> {
   readonly sorting?: Sorting
   /** Returns a CSS class for a row. */
   readonly tone?: (row: Row) => string | undefined
+  /** Returns text too long for a column, which gets a full-width line below the row. */
+  readonly detail?: (row: Row) => Child
   readonly empty?: string
   /** If absent, all rows are shown. */
   readonly pager?: Pager
@@ -33,7 +35,7 @@ export function table<Row>(
   rows: readonly Row[],
   options: TableOptions<Row>,
 ): VirtualNode {
-  const { sorting, pager } = options
+  const { sorting, pager, detail } = options
   const ordered = sorting === undefined ? rows : sorted(columns, rows, sorting)
   const shown = pager === undefined ? ordered : pager.cut(ordered)
   return h(
@@ -50,7 +52,7 @@ export function table<Row>(
       ),
       h(
         'tbody',
-        shown.map((row) =>
+        shown.map((row) => [
           h(
             'tr',
             { key: options.key(row), class: options.tone?.(row) },
@@ -58,7 +60,13 @@ export function table<Row>(
               h('td', { 'data-label': column.name, class: classOf(column) }, h('span', column.cell(row))),
             ),
           ),
-        ),
+          detail &&
+            h(
+              'tr.detail',
+              { key: `${options.key(row)} detail` },
+              h('td', { colspan: columns.length }, h('span', detail(row))),
+            ),
+        ]),
       ),
     ),
     rows.length === 0 && h('p.empty', options.empty ?? 'No entries.'),

@@ -8,7 +8,7 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { Palette } from '../parts/charts/palette.ts'
 import { type Arrow, type Mark, type Sequence, sequenceOf } from '../parts/charts/sequence.ts'
 import { card, heading, shardLink, shown } from '../parts/components.ts'
-import { clockTime, zone } from '../parts/format.ts'
+import { clockTime } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
 const TYPES =
@@ -74,10 +74,9 @@ function nothing(term: number): VirtualNode {
 }
 
 function times({ fromMs, toMs }: Sequence, nowMs: number): VirtualNode {
-  const from = `${clockTime(new Date(fromMs).toISOString(), nowMs)} (${zone(fromMs)})`
   return h(
     'p.muted',
-    `Started at ${from} and took ${(toMs - fromMs).toFixed(0)} ms. Rows are in time order, but not to scale.`,
+    `Started at ${clockTime(fromMs, nowMs)} and took ${(toMs - fromMs).toFixed(0)} ms. Rows are in time order, but not to scale.`,
   )
 }
 

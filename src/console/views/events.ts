@@ -9,7 +9,6 @@ import { eventDetail, eventType, levelBadge } from '../parts/cluster/events.ts'
 import { button, card, heading, missingNotice, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
 import { type Filter, Filters } from '../parts/filters.ts'
-import { zone } from '../parts/format.ts'
 import { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
 
@@ -81,7 +80,7 @@ const OF_ELECTIONS = /^(?:pre_vote|election|vote|campaign|leader)_/
 function eventTable(events: readonly EventRow[], pager: Pager, level: string | undefined, nowMs: number): VirtualNode {
   return table<EventRow>(
     [
-      { name: `Time, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs) },
+      { name: 'Time', cell: ({ ts }) => timeOfDay(ts, nowMs) },
       { name: 'Type', cell: ({ level, type }) => h('span.whole', eventType(type), ' ', levelBadge(level)) },
       { name: 'Store', cell: ({ store }) => storeLink(store) },
       { name: 'Shard', cell: ({ group }) => (group === undefined ? null : h('span.whole', shardLink(group))) },

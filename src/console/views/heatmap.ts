@@ -16,7 +16,7 @@ import { cellOf, cellQuery, windowOf, windowQuery } from '../parts/charts/heat-l
 import { timeAxis } from '../parts/charts/time-axis.ts'
 import { known } from '../parts/cluster/known.ts'
 import { button, card, choices, facts, heading, shown } from '../parts/components.ts'
-import { clockTime, count, rate, zone } from '../parts/format.ts'
+import { clockSecond, count, rate } from '../parts/format.ts'
 import { boundText } from '../parts/kv/keys.ts'
 
 const ROW_LABELS = 8
@@ -117,7 +117,7 @@ class HeatmapPage implements Page {
           : [
               this.#isWindowExpired &&
                 h('p.notice.warn', 'The linked range is no longer available. Showing the whole map.'),
-              card(`Operations per second by key range and time (${zone(this.#nowMs)})`, this.#map(grid)),
+              card('Operations per second by key range and time (UTC)', this.#map(grid)),
               this.#detail(grid),
             ],
       ),
@@ -209,7 +209,7 @@ class HeatmapPage implements Page {
       return 'Drag to zoom in, or click to select a cell.'
     return [
       h('b', known(grid.value(this.#heat, cell), rate)),
-      ` at ${timeOf(grid, cell.step, this.#nowMs)}, keys from `,
+      ` at ${clockSecond(grid.stepMs(cell.step), this.#nowMs)}, keys from `,
       h('code', boundText(grid.start(cell.row), 'lowest')),
       ' to ',
       h('code', boundText(grid.end(cell.row), 'highest')),
@@ -249,7 +249,7 @@ class HeatmapPage implements Page {
       facts(
         ['Keys from', h('code', boundText(start, 'lowest'))],
         ['Up to', h('code', boundText(grid.end(cell.row), 'highest'))],
-        ['At', timeOf(grid, cell.step, this.#nowMs)],
+        ['At', clockSecond(grid.stepMs(cell.step), this.#nowMs)],
         ['Reads', known(grid.value('reads', cell), rate)],
         ['Writes', known(grid.value('writes', cell), rate)],
       ),
@@ -272,11 +272,6 @@ class HeatmapPage implements Page {
       this.#context.showToast(asFailure(error).message)
     }
   }
-}
-
-/** Formats a step's time to the second, with the date unless it is today. */
-function timeOf(grid: HeatGrid, step: number, nowMs: number): string {
-  return clockTime(new Date(grid.stepMs(step)).toISOString(), nowMs).replace(/\.\d+$/, '')
 }
 
 function frame(name: string, part: Window, window: Window): VirtualNode {

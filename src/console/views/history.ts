@@ -7,7 +7,7 @@ import { type Child, h } from '../dom/node.ts'
 import { chart } from '../parts/charts/chart.ts'
 import { Palette } from '../parts/charts/palette.ts'
 import { card, choices, heading, missingNotice, shown, timeOfDay } from '../parts/components.ts'
-import { bytes, clockTime, count, rate, seconds, zone } from '../parts/format.ts'
+import { bytes, clockSecond, count, rate, seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
 /** Ordered from symptoms to causes. */
@@ -98,27 +98,39 @@ class HistoryPage implements Page {
     const palette = new Palette([...history.stores, ...history.missing].map(({ store }) => store))
     const fromMs = Date.parse(history.from)
     const stepMs = history.stepSeconds * 1000
-    const last = Math.round((Date.parse(history.to) - fromMs) / stepMs) - 1
-    const marks = [
-      ...new Set(history.marks.map(({ ts }) => Math.min(last, Math.floor((Date.parse(ts) - fromMs) / stepMs)))),
-    ]
+    const toMs = Date.parse(history.to)
+    const last = Math.round((toMs - fromMs) / stepMs) - 1
+    const stepOf = (ts: string): number => Math.min(last, Math.floor((Date.parse(ts) - fromMs) / stepMs))
+    const marks = [...new Set(history.marks.map(({ ts }) => stepOf(ts)))]
+    const clock = (atMs: number): string => clockSecond(atMs, this.#context.world.nowMs())
+    const step = this.#pointed
+    const events = history.marks.filter(({ ts }) => stepOf(ts) === step).map(({ text }) => visible(text))
+    const pointed =
+      step === undefined ? undefined : { step, time: clock(fromMs + step * stepMs), events: events.join('\n') }
     return [
       missingNotice(history.missing),
-      h('div.under', palette.legend(), h('span.muted', this.#timeCaption(fromMs, Date.parse(history.to), stepMs))),
+      h(
+        'div.under',
+        palette.legend(),
+        h(
+          'span.muted',
+          `${clock(fromMs)} to ${clock(toMs)}. Ticks below a chart mark events. Hover to see values and events.`,
+        ),
+      ),
       h(
         'div.charts',
         CHARTS.map(([figure, title, meaning]) =>
           chart({
             title,
             meaning,
-            span: { fromMs, toMs: Date.parse(history.to) },
+            span: { fromMs, toMs },
             marks,
             lines: history.stores.map(({ store, figures }) => ({
               store,
               tone: palette.of(store),
               values: figures[figure] ?? [],
             })),
-            pointed: this.#pointed,
+            pointed,
             show: formatterOf(history.units[figure]),
             isBinary: history.units[figure]?.startsWith('bytes') === true,
             point: (step) => {
@@ -129,17 +141,6 @@ class HistoryPage implements Page {
       ),
       card('Annotations', this.#markList(history)),
     ]
-  }
-
-  /** The time caption shared by all charts. */
-  #timeCaption(fromMs: number, toMs: number, stepMs: number): string {
-    if (this.#pointed !== undefined) return this.#clock(fromMs + this.#pointed * stepMs)
-    const nowMs = this.#context.world.nowMs()
-    return `${this.#clock(fromMs)} to ${this.#clock(toMs)}, ${zone(nowMs)}. Hover over a chart to see its values.`
-  }
-
-  #clock(ms: number): string {
-    return clockTime(new Date(ms).toISOString(), this.#context.world.nowMs()).replace(/\.\d+$/, '')
   }
 
   #markList({ marks }: History): Child {

@@ -16,7 +16,7 @@ import { known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
 import { card, heading, shown, storeLink, storeState, withCommands } from '../parts/components.ts'
-import { bytes, count, plural, rate, seconds } from '../parts/format.ts'
+import { bytes, count, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
 const EVENTS_SHOWN = 12
@@ -148,6 +148,7 @@ class Overview implements Page {
         curve(readings.of('p99'), this.#nowMs, 'Latency'),
       ),
       shards === undefined ? figure('Data', '–', 'unknown') : dataFigure(shards),
+      restorePointFigure(this.#status),
     )
   }
 
@@ -165,7 +166,7 @@ class Overview implements Page {
   #storeRows(stores: readonly Store[]): VirtualNode {
     const palette = paletteOf(stores, [])
     return h(
-      'ul.rows.stores',
+      'ul.rows',
       stores.map((store) =>
         h(
           'li',
@@ -252,7 +253,19 @@ function dataFigure(shards: readonly Shard[]): VirtualNode {
   )
 }
 
-function figure(name: string, value: string, note: string, shape?: VirtualNode): VirtualNode {
+/** Only continuous backups report to the cluster. The age keeps growing while the status cannot be refreshed. */
+function restorePointFigure({ value: status, ageSeconds = 0 }: Loaded<Status>): VirtualNode {
+  const name = 'Restore point age'
+  const [newest] = [...(status?.backups ?? [])].sort((a, b) => a.ageSeconds - b.ageSeconds)
+  if (newest === undefined) return figure(name, '–', status === undefined ? 'unknown' : 'no continuous backup reported')
+  const age = span(newest.ageSeconds + ageSeconds)
+  const location = h('span.location', { title: visible(newest.location) }, visible(newest.location))
+  return status?.findings?.some(({ code, subject }) => code === 'backup-stale' && subject === newest.location)
+    ? figure(name, h('span.stale', age), ['stale, in ', location])
+    : figure(name, age, ['newest, in ', location])
+}
+
+function figure(name: string, value: Child, note: Child, shape?: VirtualNode): VirtualNode {
   return h('section.figure', h('h2', name), h('p.value', value), h('p.muted', note), shape)
 }
 

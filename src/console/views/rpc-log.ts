@@ -7,7 +7,7 @@ import { h, type VirtualNode } from '../dom/node.ts'
 import { badge, button, card, facts, heading, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
 import { type Filter, Filters } from '../parts/filters.ts'
-import { bytes, seconds, zone } from '../parts/format.ts'
+import { bytes, seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { Pager } from '../parts/pager.ts'
 import { table } from '../parts/table.ts'
@@ -96,7 +96,7 @@ function summary(calls: readonly Call[]): VirtualNode {
 function callTable(calls: readonly Call[], pager: Pager, nowMs: number): VirtualNode {
   return table<Call>(
     [
-      { name: `Time, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs) },
+      { name: 'Time', cell: ({ ts }) => timeOfDay(ts, nowMs) },
       { name: 'Type', cell: ({ type, heartbeat }) => [type, heartbeat && [' ', badge('heartbeat', 'idle')]] },
       // The sender is always this store.
       { name: 'From', cell: ({ from }) => storeLink(from), isMinor: true },

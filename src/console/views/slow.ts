@@ -7,7 +7,7 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { card, heading, missingNotice, shardLink, shown, storeLink, timeOfDay } from '../parts/components.ts'
 import { downloadButton } from '../parts/download.ts'
 import { type Filter, Filters } from '../parts/filters.ts'
-import { seconds, zone } from '../parts/format.ts'
+import { seconds } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { Pager } from '../parts/pager.ts'
 import { type Sorting, table } from '../parts/table.ts'
@@ -64,7 +64,7 @@ export function openSlow(context: Context, route: Route): Page {
 function requestTable(requests: readonly SlowRequest[], pager: Pager, sorting: Sorting, nowMs: number): VirtualNode {
   return table<SlowRequest>(
     [
-      { name: `Completed, ${zone(nowMs)}`, cell: ({ ts }) => timeOfDay(ts, nowMs), sort: ({ ts }) => ts },
+      { name: 'Completed', cell: ({ ts }) => timeOfDay(ts, nowMs), sort: ({ ts }) => ts },
       {
         name: 'Duration',
         cell: ({ tookMs }) => h('span.whole', seconds(tookMs / 1000)),

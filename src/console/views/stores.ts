@@ -36,7 +36,7 @@ export function openStores(context: Context): Page {
         const palette = new Palette(all.map(({ id }) => id))
         return card(
           undefined,
-          h('div.figures', table(columns(palette), all, { label: 'Stores', key: ({ id }) => id, sorting })),
+          h('div.store-list', table(columns(palette), all, { label: 'Stores', key: ({ id }) => id, sorting, detail })),
         )
       }),
       status.value?.network &&
@@ -49,8 +49,6 @@ function columns(palette: Palette): readonly Column<Store>[] {
   return [
     { name: 'Store', cell: ({ id }) => [palette.swatch(id), storeLink(id)], sort: ({ id }) => id },
     { name: 'State', cell: ({ state }) => storeState(state), sort: ({ state }) => state },
-    { name: 'Address', cell: ({ address }) => (address === '' ? 'None (embedded)' : h('code', visible(address))) },
-    { name: 'Labels', cell: ({ labels }) => labelList(labels) },
     {
       name: 'Leaders',
       cell: ({ leaders }) => known(leaders, String),
@@ -84,6 +82,14 @@ function columns(palette: Palette): readonly Column<Store>[] {
       isNumber: true,
     },
     { name: 'Up', cell: upOrSilent, sort: (store) => rank(store.uptimeSeconds), isNumber: true },
+  ]
+}
+
+function detail({ address, labels }: Store): Child {
+  return [
+    address === '' ? 'embedded' : h('code', visible(address)),
+    ' ',
+    Object.keys(labels).length > 0 && labelList(labels),
   ]
 }
 

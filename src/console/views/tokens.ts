@@ -6,7 +6,7 @@ import { type Child, h } from '../dom/node.ts'
 import { type Action, act, copyButton, type Plan } from '../parts/actions/action.ts'
 import type { Values } from '../parts/actions/fields.ts'
 import { badge, button, card, heading, shown } from '../parts/components.ts'
-import { rate } from '../parts/format.ts'
+import { clockSecond, rate } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 import { type Column, table } from '../parts/table.ts'
 
@@ -124,5 +124,5 @@ function resultOf({ token, unreached }: Changed, context: Context): Child {
 
 function expiryText(expiresAt: string | null, nowMs: number): string {
   if (expiresAt === null) return 'never'
-  return new Date(expiresAt).toLocaleString() + (Date.parse(expiresAt) <= nowMs ? ' (expired)' : '')
+  return clockSecond(expiresAt, nowMs) + (Date.parse(expiresAt) <= nowMs ? ' (expired)' : '')
 }

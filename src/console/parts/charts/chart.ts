@@ -1,4 +1,4 @@
-/** A time-series chart with one line per store, event markers, and the values at the pointer. */
+/** A time-series chart with one line per store, event markers in a lane below the plot, and the values at the pointer. */
 import { h, type VirtualNode } from '../../dom/node.ts'
 import { CHART_HEIGHT as HEIGHT, niceTop, pathOf, CHART_WIDTH as WIDTH } from './chart-shape.ts'
 import { timeAxis } from './time-axis.ts'
@@ -19,8 +19,8 @@ export interface Chart {
   readonly lines: readonly ChartLine[]
   /** The steps that have an event marker. */
   readonly marks: readonly number[]
-  /** The step under the pointer. If undefined, the latest values are shown. */
-  readonly pointed: number | undefined
+  /** The step under the pointer, with its time and events as text. If undefined, the latest values are shown. */
+  readonly pointed: { readonly step: number; readonly time: string; readonly events: string } | undefined
   readonly show: (value: number) => string
   /** Scales the axis in powers of 1,024. */
   readonly isBinary?: boolean
@@ -39,10 +39,10 @@ export function chart(options: Chart): VirtualNode {
     h(
       'p.now',
       lines.map(({ store, tone, values }) => {
-        const value = pointed === undefined ? lastOf(values) : values[pointed]
+        const value = pointed === undefined ? lastOf(values) : values[pointed.step]
         return h(
           'span',
-          { key: store },
+          { key: store, title: store },
           h('i.swatch', { class: tone }),
           value === null || value === undefined ? '–' : show(value),
         )
@@ -51,10 +51,12 @@ export function chart(options: Chart): VirtualNode {
     h(
       'div.plot',
       {
+        title: pointed?.events,
         onpointermove: (event: PointerEvent) => point(stepAt(event, steps)),
         onpointerleave: () => point(undefined),
       },
       h('span.top', show(top)),
+      pointed !== undefined && h('span.at', pointed.time),
       h(
         'svg',
         {
@@ -63,9 +65,13 @@ export function chart(options: Chart): VirtualNode {
           role: 'img',
           'aria-label': `${title}: ${meaning}`,
         },
-        marks.map((step) => h('line.mark', { key: `m${step}`, x1: x(step), x2: x(step), y1: 0, y2: HEIGHT })),
-        pointed !== undefined && h('line.pointed', { x1: x(pointed), x2: x(pointed), y1: 0, y2: HEIGHT }),
+        pointed !== undefined && h('line.pointed', { x1: x(pointed.step), x2: x(pointed.step), y1: 0, y2: HEIGHT }),
         lines.map(({ store, tone, values }) => h('path', { key: store, class: tone, d: pathOf(values, top, x) })),
+      ),
+      h(
+        'svg.event-lane',
+        { viewBox: `0 0 ${WIDTH} 1`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+        h('path', { d: marks.map((step) => `M${x(step).toFixed(1)},0v1`).join('') }),
       ),
     ),
     timeAxis(span),

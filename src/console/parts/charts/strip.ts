@@ -70,7 +70,7 @@ export function strip(shards: readonly Shard[], options: StripOptions): VirtualN
       { role: 'group', 'aria-label': 'Shards in key order' },
       segments.map((segment) => segmentNode(segment, segments.length, busy, options)),
     ),
-    h('div.ends', { 'aria-hidden': 'true' }, h('span', 'lowest key'), h('span', 'highest key')),
+    h('div.ends', { 'aria-hidden': 'true' }, h('span', 'lowest key'), h('span', 'shard ids'), h('span', 'highest key')),
   )
 }
 
@@ -97,10 +97,10 @@ function segmentNode(
       title: text,
       'aria-label': text,
     },
-    segments <= 40 && h('span.id', { 'aria-hidden': 'true' }, String(first?.id ?? '')),
+    segments <= 40 && h('span.id', { 'aria-hidden': 'true' }, h('span', 'shard '), String(first?.id ?? '')),
     segments <= 16 &&
       first?.start !== '' &&
-      h('span.from', { 'aria-hidden': 'true' }, boundText(first?.start, 'lowest')),
+      h('span.from', { 'aria-hidden': 'true' }, `from "${boundText(first?.start, 'lowest')}"`),
   )
 }
 

@@ -1,5 +1,4 @@
 /** Computes tick and bar positions on a time axis. */
-import { clockTime, shortDay } from '../format.ts'
 
 export interface Span {
   readonly fromMs: number
@@ -26,28 +25,23 @@ const STEPS_MS: readonly number[] = [
   ...[1, 2, 4, 7, 14, 30, 60, 120, 365].map((each) => each * DAY),
 ]
 
-/** Returns up to five ticks at round local times, or none for an empty span. */
+/** Returns up to five ticks at round UTC times, or none for an empty span. */
 export function ticksOf({ fromMs, toMs }: Span): Tick[] {
   const lengthMs = toMs - fromMs
   const stepMs = STEPS_MS.find((each) => lengthMs / each <= TICKS_MAX - 1) ?? lengthMs
   if (!(lengthMs > 0)) return []
   const ticks: Tick[] = []
-  for (let local = Math.ceil((fromMs + aheadMs(fromMs)) / stepMs) * stepMs; ; local += stepMs) {
-    // The UTC offset may change within the span.
-    const atMs = local - aheadMs(local - aheadMs(fromMs))
-    if (atMs > toMs) return ticks
-    if (atMs >= fromMs) ticks.push({ atMs, percent: (100 * (atMs - fromMs)) / lengthMs, label: labelOf(atMs, stepMs) })
+  for (let atMs = Math.ceil(fromMs / stepMs) * stepMs; atMs <= toMs; atMs += stepMs) {
+    ticks.push({ atMs, percent: (100 * (atMs - fromMs)) / lengthMs, label: labelOf(atMs, stepMs) })
   }
-}
-
-function aheadMs(atMs: number): number {
-  return -new Date(atMs).getTimezoneOffset() * MINUTE
+  return ticks
 }
 
 function labelOf(atMs: number, stepMs: number): string {
-  const time = clockTime(new Date(atMs).toISOString(), atMs).slice(0, stepMs < MINUTE ? 8 : 5)
+  const [, day, month, , time = ''] = new Date(atMs).toUTCString().split(' ')
+  if (stepMs < MINUTE) return time
   // Label midnight with the date, to distinguish equal times on different days.
-  return stepMs >= DAY || time === '00:00' ? shortDay(atMs) : time
+  return atMs % DAY === 0 ? `${Number(day)} ${month}` : time.slice(0, 5)
 }
 
 /** Returns a span's offset and width as percentages of `whole`, clipped to it. */

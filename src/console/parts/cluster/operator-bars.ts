@@ -8,7 +8,6 @@ import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { timeAxis } from '../charts/time-axis.ts'
 import { extentOf, type Span, ticksOf } from '../charts/time-shape.ts'
 import { operatorState, timeOfDay, timestampNode } from '../components.ts'
-import { zone } from '../format.ts'
 import { visible } from '../kv/keys.ts'
 import { durationText, operatorError, operatorSubject, operatorWait, stepMark, stepTime } from './operators.ts'
 
@@ -41,7 +40,7 @@ export function operatorBars(operators: readonly Operator[], opened: Set<string>
       operators.map((operator) => row(operator, whole, opened, nowMs)),
     ),
     timeAxis(whole),
-    h('p.muted.zone', zone(nowMs)),
+    h('p.muted.zone', 'UTC'),
   )
 }
 
