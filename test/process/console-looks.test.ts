@@ -164,6 +164,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
   it('labels the shard id and the first key of a tile, and shows only the id in a narrow tile', async (t) => {
     const viewer = await openBusyCluster(t)
     await story.visit(viewer, '')
+    // biome-ignore lint/performance/useDomNodeTextContent: hidden labels must be excluded.
     const tile = (id: number) => viewer.page.getByRole('link', { name: `Shard ${id}:` }).innerText()
     assert.equal(await tile(4), 'shard 4\nfrom "9"')
     assert.equal(await tile(1206), 'shard 1206\nfrom "p<b>"')
@@ -219,7 +220,8 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       const viewer = await openBusyCluster(t, changes)
       await story.visit(viewer, '')
       await viewer.page.locator('.sentence').waitFor()
-      assert.match(await viewer.page.locator('.figure', { hasText: 'Restore point age' }).innerText(), expected)
+      const figure = viewer.page.locator('.figure', { hasText: 'Restore point age' })
+      assert.match((await figure.locator('p').allTextContents()).join(' '), expected)
       assert.deepEqual(await faintTexts(viewer.page), [])
     })
   }
