@@ -23,7 +23,7 @@ const STORES = Array.from({ length: 12 }, (_, i): Store => {
     const lastKnown = { bytes: 310 * GIB, ageSeconds: 754 }
     return { ...store, ...unknown, state: 'down', answers: false, load, lastKnown }
   }
-  const [availableBytes, state] = i === 4 ? [20.5 * GIB, 'low' as const] : [612 * GIB, 'ample' as const]
+  const [availableBytes, state] = i === 4 ? [20.5 * GIB, 'filling' as const] : [612 * GIB, 'ample' as const]
   return {
     ...store,
     state: i === 2 ? 'decommissioning' : 'up',
