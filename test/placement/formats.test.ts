@@ -163,3 +163,15 @@ test('a joining store marks its directory first, and an older release cannot joi
     assert.equal(running.markOf('s5'), FORMAT_FIRST)
   })
 })
+
+test('a lock reports why a new cluster cannot adopt its format, and succeeds once it can', async () => {
+  await TestCluster.with({ late: ['s3'], startsWithNewestFormat: true }, async (cluster) => {
+    const { client } = cluster
+    for (const wait of [0, 10_000]) {
+      const expected = { code: 'NOT_READY', outcome: 'none', message: /store s3 is unreachable/ }
+      await assert.rejects(client.lock('lock', { ttl: 5, wait }), expected)
+    }
+    await cluster.start('s3')
+    await (await client.lock('lock', { ttl: 5 })).release()
+  })
+})
