@@ -17,8 +17,10 @@ export interface ClientWorld extends LocksOptions {
   readonly random: Random
 }
 
-const ATTEMPTS_DEFAULT = 10
 const PAUSE_MS_MAX = 50
+/** Leaders reserve a turn for the call that is closest to its deadline. An old call must not pause through it. */
+const OLD_CALL_MS = 1_000
+const OLD_CALL_PAUSE_MS_MAX = 4
 
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
@@ -41,14 +43,19 @@ export class Transactions {
     if (typeof run !== 'function')
       throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
     toCallOptions('transact', options)
-    const { attempts = ATTEMPTS_DEFAULT, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
+    const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
     const deadlineMs = this.#clock.nowMs() + timeout
     const left = (): RequestOptions => ({ ...request, timeout: this.#left(deadlineMs) })
     for (let attempt = 1; ; attempt++) {
+      const leftBeforeMs = deadlineMs - this.#clock.nowMs()
       const result = await this.#attempt(run, left, ifHolding)
       if (result !== CONFLICT) return result
-      const pauseMs = 1 + this.#random.below(Math.min(PAUSE_MS_MAX, 2 ** attempt))
-      if (attempt >= attempts || this.#clock.nowMs() + pauseMs >= deadlineMs) throw conflictError(attempt)
+      const leftMs = deadlineMs - this.#clock.nowMs()
+      const boundMs = timeout - leftMs < OLD_CALL_MS ? PAUSE_MS_MAX : OLD_CALL_PAUSE_MS_MAX
+      const pauseMs = 1 + this.#random.below(Math.min(boundMs, 2 ** attempt))
+      // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
+      const reserveMs = Math.min(2 * (leftBeforeMs - leftMs), timeout / 20)
+      if (attempt === attempts || pauseMs + reserveMs >= leftMs) throw conflictError(attempt)
       await new Promise<void>((resolve) => void this.#awaited.after(pauseMs, resolve))
       throwIfAborted(options.signal)
     }
@@ -60,8 +67,16 @@ export class Transactions {
     lock: Lock | undefined,
   ): Promise<T | typeof CONFLICT> {
     const tx = new Attempt(this.#client, options)
-    const send = async (request: TxnRequest): Promise<boolean> =>
-      (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
+    const send = async (request: TxnRequest): Promise<boolean> => {
+      try {
+        return (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
+      } catch (error) {
+        // The router gave up waiting for the locks of other transactions.
+        if (error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.outcome === 'none')
+          return false
+        throw error
+      }
+    }
     // If the reads cannot be validated, the error that prompted the check is reported.
     const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
     let response: T

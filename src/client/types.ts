@@ -257,7 +257,7 @@ export interface TxnOptions extends RepeatableOptions {
 }
 
 export interface TransactOptions extends RequestOptions, FencedOptions {
-  /** The maximum number of times to run the function. Defaults to 10. `timeout` covers all attempts. */
+  /** The maximum number of times to run the function. By default, only `timeout` limits the attempts. */
   readonly attempts?: number
 }
 
@@ -390,8 +390,8 @@ export interface Client extends AsyncDisposable {
    * Runs an optimistic, serializable transaction, which may span up to 64 shards, and returns the result of `run`.
    * Reads are validated at commit. On a conflict `run` is retried, so it must have no side effects.
    *
-   * Rejects with TRANSACTION_CONFLICT if every attempt conflicts, or with the error that `run` throws. Nothing is
-   * written in either case.
+   * Rejects with TRANSACTION_CONFLICT if conflicts use up `timeout` or `attempts`, or with the error that `run` throws.
+   * Nothing is written in either case.
    * @example
    * await db.transact(async (tx) => {
    *   const job = await tx.get('todo/1')

@@ -16,6 +16,7 @@
  *   8    0       a scan may return only its last item and the number of others
  *   9    0       the write may use the disk reserve
  *   10   any     the start of the whole range delete; tags 11 to 14 hold the other `ORIGIN_FIELDS`
+ *   32   4       milliseconds until the deadline of the ticket's transaction
  */
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
 import { ByteReader, type ByteWriter } from '../machine/index.ts'
@@ -38,6 +39,8 @@ const TAG_DEFERRABLE = 7
 const TAG_COUNT = 8
 const TAG_RESERVE = 9
 const TAG_ORIGIN = 10
+const TAG_REMAINING = 32
+const REMAINING_BYTES = 4
 const TAG_ESSENTIAL = 0x80
 
 export interface Extensions {
@@ -61,6 +64,7 @@ export function extensionBytes(extensions: Extensions): number {
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
     (withTtls === true ? ITEM_HEADER_BYTES : 0) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
+    (precedence?.remainingMs === undefined ? 0 : ITEM_HEADER_BYTES + REMAINING_BYTES) +
     (withPlace === true ? ITEM_HEADER_BYTES : 0) +
     (extensions.usesReserve === true ? ITEM_HEADER_BYTES : 0) +
     (extensions.origin === undefined ? 0 : originBytes(extensions.origin)) +
@@ -78,6 +82,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions): Byt
   if (withTtls === true) writer.u8(TAG_TTLS).u8(0)
   if (precedence !== undefined)
     writer.u8(TAG_QUEUE_TICKET).u8(QUEUE_TICKET_BYTES).u48(precedence.name).u53(precedence.revision)
+  if (precedence?.remainingMs !== undefined) writer.u8(TAG_REMAINING).u8(REMAINING_BYTES).u32(precedence.remainingMs)
   if (withPlace === true) writer.u8(TAG_RESUME_KEY).u8(0)
   if (isDeferrable === true) writer.u8(TAG_DEFERRABLE).u8(0)
   if (countOnly === true) writer.u8(TAG_COUNT).u8(0)
@@ -122,6 +127,8 @@ export function readExtensions(reader: ByteReader): Extensions | string {
     if (tag === TAG_TTLS && bytes.length === 0) withTtls = true
     if (tag === TAG_QUEUE_TICKET && bytes.length === QUEUE_TICKET_BYTES)
       precedence = readQueueTicket(new ByteReader(bytes))
+    if (tag === TAG_REMAINING && bytes.length === REMAINING_BYTES && precedence !== undefined)
+      precedence = { ...precedence, remainingMs: new ByteReader(bytes).u32() }
     if (tag === TAG_RESUME_KEY && bytes.length === 0) withPlace = true
     if (tag === TAG_DEFERRABLE && bytes.length === 0) isDeferrable = true
     if (tag === TAG_RESERVE && bytes.length === 0) usesReserve = true

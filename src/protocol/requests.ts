@@ -42,6 +42,8 @@ export interface QueueTicket {
   /** Identifies the transaction in the queue. */
   readonly name: number
   readonly revision: number
+  /** The time until the transaction's deadline, which orders the queue. Releases before 0.5.0 omit it. */
+  readonly remainingMs?: number
 }
 
 /**

@@ -197,7 +197,10 @@ const voucher = fc.option(fc.record({ replica: u48, term: u53, unseen }, { requi
   nil: undefined,
 })
 
-const precedence = fc.option(fc.record({ name: u48, revision: u53 }), { nil: undefined })
+const precedence = fc.option(
+  fc.record({ name: u48, revision: u53, remainingMs: fc.nat() }, { requiredKeys: ['name', 'revision'] }),
+  { nil: undefined },
+)
 
 export const hotRequest: fc.Arbitrary<Request> = fc
   .tuple(bareRequest, voucher, fc.boolean(), precedence, fc.boolean())

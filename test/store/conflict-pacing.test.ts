@@ -22,7 +22,12 @@ function race() {
     record = new Uint8Array(8)
     pacing.releaseWritten()
   }
-  return { clock, pacing, responded, lose, write }
+  const acknowledged: string[] = []
+  const win = (who: string, key = 'a', timeoutMs = 10_000): void => {
+    const call = { deadlineMs: clock.nowMs() + timeoutMs, respond: () => acknowledged.push(who) } as unknown as Call
+    pacing.acknowledge([key], call, { kind: 'done' })
+  }
+  return { clock, pacing, responded, acknowledged, lose, win, write }
 }
 
 test('the first conflict is returned immediately, then one per write in FIFO order', () => {
@@ -41,12 +46,40 @@ test('the first conflict is returned immediately, then one per write in FIFO ord
 })
 
 test('without further writes, all responses are released quickly and the key is dropped', () => {
-  const { clock, responded, lose } = race()
+  const { clock, pacing, responded, lose } = race()
   lose(1_000)
   clock.advance(55)
   assert.equal(new Set(responded).size, 1_000)
+  clock.advance(50)
+  assert.equal(pacing.isEmpty, true)
   lose(1)
   assert.equal(responded.length, 1_001)
+})
+
+test('the loser with the earliest deadline is released first', () => {
+  const { responded, lose, write } = race()
+  for (const timeoutMs of [9_000, 8_000, 6_000, 7_000]) lose(1, 'a', timeoutMs)
+  for (let i = 0; i < 3; i++) write()
+  assert.deepEqual(responded, [0, 2, 3, 1])
+})
+
+test('a winner is delayed only while a recent loser on its key is much closer to its deadline', () => {
+  const { clock, pacing, acknowledged, lose, win } = race()
+  lose(1, 'a', 5_000)
+  win('young')
+  win('as old', 'a', 5_400)
+  win('elsewhere', 'b')
+  clock.advance(15)
+  assert.deepEqual(acknowledged.splice(0), ['as old', 'elsewhere'])
+  clock.advance(10)
+  assert.deepEqual(acknowledged.splice(0), ['young'])
+  clock.advance(80)
+  win('later')
+  assert.deepEqual(acknowledged.splice(0), ['later'])
+  lose(1, 'a', 5_000)
+  win('at shutdown')
+  pacing.close()
+  assert.deepEqual(acknowledged, ['at shutdown'])
 })
 
 test('no response is held for more than 100 ms', () => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
+import type { QueueTicket } from '../../src/protocol/index.ts'
 import { HotKeyQueue } from '../../src/store/contention/hot-key-queue.ts'
 import { LocalCall } from '../../src/store/replica/call.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
@@ -18,18 +19,18 @@ class World {
   readonly queue: HotKeyQueue
   #revision = 1
   #record: Uint8Array | null = encodeRecord(1, new Uint8Array(0))
-  readonly #asked = new Map<LocalCall, { readonly who: string; readonly name: number; readonly revision: number }>()
+  readonly #asked = new Map<LocalCall, QueueTicket & { readonly who: string }>()
 
   constructor() {
     this.queue = new HotKeyQueue(this.clock, { peek: () => this.#record }, (_, call) => this.#come(call as LocalCall))
   }
 
   /** Requests precedence, by default for the key's current revision. */
-  ask(who: string, revision = this.#revision): void {
+  ask(who: string, revision = this.#revision, remainingMs = 10_000): void {
     const call = new LocalCall({ kind: 'identify', store: who }, this.clock.nowMs(), 1_000, (reply) => {
       if (reply.kind === 'error') this.refused.push(`${who} ${reply.error.code}`)
     })
-    this.#asked.set(call, { who, name: who.charCodeAt(0), revision })
+    this.#asked.set(call, { who, name: who.charCodeAt(0), revision, remainingMs })
     this.#come(call)
   }
 
@@ -64,6 +65,17 @@ test('each write wakes one waiter, which goes next while the others keep waiting
   assert.deepEqual(world.responded, ['a', 'b', 'b'])
   world.write()
   assert.deepEqual(world.responded, ['a', 'b', 'b', 'c'])
+})
+
+test('the waiter with the earliest deadline is woken first, and a much younger request cannot take its turn', () => {
+  const world = new World()
+  for (const who of ['a', 'b']) world.ask(who)
+  world.ask('c', 1, 5_000)
+  world.write()
+  world.ask('a')
+  assert.deepEqual(world.responded, ['a', 'c'])
+  world.ask('c', 2, 5_000)
+  assert.deepEqual(world.responded, ['a', 'c', 'c'])
 })
 
 test('requests do not wait for a deleted key', () => {

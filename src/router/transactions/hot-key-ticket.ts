@@ -78,7 +78,7 @@ export class HotKeyTicket {
     try {
       const left = until(this.#context, options, deadlineMs)
       const timeoutMs = Math.min(WAIT_TIMEOUT_MS, left.timeoutMs ?? WAIT_TIMEOUT_MS)
-      const { reply, shard } = await this.#read(first, extended(left, { timeoutMs }))
+      const { reply, shard } = await this.#read(first, extended(left, { timeoutMs }), deadlineMs - nowMs)
       if (reply.kind !== 'get' || reply.values[0]?.revision === first.revision) return undefined
       return { kind: 'refused', result: { kind: 'conflict', index: checks.indexOf(first) }, shard }
     } catch (error) {
@@ -99,9 +99,9 @@ export class HotKeyTicket {
     })
   }
 
-  #read({ key, revision }: KvCheck, options: CallOptions): ReturnType<typeof route> {
+  #read({ key, revision }: KvCheck, options: CallOptions, leftMs = 0): ReturnType<typeof route> {
     this.#name ??= this.#context.random.below(NAMES)
-    const precedence = { name: this.#name, revision }
+    const precedence = { name: this.#name, revision, remainingMs: Math.max(0, Math.floor(leftMs)) }
     const target = {
       shard: () => this.#context.view.locate(key),
       request: (shard: { readonly id: number; readonly epoch: { readonly range: number } }) => ({

@@ -1,20 +1,26 @@
 /**
  * Paces conflict responses for a hot key to avoid a thundering herd. If all losers were rejected together, they would
  * retry together, and n clients would make n attempts per commit. The leader therefore rejects the first loser
- * immediately, and one more after each write to the key. If no write follows, the losers are not retrying, and the
- * number released doubles with every sweep.
+ * immediately, and one more, the one with the earliest deadline, after each write to the key. If no write follows, the
+ * losers are not retrying, and the number released doubles with every sweep.
  *
- * Only the timing of the response changes: the rejection is final, and the transaction holds no locks.
+ * A winner that starts its next transaction at once would beat every loser that is farther from the leader. Its
+ * response is therefore delayed if a recent loser outranks it.
+ *
+ * Only the timing of responses changes: their results are final, and the transactions hold no locks.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
+import { insertByDeadline, outranks } from './deadline-order.ts'
 
 /** Roughly the time a client needs to read again and commit. */
 const SWEEP_MS = 5
 const HELD_MS_MAX = 100
+/** The time that a loser gets to read again and commit before the winner receives its response. */
+const HEAD_START_MS = 25
 /** Every turn checks each paced key. Responses beyond either limit are sent immediately. */
 const KEYS_MAX = 64
 const HELD_PER_KEY_MAX = 1_000
@@ -22,12 +28,16 @@ const HELD_PER_KEY_MAX = 1_000
 interface Held {
   readonly call: Call
   readonly reply: Reply
+  readonly deadlineMs: number
   readonly untilMs: number
 }
 
 interface Queue {
-  /** Oldest first. */
-  readonly held: Held[]
+  /** Earliest deadline first. */
+  losers: Held[]
+  winners: Held[]
+  /** Of the recent losers, the one with the earliest deadline. The queue exists until this entry expires. */
+  urgent: Pick<Held, 'deadlineMs' | 'untilMs'>
   /** The key's record at the last check. Writes are detected by object identity. */
   record: Uint8Array | null | undefined
   /** Sweeps since the last write. */
@@ -45,33 +55,47 @@ export class ConflictPacing {
     this.#data = data
   }
 
+  /** Whether no key has had a recent conflict. */
+  get isEmpty(): boolean {
+    return this.#queues.size === 0
+  }
+
   /** Sends `reply`, a conflict on `key`, now or after a short delay. */
   reject(key: Key, call: Call, reply: Reply): void {
     const queue = this.#queues.get(key)
-    const untilMs = this.#clock.nowMs() + HELD_MS_MAX
-    // A timeout would turn the caller's definite failure into an unknown outcome.
-    const hasTime = untilMs + HELD_MS_MAX < call.deadlineMs
-    if (queue !== undefined && hasTime && queue.held.length < HELD_PER_KEY_MAX) {
-      queue.held.push({ call, reply, untilMs })
-      return
-    }
-    if (queue === undefined && this.#queues.size < KEYS_MAX) {
-      this.#queues.set(key, { held: [], record: this.#data.peek(key), quietSweeps: 0 })
+    const nowMs = this.#clock.nowMs()
+    const { deadlineMs } = call
+    const urgent = { deadlineMs, untilMs: nowMs + HELD_MS_MAX }
+    if (queue !== undefined) {
+      if (queue.urgent.untilMs <= nowMs || !outranks(queue.urgent, call)) queue.urgent = urgent
+      if (hasTime(call, nowMs) && queue.losers.length < HELD_PER_KEY_MAX) {
+        insertByDeadline(queue.losers, { call, reply, ...urgent })
+        return
+      }
+    } else if (this.#queues.size < KEYS_MAX) {
+      this.#queues.set(key, { losers: [], winners: [], urgent, record: this.#data.peek(key), quietSweeps: 0 })
       this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     }
     call.respond(reply)
   }
 
+  /** Sends `reply` to a transaction that has written `keys`, now or after the losers' head start. */
+  acknowledge(keys: readonly Key[], call: Call, reply: Reply): void {
+    const nowMs = this.#clock.nowMs()
+    const queue = keys.map((key) => this.#queues.get(key)).find((each) => each && outranks(each.urgent, call))
+    if (queue === undefined || !hasTime(call, nowMs)) call.respond(reply)
+    else queue.winners.push({ call, reply, deadlineMs: call.deadlineMs, untilMs: nowMs + HEAD_START_MS })
+  }
+
   /** Releases one response for each key that was written since the last call. */
   releaseWritten(): void {
-    if (this.#queues.size === 0) return
+    if (this.isEmpty) return
     for (const [key, queue] of this.#queues) {
-      if (queue.held.length === 0) continue
       const record = this.#data.peek(key)
       if (record === queue.record) continue
       queue.record = record
       queue.quietSweeps = 0
-      release(queue, 1)
+      respond(queue.losers.splice(0, 1))
     }
   }
 
@@ -79,23 +103,34 @@ export class ConflictPacing {
   close(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    for (const queue of this.#queues.values()) release(queue, queue.held.length)
+    for (const { losers, winners } of this.#queues.values()) respond([...losers, ...winners])
     this.#queues.clear()
   }
 
   readonly #sweep = (): void => {
     const nextMs = this.#clock.nowMs() + SWEEP_MS
     for (const [key, queue] of this.#queues) {
-      const overdue = queue.held.findLastIndex(({ untilMs }) => untilMs < nextMs) + 1
-      const isQuiet = queue.quietSweeps > 0
-      release(queue, Math.max(overdue, isQuiet ? 2 ** (queue.quietSweeps - 1) : 0))
+      if (queue.quietSweeps > 0) respond(queue.losers.splice(0, 2 ** (queue.quietSweeps - 1)))
       queue.quietSweeps++
-      if (isQuiet && queue.held.length === 0) this.#queues.delete(key)
+      queue.losers = releaseDue(queue.losers, nextMs)
+      queue.winners = releaseDue(queue.winners, nextMs)
+      if (queue.urgent.untilMs < nextMs && queue.losers.length + queue.winners.length === 0) this.#queues.delete(key)
     }
-    this.#timer = this.#queues.size === 0 ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
+    this.#timer = this.isEmpty ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
 }
 
-function release({ held }: Queue, count: number): void {
-  for (const { call, reply } of held.splice(0, count)) call.respond(reply)
+/** A timeout would turn the caller's definite result into an unknown outcome. */
+function hasTime({ deadlineMs }: Call, nowMs: number): boolean {
+  return nowMs + 2 * HELD_MS_MAX < deadlineMs
+}
+
+/** Sends the responses that are due before `nextMs`, and returns the others. */
+function releaseDue(held: readonly Held[], nextMs: number): Held[] {
+  respond(held.filter(({ untilMs }) => untilMs < nextMs))
+  return held.filter(({ untilMs }) => untilMs >= nextMs)
+}
+
+function respond(held: readonly Held[]): void {
+  for (const { call, reply } of held) call.respond(reply)
 }

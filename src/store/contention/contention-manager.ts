@@ -15,7 +15,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
-import type { QueueTicket } from '../../protocol/index.ts'
+import type { QueueTicket, Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
@@ -111,6 +111,15 @@ export class ContentionManager {
       if (read) this.#reject(replica, call, read)
       else replica.writes.enqueue(call)
     }
+  }
+
+  /** Responds to an applied write. A single-shard transaction on a contended key may have to let its rivals retry. */
+  respond({ machine }: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
+    const { request } = call
+    const mayBePaced = !this.#pacing.isEmpty && request.kind === 'write' && reply.result.kind === 'operations'
+    const written = mayBePaced ? machine.comparison?.(request.command)?.written : undefined
+    if (written === undefined) call.respond(reply)
+    else this.#pacing.acknowledge(written, call, reply)
   }
 
   /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */

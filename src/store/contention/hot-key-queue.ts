@@ -1,19 +1,20 @@
 /**
  * An advisory wait queue for hot keys. Of the cross-shard transactions that read the same revision, only one can
  * commit, and the others would prepare in vain. The key's leader therefore grants precedence to one and queues the
- * rest. When the key is written, the oldest waiter receives the new value, retries and goes next.
+ * rest. When the key is written, the waiter with the earliest deadline receives the new value, retries and goes next.
  *
  * Safety does not depend on the queue. A waiter that times out proceeds, and shards validate every transaction as
  * usual.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
 import { isInvalidated } from '../../machine/index.ts'
 import type { QueueTicket } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { closing, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
+import { insertByDeadline, outranks } from './deadline-order.ts'
 
 /** Duration of a grant, several times that of a commit. A transaction that aborts releases it earlier. */
 const GRANT_MS = 100
@@ -21,19 +22,22 @@ const WAIT_MS_MAX = 250
 /** Time allowed for a woken waiter to retry before the next one is woken. */
 const RETURN_MS = 10
 const SWEEP_MS = 10
-/** The owner of a grant that the next request may take. */
+/** The owner of a grant that the next request may take, unless the woken waiter outranks it. */
 const UNASSIGNED = -1
 
 interface Grant {
   readonly name: number
   readonly revision: number
   readonly untilMs: number
+  readonly deadlineMs: number
 }
 
 interface Waiting {
   readonly replica: Replica
   readonly call: Call
   readonly key: Key
+  /** The deadline of the transaction, which is later than that of `call`. */
+  readonly deadlineMs: number
 }
 
 export class HotKeyQueue {
@@ -41,6 +45,7 @@ export class HotKeyQueue {
   readonly #data: Pick<DataStore, 'peek'>
   readonly #resubmit: (replica: Replica, call: Call) => void
   readonly #grants = new Map<Key, Grant>()
+  /** Earliest deadline first. */
   #waiting: Waiting[] = []
   #timer: Timer | undefined
 
@@ -56,7 +61,8 @@ export class HotKeyQueue {
   }
 
   /** Returns true if the read is served now, or queues it. Revision 0 releases the caller's grant. Leader only. */
-  admits(replica: Replica, call: Call, key: Key, { name, revision }: QueueTicket): boolean {
+  admits(replica: Replica, call: Call, key: Key, ticket: QueueTicket): boolean {
+    const { name, revision, remainingMs = LIMITS.requestTimeoutMsDefault } = ticket
     const nowMs = this.#clock.nowMs()
     const grant = this.#grants.get(key)
     if (revision === 0) {
@@ -65,12 +71,14 @@ export class HotKeyQueue {
       return true
     }
     if (this.#isWritten(key, revision) || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
-    const isFree = grant === undefined || grant.name === UNASSIGNED || grant.name === name
+    const deadlineMs = call.arrivedMs + remainingMs
+    const isFree =
+      grant === undefined || grant.name === name || (grant.name === UNASSIGNED && !outranks(grant, { deadlineMs }))
     if (!isFree && !this.#isGrantOver(key, grant, nowMs)) {
-      this.#waiting.push({ replica, call, key })
+      insertByDeadline(this.#waiting, { replica, call, key, deadlineMs })
       return false
     }
-    this.#grants.set(key, { name, revision, untilMs: nowMs + GRANT_MS })
+    this.#grants.set(key, { name, revision, untilMs: nowMs + GRANT_MS, deadlineMs })
     this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     return true
   }
@@ -103,7 +111,7 @@ export class HotKeyQueue {
     this.#timer = isOver ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
 
-  /** Resubmits the oldest waiter of each key without an active grant, and all that timed out or lost their leader. */
+  /** Resubmits the first waiter of each key without an active grant, and all that timed out or lost their leader. */
   #wake(matches: (waiting: Waiting) => boolean): void {
     const nowMs = this.#clock.nowMs()
     this.#take(
@@ -112,11 +120,16 @@ export class HotKeyQueue {
     )
   }
 
-  #mayWake({ replica, call, key }: Waiting, nowMs: number): boolean {
+  #mayWake({ replica, call, key, deadlineMs }: Waiting, nowMs: number): boolean {
     if (!replica.isLeader || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
     const grant = this.#grants.get(key)
     if (grant !== undefined && !this.#isGrantOver(key, grant, nowMs)) return false
-    this.#grants.set(key, { name: UNASSIGNED, revision: Number.MAX_SAFE_INTEGER, untilMs: nowMs + RETURN_MS })
+    this.#grants.set(key, {
+      name: UNASSIGNED,
+      revision: Number.MAX_SAFE_INTEGER,
+      untilMs: nowMs + RETURN_MS,
+      deadlineMs,
+    })
     return true
   }
 

@@ -240,7 +240,8 @@ export class Applier {
     const timing = { raftMs: committedMs - call.arrivedMs, applyMs: Math.max(0, startedMs - committedMs) }
     this.#slow.seconds.observe((timing.raftMs + timing.applyMs) / 1000)
     if (timing.raftMs >= this.#slow.afterMs) this.#slow.keep(replica.group, call, committedMs, timing)
-    call.respond({ kind: 'write', result: withResumeKey(call, result), timing, epoch: replica.shard.epoch })
+    const { epoch } = replica.shard
+    this.#contention.respond(replica, call, { kind: 'write', result: withResumeKey(call, result), timing, epoch })
   }
 
   /** Returns false if the change must wait for another replica on this store. */

@@ -1,0 +1,73 @@
+/** Fifty callers of `transact` contend for a few keys in a closed loop. With default options, none fails or starves. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LIMITS, present, SeededRandom } from '../../src/base/index.ts'
+import { RouterClient } from '../../src/client/router-client.ts'
+import { createRouter } from '../../src/router/index.ts'
+import { newClientWorld, systemClock } from '../../src/server/system.ts'
+import { openMemoryTransport } from '../../src/transport/index.ts'
+import { TestCluster } from '../store/cluster.ts'
+
+const CALLERS = 50
+const ACCOUNTS = ['a', 'b', 'c', 'd']
+/** Longer than the timeout, so that the load does not end in time for a starving call. */
+const LOAD_MS = LIMITS.requestTimeoutMsDefault + 1_000
+const WAIT_MS_MAX = 0.7 * LIMITS.requestTimeoutMsDefault
+
+/** Each caller has its own client on one of three routers. `deltasOf` gives the amounts that it adds to keys. */
+async function contend(cluster: TestCluster, deltasOf: (caller: number) => [string, number][]): Promise<void> {
+  const { hub, random } = cluster
+  hub.faults = { delayMsMin: 1, delayMsMax: 2 }
+  for (const files of cluster.files.values()) files.syncDelayMs = 2
+  const routers = ['r0', 'r1', 'r2'].map((address) => {
+    const options = { clock: systemClock, random }
+    const transport = openMemoryTransport(hub, { ...options, clusterId: 'test', address, incarnation: '' })
+    return createRouter({ ...options, transport, anyStore: () => 's1', close: () => transport.close() })
+  })
+  const expected = new Map<string, number>()
+  const failures: unknown[] = []
+  let longestMs = 0
+  const untilMs = systemClock.nowMs() + LOAD_MS
+  const call = async (_: unknown, caller: number): Promise<void> => {
+    const world = { ...newClientWorld(), random: new SeededRandom(caller + 1) }
+    const db = new RouterClient(present(routers[caller % 3], 'a router'), async () => {}, undefined, world)
+    const deltas = deltasOf(caller)
+    while (systemClock.nowMs() < untilMs) {
+      const startedMs = systemClock.nowMs()
+      try {
+        await db.json<number>().transact(async (tx) => {
+          const values = await tx.getMany(deltas.map(([key]) => key))
+          for (const [i, [key, delta]] of deltas.entries()) tx.put(key, (values[i] ?? 0) + delta)
+        })
+        for (const [key, delta] of deltas) expected.set(key, (expected.get(key) ?? 0) + delta)
+      } catch (error) {
+        failures.push(String(error))
+      }
+      longestMs = Math.max(longestMs, systemClock.nowMs() - startedMs)
+    }
+  }
+  await Promise.all(Array.from({ length: CALLERS }, call))
+  assert.deepEqual(failures, [])
+  assert.ok(longestMs < WAIT_MS_MAX, `a call took ${longestMs} ms of virtual time`)
+  assert.deepEqual(await cluster.client.json<number>().getMany([...expected.keys()]), [...expected.values()])
+  for (const router of routers) await router.close()
+}
+
+test('no caller on one key starves, although a third of them are closer to the leader', async () => {
+  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+    cluster.hub.policy = ({ from, to }) => (from === 'r0' || to === 'r0' ? [0] : undefined)
+    await contend(cluster, () => [['a', 1]])
+  })
+})
+
+test('no transfer among four accounts in different shards starves', async () => {
+  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+    await cluster.split(present(cluster.store('s1').map.map.shards[0], 'a shard').id, ...ACCOUNTS.slice(1))
+    await cluster.settle(ACCOUNTS.length)
+    const account = (index: number): string => present(ACCOUNTS[index % ACCOUNTS.length], 'an account')
+    await contend(cluster, (caller) => [
+      [account(caller), -1],
+      [account(caller + 1 + ((caller >> 2) % 3)), 1],
+    ])
+  })
+})
