@@ -76,8 +76,8 @@ test('a range is sampled again only after it has changed', async () => {
   let nowMs = 0
   const counts = new KeyCounts(records, { nowMs: () => nowMs })
   const estimate = async (range: KeyRange, version: number) => {
-    const { keys, isCurrent } = (await counts.estimate(range, version, 0)) ?? assert.fail('no sample')
-    return { keys, isCurrent }
+    const { keys, growth, isCurrent } = (await counts.estimate(range, version, 0)) ?? assert.fail('no sample')
+    return { keys: keys * growth, isCurrent }
   }
   assert.deepEqual(await estimate(ALL, 1), { keys: 10_000, isCurrent: true })
   records.bytesRead = 0

@@ -6,7 +6,7 @@ import { fnv1a } from '../../src/base/index.ts'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
-import { bytes, type EngineUnderTest, engines, openStore } from '../storage/data-store/support.ts'
+import { bytes, type EngineUnderTest, engines, openStore, temporaryDirectory } from '../storage/data-store/support.ts'
 
 const RANDOM = randomBytes(1 << 20)
 const ZEROS = Buffer.alloc(1 << 20)
@@ -110,3 +110,28 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
     })
   }
 }
+
+test('a growing shard is not overestimated when sampled records leave the memtable', async (t) => {
+  const store = await openStore({ kind: 'classic-level', directory: temporaryDirectory() })
+  t.after(() => store.close())
+  await store.scanSize(SHARD, 0, 8_000)
+  // Other shards fill most of the first memtable.
+  await apply(
+    store,
+    run('', 1_200, () => random(4_000)),
+  )
+  await apply(
+    store,
+    Array.from({ length: 3_200 }, (_, i) => [`u/${i}`, random(4_000)]),
+  )
+  for (let step = 1; step <= 24; step++) {
+    await apply(
+      store,
+      run(`${step}/`, 500, () => random(4_000)),
+    )
+    if (step < 7) continue
+    const keys = 1_200 + 500 * step
+    const size = await store.scanSize(SHARD, step, 200)
+    assert.ok(size.keys <= 1.2 * keys && size.bytes <= 1.2 * 4_000 * keys, JSON.stringify({ keys, size }))
+  }
+})

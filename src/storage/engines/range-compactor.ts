@@ -35,6 +35,7 @@ export class RangeCompactor {
   /** For each range that waits to be compacted, the last snapshot that may still read its garbage. */
   readonly #waiting = new Map<EngineKey, number>()
   #running: Promise<void> | undefined
+  #stopped = false
   #temporaryBytes = 0
   #mayHaveObsoleteTables = false
   /** The size of the live tables when obsolete ones were last deleted. */
@@ -50,6 +51,11 @@ export class RangeCompactor {
   /** See `DataStore.compactingBytes`. */
   get temporaryBytes(): number {
     return this.#temporaryBytes
+  }
+
+  /** Ends the writes of a running compaction, because none may follow a failed one. */
+  stop(): void {
+    this.#stopped = true
   }
 
   get hasSnapshots(): boolean {
@@ -152,7 +158,7 @@ export class RangeCompactor {
       })
       const hasEnded = await Promise.race([ended, due])
       timer?.cancel()
-      if (hasEnded) return await compaction
+      if (hasEnded || this.#stopped) return await compaction
       await this.#delete([topKey(rank)]).catch((error: unknown) => ended.then(() => Promise.reject(error)))
     }
   }

@@ -514,6 +514,7 @@ export class OverlayDataStore implements DataStore {
   #fail(error: unknown, action: string): DataStoreError {
     if (this.#failure !== undefined) return this.#failure
     this.#failure = engineError(error, action)
+    this.#compactor.stop()
     this.#tombstones.stop()
     this.#reclaimer.stop()
     // Request a full scrub at the next open.

@@ -50,7 +50,8 @@ export class RangeSizer {
     if (scan.isLarge) {
       const mayHaveGarbage = compactor.isSuspicious(scan.walked) || (isShort && !isCounted)
       const isSettled = pending.keys === 0 && !mayHaveGarbage && (isCounted || sampled?.isCurrent === true)
-      return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampled?.keys ?? size.keys), isSettled }
+      const sampledKeys = sampled && Math.round(sampled.keys * sampled.growth)
+      return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampledKeys ?? size.keys), isSettled }
     }
     const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))
     return { bytes, keys: Math.max(sampled?.keys ?? size.keys, countedKeys), isSettled: false }

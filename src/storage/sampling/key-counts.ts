@@ -14,8 +14,8 @@ const COST_BYTES_PER_MS = 2 * 1024
 const REFRESH_MS_PER_RANGE = 10_000
 const REFRESH_MS_MIN = 30_000
 const REFRESH_MS_MAX = 30 * 60_000
-/** A range whose size on disk has changed by this share is sampled as soon as its writes pause. */
-const RESIZED_SHARE = 1 / 8
+/** A range is sampled again once its size on disk has changed by this share. */
+const RESIZED_SHARE = { paused: 1 / 8, written: 1 / 2 }
 /** The least recently sampled ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 
@@ -34,6 +34,8 @@ interface Sample {
 export interface KeyCount {
   readonly keys: number
   readonly bytes: number
+  /** The factor by which the size on disk has changed since, which includes sampled records that were in memory. */
+  readonly growth: number
   /** The caller's `scan` when the sample was taken. */
   readonly scan: number
   /** Whether the sample was taken at this version. */
@@ -69,19 +71,15 @@ export class KeyCounts {
     if (sample === undefined) return undefined
     sample.seenVersion = version
     const isCurrent = version !== undefined && version === sample.version
-    const scale = isCurrent ? 1 : diskBytes / sample.diskBytes
-    return {
-      keys: Math.round(sample.keys * scale),
-      bytes: Math.round(sample.bytes * scale),
-      scan: sample.scan,
-      isCurrent,
-    }
+    const { keys, bytes } = sample
+    return { keys, bytes, growth: isCurrent ? 1 : diskBytes / sample.diskBytes, scan: sample.scan, isCurrent }
   }
 
   #isOutdated(sample: Sample, version: number | undefined, diskBytes: number): boolean {
     if (version !== undefined && version === sample.version) return false
     const hasPaused = version !== undefined && version === sample.seenVersion
-    if (hasPaused && Math.abs(diskBytes - sample.diskBytes) > RESIZED_SHARE * sample.diskBytes) return true
+    const share = hasPaused ? RESIZED_SHARE.paused : RESIZED_SHARE.written
+    if (Math.abs(diskBytes - sample.diskBytes) > share * sample.diskBytes) return true
     const refreshMs = Math.min(REFRESH_MS_MAX, Math.max(REFRESH_MS_MIN, this.#samples.size * REFRESH_MS_PER_RANGE))
     return this.#clock.nowMs() - sample.takenMs >= refreshMs
   }

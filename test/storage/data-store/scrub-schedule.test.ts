@@ -21,7 +21,10 @@ function afterFirstPass(count: number): { schedule: ScrubSchedule; live: Map<num
 test('the first pass starts at the given turn, and does not wait for tables to age', () => {
   const schedule = new ScrubSchedule(4)
   schedule.update(new Map([7, 8, 9].map((table) => [table, undefined])), 0, [7, 8, 9])
-  assert.equal(schedule.next(0), 8)
+  assert.deepEqual(
+    [0, 0, 0, 0].map((nowMs) => schedule.next(nowMs)),
+    [8, 9, 7, 8],
+  )
 })
 
 test('after the first pass, a new table is checked at the age of ten minutes', () => {

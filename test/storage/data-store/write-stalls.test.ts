@@ -29,6 +29,7 @@ test('a batch waits in proportion to its size and the level-0 tables beyond five
   assert.deepEqual(await delays(16 * MiB), [0, 0, 1_000, 6_000])
   assert.deepEqual(await delays(100 * MiB), [0, 0, 1_000, 6_000])
   assert.deepEqual(await delays(4 * MiB), [0, 0, 250, 1_500])
+  assert.equal(await delayOf(16 * MiB, () => 40), 6_000)
   assert.deepEqual(await delays(1_000), [0, 0, 0, 0])
 })
 

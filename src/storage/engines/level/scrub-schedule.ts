@@ -8,11 +8,12 @@ const TABLE_AGE_MS_MIN = 10 * 60_000
 
 /** Tables are identified by their numbers. */
 export class ScrubSchedule {
-  /** When each unchecked table was first listed. */
+  /** When each unchecked table was first listed, in the order of their turns. */
   readonly #listedMs = new Map<number, number>()
   /** When each other table was last checked, oldest first. */
   readonly #checkedMs = new Map<number, number>()
   #turn: number
+  #isAtStart = true
   #isFirstPass = true
 
   /** `turn` should vary between starts, so that frequent restarts do not starve any table. */
@@ -54,9 +55,21 @@ export class ScrubSchedule {
     const [oldest] = this.#checkedMs
     const due = oldest !== undefined && nowMs - oldest[1] >= SCRUB_INTERVAL_MS ? oldest[0] : undefined
     if (due !== undefined && turn % 2 === 0) return due
-    const unchecked: number[] = []
-    for (const [table, listedMs] of this.#listedMs)
-      if (this.#isFirstPass || nowMs - listedMs >= TABLE_AGE_MS_MIN) unchecked.push(table)
-    return unchecked.length === 0 ? due : unchecked[turn % unchecked.length]
+    if (this.#isAtStart)
+      for (const table of [...this.#listedMs.keys()].slice(0, turn % this.#listedMs.size)) this.#requeue(table)
+    this.#isAtStart = false
+    for (const [table, listedMs] of this.#listedMs) {
+      if (!this.#isFirstPass && nowMs - listedMs < TABLE_AGE_MS_MIN) continue
+      // If its check fails, the other tables come first.
+      this.#requeue(table)
+      return table
+    }
+    return due
+  }
+
+  #requeue(table: number): void {
+    const listedMs = this.#listedMs.get(table) as number
+    this.#listedMs.delete(table)
+    this.#listedMs.set(table, listedMs)
   }
 }

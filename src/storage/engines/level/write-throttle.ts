@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const TABLES_UNTHROTTLED = 5
 /** The delay per memtable of data and per further table. Until the write stop, the delays add up to 21 s. */
 const STEP_MS = 1_000
+const STEPS_MAX = 6
 const POLL_MS = 50
 
 export class WriteThrottle {
@@ -28,7 +29,8 @@ export class WriteThrottle {
     // A batch creates at most one table, however large it is.
     const stepMs = STEP_MS * Math.min(1, bytes / this.#memtableBytes)
     for (let waitedMs = 0; ; ) {
-      const delayMs = Math.min(POLL_MS, stepMs * (this.#countTables() - TABLES_UNTHROTTLED) - waitedMs)
+      const steps = Math.min(STEPS_MAX, this.#countTables() - TABLES_UNTHROTTLED)
+      const delayMs = Math.min(POLL_MS, stepMs * steps - waitedMs)
       if (!(delayMs >= 1)) return
       await this.#sleep(delayMs)
       waitedMs += delayMs
