@@ -141,7 +141,7 @@ test('corruption found during compaction stops that replica, and other logs are 
   })
   Object.assign(store.loop, {
     stats: { flushSeconds: { observe: () => {} } },
-    contain: (replica: Replica, error: unknown) => {
+    isolateFault: (replica: Replica, error: unknown) => {
       contained.push(replica.group, error)
       Object.assign(replica, { isRetired: true })
     },

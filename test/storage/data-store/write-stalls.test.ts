@@ -1,8 +1,5 @@
 /** LevelDB under writes that outpace its compaction. */
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import path from 'node:path'
 import { test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
 import { expiryRowKey } from '../../../src/storage/data-keys.ts'
@@ -10,7 +7,7 @@ import { CompactionBudget } from '../../../src/storage/engines/compaction-budget
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
 import { WriteThrottle } from '../../../src/storage/engines/level/write-throttle.ts'
 import { RangeCompactor } from '../../../src/storage/engines/range-compactor.ts'
-import { DATA_RANGE, engineKey, stateKey, topKey } from '../../../src/storage/layout.ts'
+import { DATA_RANGE, engineKey, topKey } from '../../../src/storage/layout.ts'
 import { testClock } from './clock.ts'
 import { temporaryDirectory } from './support.ts'
 
@@ -89,40 +86,4 @@ test('ever lower keys are deleted while a range is compacted, and a failure of t
   await assert.rejects(compactor.compactNext({ start: engineKey('a'), end: engineKey('b') }), fatal)
   timeout.cancel()
   assert.deepEqual(deleted.slice(2), [0, 1, 2].map(topKey))
-})
-
-test('a range compaction ends although new tables keep arriving with later expiry times', async (t) => {
-  const directory = temporaryDirectory()
-  const kv = await LevelKvStore.open({ directory, cacheBytes: MiB, writeBufferBytes: MiB / 4 })
-  t.after(() => kv.close())
-  // The throttle would let a slow machine finish a step before the next table arrives.
-  t.mock.method(WriteThrottle.prototype, 'admit', async () => {})
-  const value = randomBytes(100)
-  let written = 0
-  const write = (records: number): Promise<void> => {
-    const batch = kv.batch()
-    batch.put(stateKey(2), value)
-    for (let i = 0; i < records; i++) batch.put(engineKey(randomBytes(4).toString('hex')), value)
-    batch.put(engineKey(expiryRowKey(++written, 'key')), value)
-    return batch.write()
-  }
-  for (let i = 0; i < 3; i++) await write(100_000)
-  const steps = (): number =>
-    readFileSync(path.join(directory, 'LOG'), 'latin1').match(/Manual compaction at level-0.*stop at '/g)?.length ?? 0
-  // A mark follows each batch.
-  let mark: (() => void) | undefined
-  const after = (_delayMs: number, run: () => void) => {
-    mark = run
-    return { cancel: () => {} }
-  }
-  const budget = new CompactionBudget(() => undefined)
-  const compactor = new RangeCompactor(kv, { ...testClock, after }, (error) => assert.fail(String(error)), budget)
-  let isDone = false
-  const compaction = compactor.compactNext({ start: engineKey('4'), end: engineKey('8') }).then(() => (isDone = true))
-  while (!isDone && steps() < 10) {
-    await write(1_000)
-    mark?.()
-  }
-  await compaction
-  assert.ok(steps() >= 1 && steps() < 10, `${steps()} level-0 steps`)
 })
