@@ -427,8 +427,8 @@ test('installations occupy the slots of a receiver until they end, and keep thei
     return wire.sent.map(({ item }) => item)
   }
   const expected = [1, 2, 3, 4].map((transfer) => ({ kind: 'acknowledged', transfer, sequence: 0 }))
-  assert.deepEqual(keepalivesAfter(60_000), expected)
-  assert.deepEqual(keepalivesAfter(180_000), [])
+  assert.deepEqual(keepalivesAfter(240_000), expected)
+  assert.deepEqual(keepalivesAfter(360_000), [])
 })
 
 test('a free slot goes to the store that has waited longest, unless it stops retrying', async () => {

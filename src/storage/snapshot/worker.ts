@@ -109,7 +109,7 @@ async function attempt(
   run: (kv: ChecksummedKvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
-    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), allowsUnchecksummed)
+    const kv = new ChecksummedKvStore(await LevelKvStore.open({ ...level, isBackground: true }), allowsUnchecksummed)
     try {
       return { ok: true, links: await run(kv) }
     } finally {

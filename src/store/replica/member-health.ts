@@ -26,6 +26,10 @@ interface Member {
   readonly raft: Pick<RaftNode, 'status'>
 }
 
+interface Snapshots {
+  acknowledgedMs(group: number, store: StoreId): number
+}
+
 export class MemberHealth {
   /** Per store, when its member was last active and the sequence number of its last response. Empty on followers. */
   readonly #active = new Map<StoreId, Activity>()
@@ -40,7 +44,8 @@ export class MemberHealth {
     return this.#behind
   }
 
-  observe(replica: Member, storeId: StoreId, nowMs: number): void {
+  /** A member sends no Raft messages while it installs a snapshot, so its acknowledgements of that count as responses. */
+  observe(replica: Member, storeId: StoreId, nowMs: number, snapshots?: Snapshots): void {
     const silent: SilentMember[] = []
     const behind: StoreId[] = []
     // In a quiescent group where all followers fortify the leader, all are reachable and up to date.
@@ -56,8 +61,10 @@ export class MemberHealth {
         const known = this.#active.get(store)
         const isResponsive = replica.isTicking ? seen.heardLately : replica.supporters.has(id)
         const isActive = known === undefined || isResponsive || seen.heardOrder !== known.heardOrder
-        const activeMs = isActive ? nowMs : known.ms
-        if (isActive) this.#active.set(store, { ms: nowMs, heardOrder: seen.heardOrder })
+        const activeMs = isActive
+          ? nowMs
+          : Math.max(known.ms, snapshots?.acknowledgedMs(replica.shard.id, store) ?? known.ms)
+        this.#active.set(store, { ms: activeMs, heardOrder: seen.heardOrder })
         const silentMs = nowMs - activeMs
         if (silentMs >= SILENT_AFTER_MS) silent.push({ store, silentMs })
         if (seen.state === 'snapshot' || lastIndex - seen.matchIndex > BEHIND_ENTRIES) behind.push(store)

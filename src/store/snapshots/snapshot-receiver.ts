@@ -24,7 +24,7 @@ import { DELAY_MS_MIN, progressTimeoutMs, TRANSFERS_MAX } from './snapshot-sende
  */
 
 /** Concurrent installations can outlast the sender's timeout. One on a hung disk must still release the sender's log. */
-const INSTALL_KEEPALIVE_MS_MAX = 120_000
+const INSTALL_KEEPALIVE_MS_MAX = 300_000
 
 interface Installation {
   readonly store: StoreId

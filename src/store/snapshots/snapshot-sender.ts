@@ -57,6 +57,7 @@ interface Transfer {
    */
   readonly retainIndex: number
   acknowledged: number
+  acknowledgedMs: number
   sent: number
   isFinished: boolean
   wakeUp: (() => void) | undefined
@@ -116,6 +117,14 @@ export class SnapshotSender {
     return index
   }
 
+  /** When the store last acknowledged a running transfer of the group. Negative infinity if it has not. */
+  acknowledgedMs(group: number, store: StoreId): number {
+    for (const transfer of this.#transfers.values()) {
+      if (transfer.replica.group === group && transfer.store === store) return transfer.acknowledgedMs
+    }
+    return Number.NEGATIVE_INFINITY
+  }
+
   /** Starts a transfer. If that is not possible now, reports a failure to the core, which retries. */
   start(replica: Replica, message: InstallSnapshot): void {
     const store = replica.storeOf(message.to)
@@ -141,6 +150,7 @@ export class SnapshotSender {
       range,
       retainIndex: message.snapshot.index,
       acknowledged: 0,
+      acknowledgedMs: Number.NEGATIVE_INFINITY,
       sent: 0,
       isFinished: false,
       wakeUp: undefined,
@@ -167,6 +177,7 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
     this.#expectProgress(transfer)
+    transfer.acknowledgedMs = this.#clock.nowMs()
     transfer.acknowledged = Math.max(transfer.acknowledged, sequence + 1)
     if (transfer.isFinished && transfer.acknowledged > transfer.sent) {
       this.failures.succeed()

@@ -38,6 +38,7 @@ type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'dataFig
 
 export class Maintenance {
   readonly #store: Host
+  readonly #sender: SnapshotSender
   readonly #logs: LogCompactor
   readonly #space: SpaceContext
   #timer: Timer | undefined
@@ -58,6 +59,7 @@ export class Maintenance {
 
   constructor(store: Host, sender: SnapshotSender) {
     this.#store = store
+    this.#sender = sender
     this.#logs = new LogCompactor(store, sender)
     this.#space = {
       disk: () => store.disk.dataFigures,
@@ -134,7 +136,8 @@ export class Maintenance {
         if (hasChanged(replica)) this.#toSize.add(replica)
         isUnsized ||= !replica.isSized && canBeSized(replica)
         // Staggered, because there may be thousands of groups.
-        if ((replica.group + this.#round) % MEMBER_ROUNDS === 0) replica.members.observe(replica, this.#store.id, nowMs)
+        if ((replica.group + this.#round) % MEMBER_ROUNDS === 0)
+          replica.members.observe(replica, this.#store.id, nowMs, this.#sender)
       }
       recentlyActive.age()
       this.#sampling.adapt(sampled)

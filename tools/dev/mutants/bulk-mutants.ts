@@ -194,4 +194,12 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a bulk load does not stop all writes',
   },
+  {
+    id: 'take an installing replica for dead',
+    area: 'bulk',
+    file: 'src/store/upkeep/maintenance.ts',
+    before: 'nowMs, this.#sender)',
+    after: 'nowMs)',
+    breaks: 'a move completes however long its installation takes',
+  },
 ]

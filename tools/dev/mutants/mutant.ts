@@ -115,6 +115,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   bulk: [
     'test/storage/data-store/worker-pool.test.ts',
+    'test/placement/slow-installation.test.ts',
     'test/transfer/bulk.slow.test.ts',
     'test/process/backup-bulk.test.ts',
   ],

@@ -39,6 +39,8 @@ const BLOCK_BYTES = 32 * 1024
 const OPEN_TABLES_MAX = 5_000
 /** The memory that a memtable needs for each entry, besides its key and value. */
 const ENTRY_BYTES = 32
+/** Several installations write at once, and must leave room in level 0 for the flushes that requests wait for. */
+const BACKGROUND_FACTOR = 16
 
 type Level = ClassicLevel<string, Uint8Array>
 
@@ -49,6 +51,8 @@ export interface LevelOptions {
   /** The memtable size; up to two may exist. Larger values reduce compactions. */
   readonly writeBufferBytes: number
   readonly tableBytes?: number
+  /** Whether this handle's writes yield to the others while compaction is behind. */
+  readonly isBackground?: boolean
 }
 
 /** A range that never contains keys. */
@@ -66,7 +70,10 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#level = level
     const countTables = (): number => Number(level.getProperty('leveldb.num-files-at-level0'))
-    this.#throttle = new WriteThrottle(countTables, options.writeBufferBytes)
+    this.#throttle = new WriteThrottle(
+      countTables,
+      options.writeBufferBytes / (options.isBackground === true ? BACKGROUND_FACTOR : 1),
+    )
     this.getSync = (key) => level.getSync(key)
   }
 
