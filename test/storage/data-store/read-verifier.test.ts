@@ -4,6 +4,7 @@ import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { ClassicLevel } from 'classic-level'
+import { crc32c } from '../../../src/storage/engines/level/crc32c.ts'
 import { Manifest, nameOf } from '../../../src/storage/engines/level/manifest.ts'
 import { ReadVerifier } from '../../../src/storage/engines/level/read-verifier.ts'
 import { checkTable } from '../../../src/storage/engines/level/table-check.ts'
@@ -28,6 +29,14 @@ async function writeTable() {
   assert(table !== undefined)
   return { directory, table, file: path.join(directory, nameOf(table)) }
 }
+
+test('CRC-32C gives the standard check value at any alignment, and in pieces', () => {
+  for (let offset = 0; offset < 9; offset++) {
+    const bytes = Buffer.from(`${'-'.repeat(offset)}123456789-`)
+    assert.equal(crc32c(bytes.subarray(offset, -1)), 0xe3069283)
+    assert.equal(crc32c(bytes, offset + 1, offset + 9, crc32c(bytes, offset, offset + 1)), 0xe3069283)
+  }
+})
 
 test('an index locates the block of each key', async () => {
   const { table, file } = await writeTable()

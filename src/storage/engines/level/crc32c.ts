@@ -2,45 +2,39 @@
 const POLYNOMIAL = 0x82f63b78
 const MASK = 0xa282ead8
 
-/** Slicing-by-4 tables, measured at three times the speed of a bytewise loop. */
-const LAST = new Int32Array(256)
-const THIRD = new Int32Array(256)
-const SECOND = new Int32Array(256)
-const FIRST = new Int32Array(256)
+/** Slicing-by-8. Entry `256 * n + byte` is the CRC of `byte` followed by n zero bytes. */
+const TABLE = new Int32Array(8 * 256)
 
 for (let byte = 0; byte < 256; byte++) {
   let crc = byte
   for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1
-  LAST[byte] = crc
+  TABLE[byte] = crc
 }
-for (const [table, next] of [
-  [THIRD, LAST],
-  [SECOND, THIRD],
-  [FIRST, SECOND],
-] as const) {
-  for (let byte = 0; byte < 256; byte++) {
-    const crc = next[byte] as number
-    table[byte] = (LAST[crc & 0xff] as number) ^ (crc >>> 8)
-  }
+for (let entry = 256; entry < TABLE.length; entry++) {
+  const crc = TABLE[entry - 256] as number
+  TABLE[entry] = (TABLE[crc & 0xff] as number) ^ (crc >>> 8)
 }
 
 /** The CRC of `bytes[from, to)`, continuing from `before`. */
 export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length, before = 0): number {
+  const table = TABLE
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let crc = ~before
   let at = from
-  for (const end = to - 3; at < end; at += 4) {
-    crc ^=
-      (bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24)
+  for (const end = Math.min(to, bytes.length) - 7; at < end; at += 8) {
+    const low = crc ^ view.getInt32(at, true)
+    const high = view.getInt32(at + 4, true)
     crc =
-      (FIRST[crc & 0xff] as number) ^
-      (SECOND[(crc >>> 8) & 0xff] as number) ^
-      (THIRD[(crc >>> 16) & 0xff] as number) ^
-      (LAST[crc >>> 24] as number)
+      (table[0x700 | (low & 0xff)] as number) ^
+      (table[0x600 | ((low >>> 8) & 0xff)] as number) ^
+      (table[0x500 | ((low >>> 16) & 0xff)] as number) ^
+      (table[0x400 | (low >>> 24)] as number) ^
+      (table[0x300 | (high & 0xff)] as number) ^
+      (table[0x200 | ((high >>> 8) & 0xff)] as number) ^
+      (table[0x100 | ((high >>> 16) & 0xff)] as number) ^
+      (table[high >>> 24] as number)
   }
-  for (; at < to; at++) crc = (LAST[(crc ^ (bytes[at] as number)) & 0xff] as number) ^ (crc >>> 8)
+  for (; at < to; at++) crc = (table[(crc ^ (bytes[at] as number)) & 0xff] as number) ^ (crc >>> 8)
   return ~crc >>> 0
 }
 
