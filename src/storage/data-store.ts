@@ -145,6 +145,8 @@ export interface BulkWork {
    * the store is idle, which also permits larger batches.
    */
   setInstallRate(bytesPerSecond: number): void
+  /** A counter of the batches that snapshot installations have written. It may wrap around. */
+  readonly installedBatches: number
 }
 
 /** Receives the findings of the scrubber. */

@@ -82,6 +82,17 @@ test('a winner is delayed only while a recent loser on its key is much closer to
   assert.deepEqual(acknowledged, ['at shutdown'])
 })
 
+test('a stream of winners is no longer delayed once the loser is not recent', () => {
+  const { clock, acknowledged, lose, win } = race()
+  lose(1, 'a', 5_000)
+  for (let i = 0; i < 20; i++) {
+    win('early')
+    clock.advance(10)
+  }
+  win('late')
+  assert.equal(acknowledged.at(-1), 'late')
+})
+
 test('no response is held for more than 100 ms', () => {
   const { clock, responded, lose, write } = race()
   lose(500)

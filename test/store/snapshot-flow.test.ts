@@ -389,6 +389,7 @@ test('the next export overlaps an installation, up to four transfers in all', as
 test('installations occupy the slots of a receiver until they end, and keep their senders waiting', async () => {
   const wire = new Wire()
   const installing: (() => void)[] = []
+  const bulk = { installedBatches: 0 }
   const groups = [0, 1, 2, 3, 4]
   const importSnapshot = (group: number) => ({
     write: async () => {},
@@ -396,7 +397,7 @@ test('installations occupy the slots of a receiver until they end, and keep thei
     install: () => new Promise<void>((resolve) => installing.push(resolve)),
   })
   const receiver = new SnapshotReceiver({
-    data: { importSnapshot } as unknown as DataStore,
+    data: { importSnapshot, bulk } as unknown as DataStore,
     transport: wire.transport,
     clock: wire.clock,
     events: wire.sink,
@@ -427,8 +428,12 @@ test('installations occupy the slots of a receiver until they end, and keep thei
     return wire.sent.map(({ item }) => item)
   }
   const expected = [1, 2, 3, 4].map((transfer) => ({ kind: 'acknowledged', transfer, sequence: 0 }))
-  assert.deepEqual(keepalivesAfter(240_000), expected)
-  assert.deepEqual(keepalivesAfter(360_000), [])
+  for (let minute = 1; minute <= 8; minute++) {
+    bulk.installedBatches++
+    assert.deepEqual(keepalivesAfter(minute * 60_000), expected)
+  }
+  assert.deepEqual(keepalivesAfter(9 * 60_000), expected)
+  assert.deepEqual(keepalivesAfter(10 * 60_000), [], 'no batch was written for two minutes')
 })
 
 test('a free slot goes to the store that has waited longest, unless it stops retrying', async () => {

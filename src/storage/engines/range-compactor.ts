@@ -139,7 +139,8 @@ export class RangeCompactor {
    * Deleting an unused key at each end creates a newer table, which must be merged with it.
    */
   async #compact({ start, end }: EngineRange): Promise<void> {
-    await this.#kv.settle()
+    if (!this.#stopped) await this.#kv.settle()
+    if (this.#stopped) return
     await this.#delete([start, end].map(unusedKeyBefore))
     await this.#markUntil(this.#kv.compact({ start: unusedKeyBefore(start), end }))
   }

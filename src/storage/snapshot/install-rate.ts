@@ -1,4 +1,7 @@
-/** The write rate that a store's snapshot installations share. The main thread sets it, and the workers read it. */
+/**
+ * The write rate that a store's snapshot installations share. The main thread sets it, and the workers read it and count
+ * their batches.
+ */
 
 /** Limits the batch time that counts towards a pause, because a slow batch has mostly waited for the disk. */
 export const BATCH_MS_MAX = 50
@@ -8,18 +11,27 @@ const KIB = 1024
 /** The positions in shared memory. A rate of 0 means unlimited. */
 const KIB_PER_SECOND = 0
 const INSTALLATIONS = 1
+const BATCHES = 2
 
 export class InstallRate {
   readonly memory: SharedArrayBuffer
   readonly #cells: Uint32Array
 
-  constructor(memory = new SharedArrayBuffer(2 * Uint32Array.BYTES_PER_ELEMENT)) {
+  constructor(memory = new SharedArrayBuffer(3 * Uint32Array.BYTES_PER_ELEMENT)) {
     this.memory = memory
     this.#cells = new Uint32Array(memory)
   }
 
   get isIdle(): boolean {
     return Atomics.load(this.#cells, KIB_PER_SECOND) === 0
+  }
+
+  get batches(): number {
+    return Atomics.load(this.#cells, BATCHES)
+  }
+
+  countBatch(): void {
+    Atomics.add(this.#cells, BATCHES, 1)
   }
 
   /** The rate must be positive and below 4 TiB per second, or infinite. */

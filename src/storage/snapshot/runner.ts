@@ -31,6 +31,7 @@ export class InlineRunner implements SnapshotRunner {
   readonly #pause: Pause
   readonly #workers: WorkerTasks | undefined
   readonly #exports = new Set<InlineExport>()
+  installedBatches = 0
 
   /** With `workers`, backup chunks are encoded off the main thread. */
   constructor(kv: ChecksummedKvStore, staging: Staging, pause: Pause, workers?: WorkerTasks) {
@@ -48,7 +49,10 @@ export class InlineRunner implements SnapshotRunner {
 
   async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]> {
     const sequence = new BatchSequence(group, links)
-    await installRange(this.#kv, this.#staging, group, sequence, marker, this.#pause)
+    await installRange(this.#kv, this.#staging, group, sequence, marker, (bytes) => {
+      this.installedBatches++
+      return this.#pause(bytes)
+    })
     return sequence.numbers
   }
 

@@ -62,6 +62,10 @@ export class WorkerRunner implements SnapshotRunner {
     return this.#tasks.encode(records, encoding)
   }
 
+  get installedBatches(): number {
+    return this.#installRate.batches
+  }
+
   setInstallRate(bytesPerSecond: number): void {
     this.#installRate.set(bytesPerSecond)
   }

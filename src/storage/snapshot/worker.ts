@@ -86,7 +86,10 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   return await attempt('install a snapshot', task.database, async (kv) => {
     const sequence = new BatchSequence(task.group, task.links)
     const rate = new InstallRate(task.rate)
-    const pause = pauseFor((workedMs, bytes) => rate.pauseMs(workedMs, bytes))
+    const pause = pauseFor((workedMs, bytes) => {
+      rate.countBatch()
+      return rate.pauseMs(workedMs, bytes)
+    })
     await installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle)
     return sequence.numbers
   })

@@ -82,8 +82,10 @@ export class ConflictPacing {
   /** Sends `reply` to a transaction that has written `keys`, now or after the losers' head start. */
   acknowledge(keys: readonly Key[], call: Call, reply: Reply): void {
     const nowMs = this.#clock.nowMs()
-    const queue = keys.map((key) => this.#queues.get(key)).find((each) => each && outranks(each.urgent, call))
-    if (queue === undefined || !hasTime(call, nowMs)) call.respond(reply)
+    const queue = keys
+      .map((key) => this.#queues.get(key))
+      .find((each) => each !== undefined && each.urgent.untilMs > nowMs && outranks(each.urgent, call))
+    if (queue === undefined || queue.winners.length >= HELD_PER_KEY_MAX || !hasTime(call, nowMs)) call.respond(reply)
     else queue.winners.push({ call, reply, deadlineMs: call.deadlineMs, untilMs: nowMs + HEAD_START_MS })
   }
 

@@ -23,14 +23,14 @@ import { DELAY_MS_MIN, progressTimeoutMs, TRANSFERS_MAX } from './snapshot-sende
  * limit, which therefore bounds the staging files.
  */
 
-/** Concurrent installations can outlast the sender's timeout. One on a hung disk must still release the sender's log. */
-const INSTALL_KEEPALIVE_MS_MAX = 300_000
+/** Keepalives end this long after the store's last installed batch, so that a hung disk releases the sender's log. */
+const INSTALL_STALL_MS_MAX = 90_000
 
 interface Installation {
   readonly store: StoreId
   /** Repeats the acknowledgement of the last chunk, which senders of every release take for progress. */
   readonly keepalive: SnapshotItem
-  readonly untilMs: number
+  untilMs: number
 }
 
 interface Incoming {
@@ -79,6 +79,7 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions
   readonly #incoming = new Map<number, Incoming>()
   readonly #installations = new Set<Installation>()
+  #installedBatches = 0
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options
@@ -134,10 +135,13 @@ export class SnapshotReceiver {
 
   /** Keeps installations alive, and drops the transfers whose sender has failed or whose abort was lost. */
   sweep(nowMs: number): void {
-    for (const { store, keepalive, untilMs } of this.#installations) {
+    const batches = this.#installations.size === 0 ? this.#installedBatches : this.#options.data.bulk.installedBatches
+    for (const installation of this.#installations) {
       this.#options.budget.recordInstallation()
-      if (nowMs < untilMs) this.#reply(store, keepalive)
+      if (batches !== this.#installedBatches) installation.untilMs = nowMs + INSTALL_STALL_MS_MAX
+      if (nowMs < installation.untilMs) this.#reply(installation.store, installation.keepalive)
     }
+    this.#installedBatches = batches
     for (const incoming of this.#incoming.values()) if (nowMs > incoming.deadlineMs) this.#drop(incoming, 'no progress')
   }
 
@@ -282,7 +286,7 @@ export class SnapshotReceiver {
         const installation: Installation = {
           store: incoming.store,
           keepalive: { kind: 'acknowledged', transfer: incoming.transfer, sequence: chunks - 1 },
-          untilMs: this.#options.clock.nowMs() + INSTALL_KEEPALIVE_MS_MAX,
+          untilMs: this.#options.clock.nowMs() + INSTALL_STALL_MS_MAX,
         }
         this.#installations.add(installation)
         try {

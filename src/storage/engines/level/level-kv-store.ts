@@ -40,7 +40,7 @@ const OPEN_TABLES_MAX = 5_000
 /** The memory that a memtable needs for each entry, besides its key and value. */
 const ENTRY_BYTES = 32
 /** Several installations write at once, and must leave room in level 0 for the flushes that requests wait for. */
-const BACKGROUND_FACTOR = 16
+const BACKGROUND_FACTOR = 8
 
 type Level = ClassicLevel<string, Uint8Array>
 
