@@ -29,7 +29,7 @@ export class MapRefresher {
   readonly #discover: Discover | undefined
   readonly #waiting = new Set<() => void>()
   #isFetching = false
-  #next = 0
+  #storeRotation = 0
   #lastMs = Number.NEGATIVE_INFINITY
   #sentMs = Number.NEGATIVE_INFINITY
   #failures = 0
@@ -98,7 +98,7 @@ export class MapRefresher {
     // If the cluster is unreachable, the requests report that themselves.
     const found = await this.#discover().catch(() => undefined)
     this.#discoverAtMs = this.#clock.nowMs() + DISCOVERY_PAUSE_MS
-    this.#discovered = this.#channel.pickStore(found?.stores ?? [], this.#next)
+    this.#discovered = this.#channel.pickStore(found?.stores ?? [], this.#storeRotation)
     if (this.#discovered !== undefined) this.#fetch()
   }
 
@@ -139,7 +139,7 @@ export class MapRefresher {
     // The local store follows the map through its heartbeats, so it needs no discovery.
     const preferred = this.#failures > 0 ? (this.#channel.localId ?? this.#discovered) : undefined
     this.#discovered = undefined
-    return preferred ?? this.#channel.pickStore(this.#view.allStores, this.#next++) ?? this.#channel.anyStore
+    return preferred ?? this.#channel.pickStore(this.#view.allStores, this.#storeRotation++) ?? this.#channel.anyStore
   }
 }
 

@@ -33,7 +33,7 @@ export class EntryCache {
   #chunks: Chunk[] = []
   #head = 0
   /** Chunks before this one are durable. */
-  #durable = 0
+  #durableChunks = 0
   /** Chunks before this one are being written. */
   #writing = 0
 
@@ -59,8 +59,8 @@ export class EntryCache {
 
   /** Marks those entries as durable and evictable. */
   written(): void {
-    this.#durable = this.#writing
-    while (this.#isFull && this.#head < this.#durable) {
+    this.#durableChunks = this.#writing
+    while (this.#isFull && this.#head < this.#durableChunks) {
       const chunk = this.#chunks[this.#head++] as Chunk
       this.#bytes -= chunk.bytes
       this.#entries -= chunk.entries
@@ -75,7 +75,7 @@ export class EntryCache {
 
   #forgetDropped(): void {
     this.#chunks.splice(0, this.#head)
-    this.#durable -= this.#head
+    this.#durableChunks -= this.#head
     this.#writing -= this.#head
     this.#head = 0
   }

@@ -168,7 +168,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'evict entries that are not durable',
     area: 'segment log',
     file: 'src/storage/segment-log/entry-cache.ts',
-    before: 'while (this.#isFull && this.#head < this.#durable) {',
+    before: 'while (this.#isFull && this.#head < this.#durableChunks) {',
     after: 'while (this.#isFull && this.#head < this.#chunks.length) {',
     breaks: 'entries on their way to the disk stay readable',
   },
