@@ -25,7 +25,7 @@
  *
  * The binary layouts cannot change, because decoders reject trailing bytes.
  */
-import { appended, DISK_STATES, extended, LIMITS, type TraceContext } from '../base/index.ts'
+import { appended, DISK_STATES, extended, LIMITS, NONE, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { DIAGNOSTICS_TOPICS } from './cluster/diagnostics-topics.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './cluster/heartbeat-codec.ts'
@@ -101,33 +101,16 @@ const SCAN_KEYS_ONLY = 4
 /** A bound may be the successor of the longest key. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
-const HEADER_BYTES = 2
 const EXTENDED = 0x80
+/** The extensions that each kind accepts. A decoder ignores the others. */
+const EXTENSIONS_OF: Partial<Record<Request['kind'], readonly (keyof Extensions)[]>> = {
+  write: ['trace', 'withPlace', 'isDeferrable', 'usesReserve', 'origin'],
+  get: ['trace', 'voucher', 'withTtls', 'precedence'],
+  scan: ['trace', 'voucher', 'withTtls', 'countOnly'],
+}
 
 export function encodeRequest(request: Request): Uint8Array {
   return encodeVouched(request, undefined)
-}
-
-/** Encodes a request, and attaches the voucher if it is a linearizable read. */
-export function encodeVouched(request: Request, vouched: Voucher | undefined): Uint8Array {
-  const bytes = encodePlain(request)
-  if (request.kind !== 'write' && request.kind !== 'get' && request.kind !== 'scan') return bytes
-  const voucher = isLinearizableRead(request) ? (vouched ?? request.voucher) : undefined
-  const extensions = {
-    trace: request.trace,
-    voucher,
-    withTtls: request.kind === 'write' ? undefined : request.withTtls,
-    precedence: request.kind === 'get' ? request.precedence : undefined,
-    withPlace: request.kind === 'write' ? request.withPlace : undefined,
-    isDeferrable: request.kind === 'write' ? request.isDeferrable : undefined,
-    usesReserve: request.kind === 'write' ? request.usesReserve : undefined,
-    origin: request.kind === 'write' ? request.origin : undefined,
-    countOnly: request.kind === 'scan' ? request.countOnly : undefined,
-  }
-  const added = extensionBytes(extensions)
-  if (added === 0) return bytes
-  const writer = new ByteWriter(bytes.length + added).u8(FORMAT).u8(CODES[request.kind] | EXTENDED)
-  return writeExtensions(writer, extensions).bytes(bytes.subarray(HEADER_BYTES)).finish()
 }
 
 /** Only linearizable reads can use a voucher. */
@@ -152,32 +135,16 @@ export function withTrace(request: Request, trace: TraceContext): Request {
     : request
 }
 
-type Extensible = Request & { readonly kind: 'write' | 'get' | 'scan' }
-
-/** Adds the extensions in place. The request must not be shared yet. */
-function extend(request: Extensible, extensions: Extensions): Request {
-  const { trace, voucher, withTtls, precedence, withPlace, isDeferrable, countOnly } = extensions
-  const open: { -readonly [name in keyof Extensions]: Extensions[name] } = request
-  if (trace !== undefined) open.trace = trace
-  if (countOnly !== undefined) open.countOnly = countOnly
-  if (voucher !== undefined) open.voucher = voucher
-  if (withTtls !== undefined) open.withTtls = withTtls
-  if (precedence !== undefined) open.precedence = precedence
-  if (withPlace !== undefined) open.withPlace = withPlace
-  if (isDeferrable !== undefined) open.isDeferrable = isDeferrable
-  if (extensions.usesReserve !== undefined) open.usesReserve = true
-  if (extensions.origin !== undefined) open.origin = extensions.origin
-  return request
-}
-
-function encodePlain(request: Request): Uint8Array {
+/** Encodes a request, and attaches the voucher if it is a linearizable read. */
+export function encodeVouched(request: Request, vouched: Voucher | undefined): Uint8Array {
+  const voucher = isLinearizableRead(request) ? (vouched ?? request.voucher) : undefined
   switch (request.kind) {
     case 'write':
       return encodeWrite(request)
     case 'get':
-      return encodeGet(request)
+      return encodeGet(request, voucher)
     case 'scan':
-      return encodeScan(request)
+      return encodeScan(request, voucher)
     case 'map':
       // Older stores ignore the flag and respond from their cache.
       return cold(
@@ -244,17 +211,23 @@ function encodePlain(request: Request): Uint8Array {
   }
 }
 
-function encodeWrite({ shard, rangeEpoch, command }: Request & { kind: 'write' }): Uint8Array {
-  const writer = new ByteWriter(WRITE_HEADER_BYTES + command.length).u8(FORMAT).u8(CODES.write)
-  return writer.u48(shard).u32(rangeEpoch).bytes(command).finish()
+/** Writes the format, the kind and any extensions. `bytes` is the size of the request without extensions. */
+function hot(request: Request & { kind: 'write' | 'get' | 'scan' }, bytes: number, voucher?: Voucher): ByteWriter {
+  const added = extensionBytes(request, voucher)
+  const writer = new ByteWriter(bytes + added).u8(FORMAT)
+  const code = CODES[request.kind]
+  return added === 0 ? writer.u8(code) : writeExtensions(writer.u8(code | EXTENDED), request, voucher)
 }
 
-function encodeGet(request: Request & { kind: 'get' }): Uint8Array {
+function encodeWrite(request: Request & { kind: 'write' }): Uint8Array {
+  const writer = hot(request, WRITE_HEADER_BYTES + request.command.length)
+  return writer.u48(request.shard).u32(request.rangeEpoch).bytes(request.command).finish()
+}
+
+function encodeGet(request: Request & { kind: 'get' }, voucher: Voucher | undefined): Uint8Array {
   let bytes = GET_HEADER_BYTES
   for (const key of request.keys) bytes += 2 + key.length
-  const writer = new ByteWriter(bytes)
-    .u8(FORMAT)
-    .u8(CODES.get)
+  const writer = hot(request, bytes, voucher)
     .u48(request.shard)
     .u32(request.rangeEpoch)
     .flag(request.consistency === 'stale')
@@ -263,15 +236,13 @@ function encodeGet(request: Request & { kind: 'get' }): Uint8Array {
   return writer.finish()
 }
 
-function encodeScan(request: Request & { kind: 'scan' }): Uint8Array {
+function encodeScan(request: Request & { kind: 'scan' }, voucher: Voucher | undefined): Uint8Array {
   const end = request.end ?? ''
   const flags =
     (request.end === undefined ? 0 : SCAN_HAS_END) |
     (request.reverse ? SCAN_REVERSE : 0) |
     (request.keysOnly ? SCAN_KEYS_ONLY : 0)
-  return new ByteWriter(SCAN_HEADER_BYTES + request.start.length + end.length)
-    .u8(FORMAT)
-    .u8(CODES.scan)
+  return hot(request, SCAN_HEADER_BYTES + request.start.length + end.length, voucher)
     .u48(request.shard)
     .u32(request.rangeEpoch)
     .flag(request.consistency === 'stale')
@@ -302,12 +273,12 @@ export function decodeRequest(bytes: Uint8Array): Decoded<Request> {
   const request = decodeFields(reader, first - EXTENDED)
   if (!request.ok) return request
   const { value } = request
-  const { trace, withTtls, withPlace, isDeferrable, countOnly, usesReserve, origin } = extensions
-  const voucher = isLinearizableRead(value) ? extensions.voucher : undefined
-  if (value.kind === 'write') extend(value, { trace, withPlace, isDeferrable, usesReserve, origin })
-  else if (value.kind === 'get')
-    extend(value, { trace, voucher, withTtls, precedence: ofOneKey(value) ? extensions.precedence : undefined })
-  else if (value.kind === 'scan') extend(value, { trace, voucher, withTtls, countOnly })
+  if (!isLinearizableRead(value)) extensions.voucher = undefined
+  if (value.kind === 'get' && !ofOneKey(value)) extensions.precedence = undefined
+  // The request is not shared yet, so it is extended in place.
+  const open = value as Partial<Record<keyof Extensions, unknown>>
+  for (const name of EXTENSIONS_OF[value.kind] ?? NONE)
+    if (extensions[name] !== undefined) open[name] = extensions[name]
   return request
 }
 
