@@ -62,7 +62,7 @@ export const LIMITS = {
   destinationQueueBytesMax: 32 * MiB,
   /** Uncommitted proposals of one group. Further proposals are rejected with OVERLOADED. */
   uncommittedBytesMax: 16 * MiB,
-  /** A request that holds at most this much never waits for the memory budget. Their number bounds their total. */
+  /** A call that holds more is bulk traffic. The others never wait for a memory pool; their number bounds their total. */
   smallRequestBytes: 16 * KiB,
   /** Outstanding requests per store or client. */
   inflightRequestsMax: 16 * 1024,

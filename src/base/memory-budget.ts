@@ -1,5 +1,5 @@
 /**
- * The memory that client requests may hold in one process (`store.memoryBytes`); see docs/internals/memory.md.
+ * The memory that client requests may hold in one process (`store.memoryBytes`); see docs/internals/flow-control.md.
  *
  * Each stage of a request has a fixed share. A request holds memory in a gateway while it waits for a store, so with a
  * single pool, the gateways of two stores could each block the reads that the other needs.

@@ -8,6 +8,7 @@
  * limit, so that a single token can use the whole pool and still leaves room for the others.
  */
 import type { Clock } from './clock.ts'
+import { isBulk } from './flow-control.ts'
 import { LIMITS } from './limits.ts'
 import { SHARE_FRACTION, Shares } from './shares.ts'
 
@@ -87,9 +88,11 @@ export class MemoryPool {
   /** Grows the reservation if it need not wait. One that stays small never waits. */
   tryGrow(reservation: Reservation, bytes: number): boolean {
     if (reservation.isClosed) return false
-    const isExempt = bytes <= 0 || reservation.bytes + bytes <= LIMITS.smallRequestBytes
+    const isExempt = bytes <= 0 || !isBulk(reservation.bytes + bytes)
     if (!isExempt && !this.isOverdrawnBy(reservation)) {
-      const isAdmitted = this.hasWaiters ? isLarge(reservation) && this.#fits(bytes) : this.#admit(reservation, bytes)
+      const isAdmitted = this.hasWaiters
+        ? isBulk(reservation.bytes) && this.#fits(bytes)
+        : this.#admit(reservation, bytes)
       if (!isAdmitted && (this.#queues.has(reservation.tokenName) || !this.#fitsShare(reservation, bytes))) return false
     }
     this.charge(reservation, Math.max(0, bytes))
@@ -135,7 +138,7 @@ export class MemoryPool {
 
   shrinkTo(reservation: Reservation, bytes: number): void {
     this.charge(reservation, Math.min(0, bytes - reservation.bytes))
-    if (this.isOverdrawnBy(reservation) && !isLarge(reservation)) this.#overdrawn = undefined
+    if (this.isOverdrawnBy(reservation) && !isBulk(reservation.bytes)) this.#overdrawn = undefined
     this.#grant()
   }
 
@@ -200,7 +203,7 @@ export class MemoryPool {
     this.#waiting.set(reservation, waiters)
     this.#queues.set(tokenName, (this.#queues.get(tokenName) ?? new Set<Reservation>()).add(reservation))
     this.#queued.add(tokenName, 1)
-    if (isLarge(reservation)) this.#partial.add(reservation)
+    if (isBulk(reservation.bytes)) this.#partial.add(reservation)
     this.#blockedBytes += reservation.bytes
     return waiters
   }
@@ -217,8 +220,4 @@ export class MemoryPool {
     this.#blockedBytes -= reservation.bytes
     for (const waiter of waiters) waiter.settle(isGranted)
   }
-}
-
-function isLarge({ bytes }: Reservation): boolean {
-  return bytes > LIMITS.smallRequestBytes
 }

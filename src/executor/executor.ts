@@ -1,6 +1,6 @@
 /** Admits a store's application commands to bounded per-instance queues, and runs those outside the store loop. */
 import type { Key } from '../../shard-map/index.ts'
-import { LIMITS, type Logger, MemoryPool, Shares, type Timer } from '../base/index.ts'
+import { isBulk, LIMITS, type Logger, MemoryPool, Shares, type Timer } from '../base/index.ts'
 import { RouterClient } from '../client/index.ts'
 import { isWaiting, type OperationName } from '../protocol/coordination/index.ts'
 import {
@@ -157,8 +157,8 @@ export class Executor {
   }
 
   #sharesOf({ request, bytes }: Command): Shares {
-    const isBulk = bytes > LIMITS.smallRequestBytes || request.machine === 'queues/push' || isWaiting(request.machine)
-    return isBulk ? this.#bulkBytes : this.#smallBytes
+    const addsBacklog = request.machine === 'queues/push' || isWaiting(request.machine)
+    return isBulk(bytes) || addsBacklog ? this.#bulkBytes : this.#smallBytes
   }
 
   #queueOf(instance: Key): InstanceQueue {

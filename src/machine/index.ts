@@ -7,8 +7,10 @@ export {
   decodeKvCommand,
   encodeKvCommand,
   isAtomicCommand,
+  isCleanup,
   isRangeDelete,
   type MalformedCommand,
+  transactionStepOf,
   withLargerSlice,
   withTouchRevision,
 } from './kv/command.ts'

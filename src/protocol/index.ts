@@ -62,6 +62,7 @@ export {
 } from './kv/execute-codec.ts'
 export type { Item } from './kv/item.ts'
 export type { CommittedParticipant, LockResolver } from './kv/lock-resolver.ts'
+export { isRenewal } from './kv/renewal.ts'
 export type { PrefixUsage, UsageReply, UsageRequest } from './kv/usage.ts'
 export type { PinnedReply, RequestedShard, ViewChunkReply, ViewRequest } from './kv/view-requests.ts'
 export { decodeMembership, encodeMembership } from './replication/membership-codec.ts'

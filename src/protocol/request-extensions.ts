@@ -16,6 +16,8 @@
  *   8    0       a scan may return only its last item and the number of others
  *   9    0       the write may use the disk reserve
  *   10   any     the start of the whole range delete; tags 11 to 14 hold the other `ORIGIN_FIELDS`
+ *   20   0       the write is control traffic
+ *   21   any     the name of the writer's access token
  *   32   4       milliseconds until the deadline of the ticket's transaction
  */
 import { bytesToLatin1, type TraceContext } from '../base/index.ts'
@@ -34,6 +36,7 @@ const UNSEEN_BYTES = 4
 const TAG_QUEUE_TICKET = 5
 const QUEUE_TICKET_BYTES = 14
 const TAG_ORIGIN = 10
+const TAG_TOKEN = 21
 const TAG_REMAINING = 32
 const REMAINING_BYTES = 4
 const TAG_ESSENTIAL = 0x80
@@ -44,31 +47,34 @@ const FLAGS = [
   { tag: 7, name: 'isDeferrable' },
   { tag: 8, name: 'countOnly' },
   { tag: 9, name: 'usesReserve' },
+  { tag: 20, name: 'isControl' },
 ] as const
 
 export interface Extensions extends Partial<Record<(typeof FLAGS)[number]['name'], boolean | undefined>> {
   trace?: TraceContext | undefined
   voucher?: Voucher | undefined
   precedence?: QueueTicket | undefined
+  tokenName?: string | undefined
   origin?: DeleteOrigin | undefined
 }
 
 /** The encoded size, or 0 without extensions. The voucher is separate, because it is added when a read is sent. */
 export function extensionBytes(extensions: Extensions, voucher: Voucher | undefined): number {
-  const { trace, precedence, origin } = extensions
+  const { trace, precedence, origin, tokenName } = extensions
   let bytes =
     (trace === undefined ? 0 : ITEM_HEADER_BYTES + TRACE_CONTEXT_BYTES) +
     (voucher === undefined ? 0 : ITEM_HEADER_BYTES + VOUCHER_BYTES) +
     (voucher?.unseen === undefined ? 0 : ITEM_HEADER_BYTES + UNSEEN_BYTES) +
     (precedence === undefined ? 0 : ITEM_HEADER_BYTES + QUEUE_TICKET_BYTES) +
     (precedence?.remainingMs === undefined ? 0 : ITEM_HEADER_BYTES + REMAINING_BYTES) +
+    (tokenName === undefined ? 0 : ITEM_HEADER_BYTES + tokenName.length) +
     (origin === undefined ? 0 : originBytes(origin))
   for (const { name } of FLAGS) if (extensions[name] === true) bytes += ITEM_HEADER_BYTES
   return bytes === 0 ? 0 : LENGTH_BYTES + bytes
 }
 
 export function writeExtensions(writer: ByteWriter, extensions: Extensions, voucher: Voucher | undefined): ByteWriter {
-  const { trace, precedence, origin } = extensions
+  const { trace, precedence, origin, tokenName } = extensions
   writer.u16(extensionBytes(extensions, voucher) - LENGTH_BYTES)
   if (trace !== undefined) writeTraceContext(writer.u8(TAG_TRACE).u8(TRACE_CONTEXT_BYTES), trace)
   if (voucher !== undefined) writer.u8(TAG_VOUCHER).u8(VOUCHER_BYTES).u48(voucher.replica).u53(voucher.term)
@@ -78,6 +84,7 @@ export function writeExtensions(writer: ByteWriter, extensions: Extensions, vouc
     writer.u8(TAG_QUEUE_TICKET).u8(QUEUE_TICKET_BYTES).u48(precedence.name).u53(precedence.revision)
   if (precedence?.remainingMs !== undefined) writer.u8(TAG_REMAINING).u8(REMAINING_BYTES).u32(precedence.remainingMs)
   if (origin !== undefined) for (const [tag, text] of originItems(origin)) writer.u8(tag).u8(text.length).latin1(text)
+  if (tokenName !== undefined) writer.u8(TAG_TOKEN).u8(tokenName.length).latin1(tokenName)
   return writer
 }
 
@@ -109,6 +116,7 @@ export function readExtensions(reader: ByteReader): Extensions | string {
       found.precedence = readQueueTicket(new ByteReader(bytes))
     if (tag === TAG_REMAINING && bytes.length === REMAINING_BYTES && found.precedence !== undefined)
       found.precedence = { ...found.precedence, remainingMs: new ByteReader(bytes).u32() }
+    if (tag === TAG_TOKEN) found.tokenName = bytesToLatin1(bytes)
     if (bytes.length === 0) for (const flag of FLAGS) if (flag.tag === tag) found[flag.name] = true
     const field = tag >= TAG_ORIGIN ? ORIGIN_FIELDS[tag - TAG_ORIGIN] : undefined
     if (field !== undefined) found.origin = { ...found.origin, [field]: bytesToLatin1(bytes) }

@@ -182,7 +182,11 @@ export type Request =
       /** No client waits for this write, so the leader may delay it for a few milliseconds to batch it. */
       readonly isDeferrable?: true | undefined
       /** The leader admits the write at the disk reserve, like a delete. */
-      readonly usesReserve?: true | undefined
+      readonly usesReserve?: boolean | undefined
+      /** The write is control traffic, unless its size makes it bulk traffic. */
+      readonly isControl?: boolean | undefined
+      /** The tenant in whose turn the leader admits the write. */
+      readonly tokenName?: string | undefined
       readonly origin?: DeleteOrigin | undefined
     }
   | {

@@ -3,14 +3,11 @@
  * reply does not fit here, it is dropped, and the read is repeated once its size has been reserved. If the store lacks
  * the memory, the retry waits for room in a window, so that thousands of large requests do not all repeat at once.
  */
-import { extended, LIMITS, Reservation } from '../base/index.ts'
+import { extended, isBulk, Reservation } from '../base/index.ts'
 import { type ErrorValue, memoryExhausted, type Reply, storedBytesOf } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
-
-/** About the backlog that a store accepts for one caller. */
-export const RETRY_WINDOW_BYTES = 8 * 1024 * 1024
 
 /** Whether a store rejected an attempt for lack of memory, without effect. */
 function isDeferral({ reason, outcome }: ErrorValue): boolean {
@@ -66,8 +63,7 @@ export class Backpressure {
       return memory.pool.grow(memory, bytes, this.#deadlineMs)
     }
     // A write cannot be repeated, so the values of its gets exceed the limit for as long as that is safe.
-    if (memory.pool.isExhausted && bytes > LIMITS.smallRequestBytes)
-      return { kind: 'error', error: memoryExhausted('unknown') }
+    if (memory.pool.isExhausted && isBulk(bytes)) return { kind: 'error', error: memoryExhausted('unknown') }
     memory.pool.charge(memory, bytes)
     return reply
   }

@@ -2,9 +2,8 @@
  * The router sends requests by key to the leader of the key's shard, and retries where that is safe. The gateway and
  * the public client are built on it.
  */
-import { type Clock, MemoryBudget, MemoryPool, type Random, silentTracer, type Tracer } from '../base/index.ts'
+import { type Clock, FLOW, MemoryBudget, MemoryPool, type Random, silentTracer, type Tracer } from '../base/index.ts'
 import type { Transport } from '../transport/index.ts'
-import { RETRY_WINDOW_BYTES } from './backpressure.ts'
 import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
 import { DataRouter } from './data-router.ts'
@@ -78,7 +77,7 @@ export function createRouter(options: {
     clock: options.clock,
     random: options.random,
     memory: (options.memory ?? new MemoryBudget(options.clock)).requests,
-    retryWindow: new MemoryPool(RETRY_WINDOW_BYTES, options.clock),
+    retryWindow: new MemoryPool(FLOW.retryWindowBytes, options.clock),
     contended: new ContendedKeys(),
     view,
     channel,

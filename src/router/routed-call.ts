@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../shard-map/index.ts'
-import { type CancelSignal, LIMITS, type Reservation, type TraceContext } from '../base/index.ts'
+import { type CancelSignal, extended, LIMITS } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
@@ -60,9 +60,7 @@ export class RoutedCall implements CallAccount {
   readonly #failed: (error: FlotillaError) => void
   readonly #deadlineMs: number
   readonly #signal: CancelSignal | undefined
-  readonly #trace: TraceContext | undefined
-  readonly #memory: Reservation | undefined
-  readonly #usesReserve: boolean
+  readonly #options: CallOptions
   #backpressure: Backpressure | undefined
   readonly startedMs: number
   /** The rotation offset, which spreads stale reads over all replicas. */
@@ -96,9 +94,7 @@ export class RoutedCall implements CallAccount {
     this.#deadlineMs =
       this.startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
     this.#signal = options.signal
-    this.#trace = options.trace
-    this.#memory = options.memory
-    this.#usesReserve = options.usesReserve === true
+    this.#options = options
     if (options.signal !== undefined) options.signal.addEventListener('abort', this.#abort)
     options.witness?.sent(this)
   }
@@ -141,7 +137,9 @@ export class RoutedCall implements CallAccount {
       this.#fail(request)
       return
     }
-    if (this.#usesReserve && request.kind === 'write') request = { ...request, usesReserve: true }
+    const { trace, usesReserve, isControl, tokenName } = this.#options
+    if (request.kind === 'write' && (usesReserve || isControl || tokenName !== undefined))
+      request = extended(request, { usesReserve, isControl: isControl ?? request.isControl, tokenName })
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
@@ -159,7 +157,6 @@ export class RoutedCall implements CallAccount {
     this.shard = shard.id
     this.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
-    const trace = this.#trace
     if (trace === undefined)
       channel.request(store, request, timeoutMs, (reply) => this.#admit(reply, shard, store, view))
     else
@@ -209,8 +206,8 @@ export class RoutedCall implements CallAccount {
   /** Handles the reply if there is memory for the request, and otherwise retries once there is. */
   #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
     if (this.#over) return
-    if (this.#backpressure === undefined && !tryReserveReply(reply, this.#memory))
-      this.#backpressure = new Backpressure(this.#context, this.#memory, this.#deadlineMs)
+    if (this.#backpressure === undefined && !tryReserveReply(reply, this.#options.memory))
+      this.#backpressure = new Backpressure(this.#context, this.#options.memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
     if (!(admitted instanceof Promise)) {
       this.#onReply(admitted, shard, store, view)

@@ -46,10 +46,12 @@ export interface CallOptions {
   readonly witness?: CallWitness | undefined
   /** Grows by the stored data that the call returns. The caller releases it. */
   readonly memory?: Reservation | undefined
-  /** The caller's access token. Stores charge snapshots and queued commands to its share. */
+  /** The caller's access token. Stores charge writes, snapshots and queued commands to its share. */
   readonly tokenName?: string | undefined
   /** Admits the write at the disk reserve, because it leads to deletions. */
   readonly usesReserve?: boolean | undefined
+  /** Marks a write that may renew or release a lease. The router recognises a conditional `touch` by itself. */
+  readonly isControl?: boolean | undefined
 }
 
 /** Collects shard requests for the slow-request log. It only keeps references, so fast requests cost little. */

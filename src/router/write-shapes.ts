@@ -8,7 +8,14 @@ import {
   type KvOperationResult,
   type KvResult,
 } from '../machine/index.ts'
-import { type ErrorValue, errorValue, FlotillaError, incrementFailed, type Reply } from '../protocol/index.ts'
+import {
+  type ErrorValue,
+  errorValue,
+  FlotillaError,
+  incrementFailed,
+  isRenewal,
+  type Reply,
+} from '../protocol/index.ts'
 import type { BatchItemResponse } from './types.ts'
 
 /** Builds write requests, and converts shard replies into results and errors. */
@@ -25,6 +32,7 @@ export function requestOf(shard: Shard, command: KvIdempotentWrite, once: KvIdem
     shard: shard.id,
     rangeEpoch,
     command: encodeKvCommand(once === undefined ? command : { kind: 'once', rangeEpoch, once, proposedMs: 0, command }),
+    isControl: command.kind === 'operations' && isRenewal(command.operations),
   }
 }
 

@@ -13,7 +13,6 @@ import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { emitMemberChanges } from './replica/shard-membership.ts'
-import { CallAdmission } from './requests/call-admission.ts'
 import type { CommandExecutor, PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
 import { BulkService } from './snapshots/bulk-service.ts'
@@ -73,7 +72,6 @@ export class Store implements RequestContext {
   readonly #table: ReplicaTable
   readonly #lifecycle: Lifecycle
   readonly #requests: RequestHandler
-  readonly #admission: CallAdmission
   readonly #maintenance: Maintenance
   readonly #heartbeats: HeartbeatSender
   readonly #stallGuard = new StallGuard(this)
@@ -97,7 +95,6 @@ export class Store implements RequestContext {
     this.options = options
     this.budgets = new SnapshotBudgets(options.clock)
     this.bulk = new BulkService(options, this.budgets.pacer)
-    this.#admission = new CallAdmission(options.memory, this.budgets.pacer)
     this.#startedMs = options.clock.nowMs()
     this.time = new ClusterClock(options.clock)
     const table = new ReplicaTable({
@@ -196,6 +193,8 @@ export class Store implements RequestContext {
 
   #hooks(): LoopHooks {
     return {
+      resume: (call) => this.#requests.handle(call),
+      responded: (call) => this.budgets.pacer.onResponse(call),
       becameActive: () => this.#maintenance.becameActive(),
       leadershipChanged: (replica) => this.#leadershipChanged(replica),
       membershipChanged: (replica, before) => this.#membershipChanged(replica, before),
@@ -328,7 +327,7 @@ export class Store implements RequestContext {
   }
 
   submit(call: Call): void {
-    if (this.#admission.admit(call)) this.#requests.handle(call)
+    if (this.loop.admission.accept(call)) this.#requests.handle(call)
   }
 
   onRequest(incoming: IncomingRequest): void {

@@ -18,8 +18,6 @@ export const TRANSPORT_LIMITS = {
    * for 20 stores, within nats-server's default of 64 MiB. See docs/operations/network.md for larger clusters.
    */
   receiveBudgetBytes: 8 * MiB,
-  /** Each caller may have this backlog of responses, however large the total is. */
-  replyBytesUncounted: 64 * KiB,
   /** If memory is short, a caller that is silent for this long loses its queued responses. Its reads have timed out. */
   replyStallMsMax: 2_000,
   /** Total size of all messages being reassembled. */

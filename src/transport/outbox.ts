@@ -4,7 +4,7 @@
  *
  * Large requests and replies leave part of each frame free. Small ones fill that space, and so overtake a backlog.
  */
-import { shorten } from '../base/index.ts'
+import { FLOW, shorten } from '../base/index.ts'
 import type { Channel } from './channels.ts'
 import {
   ENTRY_BYTES,
@@ -37,9 +37,6 @@ export interface OutboxIdentity {
 
 /** Returns whether to keep a queued message and its fragments. */
 export type KeepMessage = (kind: MessageKind, id: number) => boolean
-
-/** The share of a frame that is reserved for small requests and replies. */
-const SMALL_SHARE = 1 / 16
 
 export class Outbox {
   readonly channel: Channel
@@ -78,7 +75,7 @@ export class Outbox {
   /** Appends a message and returns the number of its last frame. */
   append(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, frameBytesMax: number): number {
     const bytes = ENTRY_BYTES + body.length
-    const reservedBytes = kind === ITEM ? 0 : Math.floor(frameBytesMax * SMALL_SHARE)
+    const reservedBytes = kind === ITEM ? 0 : Math.floor(frameBytesMax * FLOW.frameReserveShare)
     const capacity = frameBytesMax - reservedBytes - HEADER_BYTES - ENTRY_BYTES
     if (body.length > capacity) return this.#appendFragments(kind, id, timeoutMs, body, capacity)
     const frame =

@@ -2,7 +2,7 @@
  * The sending half of a transport. It batches messages into one frame per stream and turn, or more if they do not fit,
  * and applies backpressure from flow control. Every dropped message is counted or reported to its caller.
  */
-import { type Clock, LIMITS, type Timer, unreachable } from '../base/index.ts'
+import { type Clock, FLOW, LIMITS, type Timer, unreachable } from '../base/index.ts'
 import { type Channel, RAFT, REQUEST } from './channels.ts'
 import type { Counters } from './counters.ts'
 import { FrameWriter, GOODBYE, HEADER_BYTES, ITEM, type MessageKind, PROBE, REPLY, REQUEST_ENTRY } from './frame.ts'
@@ -68,7 +68,7 @@ export class Sender {
   /** See `IncomingRequest.hasRoom`. */
   hasRoomForReply(to: string, bytes: number, callerBytesMax: number, totalBytesMax: number): boolean {
     const queuedBytes = this.#peers.find(to)?.stream(REQUEST)?.outbox.queuedBytes ?? 0
-    if (queuedBytes + bytes <= TRANSPORT_LIMITS.replyBytesUncounted) return true
+    if (queuedBytes + bytes <= FLOW.replyBytesUncounted) return true
     if (queuedBytes >= callerBytesMax) return false
     if (this.#requestBacklogBytes() < totalBytesMax) return true
     const nowMs = this.#clock.nowMs()

@@ -101,6 +101,22 @@ test('each route that holds resources of a store names its token', async (t) => 
   }
 })
 
+test('each write names its token', async (t) => {
+  const h = await startHarness(t, { tokens })
+  const names: unknown[] = []
+  const record = async (...call: unknown[]) => {
+    names.push((call.at(-1) as CallOptions).tokenName)
+    throw rejection('INVALID_ARGUMENT', 'recorded')
+  }
+  Object.assign(h.router, { put: record, delete: record, deleteRange: record, batch: record, txn: record })
+  const ops = [{ op: 'delete', key: 'k' }]
+  await h.ask('/kv/k', { ...post({}), method: 'PUT' })
+  for (const path of ['/kv/k', '/kv?prefix=k']) await h.ask(path, { ...as('a'), method: 'DELETE' })
+  await h.ask('/batch', post({ ops }))
+  await h.ask('/txn', post({ if: [], then: ops }))
+  assert.deepEqual(names, [...'aaaaa'])
+})
+
 test('the renewal flag exempts only a batch of one conditional touch from the rate', async (t) => {
   const h = await startHarness(t, { tokens: [{ ...tokenOf('a'), rate: 1 }] })
   await h.ask('/batch', post({ ops: Array(1000).fill({ op: 'get', key: 'k' }) }))

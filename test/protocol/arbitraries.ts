@@ -208,7 +208,7 @@ export const hotRequest: fc.Arbitrary<Request> = fc
     if (bare.kind === 'write') {
       const origin = { start: '', end: '\xff'.repeat(255), token: 'app' }
       const write = isAsked ? ({ ...bare, withPlace: true, origin } as const) : bare
-      return isDeferrable ? { ...write, isDeferrable } : write
+      return isDeferrable ? { ...write, isDeferrable, usesReserve: true, isControl: true, tokenName: 'app' } : write
     }
     const request = isAsked ? withTtls(bare, true) : bare
     if (!isLinearizableRead(request)) return request

@@ -114,7 +114,7 @@ export class Round {
     const { router } = this.#context
     const grows =
       this.applied.some(({ operation }) => addsData(operation)) || this.served.some(({ open }) => addsData(open.poll))
-    const options = { timeoutMs: ROUND_TIMEOUT_MS, revisions: true, usesReserve: !grows }
+    const options = { timeoutMs: ROUND_TIMEOUT_MS, revisions: true, usesReserve: !grows, isControl: true }
     const items = keyed.map(({ command, outcome }) => ({
       ...present(command.request.once, 'the idempotency key of a command'),
       outcome: encodeOutcome(outcome),

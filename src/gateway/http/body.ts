@@ -3,7 +3,7 @@
  * because a list of millions of tiny chunks would use far more memory than the body.
  */
 import type { IncomingMessage } from 'node:http'
-import { EMPTY_BYTES, LIMITS } from '../../base/index.ts'
+import { EMPTY_BYTES, isBulk } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
 
@@ -19,7 +19,7 @@ const OBJECT_BYTES_MAX = 32 * 1024 * 1024
 
 /** The memory that a request needs for a body of this size. */
 export function bodyCost(bytes: number, isBatch: boolean): number {
-  if (bytes <= LIMITS.smallRequestBytes) return bytes
+  if (!isBulk(bytes)) return bytes
   return COPIES * bytes + (isBatch ? Math.min(OBJECT_BYTES_PER_BYTE * bytes, OBJECT_BYTES_MAX) : 0)
 }
 

@@ -3,7 +3,7 @@
  * revoked tokens and clients that disconnected, which saves a timer per request.
  */
 import type { Duplex } from 'node:stream'
-import { type Clock, LIMITS, type MemoryPool, present, type Timer } from '../../base/index.ts'
+import { type Clock, isBulk, type MemoryPool, present, type Timer } from '../../base/index.ts'
 import { type FlotillaError, timeout } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
 import { CONTENDED_STALL_MS, DEADLINE_GRACE_MS, SWEEP_INTERVAL_MS } from '../limits.ts'
@@ -157,7 +157,7 @@ export class ExchangeSet {
 
   #sweepReading(exchange: Exchange, nowMs: number): void {
     const watched = this.#bodies.get(exchange)
-    const isContended = this.memory.hasWaiters && exchange.memory.bytes > LIMITS.smallRequestBytes
+    const isContended = this.memory.hasWaiters && isBulk(exchange.memory.bytes)
     const stallMsMax = isContended ? CONTENDED_STALL_MS : this.#limits.stallMsMax
     if (nowMs > exchange.deadlineMs) exchange.failBody(slowBody())
     else if (watched === undefined) {

@@ -7,7 +7,7 @@ import {
   AssertionFailure,
   Cancellation,
   type CancelSignal,
-  LIMITS,
+  isBulk,
   type MemoryPool,
   present,
   Reservation,
@@ -296,8 +296,7 @@ export class Exchange implements BodySink, CallWitness {
     const missingBytes = Math.max(0, this.receivedBytes - this.memory.bytes)
     this.memory.pool.charge(this.memory, missingBytes)
     if (this.receivedBytes > bytesMax) this.#rejectBody(bodyTooLarge(tooLargeCode, bytesMax))
-    else if (missingBytes === 0 || this.receivedBytes <= LIMITS.smallRequestBytes || !this.memory.pool.isExhausted)
-      return true
+    else if (missingBytes === 0 || !isBulk(this.receivedBytes) || !this.memory.pool.isExhausted) return true
     else this.#rejectBody(new FlotillaError(memoryExhausted()))
     return false
   }

@@ -3,14 +3,12 @@
  * requests need that memory. One packet can carry a thousand pipelined requests from a client that never reads.
  */
 import type { Socket } from 'node:net'
-import { type Clock, type MemoryPool, Reservation } from '../../base/index.ts'
+import { type Clock, isBulk, type MemoryPool, Reservation } from '../../base/index.ts'
 import { CONTENDED_STALL_MS } from '../limits.ts'
 import type { ResponseStream } from './connection-adapter.ts'
 
 /** Even in an exhausted pool, a stream gets this long, because every large write briefly blocks it. */
 const STREAM_GRACE_MS = 250
-/** Smaller backlogs are affordable even at the connection limit. */
-const SMALL_BYTES = 16 * 1024
 
 /** The required part of a response. It emits `close` once flushed. */
 interface UnreadResponse {
@@ -55,7 +53,8 @@ export class UnreadResponses {
   /** Tracks a completed response. Cheap if it is already flushed. */
   note(response: UnreadResponse, socket: Socket): void {
     const bytes = response.writableLength
-    if (bytes < SMALL_BYTES || response.destroyed || socket.destroyed) return
+    // Smaller backlogs are affordable even at the connection limit.
+    if (!isBulk(bytes) || response.destroyed || socket.destroyed) return
     this.#waiting.set(response, { bytes, socket, sinceMs: this.#clock.nowMs() })
     this.#memory.pool.charge(this.#memory, bytes)
     let others = this.#onSocket.get(socket)

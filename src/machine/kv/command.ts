@@ -345,6 +345,11 @@ export function commandReads(command: Uint8Array): boolean {
   return !hasFlag || ((command[1] as number) & FLAG_READS) !== 0
 }
 
+/** Whether the command resolves a transaction's locks or expires keys. */
+export function isCleanup(command: Uint8Array): boolean {
+  return command[0] === FORMAT_EXPIRE || transactionStepOf(command) === 'finish'
+}
+
 /** The command's step in two-phase commit, if any. */
 export function transactionStepOf(command: Uint8Array): TransactionStep | undefined {
   switch (command[0]) {

@@ -118,6 +118,7 @@ export class ContentionManager {
     const { request } = call
     const mayBePaced = !this.#pacing.isEmpty && request.kind === 'write' && reply.result.kind === 'operations'
     const written = mayBePaced ? machine.comparison?.(request.command)?.written : undefined
+    call.observer?.release(call)
     if (written === undefined) call.respond(reply)
     else this.#pacing.acknowledge(written, call, reply)
   }
@@ -129,6 +130,7 @@ export class ContentionManager {
 
   /** Parks a request that has hit a lock. Deferred writes are released, since one of them may resolve that lock. */
   waitForLock(replica: Replica, call: Call, conflict: LockConflict): void {
+    call.observer?.release(call)
     this.#locks.wait(replica, call, conflict)
     this.#deferred.release()
   }
@@ -165,6 +167,7 @@ export class ContentionManager {
   #reject(replica: Replica, call: Call, { index, key }: InvalidatedRead): void {
     const reply = unloggedWriteReply(replica, call, { kind: 'conflict', index })
     const { request } = call
+    call.observer?.release(call)
     // A cross-shard transaction holds locks elsewhere until it receives the response, so it is never paced.
     if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined)
       call.respond(reply)

@@ -1,4 +1,4 @@
-import { LIMITS, type MemoryBudget } from '../../base/index.ts'
+import { FLOW, LIMITS, type MemoryBudget, type Shares, trafficClassOf } from '../../base/index.ts'
 import {
   decodeRequest,
   type ErrorValue,
@@ -10,13 +10,6 @@ import {
 } from '../../protocol/index.ts'
 import type { IncomingRequest } from '../../transport/index.ts'
 import { deferredForMemory, responseTooLarge } from './errors.ts'
-
-/** A rejection would be about as long as a reply of this size. */
-const NEGLIGIBLE_BYTES = 256
-/** Keeps the queue to one caller short, because its small replies wait behind the large ones. */
-const CALLER_BACKLOG_BYTES = 12 * 1024 * 1024
-/** Small replies, and those that cannot be produced again, may exceed the limits by this factor. */
-const HEADROOM_FACTOR = 2
 
 /**
  * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
@@ -31,9 +24,10 @@ export interface Call {
   readonly wireBytes?: number
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
-  observer?: CallObserver | undefined
-  /** The number of stored values that a write reads. Set when it is first offered to the value window. */
+  observer?: AdmissionObserver | undefined
+  /** The number of stored values that a write reads. Set when it is first offered to the admission queue. */
   valueReads?: number | undefined
+  charge?: Charge | undefined
   /** Receives the reply of an audited call. */
   onReply?: ((reply: Reply) => void) | undefined
   /** Whether a reply of about this size would find the transport congested. */
@@ -41,9 +35,21 @@ export interface Call {
   respond(reply: Reply): void
 }
 
-/** Measures the latency of calls. */
+/** A list of the amounts that a write holds in admission windows. */
+interface Charge {
+  readonly window: Shares
+  readonly tenant: string | undefined
+  readonly amount: number
+  readonly next: Charge | undefined
+}
+
 export interface CallObserver {
   onResponse(call: Call): void
+}
+
+export interface AdmissionObserver extends CallObserver {
+  /** Called before a write waits for another transaction, so that it does not keep other writes out of the log. */
+  release(call: Call): void
 }
 
 /** Timing of one write to the shared log, which contains all entries proposed since the previous write. */
@@ -53,21 +59,30 @@ export interface LogWrite {
   durableMs: number | undefined
 }
 
-/** A call from this process, which needs no encoding. */
-export class LocalCall implements Call {
+/** Initialises every field, so that a call keeps its shape. */
+class CallState {
   readonly request: Request
   readonly arrivedMs: number
   readonly deadlineMs: number
   logWrite: LogWrite | undefined = undefined
-  observer: CallObserver | undefined = undefined
+  observer: AdmissionObserver | undefined = undefined
   valueReads: number | undefined = undefined
+  charge: Charge | undefined = undefined
   onReply: Call['onReply'] = undefined
-  readonly #done: (reply: Reply) => void
 
-  constructor(request: Request, arrivedMs: number, timeoutMs: number, done: (reply: Reply) => void) {
+  constructor(request: Request, arrivedMs: number, timeoutMs: number) {
     this.request = request
     this.arrivedMs = arrivedMs
     this.deadlineMs = arrivedMs + timeoutMs
+  }
+}
+
+/** A call from this process, which needs no encoding. */
+export class LocalCall extends CallState implements Call {
+  readonly #done: (reply: Reply) => void
+
+  constructor(request: Request, arrivedMs: number, timeoutMs: number, done: (reply: Reply) => void) {
+    super(request, arrivedMs, timeoutMs)
     this.#done = done
   }
 
@@ -79,21 +94,12 @@ export class LocalCall implements Call {
 }
 
 /** A call from another process. The response is sent in the next frame to that process. */
-export class RemoteCall implements Call {
-  readonly request: Request
-  readonly arrivedMs: number
-  readonly deadlineMs: number
-  logWrite: LogWrite | undefined = undefined
-  observer: CallObserver | undefined = undefined
-  valueReads: number | undefined = undefined
-  onReply: Call['onReply'] = undefined
+export class RemoteCall extends CallState implements Call {
   readonly #incoming: IncomingRequest
   readonly #memory: MemoryBudget
 
   constructor(request: Request, incoming: IncomingRequest, arrivedMs: number, memory: MemoryBudget) {
-    this.request = request
-    this.arrivedMs = arrivedMs
-    this.deadlineMs = arrivedMs + incoming.timeoutMs
+    super(request, arrivedMs, incoming.timeoutMs)
     this.#incoming = incoming
     this.#memory = memory
   }
@@ -159,17 +165,18 @@ function withinLimits(reply: Reply): Reply {
 
 /** Whether a read should wait. The limits are lower than for replies, which leaves room for the running reads. */
 function isBacklogged(bytes: number, incoming: IncomingRequest, memory: MemoryBudget): boolean {
-  return !incoming.hasRoom(bytes, CALLER_BACKLOG_BYTES / 3, memory.replyBytesMax / 2)
+  return !incoming.hasRoom(bytes, FLOW.callerBacklogBytes / 3, memory.replyBytesMax / 2)
 }
 
 /** Replaces a reply with an error if too many bytes already wait for the transport. */
 function withinBacklog(reply: Reply, incoming: IncomingRequest, memory: MemoryBudget): Reply {
   const bytes =
     reply.kind === 'execute' && reply.outcome.kind === 'result' ? reply.outcome.json.length : storedBytesOf(reply)
-  if (bytes <= NEGLIGIBLE_BYTES) return reply
+  if (bytes <= FLOW.negligibleBytes) return reply
   const isWrite = reply.kind === 'execute' || reply.kind === 'write'
-  const factor = isWrite || bytes <= LIMITS.smallRequestBytes ? HEADROOM_FACTOR : 1
-  if (incoming.hasRoom(bytes, factor * CALLER_BACKLOG_BYTES, factor * memory.replyBytesMax)) return reply
+  // The reply to a write cannot be produced again, so it has headroom at any size.
+  const factor = FLOW.headroom[isWrite ? 'interactive' : trafficClassOf(bytes, false)]
+  if (incoming.hasRoom(bytes, factor * FLOW.callerBacklogBytes, factor * memory.replyBytesMax)) return reply
   memory.deferrals++
   return { kind: 'error', error: isWrite ? memoryExhausted('unknown') : deferredForMemory(bytes) }
 }

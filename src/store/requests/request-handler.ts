@@ -3,7 +3,7 @@
  * blocks. Pending requests are held by their replica, except for leadership transfers.
  */
 import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
-import { FORMAT_FIRST, NONE, unreachable } from '../../base/index.ts'
+import { FORMAT_FIRST, unreachable } from '../../base/index.ts'
 import { isRangeDelete } from '../../machine/index.ts'
 import {
   ANY_STORE,
@@ -247,6 +247,7 @@ export class RequestHandler {
   sweep(nowMs: number): void {
     this.#store.loop.polls.sweep(nowMs)
     this.#store.loop.reads.sweep(nowMs)
+    this.#store.loop.admission.sweep(nowMs)
     for (const replica of this.#store.loop.active) {
       if (replica.writes.size === 0 && replica.reads.size === 0) continue
       const leaderlessMs = replica.leaderlessSinceMs === undefined ? 0 : nowMs - replica.leaderlessSinceMs
@@ -292,7 +293,7 @@ export class RequestHandler {
     this.#closed = true
     this.#store.loop.polls.close()
     this.#store.loop.reads.close()
-    this.#store.loop.valueWindow.close()
+    this.#store.loop.admission.close()
     this.#store.loop.contention.close()
     for (const replica of this.#store.replicas.values()) {
       for (const { call, proposed } of replica.writes.remove(() => true)) {
@@ -332,7 +333,7 @@ export class RequestHandler {
         this.#unreadable(replica, request.command) ??
         (request.usesReserve ? undefined : this.#store.reserve.rejection(replica, request.command))
       if (rejection !== undefined) respondWithError(call, rejection)
-      else if (this.#admitValues(replica, call, request.command)) this.#store.loop.submitWrite(replica, call)
+      else if (this.#store.loop.admission.admit(replica, call, request)) this.#store.loop.submitWrite(replica, call)
     } else this.#store.loop.submitRead(replica, call)
   }
 
@@ -340,15 +341,6 @@ export class RequestHandler {
   #audit(call: Call): void {
     call.onReply ??= this.#store.options.auditDelete?.(call)
   }
-
-  #admitValues({ machine }: Replica, call: Call, command: Uint8Array): boolean {
-    if (call.valueReads !== undefined) return true
-    const keys = machine.valueKeys?.(command) ?? NONE
-    call.valueReads = keys.length
-    return keys.length === 0 || this.#store.loop.valueWindow.admit(call, keys, this.#resume)
-  }
-
-  readonly #resume = (call: Call): void => this.handle(call)
 
   /** Whether the replica is an unfrozen leader at the caller's range epoch. Rejects the call otherwise. */
   #serves(call: Call, replica: Replica, rangeEpoch: number): boolean {

@@ -15,12 +15,17 @@ import type { Reply } from '../../protocol/index.ts'
 import type { Entry } from '../../raft/index.ts'
 import type { DataStore, LogStore, LogStoreError } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
+import type { Call } from '../replica/call.ts'
 import type { RaftSettings, Replica } from '../replica/replica.ts'
 
 /** Callbacks from the loop to the store. They run inside a turn and must be synchronous. */
 export interface LoopHooks {
   /** A replica became active while all were quiescent. */
   becameActive(): void
+  /** A write has left the admission queue, and must be validated again. */
+  resume(call: Call): void
+  /** Reports the response to an accepted call, also between turns. */
+  responded(call: Call): void
   /** A replica's leader or role changed. */
   leadershipChanged(replica: Replica): void
   /** `before` is the descriptor before the membership entry; it is absent after a snapshot installation. */

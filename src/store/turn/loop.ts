@@ -24,6 +24,7 @@ import { adoptSnapshot, beginInstall } from '../snapshots/install-snapshot.ts'
 import { OfferedSnapshots } from '../snapshots/offered-snapshots.ts'
 import type { ReceivedSnapshot } from '../snapshots/snapshot-receiver.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
+import { Admission } from './admission.ts'
 import { Applier } from './applier.ts'
 import { ApplyReads } from './apply-reads.ts'
 import { ChangePolls } from './change-polls.ts'
@@ -44,7 +45,6 @@ import { beginReads, confirmVouched, proposeWrites, rejectReads } from './submis
 import { TickScheduler } from './tick-scheduler.ts'
 import { TracedWrites } from './traced-writes.ts'
 import { emitLogEvents, recordLeadership, recordSync } from './turn-events.ts'
-import { ValueWindow } from './value-window.ts'
 
 /**
  * The store loop performs the effects of all Raft groups of a store. One iteration, called a turn, delivers queued
@@ -89,7 +89,7 @@ export class Loop {
   readonly #formats: LoopOptions['formats']
   readonly #time: ClusterTime
   readonly reads: ReadScheduler
-  readonly valueWindow: ValueWindow
+  readonly admission: Admission
   readonly #fetcher: Fetcher
   readonly #applyReads: ApplyReads
   readonly #readLimiter: ReadLimiter
@@ -136,7 +136,7 @@ export class Loop {
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
     this.#fetcher = new Fetcher(options.data, crash)
     this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
-    this.valueWindow = new ValueWindow(options.data, this.#applyReads, options.clock)
+    this.admission = new Admission(options, this.#applyReads)
     this.#readLimiter = new ReadLimiter(options.formats, options.clock)
     const suspendAwareClock = new SuspendAwareClock(options.clock)
     this.retention = new ChangeRetention(options.clock, options.watchHistoryBytes)
@@ -338,6 +338,7 @@ export class Loop {
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
     if (this.#ticker.isDue) this.#tick()
+    this.admission.dispatch(this.#nowMs)
     const dirty = this.#dirty
     this.#dirty = []
     for (const replica of dirty) {
@@ -350,7 +351,6 @@ export class Loop {
     }
     this.contention.endTurn()
     this.#sync()
-    this.valueWindow.dispatch()
     this.#applyReads.dispatch()
     this.#fetcher.flush()
     this.#transport.flush()

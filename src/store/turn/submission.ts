@@ -26,9 +26,6 @@ interface Leases {
  * round. Requests that the replica cannot serve are rejected. Called during a turn; performs no I/O.
  */
 
-/** Beyond this, large commands stay queued. Small ones, such as renewals, pass them and have room in the log. */
-const LARGE_BYTES_MAX = LIMITS.uncommittedBytesMax / 4
-
 /** Proposes the queued writes and returns their number. Writes that are not proposed are rejected or queued again. */
 export function proposeWrites(
   replica: Replica,
@@ -43,7 +40,6 @@ export function proposeWrites(
   const calls: Call[] = []
   const commands: Uint8Array[] = []
   const ordersTouches = formatInUse >= FORMAT_TOUCH_REVISIONS && replica.machine.valueKeys !== undefined
-  let uncommittedBytes: number | undefined
   const queued = replica.writes.takeQueued()
   for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
@@ -52,13 +48,6 @@ export function proposeWrites(
       continue
     }
     const { command: requested, withPlace } = call.request
-    if (requested.length > LIMITS.smallRequestBytes) {
-      uncommittedBytes ??= replica.raft.status().uncommittedBytes
-      if (replica.isLeader && uncommittedBytes > LARGE_BYTES_MAX) {
-        replica.writes.enqueue(call)
-        continue
-      }
-    }
     const bounded =
       withPlace === true ? sizedSlice(replica, requested, formatInUse) : limiter.limit(requested, call.valueReads)
     if (bounded === undefined) {
@@ -73,7 +62,6 @@ export function proposeWrites(
     if (!contention.admitWrite(replica, call, command)) continue
     calls.push(call)
     commands.push(ordersTouches ? withTouchRevision(command, call.valueReads) : command)
-    if (uncommittedBytes !== undefined) uncommittedBytes += command.length
   }
   if (calls.length === 0) return 0
   const proposed = replica.raft.propose(commands)

@@ -1,5 +1,6 @@
 /** All planted bugs, area by area: what `npm run mutants` goes through, and what its test counts and applies. */
 
+import { ADMISSION_MUTANTS } from './admission-mutants.ts'
 import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
@@ -60,6 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...INGEST_MUTANTS,
   ...EXECUTOR_MUTANTS,
   ...MEMORY_MUTANTS,
+  ...ADMISSION_MUTANTS,
   ...TRANSFER_MUTANTS,
   ...TENANT_MUTANTS,
   ...AUDIT_MUTANTS,

@@ -36,6 +36,7 @@ export type Area =
   | 'executor'
   | 'machine modules'
   | 'memory'
+  | 'admission'
   | 'transactions'
   | 'snapshots'
   | 'bulk'
@@ -80,6 +81,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/router/watch.test.ts',
     'test/router/watch-rules.test.ts',
   ],
+  admission: ['test/store/admission.test.ts'],
   memory: [
     'test/base/memory-pool.test.ts',
     'test/store/read-server.test.ts',

@@ -58,6 +58,6 @@ async function ingest(exchange: Exchange): Promise<void> {
   countOperations(exchange, puts.length)
   exchange.mayHaveWritten = true
   const { remainingMs: timeoutMs, signal, services } = exchange
-  await services.router.ingest(puts, { timeoutMs, signal })
+  await services.router.ingest(puts, { timeoutMs, signal, tokenName: exchange.grant?.name })
   exchange.sendJson(200, { keys: puts.length })
 }

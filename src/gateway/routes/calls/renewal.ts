@@ -1,6 +1,6 @@
 /** Verifies the renewal flag of a call, which gives access to reserved admission slots and a separate rate. */
 import { LIMITS } from '../../../base/index.ts'
-import { FlotillaError } from '../../../protocol/index.ts'
+import { FlotillaError, isRenewal } from '../../../protocol/index.ts'
 import { decodeDocument, documentTypeOf } from '../../encoding/document.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
 import { parseBatch } from '../kv/batch.ts'
@@ -13,8 +13,7 @@ export function isRenewalBatch(path: string, contentType: string | undefined, bo
   if (path !== '/batch' || body.length > BODY_BYTES_MAX) return false
   try {
     const { operations } = parseBatch(decodeDocument(body, documentTypeOf(contentType)), LIMITS.valueBytesMax)
-    const [first] = operations
-    return operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
+    return isRenewal(operations)
   } catch (error) {
     // The handler reports a malformed batch.
     if (error instanceof FlotillaError) return false

@@ -1,4 +1,4 @@
-import { LIMITS, Reservation, type Timer } from '../../../base/index.ts'
+import { isBulk, Reservation, type Timer } from '../../../base/index.ts'
 import {
   encodeResults,
   LINGER_MS,
@@ -53,7 +53,7 @@ export class ResultStream {
     if (this.exchange.phase === 'done') return
     const bytes = result.body.length
     this.#memory.pool.charge(this.#memory, bytes)
-    if (bytes > LIMITS.smallRequestBytes) this.#large.push(result)
+    if (isBulk(bytes)) this.#large.push(result)
     else this.#small.push(result)
     if (this.#running === 0) this.#flush()
     else this.#schedule()

@@ -93,6 +93,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
   const responses = await exchange.services.router.batch(batch.operations, {
     atomic: batch.atomic,
     idempotencyKey,
+    tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,

@@ -25,7 +25,8 @@ export function idempotencyKeyOf(exchange: Exchange, header = 'idempotency-key')
 export async function claimAttempt(exchange: Exchange, id: string, key: string): Promise<void> {
   const { router, random } = exchange.services
   const unusedKey = `${key.slice(0, LIMITS.keyBytesMax - id.length - 1)}\0${id}`
-  const options = { idempotencyKey: id, timeoutMs: exchange.remainingMs, trace: exchange.span?.context }
+  const { remainingMs: timeoutMs, span, grant } = exchange
+  const options = { idempotencyKey: id, timeoutMs, trace: span?.context, tokenName: grant?.name }
   try {
     const { result } = await router.touch(
       unusedKey,

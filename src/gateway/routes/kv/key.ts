@@ -271,6 +271,7 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
   exchange.mayHaveWritten = true
   const response = await exchange.services.router.delete(key, condition, {
     idempotencyKey,
+    tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,
@@ -344,6 +345,7 @@ function write(
     ttlSeconds,
     keepTtl,
     idempotencyKey,
+    tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     witness: exchange,

@@ -204,6 +204,7 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     response = await audited(exchange, () =>
       exchange.services.router.deleteRange(start, end, {
         ...options,
+        tokenName: exchange.grant?.name,
         from,
         shouldContinue,
         caller: callerOf(exchange),

@@ -99,6 +99,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const response = await exchange.services.router.txn(request, {
     idempotencyKey,
     revisions,
+    tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
     signal: exchange.signal,
