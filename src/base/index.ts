@@ -45,7 +45,7 @@ export {
 } from './events.ts'
 export { FIGURE_NAMES, FIGURES, type FigureDefinition, type FigureName, type FigureUnit } from './figures.ts'
 export { fileFailure, fileFailureCode } from './file-failure.ts'
-export { assertFlowLimits, FLOW, isBulk, TRAFFIC_CLASSES, type TrafficClass, trafficClassOf } from './flow-control.ts'
+export { assertFlowLimits, FLOW, isBulk, type TrafficClass, trafficClassOf } from './flow-control.ts'
 export { fnv1a } from './fnv.ts'
 export { Histogram, quantileOf, SECONDS_BOUNDS } from './histogram.ts'
 export { INCREMENT_FAILURES, type Increment, type IncrementFailure, incremented, integerBytes } from './increment.ts'

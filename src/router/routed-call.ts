@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../shard-map/index.ts'
-import { type CancelSignal, extended, LIMITS } from '../base/index.ts'
+import { type CancelSignal, LIMITS } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
@@ -37,7 +37,7 @@ const NONE: readonly Detour[] = []
 export interface CallTarget {
   /** The target shard in the current view, or undefined if no map is known. */
   shard(): Shard | undefined
-  /** Builds the request for this shard, or returns an error that fails the call. */
+  /** Builds a request for this shard, which the call may modify, or returns an error that fails the call. */
   request(shard: Shard): Request | FlotillaError
   /** Whether the request is safe to resend after a lost reply. */
   readonly isRead: boolean
@@ -132,14 +132,14 @@ export class RoutedCall implements CallAccount {
       this.#refresh()
       return
     }
-    let request = this.#target.request(shard)
+    const request = this.#target.request(shard)
     if (request instanceof FlotillaError) {
       this.#fail(request)
       return
     }
     const { trace, usesReserve, isControl, tokenName } = this.#options
     if (request.kind === 'write' && (usesReserve || isControl || tokenName !== undefined))
-      request = extended(request, { usesReserve, isControl: isControl ?? request.isControl, tokenName })
+      Object.assign(request, { usesReserve, isControl: isControl ?? request.isControl, tokenName })
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {

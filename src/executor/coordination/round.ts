@@ -25,6 +25,7 @@ const UNDO_FILL = 0.95
 const TRUSTED_WAIT_MS = 500
 const TRUSTED_TTL_SECONDS = 30
 const SUCCESSOR_POSITION = 3
+const CONTROL_OPERATIONS: readonly Operation['name'][] = ['locks/renew', 'locks/release', 'queues/renew']
 export const ABANDONED = { kind: 'result', json: '{"ok":true}' } as const
 
 export interface Queued {
@@ -114,7 +115,8 @@ export class Round {
     const { router } = this.#context
     const grows =
       this.applied.some(({ operation }) => addsData(operation)) || this.served.some(({ open }) => addsData(open.poll))
-    const options = { timeoutMs: ROUND_TIMEOUT_MS, revisions: true, usesReserve: !grows, isControl: true }
+    const isControl = this.applied.some(({ operation }) => CONTROL_OPERATIONS.includes(operation.name))
+    const options = { timeoutMs: ROUND_TIMEOUT_MS, revisions: true, usesReserve: !grows, isControl }
     const items = keyed.map(({ command, outcome }) => ({
       ...present(command.request.once, 'the idempotency key of a command'),
       outcome: encodeOutcome(outcome),

@@ -118,7 +118,6 @@ export class ContentionManager {
     const { request } = call
     const mayBePaced = !this.#pacing.isEmpty && request.kind === 'write' && reply.result.kind === 'operations'
     const written = mayBePaced ? machine.comparison?.(request.command)?.written : undefined
-    call.observer?.release(call)
     if (written === undefined) call.respond(reply)
     else this.#pacing.acknowledge(written, call, reply)
   }

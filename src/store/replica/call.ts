@@ -1,4 +1,4 @@
-import { FLOW, LIMITS, type MemoryBudget, type Shares, trafficClassOf } from '../../base/index.ts'
+import { FLOW, LIMITS, type MemoryBudget, trafficClassOf } from '../../base/index.ts'
 import {
   decodeRequest,
   type ErrorValue,
@@ -25,7 +25,7 @@ export interface Call {
   /** The log write that contains its entry; set when the entry is proposed. */
   logWrite?: LogWrite | undefined
   observer?: AdmissionObserver | undefined
-  /** The number of stored values that a write reads. Set when it is first offered to the admission queue. */
+  /** The number of stored values that a write reads. Set when it is offered to the admission queue. */
   valueReads?: number | undefined
   charge?: Charge | undefined
   /** Receives the reply of an audited call. */
@@ -35,19 +35,19 @@ export interface Call {
   respond(reply: Reply): void
 }
 
+export interface Usage {
+  amount: number
+}
+
 /** A list of the amounts that a write holds in admission windows. */
 interface Charge {
-  readonly window: Shares
-  readonly tenant: string | undefined
+  readonly usage: Usage
   readonly amount: number
   readonly next: Charge | undefined
 }
 
-export interface CallObserver {
+export interface AdmissionObserver {
   onResponse(call: Call): void
-}
-
-export interface AdmissionObserver extends CallObserver {
   /** Called before a write waits for another transaction, so that it does not keep other writes out of the log. */
   release(call: Call): void
 }

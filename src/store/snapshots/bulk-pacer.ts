@@ -10,7 +10,7 @@
  */
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import type { Call, CallObserver } from '../replica/call.ts'
+import type { Call } from '../replica/call.ts'
 import { Reservations } from './reservations.ts'
 
 const MIB = 1024 * 1024
@@ -46,7 +46,7 @@ const REBASE_MS = 10_000
 /** During ingestion, writes of this size are taken for a part of it. */
 const INGEST_COMMAND_BYTES = 4 * 1024
 
-export class BulkPacer implements CallObserver {
+export class BulkPacer {
   readonly #clock: Clock
   readonly #reservations = new Reservations(CATCH_UP_MS)
   readonly #baseline = new Baseline()

@@ -1,25 +1,26 @@
 /**
  * The store's admission queue; see docs/internals/flow-control.md. A shard applies its log in order, so a backlog there
- * would delay every later request. The leader keeps the backlog here instead, where tenants take turns.
+ * would delay every later request. The leader keeps bulk writes here instead, where tenants take turns. Small writes
+ * have no window, because it would limit their throughput on slow links.
  *
- * A write costs the bytes that it carries and the stored bytes that it reads. A few values of unknown size are admitted
- * optimistically. Beyond that, the leader first reads the values to measure them. Safety never depends on the cost.
+ * A few stored values of unknown size are admitted optimistically. Beyond that, the leader first reads the values to
+ * measure them. Safety never depends on the sizes.
  */
 import {
   assertFlowLimits,
   FLOW,
   isBulk,
   NONE,
+  present,
   Shares,
-  TRAFFIC_CLASSES,
   type TrafficClass,
   trafficClassOf,
 } from '../../base/index.ts'
 import { isCleanup, transactionStepOf } from '../../machine/index.ts'
-import type { Request } from '../../protocol/index.ts'
+import type { ErrorValue, Request } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
-import { type AdmissionObserver, type Call, respondWithError } from '../replica/call.ts'
-import { closing, deadlinePassed, deferredForMemory, overloaded } from '../replica/errors.ts'
+import { type AdmissionObserver, type Call, respondWithError, type Usage } from '../replica/call.ts'
+import { closing, deadlinePassed, deferredForMemory } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ApplyReads } from './apply-reads.ts'
 import type { FetchedValues } from './fetcher.ts'
@@ -28,40 +29,43 @@ import type { LoopOptions } from './loop-hooks.ts'
 const UNMEASURED_KEYS_MAX = 16
 /** After this time, or half of its timeout, a bulk write returns to its router, which retries it. */
 const WAIT_MS_MAX = 5_000
-/** Bulk writes that stay in flight this long while the overlay has room lack a quorum. Only their shard counts them. */
+/** Writes that stay in flight this long while the overlay has room lack a quorum, and leave the read window. */
 const STALLED_MS = 3_000
-/** A shard counts as shared for this long after interactive writes of two tenants. */
-const SHARED_MS = 10_000
 
-/** The cost in flight in each class of one shard. */
-interface ShardWindows extends Record<TrafficClass, Shares> {
-  lastTenant: string | undefined
-  sharedUntilMs: number
+/** Waiting writes in arrival order, by tenant. The tenants are in the order of their turns. */
+type Lane = Map<string | undefined, Set<Write>>
+
+/** The lanes wait for different limits, so that only the next write of each must be examined. */
+class ShardQueue {
+  readonly decisions: Lane = new Map()
+  readonly largeReads: Lane = new Map()
+  readonly largeCommands: Lane = new Map()
+  readonly waitingCost = new Shares()
+  readonly window: Usage = { amount: 0 }
 }
 
 interface Write {
   readonly call: Call
   readonly replica: Replica
-  readonly windows: ShardWindows
+  readonly shard: ShardQueue
   readonly tenant: string | undefined
+  readonly command: Uint8Array
   readonly unmeasured: DataKey[]
-  bytes: number
+  storedBytes: number
 }
-
-/** The waiting writes of one class in arrival order, by tenant. The tenants are in the order of their turns. */
-type Queues = Map<string | undefined, Set<Write>>
 
 export class Admission implements AdmissionObserver {
   readonly #options: LoopOptions
   readonly #reads: ApplyReads
-  readonly #shards = new WeakMap<Replica, ShardWindows>()
-  readonly #queues: Record<TrafficClass, Queues> = { control: new Map(), interactive: new Map(), bulk: new Map() }
+  readonly #shards = new WeakMap<Replica, ShardQueue>()
+  /** The lanes that hold writes, in the order of their turns. */
+  readonly #lanes = new Set<Lane>()
   /** The writes that are queued or being measured. */
   readonly #waiting = new Set<Write>()
-  #bulkWindow = new Shares()
-  /** When a write last entered the bulk window, or the overlay was last full. */
+  #readWindow: Usage = { amount: 0 }
+  /** When a write last entered the read window, or the overlay was last full. */
   #busyMs = 0
-  readonly #unmeasuredKeys = new Shares()
+  readonly #unmeasuredKeys: Usage = { amount: 0 }
   /** Measured newest first, so that a lease renewal does not wait behind a burst. */
   #toMeasure: Write[] = []
   #isMeasuring = false
@@ -88,30 +92,38 @@ export class Admission implements AdmissionObserver {
 
   /** Returns whether an accepted write may be proposed now. Otherwise it is rejected, or later passed to `resume`. */
   admit(replica: Replica, call: Call, { command, tokenName: tenant }: Request & { kind: 'write' }): boolean {
-    if (call.valueReads !== undefined) return true
+    if (call.charge !== undefined || call.observer === undefined) return true
     const keys = replica.machine.valueKeys?.(command) ?? NONE
     call.valueReads = keys.length
+    if (keys.length === 0 && !isBulk(command.length)) return true
     // The writes in a window may be waiting for this one.
     if (isCleanup(command)) return true
-    const windows = this.#windowsOf(replica, tenant)
-    const write: Write = { call, replica, windows, tenant, unmeasured: [], bytes: command.length }
-    this.#estimate(write, keys)
-    const trafficClass = classOf(call, write.bytes)
-    if (trafficClass === 'interactive' && tenant !== windows.lastTenant) {
-      windows.lastTenant = tenant
-      windows.sharedUntilMs = call.arrivedMs + SHARED_MS
+    const shard = this.#shards.get(replica) ?? new ShardQueue()
+    this.#shards.set(replica, shard)
+    const write: Write = { call, replica, shard, tenant, command, unmeasured: [], storedBytes: 0 }
+    for (const key of keys.length <= 1 ? keys : new Set(keys)) {
+      const record = this.#options.data.peek(key)
+      if (record === undefined) write.unmeasured.push(key)
+      else write.storedBytes += record?.length ?? 0
     }
-    const isNext = write.unmeasured.length === 0 && this.#queues[trafficClass].size === 0
-    if (isNext && this.#tryCharge(write, trafficClass, call.arrivedMs)) return true
-    if (this.#waiting.size < FLOW.waitingWritesMax * FLOW.headroom[trafficClass]) this.#enqueue(write)
-    else respondWithError(call, overloaded(replica.group))
+    const isNext = !isBulk(write.storedBytes) && !laneOf(write)?.size
+    const hasSlots = this.#unmeasuredKeys.amount + write.unmeasured.length <= UNMEASURED_KEYS_MAX
+    if (isNext && hasSlots && this.#tryCharge(write, call.arrivedMs)) {
+      charge(call, this.#unmeasuredKeys, write.unmeasured.length)
+      return true
+    }
+    if (shard.waitingCost.remaining(tenant, FLOW.waitingBytesMax * FLOW.headroom[classOf(call, command.length)]) > 0) {
+      shard.waitingCost.add(tenant, FLOW.writeOverheadBytes + command.length)
+      this.#waiting.add(write)
+      this.#advance(write)
+    } else respondWithError(call, deferralOf(write))
     return false
   }
 
   /** Frees the windows that a write holds. */
   release(call: Call): void {
     if (call.charge !== undefined && this.#waiting.size > 0) this.#reads.schedule()
-    for (let held = call.charge; held !== undefined; held = held.next) held.window.add(held.tenant, -held.amount)
+    for (let held = call.charge; held !== undefined; held = held.next) held.usage.amount -= held.amount
     call.charge = undefined
   }
 
@@ -122,23 +134,20 @@ export class Admission implements AdmissionObserver {
     this.#options.hooks.responded(call)
   }
 
-  /** Called in each turn, before the replicas propose. */
+  /** Called at the end of each turn, before the reads are dispatched. */
   dispatch(nowMs: number): void {
     if (this.#waiting.size === 0) return
     if (this.#options.data.overFull) this.#busyMs = nowMs
-    else if (nowMs - this.#busyMs > STALLED_MS) this.#bulkWindow = new Shares()
-    for (const trafficClass of TRAFFIC_CLASSES) this.#serve(trafficClass, nowMs)
+    else if (nowMs - this.#busyMs > STALLED_MS) this.#readWindow = { amount: 0 }
+    for (const lane of this.#lanes) this.#serve(lane, nowMs)
     if (!this.#isMeasuring && this.#toMeasure.length > 0) this.#measure()
   }
 
-  /** Rejects overdue writes. Small ones wait until their deadline, because retries would reorder them. */
   sweep(nowMs: number): void {
     for (const write of this.#waiting) {
       const { arrivedMs, deadlineMs } = write.call
-      const mayBeBulk = isBulk(write.bytes) || write.unmeasured.length > 0
-      if (mayBeBulk && nowMs - arrivedMs >= Math.min(WAIT_MS_MAX, (deadlineMs - arrivedMs) / 2))
-        respondWithError(this.#remove(write), deferredForMemory(Math.min(write.bytes, FLOW.retryWindowBytes)))
-      else if (nowMs >= deadlineMs) respondWithError(this.#remove(write), deadlinePassed(write.replica.group, 'none'))
+      if (nowMs - arrivedMs >= Math.min(WAIT_MS_MAX, (deadlineMs - arrivedMs) / 2))
+        respondWithError(this.#remove(write), deferralOf(write))
     }
     this.#toMeasure = this.#toMeasure.filter((write) => this.#waiting.has(write))
     if (this.#waiting.size > 0) this.#reads.schedule()
@@ -148,67 +157,54 @@ export class Admission implements AdmissionObserver {
     for (const write of this.#waiting) respondWithError(this.#remove(write), closing('none'))
   }
 
-  #windowsOf(replica: Replica, lastTenant: string | undefined): ShardWindows {
-    let windows = this.#shards.get(replica)
-    if (windows === undefined) {
-      windows = { control: new Shares(), interactive: new Shares(), bulk: new Shares(), lastTenant, sharedUntilMs: 0 }
-      this.#shards.set(replica, windows)
+  #tryCharge({ call, replica, shard, command, storedBytes }: Write, nowMs: number): boolean {
+    const factor = isDecision(command) ? FLOW.decisionHeadroom : 1
+    const mayRead = !this.#options.data.overFull && this.#readWindow.amount < factor * FLOW.readWindowBytes
+    if (isBulk(storedBytes) && !mayRead) return false
+    if (isBulk(command.length)) {
+      // The window includes writes that are not proposed yet, and Raft's count includes those that have timed out.
+      const limit = factor * FLOW.shardWindowBytes
+      if (shard.window.amount >= limit || replica.raft.status().uncommittedBytes >= limit) return false
+      charge(call, shard.window, command.length)
     }
-    return windows
-  }
-
-  /** Adds the values that are in memory to the cost, and lists those that must be measured. */
-  #estimate(write: Write, keys: readonly DataKey[]): void {
-    for (const key of keys.length <= 1 ? keys : new Set(keys)) {
-      const record = this.#options.data.peek(key)
-      if (record === undefined) write.unmeasured.push(key)
-      else write.bytes += record?.length ?? 0
-    }
-    const count = write.unmeasured.length
-    if (count === 0 || this.#unmeasuredKeys.total + count > UNMEASURED_KEYS_MAX) return
-    charge(write, this.#unmeasuredKeys, count)
-    write.unmeasured.length = 0
-  }
-
-  /** The result does not depend on the write's own cost, so a cheaper write cannot overtake it. */
-  #tryCharge(write: Write, trafficClass: TrafficClass, nowMs: number): boolean {
-    const { windows, tenant } = write
-    const isShared = trafficClass === 'interactive' && nowMs < windows.sharedUntilMs
-    if (!windows[trafficClass].admits(tenant, isShared ? FLOW.sharedWindowBytes : FLOW.shardWindowBytes)) return false
-    const cost = FLOW.writeOverheadBytes + write.bytes
-    if (trafficClass === 'bulk') {
-      if (!this.#bulkWindow.admits(tenant, FLOW.bulkWindowBytes)) return false
+    if (isBulk(storedBytes)) {
       this.#busyMs = nowMs
-      charge(write, this.#bulkWindow, cost)
+      charge(call, this.#readWindow, storedBytes)
     }
-    charge(write, windows[trafficClass], cost)
     return true
   }
 
-  #enqueue(write: Write): void {
-    const queues = this.#queues[classOf(write.call, write.bytes)]
-    if (write.unmeasured.length > 0 && write.bytes < FLOW.bulkWindowBytes) this.#toMeasure.push(write)
-    else queues.set(write.tenant, (queues.get(write.tenant) ?? new Set<Write>()).add(write))
-    this.#waiting.add(write)
+  #advance(write: Write): void {
+    const lane = laneOf(write)
+    if (write.unmeasured.length > 0 && write.storedBytes < FLOW.readWindowBytes) this.#toMeasure.push(write)
+    else if (lane === undefined) this.#resume(write)
+    else {
+      lane.set(write.tenant, (lane.get(write.tenant) ?? new Set<Write>()).add(write))
+      this.#lanes.add(lane)
+    }
     this.#reads.schedule()
   }
 
-  /** Round robin: each tenant in turn starts its oldest write whose shard has room. Each write is visited once. */
-  #serve(trafficClass: TrafficClass, nowMs: number): void {
-    const queues = this.#queues[trafficClass]
-    const turns = Array.from(queues.values(), (queue) => ({ queue, unvisited: queue.values() }))
-    for (const turn of turns) {
-      for (const write of turn.unvisited) {
-        // A former leader redirects its writes at once, because its windows may never drain.
-        const leads = write.replica.isLeader && !write.replica.isRetired
-        if (leads && !this.#tryCharge(write, trafficClass, nowMs)) continue
-        queues.delete(write.tenant)
-        queues.set(write.tenant, turn.queue)
-        turns.push(turn)
-        this.#options.hooks.resume(this.#remove(write))
-        break
-      }
-    }
+  /** Round robin: starts the lane's next write if it has room, and moves its tenant and the lane to the back. */
+  #serve(lane: Lane, nowMs: number): void {
+    const queue = present(lane.values().next().value, 'the next tenant of a lane')
+    const write = present(queue.values().next().value, 'the next write of a tenant')
+    // A former leader redirects its writes at once, because its window may never drain.
+    const leads = write.replica.isLeader && !write.replica.isRetired
+    if (leads && !this.#tryCharge(write, nowMs)) return
+    lane.delete(write.tenant)
+    lane.set(write.tenant, queue)
+    this.#lanes.delete(lane)
+    this.#lanes.add(lane)
+    this.#resume(write)
+  }
+
+  #resume(write: Write): void {
+    const call = this.#remove(write)
+    // Even an empty charge lets the write pass `admit` when it is validated again.
+    charge(call, write.shard.window, 0)
+    if (this.#options.clock.nowMs() < call.deadlineMs) this.#options.hooks.resume(call)
+    else respondWithError(call, deadlinePassed(write.replica.group, 'none'))
   }
 
   #measure(): void {
@@ -224,8 +220,8 @@ export class Admission implements AdmissionObserver {
     }
     const run = (values: FetchedValues, offset: number): void => {
       this.#isMeasuring = false
-      for (const [i, write] of owners.entries()) write.bytes += values[offset + i]?.length ?? 0
-      for (const write of new Set(owners.reverse())) if (this.#waiting.has(write)) this.#enqueue(write)
+      for (const [i, write] of owners.entries()) write.storedBytes += values[offset + i]?.length ?? 0
+      for (const write of new Set(owners.reverse())) if (this.#waiting.has(write)) this.#advance(write)
       this.#reads.schedule()
     }
     this.#isMeasuring = true
@@ -234,30 +230,64 @@ export class Admission implements AdmissionObserver {
   }
 
   #remove(write: Write): Call {
-    const queues = this.#queues[classOf(write.call, write.bytes)]
-    const queue = queues.get(write.tenant)
+    const lane = laneOf(write)
+    const queue = lane?.get(write.tenant)
     queue?.delete(write)
-    if (queue?.size === 0) queues.delete(write.tenant)
+    if (queue?.size === 0) lane?.delete(write.tenant)
+    if (lane?.size === 0) this.#lanes.delete(lane)
+    write.shard.waitingCost.add(write.tenant, -(FLOW.writeOverheadBytes + write.command.length))
     this.#waiting.delete(write)
     return write.call
   }
 }
 
-function charge({ call, tenant }: Write, window: Shares, amount: number): void {
-  window.add(tenant, amount)
-  call.charge = { window, tenant, amount, next: call.charge }
+/** Orders a batch of proposals: control traffic first, and then one write of each tenant in turn. */
+export function inTurns(calls: readonly Call[]): readonly Call[] {
+  const first = calls[0] && tenantOf(calls[0])
+  if (calls.every(({ request }) => request.kind === 'write' && !request.isControl && request.tokenName === first))
+    return calls
+  const counts = new Shares()
+  const turns = calls.map((call) => {
+    if (classOf(call, 0) === 'control') return { call, turn: 0 }
+    counts.add(tenantOf(call), 1)
+    return { call, turn: counts.heldBy(tenantOf(call)) }
+  })
+  return turns.sort((a, b) => a.turn - b.turn).map(({ call }) => call)
 }
 
-/** The steps of two-phase commit are control traffic, because their transaction holds locks while they wait. */
+function tenantOf({ request }: Call): string | undefined {
+  return request.kind === 'write' ? request.tokenName : undefined
+}
+
+function laneOf({ shard, command, storedBytes }: Write): Lane | undefined {
+  if (!isBulk(storedBytes) && !isBulk(command.length)) return undefined
+  if (isDecision(command)) return shard.decisions
+  return isBulk(storedBytes) ? shard.largeReads : shard.largeCommands
+}
+
+function charge(call: Call, usage: Usage, amount: number): void {
+  usage.amount += amount
+  call.charge = { usage, amount, next: call.charge }
+}
+
+function deferralOf({ command, storedBytes }: Write): ErrorValue {
+  return deferredForMemory(Math.min(command.length + storedBytes, FLOW.retryWindowBytes))
+}
+
+/** A decision has priority at any size, because its transaction holds locks while it waits. */
+function isDecision(command: Uint8Array): boolean {
+  return transactionStepOf(command) === 'decide'
+}
+
 function classOf({ request }: Call, bytes: number): TrafficClass {
   if (request.kind !== 'write') return trafficClassOf(bytes, false)
-  if (isCleanup(request.command)) return 'control'
-  return trafficClassOf(bytes, request.isControl === true || transactionStepOf(request.command) !== undefined)
+  if (isCleanup(request.command) || isDecision(request.command)) return 'control'
+  return trafficClassOf(bytes, request.isControl === true)
 }
 
 /** The executor limits its own queues, and all other requests are small or come from the cluster itself. */
 function memoryOf({ request, wireBytes = 0 }: Call): number {
   if (request.kind !== 'write' && request.kind !== 'get' && request.kind !== 'read-view') return 0
   const bytes = request.kind === 'write' ? request.command.length : wireBytes
-  return bytes > FLOW.negligibleBytes ? bytes : 0
+  return bytes > FLOW.exemptRequestBytes ? bytes : 0
 }

@@ -200,8 +200,8 @@ export class Loop {
 
   /** Submits a request again after it has waited for another transaction. */
   #resubmit(replica: Replica, call: Call): void {
-    if (call.request.kind === 'write') this.submitWrite(replica, call)
-    else this.submitRead(replica, call)
+    if (call.request.kind !== 'write') this.submitRead(replica, call)
+    else if (this.admission.admit(replica, call, call.request)) this.submitWrite(replica, call)
   }
 
   #newTicker(): TickScheduler {
@@ -338,7 +338,6 @@ export class Loop {
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
     if (this.#ticker.isDue) this.#tick()
-    this.admission.dispatch(this.#nowMs)
     const dirty = this.#dirty
     this.#dirty = []
     for (const replica of dirty) {
@@ -351,6 +350,7 @@ export class Loop {
     }
     this.contention.endTurn()
     this.#sync()
+    this.admission.dispatch(this.#nowMs)
     this.#applyReads.dispatch()
     this.#fetcher.flush()
     this.#transport.flush()

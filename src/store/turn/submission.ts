@@ -13,6 +13,7 @@ import { type Call, type LogWrite, respondWithError } from '../replica/call.ts'
 import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import type { WriteBarrier } from '../replica/write-barrier.ts'
+import { inTurns } from './admission.ts'
 import type { ReadLimiter } from './read-limiter.ts'
 import type { TracedWrites } from './traced-writes.ts'
 
@@ -40,7 +41,7 @@ export function proposeWrites(
   const calls: Call[] = []
   const commands: Uint8Array[] = []
   const ordersTouches = formatInUse >= FORMAT_TOUCH_REVISIONS && replica.machine.valueKeys !== undefined
-  const queued = replica.writes.takeQueued()
+  const queued = inTurns(replica.writes.takeQueued())
   for (const call of replica.barrier === undefined ? queued : passBarrier(replica, replica.barrier, queued)) {
     assert(call.request.kind === 'write', 'the write queue must contain only writes')
     if (call.request.rangeEpoch !== replica.shard.epoch.range) {
