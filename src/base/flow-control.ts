@@ -21,7 +21,7 @@ export const FLOW = {
   negligibleBytes: 256,
   /** The multiple of the limits on memory and waiting writes that each class may fill. */
   headroom: { control: 3, interactive: 2, bulk: 1 },
-  /** The large commands in flight per shard. The last admitted write may exceed a window. */
+  /** The uncommitted bytes per shard at which large commands wait. The last admitted write may exceed a window. */
   shardWindowBytes: LIMITS.uncommittedBytesMax / 4,
   /** The large stored values that the writes in flight read, per store. */
   readWindowBytes: 8 * LIMITS.valueBytesMax,
@@ -42,9 +42,9 @@ export const FLOW = {
 
 /** Checks the relations that the derivations do not ensure. A store calls it when it starts. */
 export function assertFlowLimits(): void {
-  const proposedBytes = 2 * FLOW.decisionHeadroom * FLOW.shardWindowBytes + LIMITS.batchBytesMax
+  const proposedBytes = FLOW.decisionHeadroom * FLOW.shardWindowBytes + LIMITS.batchBytesMax
   const replyBytes = FLOW.headroom.interactive * FLOW.callerBacklogBytes + LIMITS.answerValuesBytesMax
-  assert(proposedBytes <= LIMITS.uncommittedBytesMax, 'Raft must accept a timed-out window, a new one and a batch')
+  assert(proposedBytes <= LIMITS.uncommittedBytesMax, 'Raft must accept a full window and one more batch')
   assert(replyBytes <= LIMITS.destinationQueueBytesMax, 'the transport must hold a full backlog and one more reply')
   assert(FLOW.retryWindowBytes <= FLOW.callerBacklogBytes, "a router's retries must fit in its backlog at a store")
   assert(!isBulk(2 * LIMITS.keyBytesMax), 'the renewal of the longest key must not be bulk traffic')

@@ -239,6 +239,15 @@ test('the entries of timed-out writes hold back large writes until they commit',
   assert(admitted.includes(large))
 })
 
+test('a proposed write counts only through Raft', () => {
+  const { admission, admitted, writeMany, advance, answer } = setUp()
+  admission.onProposed(writeMany(10, leader(), LARGE)[0] ?? assert.fail())
+  advance(1)
+  assert.equal(admitted.length, WINDOW_WRITES + 1)
+  answer(0)
+  assert.equal(admitted.length, WINDOW_WRITES + 1)
+})
+
 test('a write to another shard does not cost a tenant its turn', () => {
   const { admitted, write, writeMany, advance, answer } = setUp()
   const shard = leader()

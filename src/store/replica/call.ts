@@ -37,16 +37,19 @@ export interface Call {
 
 export interface Usage {
   amount: number
+  /** Set for bytes that Raft counts once they are proposed. */
+  readonly endsAtProposal?: true
 }
 
 /** A list of the amounts that a write holds in admission windows. */
 interface Charge {
   readonly usage: Usage
-  readonly amount: number
+  amount: number
   readonly next: Charge | undefined
 }
 
 export interface AdmissionObserver {
+  onProposed(call: Call): void
   onResponse(call: Call): void
   /** Called before a write waits for another transaction, so that it does not keep other writes out of the log. */
   release(call: Call): void

@@ -41,7 +41,7 @@ class ShardQueue {
   readonly largeReads: Lane = new Map()
   readonly largeCommands: Lane = new Map()
   readonly waitingCost = new Shares()
-  readonly window: Usage = { amount: 0 }
+  readonly unproposed: Usage = { amount: 0, endsAtProposal: true }
 }
 
 interface Write {
@@ -120,6 +120,14 @@ export class Admission implements AdmissionObserver {
     return false
   }
 
+  onProposed(call: Call): void {
+    for (let held = call.charge; held !== undefined; held = held.next) {
+      if (!held.usage.endsAtProposal) continue
+      held.usage.amount -= held.amount
+      held.amount = 0
+    }
+  }
+
   /** Frees the windows that a write holds. */
   release(call: Call): void {
     if (call.charge !== undefined && this.#waiting.size > 0) this.#reads.schedule()
@@ -162,10 +170,10 @@ export class Admission implements AdmissionObserver {
     const mayRead = !this.#options.data.overFull && this.#readWindow.amount < factor * FLOW.readWindowBytes
     if (isBulk(storedBytes) && !mayRead) return false
     if (isBulk(command.length)) {
-      // The window includes writes that are not proposed yet, and Raft's count includes those that have timed out.
-      const limit = factor * FLOW.shardWindowBytes
-      if (shard.window.amount >= limit || replica.raft.status().uncommittedBytes >= limit) return false
-      charge(call, shard.window, command.length)
+      // Raft's count includes the entries of writes that have timed out.
+      const bytes = shard.unproposed.amount + replica.raft.status().uncommittedBytes
+      if (bytes >= factor * FLOW.shardWindowBytes) return false
+      charge(call, shard.unproposed, command.length)
     }
     if (isBulk(storedBytes)) {
       this.#busyMs = nowMs
@@ -202,7 +210,7 @@ export class Admission implements AdmissionObserver {
   #resume(write: Write): void {
     const call = this.#remove(write)
     // Even an empty charge lets the write pass `admit` when it is validated again.
-    charge(call, write.shard.window, 0)
+    charge(call, write.shard.unproposed, 0)
     if (this.#options.clock.nowMs() < call.deadlineMs) this.#options.hooks.resume(call)
     else respondWithError(call, deadlinePassed(write.replica.group, 'none'))
   }

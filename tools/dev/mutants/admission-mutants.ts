@@ -70,7 +70,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     id: 'ignore the entries of timed-out writes',
     area: 'admission',
     file: 'src/store/turn/admission.ts',
-    before: ' || replica.raft.status().uncommittedBytes >= limit',
+    before: ' + replica.raft.status().uncommittedBytes',
     after: '',
     breaks: 'large writes leave room in the log',
   },
