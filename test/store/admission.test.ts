@@ -280,7 +280,7 @@ test('a write is charged again after a lock wait', () =>
     const request = { kind: 'write', shard: replica.group, rangeEpoch: 99, ...LARGE } as const
     const call = new LocalCall(request, systemClock.nowMs(), 1_000, () => {})
     assert(loop.admission.accept(call) && loop.admission.admit(replica, call, request))
-    loop.contention.waitForLock(replica, call, { holder: 'resolved' } as LockConflict)
+    loop.contention.waitForLock(replica, call, { holder: 'resolved' } as never as LockConflict)
     loop.contention.wakeWaiters(replica)
     assert.notEqual(call.charge, undefined)
   }))
