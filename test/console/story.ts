@@ -64,8 +64,8 @@ export function consoleStory(options: Omit<ClusterOptions, 'broker'>): Story {
   before(async () => {
     buildConsole()
     cluster = await ProcessCluster.create({ ...options, broker: ANY_BROKER })
-    const [launched] = await Promise.all([launchBrowser(findChromium() ?? ''), cluster.startAll()])
-    browser = launched
+    await cluster.startAll()
+    browser = await launchBrowser(findChromium() ?? '')
     for (let i = 0; i < 30; i++) {
       await cluster.http('s1', { method: 'PUT', path: `/kv/fruit/${i}`, body: `value ${i}` })
     }
