@@ -129,7 +129,7 @@ export class Batcher {
   readonly #onResult: ResultHandler = (call, response) => {
     const { request } = call
     if (response.status === STATUS_INTERRUPTED) {
-      call.interruptions++
+      call.lane = 'bulk'
       if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', [response.endpoint]))
       else this.#enqueue(call)
       return 'undecided'

@@ -105,10 +105,10 @@ export class CallBatch {
     const sent = this.unanswered
     const nowMs = this.#timers.nowMs()
     const { holdMs } = this
-    const isLingering = sent.length > 1 && (sent[0]?.lane === 'read' || sent[0]?.lane === 'poll')
-    const calls = sent.map(({ request, deadlineMs, isRepeatable }): WireCall => {
+    const isLingering = sent.length > 1 && (sent[0]?.lane === 'interactive-read' || sent[0]?.lane === 'poll')
+    const calls = sent.map(({ request, deadlineMs }): WireCall => {
       const timeoutMs = Math.max(1, Math.min(Math.ceil(deadlineMs - nowMs), LIMITS.requestTimeoutMsMax))
-      const mayInterrupt = holdMs === undefined ? isLingering && timeoutMs > 4 * LINGER_MS : isRepeatable
+      const mayInterrupt = holdMs !== undefined || (isLingering && timeoutMs > 4 * LINGER_MS)
       const flags = (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0)
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })

@@ -6,15 +6,16 @@ export interface CallRequest extends HttpRequest {
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined
-  /** The number of earlier attempts with an unknown outcome. */
-  readonly lostAttempts?: number | undefined
+  /** Set if an earlier attempt has an unknown outcome. */
+  readonly wasLost?: boolean | undefined
 }
 
 /**
- * Calls share a request only within a lane. Reads are hedged, `keyed` writes may leave an unresponsive gateway, and
- * other writes may do neither. `slow` holds the calls that have stalled once.
+ * Calls share a request only within a lane. There is one for each traffic class, and one for long polls. A request fails
+ * over as a whole, which divides the interactive class: reads are hedged, writes with an idempotency key may leave an
+ * unresponsive gateway, and other writes may do neither. Large calls, and calls that have stalled once, are bulk.
  */
-export type LaneName = 'renewal' | 'poll' | 'read' | 'keyed' | 'write' | 'large' | 'slow'
+export type LaneName = 'control' | `interactive-${'read' | 'keyed' | 'write'}` | 'bulk' | 'poll'
 
 const LARGE_BYTES = 64 * 1024
 
@@ -32,7 +33,7 @@ export class PendingCall {
   /** The last response after which the call was retried. */
   rejection: HttpResponse | undefined = undefined
   rejections = 0
-  interruptions: number
+  lane: LaneName
   isSettled = false
   unsubscribe: (() => void) | undefined = undefined
 
@@ -42,22 +43,21 @@ export class PendingCall {
     this.bytes = request.path.length + (request.body?.length ?? 0)
     this.isRepeatable =
       !request.isWrite || request.isPoll === true || request.headers?.['idempotency-key'] !== undefined
-    this.interruptions = request.lostAttempts ?? 0
+    this.lane = laneOf(this)
     this.resolve = resolve
     this.reject = reject
-  }
-
-  get lane(): LaneName {
-    if (this.request.isRenewal === true) return 'renewal'
-    if (this.request.isPoll === true) return 'poll'
-    if (this.bytes > LARGE_BYTES) return 'large'
-    if (this.interruptions > 0) return 'slow'
-    if (!this.request.isWrite) return 'read'
-    return this.isRepeatable ? 'keyed' : 'write'
   }
 
   /** When the call next needs attention. */
   get dueMs(): number {
     return this.retryAtMs ?? this.deadlineMs + (this.batch === undefined ? 0 : GRACE_MS)
   }
+}
+
+function laneOf({ request, bytes, isRepeatable }: PendingCall): LaneName {
+  if (request.isRenewal) return 'control'
+  if (request.isPoll) return 'poll'
+  if (bytes > LARGE_BYTES || request.wasLost) return 'bulk'
+  if (!request.isWrite) return 'interactive-read'
+  return isRepeatable ? 'interactive-keyed' : 'interactive-write'
 }
