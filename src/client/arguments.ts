@@ -4,28 +4,35 @@ import { type ErrorCode, FlotillaError } from '../protocol/error-api/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
 
 export function invalid(code: ErrorCode, message: string, hint?: string): FlotillaError {
-  return new FlotillaError({
-    code,
-    message,
-    outcome: 'none',
-    retryable: false,
-    ...(hint === undefined ? {} : { hint }),
-  })
+  return new FlotillaError({ code, message, outcome: 'none', retryable: false, ...(hint && { hint }) })
+}
+
+/** An error without effect, after which the same call may succeed. */
+export function transient(code: ErrorCode, message: string, hint?: string): FlotillaError {
+  return new FlotillaError({ code, message, outcome: 'none', retryable: true, ...(hint && { hint }) })
+}
+
+export function clientClosed(): FlotillaError {
+  return invalid('CLOSED', 'the client is closed')
+}
+
+export function invalidArgument(message: string, hint?: string): FlotillaError {
+  return invalid('INVALID_ARGUMENT', message, hint)
 }
 
 export function toBytes(value: Bytes, what: string): Uint8Array {
   if (typeof value === 'string') {
     // A lone surrogate has no UTF-8 encoding, and replacing it would store different data.
-    if (!value.isWellFormed()) throw invalid('INVALID_ARGUMENT', `${what} must be valid Unicode, or bytes`)
+    if (!value.isWellFormed()) throw invalidArgument(`${what} must be valid Unicode, or bytes`)
     return utf8Encode(value)
   }
   if (value instanceof Uint8Array) return value
-  throw invalid('INVALID_ARGUMENT', `${what} must be a string or a Uint8Array, not ${typeof value}`)
+  throw invalidArgument(`${what} must be a string or a Uint8Array, not ${typeof value}`)
 }
 
 export function toKey(key: Bytes): Key {
   const bytes = toBytes(key, 'a key')
-  if (bytes.length === 0) throw invalid('INVALID_ARGUMENT', 'a key must have at least one byte')
+  if (bytes.length === 0) throw invalidArgument('a key must have at least one byte')
   if (bytes.length > LIMITS.keyBytesMax)
     throw invalid('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes, but has ${bytes.length}`)
   return bytesToLatin1(bytes)
@@ -42,7 +49,7 @@ export function toValue(value: Bytes): Uint8Array {
 
 /** Checks the type as well as the length, for JavaScript callers. */
 export function toList<T>(list: readonly T[], what: string, itemsMax: number): readonly T[] {
-  if (!Array.isArray(list)) throw invalid('INVALID_ARGUMENT', `${what} must be an array, not ${typeof list}`)
+  if (!Array.isArray(list)) throw invalidArgument(`${what} must be an array, not ${typeof list}`)
   if (list.length > itemsMax)
     throw invalid('BATCH_TOO_LARGE', `a request must have at most ${itemsMax} ${what}, but has ${list.length}`)
   return list
@@ -53,7 +60,7 @@ export function toWatchedRange(options: WatchOptions): KeyRange {
   const { key, prefix, start, end } = options
   if (key === undefined) return toOneRange(options)
   if (prefix !== undefined || start !== undefined || end !== undefined)
-    throw invalid('INVALID_ARGUMENT', 'key must not be combined with prefix, start or end')
+    throw invalidArgument('key must not be combined with prefix, start or end')
   const name = toKey(key)
   return { start: name, end: `${name}\0` }
 }
@@ -64,20 +71,16 @@ export function requireBound<Range extends Pick<ScanOptions, 'prefix' | 'start' 
   extra?: { readonly ifHolding?: unknown },
 ): Range {
   // Other writes take their fence in a further argument, where it must not be ignored.
-  if (extra?.ifHolding !== undefined) throw invalid('INVALID_ARGUMENT', 'deleteRange must not have ifHolding')
+  if (extra?.ifHolding !== undefined) throw invalidArgument('deleteRange must not have ifHolding')
   if (range?.prefix !== undefined || range?.start !== undefined || range?.end !== undefined) return range
-  throw invalid(
-    'INVALID_ARGUMENT',
-    'deleteRange must have a prefix, start or end',
-    "to delete all keys, pass prefix: ''",
-  )
+  throw invalidArgument('deleteRange must have a prefix, start or end', "to delete all keys, pass prefix: ''")
 }
 
 /** Like `toRange`, but rejects an empty range. */
 export function toOneRange(options: Pick<ScanOptions, 'prefix' | 'start' | 'end'>): KeyRange {
   const range = toRange(options)
   if (range.end === undefined || range.start < range.end) return range
-  throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
+  throw invalidArgument('the range given by prefix, start and end must not be empty')
 }
 
 /** Returns the intersection of `prefix` and [`start`, `end`). */

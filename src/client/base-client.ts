@@ -4,7 +4,17 @@ import { EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
-import { invalid, requireBound, toKey, toList, toOneRange, toRange, toWatchedRange } from './arguments.ts'
+import {
+  clientClosed,
+  invalid,
+  invalidArgument,
+  requireBound,
+  toKey,
+  toList,
+  toOneRange,
+  toRange,
+  toWatchedRange,
+} from './arguments.ts'
 import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
 import { leaseLost, leaseOf } from './internals.ts'
 import { CLIENT_SCOPE, type ClientScope } from './locking/client-scope.ts'
@@ -132,7 +142,7 @@ export class BaseClient implements Client {
     const { atomic = false, idempotencyKey, ifHolding } = options
     const parsed = toOperations(operations, atomic && ifHolding === undefined)
     if (ifHolding !== undefined) {
-      if (!atomic) throw invalid('INVALID_ARGUMENT', 'a batch with ifHolding must be atomic')
+      if (!atomic) throw invalidArgument('a batch with ifHolding must be atomic')
       const isKeyed = parsed.length > 0 && isReplayable(parsed, true)
       return [...(await this.#fenced(parsed, ifHolding, isKeyed ? call : { ...call, idempotencyKey }))]
     }
@@ -296,7 +306,7 @@ export class BaseClient implements Client {
   }
 
   #checkOpen(): void {
-    if (this.#closing !== undefined) throw invalid('CLOSED', 'the client is closed')
+    if (this.#closing !== undefined) throw clientClosed()
   }
 }
 

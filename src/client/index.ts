@@ -9,9 +9,9 @@ export type {
   ShardStatus,
   StoreStatus,
 } from './admin/index.ts'
-export { invalid, toKey, toRange, toValue } from './arguments.ts'
+export { invalid, invalidArgument, toKey, toRange, toValue } from './arguments.ts'
 export type { Backend, CallContext, Operation } from './backend.ts'
-export { checkOptions, invalidOption } from './check-options.ts'
+export { checkOptions } from './check-options.ts'
 export { openHttpClient, toGatewayUrls } from './http/connect.ts'
 export { base64, bytesOf } from './http/documents.ts'
 export { type BulkResult, HttpBackend, HttpClient, type PageRequest } from './http/http-client.ts'

@@ -3,7 +3,7 @@
  * application may load several copies of this package.
  */
 import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalid } from './arguments.ts'
+import { invalidArgument } from './arguments.ts'
 import type { Bytes, Lock, Tx } from './types.ts'
 
 export const LEASE: unique symbol = Symbol.for('flotilla.lease')
@@ -41,7 +41,7 @@ export function txScopeOf(tx: object): TxScope | undefined {
 
 export function leaseOf(lock: Lock): Lease {
   const lease = (lock as { [LEASE]?: Lease })[LEASE]
-  if (lease === undefined) throw invalid('INVALID_ARGUMENT', 'ifHolding must be a lock that a client returned')
+  if (lease === undefined) throw invalidArgument('ifHolding must be a lock that a client returned')
   return lease
 }
 

@@ -1,5 +1,5 @@
 /** Serialises values as JSON, and rejects those that `JSON.stringify` would silently change into something else. */
-import { invalid } from './arguments.ts'
+import { invalidArgument } from './arguments.ts'
 
 const SHOWN_CHARS_MAX = 50
 
@@ -10,10 +10,10 @@ export function stringify(value: unknown, what: string): string {
     text = JSON.stringify(value, rejectLoss)
   } catch (error) {
     const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
-    throw invalid('INVALID_ARGUMENT', `${what} must be a JSON value: ${reason}`)
+    throw invalidArgument(`${what} must be a JSON value: ${reason}`)
   }
   if (text !== undefined) return text
-  throw invalid('INVALID_ARGUMENT', `${what} must be a JSON value, but is ${typeof value}`)
+  throw invalidArgument(`${what} must be a JSON value, but is ${typeof value}`)
 }
 
 function rejectLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {

@@ -1,6 +1,6 @@
 /** Defines application state machines, and validates their commands. */
 import { LIMITS, utf8Encode } from '../base/index.ts'
-import { invalid } from './arguments.ts'
+import { invalid, invalidArgument } from './arguments.ts'
 import { stringify } from './json-values.ts'
 import { rejectUnknownFields } from './options.ts'
 import type { AnyMachine, Machine } from './types.ts'
@@ -27,17 +27,16 @@ export function defineMachine<Command, Result>(definition: Machine<Command, Resu
   rejectUnknownFields(definition, 'a machine', ['name', 'apply', 'timeout'])
   const name = toMachineName(definition)
   const { apply, timeout = LIMITS.commandMsDefault } = definition
-  if (typeof apply !== 'function') throw invalid('INVALID_ARGUMENT', `apply of machine ${name} must be a function`)
+  if (typeof apply !== 'function') throw invalidArgument(`apply of machine ${name} must be a function`)
   if (!(typeof timeout === 'number' && timeout >= 1 && timeout <= TIMEOUT_MS_MAX))
-    throw invalid('INVALID_ARGUMENT', `timeout of machine ${name} must be from 1 to ${TIMEOUT_MS_MAX} milliseconds`)
+    throw invalidArgument(`timeout of machine ${name} must be from 1 to ${TIMEOUT_MS_MAX} milliseconds`)
   return definition
 }
 
 export function toMachineName(machine: AnyMachine | string): string {
   const name: unknown = typeof machine === 'string' ? machine : machine?.name
   if (typeof name === 'string' && NAME.test(name)) return name
-  throw invalid(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     'a machine name must have 1 to 64 letters, digits, ".", "_" and "-", and start with a letter or digit',
   )
 }
@@ -45,7 +44,7 @@ export function toMachineName(machine: AnyMachine | string): string {
 export function checkInstanceKey(key: string): void {
   // URLs cannot express a path segment that consists of one or two dots.
   if (typeof key !== 'string' || /^\.{0,2}$/.test(key))
-    throw invalid('INVALID_ARGUMENT', 'an instance key must be a non-empty string other than "." and ".."')
+    throw invalidArgument('an instance key must be a non-empty string other than "." and ".."')
 }
 
 /** Serialises a command or a result, and enforces its size limit. */

@@ -1,6 +1,6 @@
 import { LIMITS, unreachable } from '../base/index.ts'
 import type { KvCondition, KvOperation } from '../machine/index.ts'
-import { invalid, toKey, toList, toValue } from './arguments.ts'
+import { invalid, invalidArgument, toKey, toList, toValue } from './arguments.ts'
 import type { Operation } from './backend.ts'
 import { checkOperation } from './options.ts'
 import type { BatchOperation, Bytes, IncrementOptions, PutOptions, WriteOptions } from './types.ts'
@@ -13,14 +13,14 @@ import type { BatchOperation, Bytes, IncrementOptions, PutOptions, WriteOptions 
  */
 export function toCondition({ ifRevision, ifAbsent }: Pick<WriteOptions, 'ifRevision' | 'ifAbsent'>): KvCondition {
   if (ifRevision !== undefined && ifAbsent === true)
-    throw invalid('INVALID_ARGUMENT', 'ifRevision and ifAbsent must not be combined')
+    throw invalidArgument('ifRevision and ifAbsent must not be combined')
   if (ifAbsent === true || ifRevision === 0) return { kind: 'absent' }
   return ifRevision === undefined ? { kind: 'none' } : { kind: 'revision', revision: ifRevision }
 }
 
 /** Returns the mandatory TTL of a touch. */
 export function toTtl({ ttl }: { readonly ttl?: number }): number {
-  if (ttl === undefined) throw invalid('INVALID_ARGUMENT', 'a touch must have a ttl, in seconds')
+  if (ttl === undefined) throw invalidArgument('a touch must have a ttl, in seconds')
   return ttl
 }
 
@@ -35,14 +35,14 @@ export function toPut(key: Bytes, value: Bytes, options: PutOptions): Operation<
     ttlSeconds: ttl,
   } as const
   if (keepTtl !== true) return put
-  if (ttl !== undefined) throw invalid('INVALID_ARGUMENT', 'ttl and keepTtl must not be combined')
+  if (ttl !== undefined) throw invalidArgument('ttl and keepTtl must not be combined')
   return { ...put, keepTtl }
 }
 
 /** Converts an increment whose options are type-checked. */
 export function toIncrement(key: Bytes, delta: number, { ttl, min, max }: IncrementOptions): Operation<'increment'> {
-  if (!Number.isSafeInteger(delta)) throw invalid('INVALID_ARGUMENT', 'delta must be a safe integer')
-  if (min !== undefined && max !== undefined && min > max) throw invalid('INVALID_ARGUMENT', 'min must not exceed max')
+  if (!Number.isSafeInteger(delta)) throw invalidArgument('delta must be a safe integer')
+  if (min !== undefined && max !== undefined && min > max) throw invalidArgument('min must not exceed max')
   return { kind: 'increment', key: toKey(key), condition: { kind: 'none' }, delta, min, max, ttlSeconds: ttl }
 }
 

@@ -1,6 +1,5 @@
 import { LIMITS } from '../base/index.ts'
-import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalid } from './arguments.ts'
+import { invalidArgument, transient } from './arguments.ts'
 import type { RequestOptions } from './types.ts'
 
 /**
@@ -155,10 +154,7 @@ export function checkOperation(operation: object): void {
   const op = String((operation as { readonly op?: unknown }).op)
   const rules = Object.hasOwn(OPERATIONS, op) ? OPERATIONS[op] : undefined
   if (rules === undefined) {
-    throw invalid(
-      'INVALID_ARGUMENT',
-      `op must be put, increment, touch, delete or get, not ${op.slice(0, SHOWN_CHARS_MAX)}`,
-    )
+    throw invalidArgument(`op must be put, increment, touch, delete or get, not ${op.slice(0, SHOWN_CHARS_MAX)}`)
   }
   for (const name in operation) {
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
@@ -179,22 +175,13 @@ export function rejectUnknownFields(value: object, what: string, known: readonly
   checkObject(value, what)
   for (const name in value) {
     if (known.includes(name) || value[name as keyof typeof value] === undefined) continue
-    throw invalid(
-      'INVALID_ARGUMENT',
-      `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${what} takes ${known.join(', ')}`,
-    )
+    throw invalidArgument(`${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${what} takes ${known.join(', ')}`)
   }
 }
 
 /** Throws ABORTED with outcome `none`, so it must not be used while a write is in flight. */
 export function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted !== true) return
-  throw new FlotillaError({
-    code: 'ABORTED',
-    message: 'the request was aborted',
-    outcome: 'none',
-    retryable: true,
-  })
+  if (signal?.aborted === true) throw transient('ABORTED', 'the request was aborted')
 }
 
 /** `rule` is undefined for an unknown name. `isSupported` says whether this call or operation honours the option. */
@@ -207,11 +194,11 @@ function checkValue(
 ): void {
   if (value === undefined) return
   if (rule !== undefined && !rule.accepts(value)) {
-    throw invalid('INVALID_ARGUMENT', `${name} must be ${rule.is}, not ${shown(value)}`)
+    throw invalidArgument(`${name} must be ${rule.is}, not ${shown(value)}`)
   }
   // An unsupported flag is harmless if it is false.
   if (isSupported || (rule !== undefined && value === false)) return
-  throw invalid('INVALID_ARGUMENT', `${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${hint()}`)
+  throw invalidArgument(`${name.slice(0, SHOWN_CHARS_MAX)} is not supported here: ${hint()}`)
 }
 
 function takes(call: Call, rule: Rule | undefined): string {
@@ -226,7 +213,7 @@ function takes(call: Call, rule: Rule | undefined): string {
 
 export function checkObject(value: object, what: string): void {
   if (typeof value === 'object' && value !== null) return
-  throw invalid('INVALID_ARGUMENT', `${what} must be an object, not ${shown(value)}`)
+  throw invalidArgument(`${what} must be an object, not ${shown(value)}`)
 }
 
 function shown(value: unknown): string {

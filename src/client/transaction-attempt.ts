@@ -2,7 +2,7 @@
 
 import type { Key } from '../../shard-map/index.ts'
 import { bytesToLatin1, LIMITS, latin1ToBytes, present } from '../base/index.ts'
-import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
+import { invalid, invalidArgument, toKey, toList, toRange, toValue } from './arguments.ts'
 import { bytesOf, isIncrement, needsStoredValue, valueAfter, type Write, withWrite } from './buffered-writes.ts'
 import { type CommitHooks, leaseLost, TX_SCOPE, type TxScope } from './internals.ts'
 import { toOperation } from './operations.ts'
@@ -177,8 +177,7 @@ export class Attempt extends TxBase implements CommitHooks {
   }
 
   #check(): void {
-    if (this.#isOver)
-      throw invalid('INVALID_ARGUMENT', 'the transaction has ended; its function must await all of its operations')
+    if (this.#isOver) throw invalidArgument('the transaction has ended; its function must await all of its operations')
   }
 
   async #trackFailure<T>(call: () => Promise<T>): Promise<T> {

@@ -5,7 +5,7 @@
  */
 import { type Clock, LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalid } from './arguments.ts'
+import { invalidArgument, transient } from './arguments.ts'
 import { leaseOf } from './internals.ts'
 import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
@@ -40,8 +40,7 @@ export class Transactions {
 
   /** See `Client.transact`. */
   async run<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions): Promise<T> {
-    if (typeof run !== 'function')
-      throw invalid('INVALID_ARGUMENT', 'the first argument of transact must be a function')
+    if (typeof run !== 'function') throw invalidArgument('the first argument of transact must be a function')
     toCallOptions('transact', options)
     const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
     const deadlineMs = this.#clock.nowMs() + timeout
@@ -107,18 +106,11 @@ export class Transactions {
     const leftMs = deadlineMs - this.#clock.nowMs()
     if (leftMs > 0) return Math.max(1, leftMs)
     const message = 'the transaction timed out; nothing was written'
-    throw new FlotillaError({
-      code: 'TIMEOUT',
-      message,
-      outcome: 'none',
-      retryable: true,
-      hint: 'increase the timeout, or make the transaction smaller',
-    })
+    throw transient('TIMEOUT', message, 'increase the timeout, or make the transaction smaller')
   }
 }
 
 function conflictError(attempts: number): FlotillaError {
   const message = `the transaction conflicted with other writes in all ${attempts} attempts; nothing was written`
-  const hint = 'retry with backoff, or make the transaction smaller'
-  return new FlotillaError({ code: 'TRANSACTION_CONFLICT', message, outcome: 'none', retryable: true, hint })
+  return transient('TRANSACTION_CONFLICT', message, 'retry with backoff, or make the transaction smaller')
 }

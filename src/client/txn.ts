@@ -2,7 +2,7 @@
 import { LIMITS } from '../base/index.ts'
 import type { KvCheck } from '../machine/index.ts'
 import type { TxnCondition as RoutedCondition, TxnRequest as RoutedRequest } from '../router/index.ts'
-import { invalid, toKey, toList, toRange, toValue } from './arguments.ts'
+import { invalidArgument, toKey, toList, toOneRange, toValue } from './arguments.ts'
 import { toOperations } from './operations.ts'
 import { rejectUnknownFields } from './options.ts'
 import type { TxnCondition, TxnRequest } from './types.ts'
@@ -40,28 +40,25 @@ function toRouted(condition: TxnCondition): RoutedCondition {
   const target = (['revision', 'exists', 'value', 'holds'] as const).find(
     (name) => (condition as { readonly [name]?: unknown })[name] !== undefined,
   )
-  if (target === undefined)
-    throw invalid('INVALID_ARGUMENT', 'a condition must have one of revision, exists, value or holds')
+  if (target === undefined) throw invalidArgument('a condition must have one of revision, exists, value or holds')
   rejectUnknownFields(condition, `a condition on ${target}`, FIELDS_OF[target])
   if ('holds' in condition) return toRangeCondition(condition)
   const key = toKey(condition.key)
   if ('value' in condition) return { kind: 'value', key, value: toValue(condition.value) }
   if ('revision' in condition) return { kind: 'revision', key, revision: toRevision(condition.revision) }
-  if (typeof condition.exists !== 'boolean') throw invalid('INVALID_ARGUMENT', 'exists must be true or false')
+  if (typeof condition.exists !== 'boolean') throw invalidArgument('exists must be true or false')
   return condition.exists ? { kind: 'exists', key } : { kind: 'revision', key, revision: 0 }
 }
 
 function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unknown }>): RoutedCondition {
-  const { start, end } = toRange(condition)
-  if (end !== undefined && start >= end)
-    throw invalid('INVALID_ARGUMENT', 'the range given by prefix, start and end must not be empty')
+  const { start, end } = toOneRange(condition)
   const found: KvCheck[] = []
   for (const item of toList(condition.holds, 'keys of a range', LIMITS.transactionFoundMax)) {
     const check = { key: toKey(item.key), revision: toRevision(item.revision) }
     const last = found.at(-1)?.key
     const isInside = check.key >= start && (end === undefined || check.key < end)
     if (!isInside || (last !== undefined && check.key <= last) || check.revision === 0)
-      throw invalid('INVALID_ARGUMENT', 'holds must list keys of the range in ascending order, with positive revisions')
+      throw invalidArgument('holds must list keys of the range in ascending order, with positive revisions')
     found.push(check)
   }
   return { kind: 'range', start, end, found }
@@ -69,5 +66,5 @@ function toRangeCondition(condition: Extract<TxnCondition, { readonly holds: unk
 
 function toRevision(revision: number): number {
   if (Number.isSafeInteger(revision) && revision >= 0) return revision
-  throw invalid('INVALID_ARGUMENT', 'revision must be a non-negative safe integer (0 for a key that does not exist)')
+  throw invalidArgument('revision must be a non-negative safe integer (0 for a key that does not exist)')
 }

@@ -4,7 +4,16 @@
  */
 import type { Key } from '../../shard-map/index.ts'
 import { latin1ToBytes } from '../base/index.ts'
-import { type Bytes, invalid, type OwnedBytes, type Tx, TxBase, toKey, toRange } from '../client/index.ts'
+import {
+  type Bytes,
+  invalid,
+  invalidArgument,
+  type OwnedBytes,
+  type Tx,
+  TxBase,
+  toKey,
+  toRange,
+} from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { outOfMemory } from './group-memory.ts'
 
@@ -95,7 +104,7 @@ export class CommandTx extends TxBase {
   #checkOpen(): void {
     if (this.failure !== undefined) throw this.failure
     if (this.#isOver || this.#limits.isOverdue())
-      throw invalid('INVALID_ARGUMENT', 'the command has ended or timed out, so its transaction must not be used')
+      throw invalidArgument('the command has ended or timed out, so its transaction must not be used')
   }
 
   #authorise(key: Bytes): void {

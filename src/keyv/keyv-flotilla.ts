@@ -4,7 +4,7 @@
  * and leaves namespaces to the adapter only if it has those methods. They are therefore added when keyv 6 attaches.
  */
 import { LIMITS } from '../base/index.ts'
-import { type Client, checkOptions, invalidOption, type View } from '../client/index.ts'
+import { type Client, checkOptions, invalidArgument, type View } from '../client/index.ts'
 import { isolatedKey, namespacePrefixes } from './key-layout.ts'
 
 export interface KeyvFlotillaOptions {
@@ -35,7 +35,9 @@ export class KeyvFlotilla {
 
   constructor(client: Client, options: KeyvFlotillaOptions = {}) {
     if (typeof client?.text !== 'function') {
-      throw invalidOption('the first argument of KeyvFlotilla must be a client, such as the result of await connect()')
+      throw invalidArgument(
+        'the first argument of KeyvFlotilla must be a client, such as the result of await connect()',
+      )
     }
     checkOptions('KeyvFlotilla', options, { prefix: 'string', namespaceSeparator: [':', '::'], legacyKeys: 'boolean' })
     this.opts = { ...options }
@@ -89,7 +91,7 @@ export class KeyvFlotilla {
   /** Deletes the entries of this adapter's namespace. It is not atomic. */
   async clear(): Promise<void> {
     if (this.opts.legacyKeys) {
-      throw invalidOption('clear must not be used with legacyKeys, because namespaces may overlap; use deleteRange')
+      throw invalidArgument('clear must not be used with legacyKeys, because namespaces may overlap; use deleteRange')
     }
     for (const prefix of namespacePrefixes(this.#namespace ?? '')) {
       await this.#entries.deleteRange({ prefix: this.#prefix + prefix })
@@ -122,7 +124,7 @@ export class KeyvFlotilla {
 }
 
 function sharingError(scope: string): Error {
-  return invalidOption(`each ${scope} must have its own adapter: pass new KeyvFlotilla(client) to each Keyv instance`)
+  return invalidArgument(`each ${scope} must have its own adapter: pass new KeyvFlotilla(client) to each Keyv instance`)
 }
 
 /** Uses single calls, which the client batches within its size limits. */

@@ -2,7 +2,7 @@ import { onAbort } from '../client/http/transport/index.ts'
 import {
   type Bytes,
   type Client,
-  invalid,
+  invalidArgument,
   type Lock,
   type LockOptions,
   type RequestOptions,
@@ -33,7 +33,7 @@ export async function campaign<T>(
   lead: (term: Lock) => Promise<T>,
 ): Promise<T> {
   toCallOptions('lock', options)
-  if (typeof lead !== 'function') throw invalid('INVALID_ARGUMENT', 'the last argument of campaign must be a function')
+  if (typeof lead !== 'function') throw invalidArgument('the last argument of campaign must be a function')
   for (;;) {
     const term = await client.lock(key, { ...options, wait: options.wait ?? Number.POSITIVE_INFINITY })
     let hasResigned = false

@@ -1,7 +1,7 @@
 /** Locking and waiting, as the semaphore and the queue use them. */
 import {
   type Client,
-  invalid,
+  invalidArgument,
   type Lock,
   type LockOptions,
   type RequestOptions,
@@ -43,6 +43,5 @@ export function ignoreFailedCondition(error: unknown): undefined {
 }
 
 export function rejectArguments(call: string, extra: readonly unknown[]): void {
-  if (extra.some((argument) => argument !== undefined))
-    throw invalid('INVALID_ARGUMENT', `${call} has too many arguments`)
+  if (extra.some((argument) => argument !== undefined)) throw invalidArgument(`${call} has too many arguments`)
 }

@@ -2,7 +2,7 @@ import { type ClientTls, NodeWire } from '../client/http/node/index.ts'
 import {
   type Client,
   checkOptions,
-  invalidOption,
+  invalidArgument,
   openHttpClient,
   RouterClient,
   toGatewayUrls,
@@ -129,7 +129,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
   if (/^https?:\/\//.test(url)) return await connectOverHttp(url, options)
   if (!/^(nats|tls):\/\//i.test(url)) {
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
-    throw invalidOption(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
+    throw invalidArgument(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
   return await connectOverNats(url, options).catch((error: unknown) => {
     throw explained(error)
@@ -141,7 +141,7 @@ async function connectOverHttp(text: string, options: ConnectOptions): Promise<C
   // Credentials must never be ignored silently.
   const misplaced = NATS_NAMES.find((name) => options[name] !== undefined)
   if (misplaced !== undefined)
-    throw invalidOption(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
+    throw invalidArgument(`${misplaced} applies only to nats:// addresses; a gateway takes token and tls`)
   const { tls } = options
   return openHttpClient(urls, options, new NodeWire(tls && toHttpsTls(urls, tls)))
 }
@@ -152,14 +152,14 @@ function newKeyOf({ exactlyOnce }: ConnectOptions): (() => string) | undefined {
 
 function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
   if (!urls.every((url) => url.startsWith('https:')))
-    throw invalidOption('with tls, every gateway address must use https://')
-  if (tls.handshakeFirst !== undefined) throw invalidOption('tls.handshakeFirst applies only to brokers')
+    throw invalidArgument('with tls, every gateway address must use https://')
+  if (tls.handshakeFirst !== undefined) throw invalidArgument('tls.handshakeFirst applies only to brokers')
   const pem: Partial<Record<(typeof TLS_FILES)[number], string>> = {}
   for (const name of TLS_FILES) {
     const text = tls[name]
     const file = tls[`${name}File`]
     if (text !== undefined && file !== undefined)
-      throw invalidOption(`tls.${name} and tls.${name}File must not be combined`)
+      throw invalidArgument(`tls.${name} and tls.${name}File must not be combined`)
     if (text !== undefined) pem[name] = text
     if (file !== undefined) pem[name] = readPem(name, file)
   }
@@ -169,12 +169,12 @@ function toHttpsTls(urls: readonly string[], tls: ConnectTls): ClientTls {
 function readPem(name: string, file: string): string {
   const read = readTextFile(file)
   if (read.ok) return read.text
-  throw invalidOption(`tls.${name}File${read.line === undefined ? ' ' : ': '}${read.why}`)
+  throw invalidArgument(`tls.${name}File${read.line === undefined ? ' ' : ': '}${read.why}`)
 }
 
 async function connectOverNats(url: string, options: ConnectOptions): Promise<Client> {
   for (const name of ['maxConnections', 'headers'] as const)
-    if (options[name] !== undefined) throw invalidOption(`${name} applies only to http:// and https:// addresses`)
+    if (options[name] !== undefined) throw invalidArgument(`${name} applies only to http:// and https:// addresses`)
   const servers = url.split(',').map((server) => server.trim())
   const { user, password, token, nkey, creds, clusterKey, tls } = options
   const broker = {

@@ -1,4 +1,4 @@
-import { invalidOption } from '../client/index.ts'
+import { invalidArgument } from '../client/index.ts'
 import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { isKeptRangeSetting } from '../protocol/index.ts'
@@ -135,7 +135,7 @@ async function startModules(paths: readonly string[], heapBytes: number, host?: 
   const repeated = modules.names.find((name) => host?.machines.has(name))
   if (repeated === undefined) return modules
   modules.close()
-  throw invalidOption(`machines must have unique names, but ${repeated} appears twice`)
+  throw invalidArgument(`machines must have unique names, but ${repeated} appears twice`)
 }
 
 /** Lets the gateway report "not ready" while it is still serving during shutdown. */

@@ -1,6 +1,6 @@
 /** The unstorage driver. An item is stored unchanged under `base`, followed by its key. */
 import { LIMITS } from '../base/index.ts'
-import { type Bytes, type Client, checkOptions, invalidOption, type OwnedBytes } from '../client/index.ts'
+import { type Bytes, type Client, checkOptions, invalidArgument, type OwnedBytes } from '../client/index.ts'
 
 export interface FlotillaDriverOptions {
   /** The driver never closes it. */
@@ -34,7 +34,7 @@ export interface FlotillaDriver {
  */
 export function flotillaDriver(options: FlotillaDriverOptions): FlotillaDriver {
   if (typeof options?.client?.text !== 'function') {
-    throw invalidOption('flotillaDriver must be given a client, as in flotillaDriver({ client: await connect(url) })')
+    throw invalidArgument('flotillaDriver must be given a client, as in flotillaDriver({ client: await connect(url) })')
   }
   checkOptions('flotillaDriver', options, { client: 'object', base: 'string', ttl: 'number' })
   const { client, base: prefix = 'unstorage/' } = options

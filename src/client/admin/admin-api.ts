@@ -1,7 +1,7 @@
 /** Implements `Admin` with requests to a gateway's admin routes. The gateway may be remote or in this process. */
 
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid, toKey } from '../arguments.ts'
+import { invalidArgument, toKey } from '../arguments.ts'
 import type { RequestOptions } from '../basic-types.ts'
 import { sleep, webTimers } from '../http/transport/index.ts'
 import { checkObject, toCallOptions } from '../options.ts'
@@ -92,8 +92,7 @@ export class AdminApi implements Admin {
 
   /** Starts any kind of shard operator. The CLI uses it for the kinds that have no method. */
   async changeShard(shard: number, kind: string, body: object, options?: ChangeOptions): Promise<OperatorStatus> {
-    if (!Number.isSafeInteger(shard) || shard < 0)
-      throw invalid('INVALID_ARGUMENT', 'a shard id must be a whole number')
+    if (!Number.isSafeInteger(shard) || shard < 0) throw invalidArgument('a shard id must be a whole number')
     return await this.start(`shards/${shard}/${kind}`, body, options)
   }
 
@@ -153,5 +152,5 @@ export class AdminApi implements Admin {
 
 function segment(text: string, what: string): string {
   if (typeof text === 'string' && text.isWellFormed() && !/^\.{0,2}$/.test(text)) return encodeURIComponent(text)
-  throw invalid('INVALID_ARGUMENT', `${what} must be a non-empty string`)
+  throw invalidArgument(`${what} must be a non-empty string`)
 }

@@ -1,7 +1,7 @@
 /** Opens a client of HTTP gateways, using only web-standard APIs. */
 
 import { SINGLE_USE_PREFIX } from '../../protocol/calls/index.ts'
-import { invalidOption } from '../check-options.ts'
+import { invalidArgument } from '../arguments.ts'
 import type { Client } from '../types.ts'
 import { randomName, webWorld } from '../web-world.ts'
 import type { HttpConnectOptions } from './connect-options.ts'
@@ -23,13 +23,13 @@ export function toGatewayUrls(text: string): string[] {
   for (const url of urls) {
     // Checked first, because the other messages print the address.
     if (/^[^/]*(\/\/)?[^/]*@/.test(url))
-      throw invalidOption('a gateway address must not contain credentials; use the token option')
+      throw invalidArgument('a gateway address must not contain credentials; use the token option')
     const shown = JSON.stringify(url.slice(0, 80))
     if (!/^https?:\/\//.test(url) || !URL.canParse(url))
-      throw invalidOption(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
+      throw invalidArgument(`a gateway address must be an http:// or https:// URL, but is ${shown}`)
     const { search, hash } = new URL(url)
     if (search !== '' || hash !== '')
-      throw invalidOption(`a gateway address must not have a query or fragment: ${shown}`)
+      throw invalidArgument(`a gateway address must not have a query or fragment: ${shown}`)
   }
   return urls
 }
@@ -39,7 +39,7 @@ export function openHttpClient(urls: readonly string[], options: HttpConnectOpti
   const mayRepeat = wire?.repeatsRequests ?? true
   const { exactlyOnce = mayRepeat } = options
   if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
-    throw invalidOption(`maxConnections must be a positive integer, but is ${maxConnections}`)
+    throw invalidArgument(`maxConnections must be a positive integer, but is ${maxConnections}`)
   return new HttpClient(urls, {
     token,
     headers: toHeaders(options),
@@ -57,10 +57,10 @@ function toHeaders({ headers, token }: HttpConnectOptions): Record<string, strin
   for (const [name, value] of entries) {
     // The message omits the value, which may be a secret.
     if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name) || typeof value !== 'string' || !/^[\t -~]*$/.test(value))
-      throw invalidOption('headers must map header names to strings of printable ASCII characters')
-    if (RESERVED_HEADER.test(name)) throw invalidOption(`headers must not include ${name}, which the client controls`)
+      throw invalidArgument('headers must map header names to strings of printable ASCII characters')
+    if (RESERVED_HEADER.test(name)) throw invalidArgument(`headers must not include ${name}, which the client controls`)
     if (token !== undefined && name.toLowerCase() === 'authorization')
-      throw invalidOption('token and an Authorization header must not be combined')
+      throw invalidArgument('token and an Authorization header must not be combined')
   }
   return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]))
 }

@@ -57,12 +57,7 @@ export function toJsonTxn({ conditions, whenTrue, whenFalse }: TxnRequest): obje
       if (condition.kind === 'range') {
         const { start, end, found } = condition
         const holds = found.map(({ key, revision }) => ({ ...toJsonKey(key), revision }))
-        return {
-          start: base64(latin1ToBytes(start)),
-          end: end && base64(latin1ToBytes(end)),
-          keyEncoding: 'base64',
-          holds,
-        }
+        return { start: btoa(start), end: end && btoa(end), keyEncoding: 'base64', holds }
       }
       const key = toJsonKey(condition.key)
       if (condition.kind === 'revision') return { ...key, revision: condition.revision }
@@ -75,7 +70,7 @@ export function toJsonTxn({ conditions, whenTrue, whenFalse }: TxnRequest): obje
 }
 
 function toJsonKey(key: string): { readonly key: string; readonly keyEncoding: string } {
-  return { key: base64(latin1ToBytes(key)), keyEncoding: 'base64' }
+  return { key: btoa(key), keyEncoding: 'base64' }
 }
 
 export function fromJsonItem(item: JsonItem): EntryOf {

@@ -2,7 +2,7 @@
 
 import { extended } from '../../base/index.ts'
 import { isSingleUseKey } from '../../protocol/calls/index.ts'
-import { type ErrorCode, type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
+import { type ErrorCode, type ErrorValue, FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import type { CallRequest } from './calls/index.ts'
 import {
   type HttpResponse,
@@ -109,7 +109,7 @@ function failureOf({ transport }: Channel, request: CallRequest, result: HttpRes
 export function afterPossibleRepeat(error: FlotillaError, status: number): FlotillaError {
   if (error.outcome !== 'none' || (status < 500 && !isUnavailable(status))) return error
   // The cluster format never decreases, so it rejected every attempt.
-  if (error.reason === 'upgrade-required' || error.reason === 'format-pending') return error
+  if (needsUpgrade(error.reason)) return error
   return withUnknownOutcome(error)
 }
 
@@ -139,15 +139,10 @@ export function responseError(response: HttpResponse, isWrite: boolean): Flotill
 
 function reportedError({ problem, endpoint, status }: HttpResponse): FlotillaError {
   if (problem !== undefined) return problemError(problem)
-  const code = FOREIGN_REJECTIONS[status]
-  if (code !== undefined) {
-    const message = `a proxy or middleware at ${endpoint} rejected the request with status ${status}`
-    return new FlotillaError({ code, message, outcome: 'none', retryable: code === 'OVERLOADED' })
-  }
-  return new FlotillaError({
-    code: 'UNAVAILABLE',
-    message: `the response from ${endpoint} (status ${status}) is not from a Flotilla gateway`,
-    outcome: 'none',
-    retryable: isUnavailable(status),
-  })
+  const code = FOREIGN_REJECTIONS[status] ?? 'UNAVAILABLE'
+  const message =
+    code === 'UNAVAILABLE'
+      ? `the response from ${endpoint} (status ${status}) is not from a Flotilla gateway`
+      : `a proxy or middleware at ${endpoint} rejected the request with status ${status}`
+  return new FlotillaError({ code, message, outcome: 'none', retryable: isUnavailable(status) })
 }

@@ -1,7 +1,7 @@
 /** A watch over server-sent events. When a connection ends, it resumes after the last event, on any healthy gateway. */
 
-import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid } from '../arguments.ts'
+import { FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
+import { clientClosed } from '../arguments.ts'
 import { throwIfAborted } from '../options.ts'
 import type { WatchEvent } from '../types.ts'
 import { bytesOf } from './documents.ts'
@@ -54,7 +54,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
       // Handled below, where closing and aborting take precedence.
       failure = error
     }
-    if (transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
+    if (transport.closed.aborted) throw clientClosed()
     throwIfAborted(signal)
     const error = watchError(failure)
     if (error.retryable && isDeferral(error)) {
@@ -75,7 +75,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
 
 /** The gateway is running, and will admit the watch later. */
 function isDeferral({ code, reason }: FlotillaError): boolean {
-  return code === 'OVERLOADED' || (code === 'NOT_READY' && reason !== 'upgrade-required' && reason !== 'format-pending')
+  return code === 'OVERLOADED' || (code === 'NOT_READY' && !needsUpgrade(reason))
 }
 
 function watchError(cause: unknown): FlotillaError {

@@ -1,6 +1,7 @@
 import { CLOCK_RATE_RATIO_MAX } from '../../base/index.ts'
 import { shownKey } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
+import { transient } from '../arguments.ts'
 import { LEASE, type Lease } from '../internals.ts'
 import type { Bytes, Client, Lock, Signal } from '../types.ts'
 import { type CleanUpTimers, cleanUp } from './clean-up.ts'
@@ -113,7 +114,7 @@ export class HeldLock implements Lock {
     const why = this.#endReason
     if (why === undefined || this.#controller?.signal.aborted !== false) return
     const message = `the lock ${shownKey(this.#options.key)} is lost: ${why}`
-    this.#controller.abort(new FlotillaError({ code: 'ABORTED', message, outcome: 'none', retryable: true }))
+    this.#controller.abort(transient('ABORTED', message))
   }
 
   /** Subtracts one polling interval, since expiry is noticed only at the next poll. */

@@ -9,8 +9,8 @@ import {
   type Results,
   type WaitingName,
 } from '../../protocol/coordination/index.ts'
-import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid } from '../arguments.ts'
+import { FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
+import { clientClosed } from '../arguments.ts'
 import { onAbort } from '../http/transport/index.ts'
 import { throwIfAborted } from '../options.ts'
 import type { RepeatableOptions, RequestOptions } from '../types.ts'
@@ -83,7 +83,7 @@ export class LeaderOperations {
     try {
       return await grant
     } catch (error) {
-      if (this.#isClosed) throw invalid('CLOSED', 'the client is closed')
+      if (this.#isClosed) throw clientClosed()
       throwIfAborted(options.signal)
       return this.#fallBack(error)
     } finally {
@@ -104,7 +104,7 @@ export class LeaderOperations {
 
   readonly #fallBack = (error: unknown): undefined => {
     const reason = error instanceof FlotillaError && error.outcome === 'none' ? error.reason : undefined
-    if (reason !== 'upgrade-required' && reason !== 'format-pending') throw error
+    if (!needsUpgrade(reason)) throw error
     this.#fallbackUntilMs = this.#nowMs() + FALLBACK_MS
     return undefined
   }

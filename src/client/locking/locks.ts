@@ -1,6 +1,6 @@
 /** Acquires a client's locks, and renews them and its job leases. A lock is a key with a TTL; its revision is the token. */
 import { type Clock, SuspendAwareClock, type Timer } from '../../base/index.ts'
-import { invalid, toKey } from '../arguments.ts'
+import { invalidArgument, toKey } from '../arguments.ts'
 import { toCallOptions } from '../options.ts'
 import type { Bytes, Client, Lock, LockOptions } from '../types.ts'
 import { ClientSideLocks } from './fallback/client-side-locks.ts'
@@ -45,7 +45,7 @@ export class Locks {
     toCallOptions('lock', options)
     const { ttl, holder, wait = WAIT_MS_DEFAULT, ...request } = options
     if (ttl === undefined)
-      throw invalid('INVALID_ARGUMENT', 'a lock must have a ttl: the seconds after which it expires if its holder dies')
+      throw invalidArgument('a lock must have a ttl: the seconds after which it expires if its holder dies')
     const target = toKey(key)
     const untilMs = this.nowMs() + wait
     const { leader } = this

@@ -1,7 +1,7 @@
 /** Converts between stored bytes and the values of JSON and text views. */
 import { utf8Decode } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid } from '../arguments.ts'
+import { invalidArgument } from '../arguments.ts'
 import { stringify } from '../json-values.ts'
 import type { Schema, SchemaResult } from './schema.ts'
 
@@ -23,7 +23,7 @@ const INVALID_VALUE = {
 export const TEXT: Codec<string, string> = {
   encode(value) {
     if (typeof value === 'string') return value
-    throw invalid('INVALID_ARGUMENT', `a value of a text view must be a string, not ${typeof value}`)
+    throw invalidArgument(`a value of a text view must be a string, not ${typeof value}`)
   },
   decode: textOf,
 }
@@ -33,7 +33,7 @@ export function jsonCodec<Value, Input>(schema: Schema<Value, Input> | undefined
     return { encode: (value) => stringify(value, 'a value'), decode: (bytes, key) => parse(bytes, key) as Value }
   const standard = schema?.['~standard']
   if (typeof standard?.validate !== 'function')
-    throw invalid('INVALID_ARGUMENT', 'the schema must be a Standard Schema validator, such as a zod or valibot schema')
+    throw invalidArgument('the schema must be a Standard Schema validator, such as a zod or valibot schema')
   return {
     encode(value) {
       const text = stringify(value, 'a value')

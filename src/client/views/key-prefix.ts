@@ -1,5 +1,5 @@
 /** Adds a namespace's prefix to keys and ranges, and removes it from results. */
-import { invalid, toBytes, toList } from '../arguments.ts'
+import { invalidArgument, toBytes, toList } from '../arguments.ts'
 import { TX_SCOPE, type TxScope, txScopeOf } from '../internals.ts'
 import { checkObject } from '../options.ts'
 import type { Bytes, OwnedBytes, ScanOptions, Tx } from '../types.ts'
@@ -25,7 +25,7 @@ export class KeyPrefix {
 
   key(key: Bytes): Uint8Array {
     const joined = this.join(key, 'a key')
-    if (key.length === 0) throw invalid('INVALID_ARGUMENT', 'a key must have at least one byte')
+    if (key.length === 0) throw invalidArgument('a key must have at least one byte')
     return joined
   }
 

@@ -3,7 +3,7 @@
 import { bytesToLatin1 } from '../../base/index.ts'
 import { TICKET_PREFIX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
-import { invalid, toList } from '../arguments.ts'
+import { invalidArgument, toList } from '../arguments.ts'
 import { TX_SCOPE, txScopeOf } from '../internals.ts'
 import type {
   BatchOperation,
@@ -52,20 +52,14 @@ export function clientView<Value, Input>(client: Client, codec: Codec<Value, Inp
 
 export function txView<Value, Input>(tx: Tx, codec: Codec<Value, Input>): TxView<Value, Input> {
   return {
-    ...pointReads(tx, codec),
+    ...readView(tx, codec),
     ...{ [TX_SCOPE]: txScopeOf(tx) },
-    scan: (options) =>
-      mapIterator(
-        () => tx.scan(options),
-        (entry) => decodeEntry(codec, entry),
-        isTicket,
-      ),
     put(key, value, options) {
       const text = codec.encode(value)
       if (typeof text === 'string') return tx.put(key, text, options)
       // The error below replaces the schema's verdict.
       text.catch(() => {})
-      throw invalid('INVALID_ARGUMENT', 'a schema must be synchronous to validate a put in a transaction')
+      throw invalidArgument('a schema must be synchronous to validate a put in a transaction')
     },
     increment: (...call) => tx.increment(...call),
     del: (key) => tx.del(key),
@@ -77,31 +71,25 @@ export function withViews(snapshot: Omit<Snapshot, 'json' | 'text'>): Snapshot {
   return { ...snapshot, json: (schema) => readView(snapshot, jsonCodec(schema)), text: () => readView(snapshot, TEXT) }
 }
 
-function readView<Value>(
-  source: Pick<Snapshot, 'get' | 'getMany' | 'scan'>,
+/** The entries of a transaction's scan have no revision. */
+function readView<Value, Options, Entry extends { readonly key: Uint8Array; readonly value: Uint8Array }>(
+  source: Pick<Snapshot, 'get' | 'getMany'> & { scan(options?: Options): AsyncIterableIterator<Entry> },
   codec: Codec<Value, never>,
-): SnapshotView<Value> {
-  return {
-    ...pointReads(source, codec),
-    scan: (options) =>
-      mapIterator(
-        () => source.scan(options),
-        (entry) => decodeEntry(codec, entry),
-        isTicket,
-      ),
-  }
-}
-
-function pointReads<Value>(
-  source: Pick<Snapshot, 'get' | 'getMany'>,
-  codec: Codec<Value, never>,
-): Pick<SnapshotView<Value>, 'get' | 'getMany'> {
+): Pick<SnapshotView<Value>, 'get' | 'getMany'> & {
+  scan(options?: Options): AsyncIterableIterator<Omit<Entry, 'key' | 'value'> & { key: string; value: Value }>
+} {
   const decode = async (bytes: Uint8Array | undefined, key: unknown): Promise<Value | undefined> =>
     bytes && (await codec.decode(bytes, String(key)))
   return {
     get: async (key, options) => await decode(await source.get(key, options), key),
     getMany: async (keys, options) =>
       await Promise.all((await source.getMany(keys, options)).map((bytes, i) => decode(bytes, keys[i]))),
+    scan: (options) =>
+      mapIterator(
+        () => source.scan(options),
+        (entry) => decodeEntry(codec, entry),
+        isTicket,
+      ),
   }
 }
 

@@ -105,6 +105,19 @@ export interface ErrorValue {
   readonly details?: unknown
 }
 
+const OPTIONAL_FIELDS = [
+  'reason',
+  'bytes',
+  'applicationCode',
+  'details',
+  'shard',
+  'leader',
+  'hint',
+  'revision',
+  'index',
+  'shards',
+] as const
+
 /**
  * The error with which client requests reject. Branch on `code` and `outcome`, because messages can change.
  *
@@ -136,15 +149,11 @@ export class FlotillaError extends Error implements ErrorValue {
     this.code = value.code
     this.outcome = value.outcome
     this.retryable = value.retryable
-    if (value.reason !== undefined) this.reason = value.reason
-    if (value.bytes !== undefined) this.bytes = value.bytes
-    if (value.applicationCode !== undefined) this.applicationCode = value.applicationCode
-    if (value.details !== undefined) this.details = value.details
-    if (value.shard !== undefined) this.shard = value.shard
-    if (value.leader !== undefined) this.leader = value.leader
-    if (value.hint !== undefined) this.hint = value.hint
-    if (value.revision !== undefined) this.revision = value.revision
-    if (value.index !== undefined) this.index = value.index
-    if (value.shards !== undefined) this.shards = value.shards
+    for (const name of OPTIONAL_FIELDS) if (value[name] !== undefined) Reflect.set(this, name, value[name])
   }
+}
+
+/** Whether the reason of an error says that the request needs a newer release or cluster format. */
+export function needsUpgrade(reason: unknown): boolean {
+  return reason === 'upgrade-required' || reason === 'format-pending'
 }

@@ -1,5 +1,5 @@
 /** The worker's handle on a delivery. */
-import { invalid, leaseOf, rejectUnknownFields, txScopeOf } from '../../client/index.ts'
+import { invalidArgument, leaseOf, rejectUnknownFields, txScopeOf } from '../../client/index.ts'
 import { type Arguments, isTransient } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { rejectArguments, world } from '../coordination.ts'
@@ -94,7 +94,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
       rejectArguments('doneIn', extra)
       const { tx, hooks } = txScopeOf(transaction) ?? {}
       if (tx === undefined || hooks === undefined)
-        throw invalid('INVALID_ARGUMENT', 'the argument of doneIn must be the transaction of a call to transact')
+        throw invalidArgument('the argument of doneIn must be the transaction of a call to transact')
       for (const key of keysOf(keys, delivery)) tx.del(link.within(tx, key))
       const isCurrent = hooks.requireLease(lease, { key: link.absolute(keys.items + number), revision })
       hooks.defer(isCurrent)

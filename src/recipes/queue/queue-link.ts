@@ -1,6 +1,6 @@
 /** Connects a queue to its leader, and translates its keys between namespaces. */
 import { bytesToLatin1, LIMITS, latin1ToBytes, utf8Encode } from '../../base/index.ts'
-import { type Client, type ClientScope, clientScopeOf, invalid, toKey, txScopeOf } from '../../client/index.ts'
+import { type Client, type ClientScope, clientScopeOf, invalidArgument, toKey, txScopeOf } from '../../client/index.ts'
 import type { Arguments, OperationName, Results } from '../../protocol/coordination/index.ts'
 import type { AnyTx, PushOptions } from './types.ts'
 
@@ -41,7 +41,7 @@ export class QueueLink {
     const namespace = this.scope && txScopeOf(tx)?.namespace
     if (namespace === undefined) return key
     if (`${this.target}/`.startsWith(bytesToLatin1(namespace))) return this.absolute(key).subarray(namespace.length)
-    throw invalid('INVALID_ARGUMENT', 'the queue must lie within the namespace of the transaction')
+    throw invalidArgument('the queue must lie within the namespace of the transaction')
   }
 
   /** Resolves with undefined if the caller has to use the client-side protocol. */
@@ -62,7 +62,7 @@ export class QueueLink {
     const { leader } = this
     if (leader !== undefined) return await leader.call(name, this.target, fields, request)
     const requirement = `a client that Flotilla created, and a name of at most ${LIMITS.queueNameBytesMax} bytes`
-    throw invalid('INVALID_ARGUMENT', `for this operation, a queue must have ${requirement}`)
+    throw invalidArgument(`for this operation, a queue must have ${requirement}`)
   }
 
   get #namespace(): string {

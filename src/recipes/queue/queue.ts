@@ -5,7 +5,7 @@ import {
   bytesOf,
   type Client,
   type ClientScope,
-  invalid,
+  invalidArgument,
   type LockOptions,
   type RequestOptions,
   rejectUnknownFields,
@@ -135,7 +135,7 @@ export class Queue {
     rejectUnknownFields(options, 'purge', ['state', ...REQUEST_OPTIONS])
     const { state, ...request } = options
     // JSON would omit some other types, which would select all jobs.
-    if (state !== undefined && typeof state !== 'string') throw invalid('INVALID_ARGUMENT', 'state must be a string')
+    if (state !== undefined && typeof state !== 'string') throw invalidArgument('state must be a string')
     for (let total = 0, cursor: string | undefined; ; ) {
       const { count, next } = await this.#link.call('queues/purge', { state, cursor }, request)
       total += count
@@ -192,10 +192,7 @@ export class Queue {
   async #take(options: LockOptions, limit: number): Promise<Batch> {
     toCallOptions('lock', options)
     if (options.ttl === undefined)
-      throw invalid(
-        'INVALID_ARGUMENT',
-        'take must have a ttl: the seconds after which the item of a dead worker is redelivered',
-      )
+      throw invalidArgument('take must have a ttl: the seconds after which the item of a dead worker is redelivered')
     const { scope } = this.#link
     if (scope === undefined) return await this.#takeClientSide(options)
     let batch: Batch = { jobs: [], limitMax: 1 }
@@ -258,7 +255,7 @@ function checkName(prefix: string): string {
 
 function checkId(id: string, charsMax: number): void {
   if (typeof id !== 'string' || id === '' || id.length > charsMax)
-    throw invalid('INVALID_ARGUMENT', `id must be a string of 1 to ${charsMax} characters`)
+    throw invalidArgument(`id must be a string of 1 to ${charsMax} characters`)
 }
 
 function delayIn(options: DelayOptions): number {
@@ -268,6 +265,6 @@ function delayIn(options: DelayOptions): number {
 
 function withoutCodec(tx: AnyTx): Pick<Tx, 'put'> {
   if (typeof tx?.put !== 'function' || 'transact' in tx)
-    throw invalid('INVALID_ARGUMENT', 'the first argument of pushIn must be a transaction')
+    throw invalidArgument('the first argument of pushIn must be a transaction')
   return txScopeOf(tx)?.tx ?? (tx as Pick<Tx, 'put'>)
 }

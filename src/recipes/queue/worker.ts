@@ -3,7 +3,7 @@
  * full, further ones that do not wait overlap with it.
  */
 import { onAbort, sleep, webTimers } from '../../client/http/transport/index.ts'
-import { invalid, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
+import { invalidArgument, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
 import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { isThrottled, type TakenItem } from './item.ts'
@@ -31,9 +31,9 @@ export async function work(
   rejectUnknownFields(options, 'work', ['concurrency', 'ttl', 'holder', 'signal', 'onError'])
   const { concurrency = 1, onError = logError, ttl = TTL_SECONDS_DEFAULT, ...rest } = options
   if (typeof handler !== 'function' || typeof onError !== 'function')
-    throw invalid('INVALID_ARGUMENT', 'the handler and onError must be functions')
+    throw invalidArgument('the handler and onError must be functions')
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > CONCURRENCY_MAX)
-    throw invalid('INVALID_ARGUMENT', `concurrency must be an integer from 1 to ${CONCURRENCY_MAX}`)
+    throw invalidArgument(`concurrency must be an integer from 1 to ${CONCURRENCY_MAX}`)
   if (rest.signal?.aborted === true) return
   const stop = new AbortController()
   const unsubscribe = onAbort(toCallOptions('lock', rest).signal, () => stop.abort())

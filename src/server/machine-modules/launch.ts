@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { invalidOption } from '../../client/index.ts'
+import { invalidArgument } from '../../client/index.ts'
 import type { ProcessData } from './messages.ts'
 
 const HEAP_MIB_MIN = 128
@@ -51,7 +51,7 @@ function entryPoint(): URL {
   const base: string | undefined = import.meta.url
   const entry = base && new URL(`./machine-main.${base.endsWith('.ts') ? 'ts' : 'js'}`, base)
   if (entry && existsSync(entry)) return entry
-  throw invalidOption(
+  throw invalidArgument(
     'machines: the worker script is missing. If the application is bundled, mark flotilla as external ' +
       '(esbuild: --external:flotilla), or pass machine definitions instead of module paths',
   )

@@ -3,7 +3,7 @@
 import { Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
 import { workerData } from 'node:worker_threads'
-import { type AnyMachine, invalidOption } from '../../client/index.ts'
+import { type AnyMachine, invalidArgument } from '../../client/index.ts'
 import {
   type GroupReads,
   type GroupTask,
@@ -89,10 +89,10 @@ async function loadMachines(paths: readonly string[]): Promise<MachineTable> {
   const machines = new Set<AnyMachine>()
   for (const path of paths) {
     const module: object = await import(pathToFileURL(path).href).catch((error: unknown) => {
-      throw invalidOption(`machines: ${path} cannot be loaded: ${String(error)}`)
+      throw invalidArgument(`machines: ${path} cannot be loaded: ${String(error)}`)
     })
     const found = Object.values(module).flat().filter(isMachine)
-    if (found.length === 0) throw invalidOption(`machines: ${path} must export a result of defineMachine`)
+    if (found.length === 0) throw invalidArgument(`machines: ${path} must export a result of defineMachine`)
     for (const machine of found) machines.add(machine)
   }
   return toMachineTable([...machines])

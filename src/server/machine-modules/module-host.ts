@@ -1,6 +1,6 @@
 /** Runs the machines of modules in a child process, and replaces that process when it ends. */
 import type { Clock } from '../../base/index.ts'
-import { invalidOption } from '../../client/index.ts'
+import { invalidArgument } from '../../client/index.ts'
 import type { GroupReads, GroupTask, IsolatedHost } from '../../executor/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { Culprits } from './culprits.ts'
@@ -36,7 +36,7 @@ export class ModuleHost implements IsolatedHost {
       }
       errors.add(loaded.message)
     }
-    throw invalidOption(
+    throw invalidArgument(
       [...errors].join(
         '\nwith the preloads of this process, which must be able to run again, also in a worker thread: ',
       ),

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import { type Clock, type Logger, latin1ToBytes, type Timer } from '../../base/index.ts'
-import { invalidOption } from '../../client/index.ts'
+import { invalidArgument } from '../../client/index.ts'
 import type { Store } from '../../store/index.ts'
 import type { LocalShard } from './types.ts'
 
@@ -46,7 +46,7 @@ export class LocalShards {
   }
 
   subscribe(listener: Subscription['listener']): () => void {
-    if (typeof listener !== 'function') throw invalidOption('the listener must be a function')
+    if (typeof listener !== 'function') throw invalidArgument('the listener must be a function')
     const subscription = { listener, reported: this.list() }
     this.#subscriptions.add(subscription)
     return () => void this.#subscriptions.delete(subscription)

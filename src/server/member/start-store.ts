@@ -1,5 +1,5 @@
 /** Runs a cluster member inside an application, on the same composition root as `flotilla start`. */
-import { checkOptions, invalidOption, RouterClient, throwIfAborted } from '../../client/index.ts'
+import { checkOptions, invalidArgument, RouterClient, throwIfAborted } from '../../client/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
 import { loadSettings } from '../config/index.ts'
 import { LocalAdmin } from '../local-admin.ts'
@@ -27,15 +27,15 @@ import { untilReady } from './until-ready.ts'
  */
 export async function startStore(options: StartStoreOptions): Promise<EmbeddedStore> {
   if (typeof options !== 'object' || options === null)
-    throw invalidOption('the options of startStore must be an object')
+    throw invalidArgument('the options of startStore must be an object')
   const { logger, events, machines = [], signal, ...settings } = options
   checkHostOptions(options)
   if (!Array.isArray(machines))
-    throw invalidOption('machines must be an array of module paths or results of defineMachine')
+    throw invalidArgument('machines must be an array of module paths or results of defineMachine')
   const paths = machines.filter((machine) => typeof machine === 'string')
   const host = { logger, events, machines: toMachineTable(machines.filter((machine) => typeof machine !== 'string')) }
   const loaded = loadSettings(paths.length === 0 ? settings : { ...settings, machines: paths }, 'startStore')
-  if (!loaded.ok) throw invalidOption(loaded.errors.join('\n'))
+  if (!loaded.ok) throw invalidArgument(loaded.errors.join('\n'))
   throwIfAborted(signal)
   const release = keepAlive()
   let running: RunningStore | undefined
@@ -56,9 +56,11 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
 function checkHostOptions({ logger, events, signal }: StartStoreOptions): void {
   checkOptions('startStore', { logger, events, signal }, { logger: 'object', events: 'object', signal: 'object' })
   if (logger !== undefined && typeof logger.log !== 'function')
-    throw invalidOption('logger must have a method log(level, message, fields)')
-  if (events !== undefined && typeof events.of !== 'function') throw invalidOption('events must come from createEvents')
-  if (signal !== undefined && typeof signal.aborted !== 'boolean') throw invalidOption('signal must be an AbortSignal')
+    throw invalidArgument('logger must have a method log(level, message, fields)')
+  if (events !== undefined && typeof events.of !== 'function')
+    throw invalidArgument('events must come from createEvents')
+  if (signal !== undefined && typeof signal.aborted !== 'boolean')
+    throw invalidArgument('signal must be an AbortSignal')
 }
 
 function toEmbeddedStore(running: RunningStore, release: () => void): EmbeddedStore {

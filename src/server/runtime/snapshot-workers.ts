@@ -1,5 +1,5 @@
 /** Start-up checks of the snapshot workers, on which a cluster's members move replicas and encode backups. */
-import { invalidOption } from '../../client/index.ts'
+import { invalidArgument } from '../../client/index.ts'
 import { checkSnapshotWorkers, snapshotWorkersUnavailable } from '../../storage/index.ts'
 
 /**
@@ -9,7 +9,7 @@ import { checkSnapshotWorkers, snapshotWorkersUnavailable } from '../../storage/
 export async function requireSnapshotWorkers(kind: 'embedded' | 'dedicated'): Promise<void> {
   const reason = kind === 'embedded' ? await checkSnapshotWorkers() : snapshotWorkersUnavailable()
   if (reason === undefined) return
-  throw invalidOption(
+  throw invalidArgument(
     `the snapshot workers cannot start: ${reason}. The package flotilla must run from its own files, in a process that may start threads. In a bundler, mark it as external (esbuild: --external:flotilla)`,
   )
 }

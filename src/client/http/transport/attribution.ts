@@ -3,6 +3,7 @@
  * from a gateway, with the headers of the original request, and return that response instead.
  */
 import { requestLabel } from '../../../protocol/calls/index.ts'
+import { needsUpgrade } from '../../../protocol/error-api/index.ts'
 import { type HttpRequest, type HttpResponse, isUnavailable } from './messages.ts'
 import { WireError, type WireResponse } from './wire.ts'
 
@@ -20,7 +21,7 @@ export function rejectMisdirected(endpoint: string, { method, path }: HttpReques
 /** Gateways before 0.5.0 do not name the request, so an error that a GET can also receive is ambiguous. */
 export function mayBeErrorPage({ path }: HttpRequest, { headers, status, problem }: HttpResponse): boolean {
   if (problem === undefined || headers[LABEL_HEADER] !== undefined) return false
-  if (problem.reason === 'upgrade-required' || problem.reason === 'format-pending') return false
+  if (needsUpgrade(problem.reason)) return false
   const isUnrouted = problem.code === 'ROUTE_NOT_FOUND' || problem.code === 'METHOD_NOT_ALLOWED'
   // A gateway sends neither header. Older ones lack many administrative routes.
   if ((headers.server ?? headers.via) === undefined) return isUnrouted && !path.startsWith('/admin/')
