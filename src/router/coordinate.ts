@@ -7,7 +7,7 @@ import {
   isWaiting,
   lockHeld,
   type OperationName,
-  QueueLayout,
+  routingKeyOf,
   type WaitingName,
 } from '../protocol/coordination/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
@@ -23,8 +23,7 @@ export async function coordinate(
   fields: object,
   options: WriteCallOptions,
 ): Promise<object> {
-  const isLock = name.startsWith('locks/')
-  const key = isLock ? target : new QueueLayout(target).last
+  const key = routingKeyOf(name, target)
   const send = (machine: OperationName, command: object, own: WriteCallOptions): Promise<string> =>
     new Execution(
       context,

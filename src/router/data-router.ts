@@ -340,6 +340,12 @@ export class DataRouter implements StoreRouter {
     return present(this.#context.view.locate(key), 'the shard of a key')
   }
 
+  cachedLeader(key: Key): ReturnType<StoreRouter['cachedLeader']> {
+    const shard = this.#context.view.locate(key)
+    const leader = shard && this.#context.view.leaderOf(shard.id)
+    return shard === undefined || leader === undefined ? undefined : { shard, leader }
+  }
+
   watch(request: WatchRequest, options: CallOptions = {}): Watch {
     return this.#watches.watch(request, options)
   }

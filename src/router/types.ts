@@ -378,6 +378,8 @@ export interface Router {
   raiseRevisions(revision: number, options?: CallOptions): Promise<void>
   /** The shard that contains a key, according to the placement driver. */
   locate(key: Key, options?: CallOptions): Promise<Shard>
+  /** The shard that contains a key and its leader, if the cache has both. They may be stale. */
+  cachedLeader(key: Key): { readonly shard: Shard; readonly leader: StoreId } | undefined
   readonly admin: AdminRouter
   close(): Promise<void>
 }

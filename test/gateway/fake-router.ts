@@ -320,6 +320,12 @@ export class FakeRouter implements Router {
     return this.#call('locate', options, () => this.#shardOf(key))
   }
 
+  cachedLeader(key: Key): ReturnType<Router['cachedLeader']> {
+    const shard = this.#shardOf(key)
+    const leader = this.leaderOf.get(shard.id)
+    return leader === undefined ? undefined : { shard, leader }
+  }
+
   async close(): Promise<void> {}
 
   async #call<T>(name: string, options: CallOptions | undefined, answer: () => T): Promise<T> {

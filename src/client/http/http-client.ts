@@ -3,12 +3,12 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { extended, LIMITS, latin1ToBytes, parseTraceParent, present, utf8Encode } from '../../base/index.ts'
 import type { KvCondition, KvOperation } from '../../machine/index.ts'
-import { isQuery } from '../../protocol/coordination/index.ts'
+import { isQuery, routingKeyOf } from '../../protocol/coordination/index.ts'
 import { type ErrorValue, FlotillaError } from '../../protocol/error-api/index.ts'
 import type { MachineCommand } from '../../protocol/index.ts'
 import type { TxnRequest, WatchRequest } from '../../router/index.ts'
 import type { AdminRequest } from '../admin/index.ts'
-import { invalid } from '../arguments.ts'
+import { clientClosed } from '../arguments.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from '../backend.ts'
 import { BaseClient, type BaseClientOptions } from '../base-client.ts'
 import { withStaleness } from '../entries.ts'
@@ -60,6 +60,8 @@ type Request = Pick<
   CallRequest,
   'isRenewal' | 'isPoll' | 'method' | 'path' | 'headers' | 'body' | 'isWrite' | 'classify' | 'probesRoute'
 >
+
+type BatchFields = Readonly<{ atomic?: boolean; lifetimes?: boolean; snapshot?: string | undefined }>
 
 type Success = Extract<BatchResult, { readonly ok: true }>
 
@@ -158,7 +160,7 @@ export class HttpBackend implements Backend {
     const { key, value, condition, ttlSeconds } = operation
     const path = ttlSeconds === undefined ? keyPath(key) : `${keyPath(key)}?ttl=${ttlSeconds}`
     const request = { method: 'PUT', path, headers: conditionHeaders(condition), body: value, isWrite: true }
-    return { revision: revisionOf((await this.#send(request, call)).response, true) }
+    return { revision: revisionOf((await this.#send(request, call, key)).response, true) }
   }
 
   async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
@@ -171,7 +173,7 @@ export class HttpBackend implements Backend {
 
   async delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
     const request = { method: 'DELETE', path: keyPath(key), headers: conditionHeaders(condition), isWrite: true }
-    const { response } = await this.#send(request, call)
+    const { response } = await this.#send(request, call, key)
     const deleted = response.headers['flotilla-deleted']
     if (deleted === undefined) throw responseError(response, true)
     return deleted === '1'
@@ -233,7 +235,8 @@ export class HttpBackend implements Backend {
     const isWrite = [...request.whenTrue, ...request.whenFalse].some(({ kind }) => kind !== 'get')
     const headers = this.#attemptHeaders(isWrite, call)
     if (revisions === false) headers['flotilla-revisions'] = 'false'
-    const { response, lost } = await this.#send(post('/txn', toJsonTxn(request), isWrite, headers), call)
+    const routingKey = request.whenTrue[0]?.key
+    const { response, lost } = await this.#send(post('/txn', toJsonTxn(request), isWrite, headers), call, routingKey)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     const succeeded = response.json?.succeeded === true
     // The lost attempt may be the reason why the conditions no longer hold.
@@ -245,10 +248,8 @@ export class HttpBackend implements Backend {
     const query = namespaceBytes === 0 ? '' : `?namespace=${percent(key.slice(0, namespaceBytes))}`
     const path = `/machines/${machine}/${percent(key.slice(namespaceBytes))}${query}`
     const headers = { 'content-type': 'application/json' }
-    const { response } = await this.#send(
-      { method: 'POST', path, headers, body: utf8Encode(command), isWrite: true },
-      call,
-    )
+    const request = { method: 'POST', path, headers, body: utf8Encode(command), isWrite: true }
+    const { response } = await this.#send(request, call, key)
     if (response.json?.result === undefined) throw responseError(response, true)
     return response.json.result
   }
@@ -262,7 +263,7 @@ export class HttpBackend implements Backend {
       isPoll: 'wait' in fields && fields.wait !== 0,
       isRenewal: name === 'locks/release',
     })
-    const { response } = await this.#send(request, call).catch((error: FlotillaError) => {
+    const { response } = await this.#send(request, call, routingKeyOf(name, target)).catch((error: FlotillaError) => {
       if (error.code !== 'ROUTE_NOT_FOUND' || error.outcome !== 'none') throw error
       const message = `the gateway runs an older release, which lacks /${name}; upgrade that store`
       const hint = '`flotilla store ls` shows the release of each store.'
@@ -282,7 +283,7 @@ export class HttpBackend implements Backend {
 
   async *scan(range: ScanRange, call: CallContext, snapshot?: string): AsyncGenerator<EntryOf[]> {
     for (let limit = range.limit, cursor: string | null = null; limit > 0; ) {
-      if (this.#transport.closed.aborted) throw invalid('CLOSED', 'the client is closed')
+      if (this.#transport.closed.aborted) throw clientClosed()
       const { items, next, stalenessMs } = await this.scanPage({ ...range, limit, snapshot, cursor }, call)
       yield items.map((item) => withStaleness(fromJsonItem(item), stalenessMs))
       if (next === null) return
@@ -302,7 +303,8 @@ export class HttpBackend implements Backend {
     else if (call.consistency === 'stale') path += '&consistency=stale'
     if (cursor !== null) path += `&cursor=${encodeURIComponent(cursor)}`
     const headers = { accept: 'application/json' }
-    const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call)
+    const routingKey = snapshot === undefined ? start : undefined
+    const { response } = await this.#send({ method: 'GET', path, headers, isWrite: false }, call, routingKey)
     const next = response.json?.next
     return {
       items: listOf<JsonItem>(response, 'items', false),
@@ -329,7 +331,7 @@ export class HttpBackend implements Backend {
   ): Promise<{ readonly id: string }> {
     const fields = { start: btoa(start), end: end && btoa(end), keyEncoding: 'base64', backup }
     // A redundant snapshot expires by itself, so the request can be hedged like a read.
-    const { response } = await this.#send(post('/snapshots', fields, false), call, this.#direct)
+    const { response } = await sendOnce(this.#direct, withContext(post('/snapshots', fields, false), call))
     const id = response.json?.id
     if (typeof id !== 'string') throw responseError(response, false)
     return { ...response.json, id }
@@ -338,7 +340,7 @@ export class HttpBackend implements Backend {
   async closeSnapshot(id: string, call: CallContext): Promise<void> {
     // After the client is closed, the snapshot is left to expire.
     if (this.#transport.closed.aborted) return
-    await this.#send({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: true }, call, this.#direct)
+    await sendOnce(this.#direct, withContext({ method: 'DELETE', path: `/snapshots/${id}`, isWrite: true }, call))
   }
 
   async *watch(begin: () => readonly [WatchRequest, CallContext]): AsyncGenerator<WatchEvent> {
@@ -350,7 +352,7 @@ export class HttpBackend implements Backend {
       from,
       timeoutMs,
       signal,
-      startAttempts: this.#transport.endpointCount,
+      startAttempts: this.#transport.endpoints.length,
     })
   }
 
@@ -358,12 +360,14 @@ export class HttpBackend implements Backend {
     this.#transport.close('finish')
   }
 
-  async #sendBatch(operations: readonly KvOperation[], fields: object, isWrite: boolean, call: CallContext) {
+  async #sendBatch(operations: readonly KvOperation[], fields: BatchFields, isWrite: boolean, call: CallContext) {
     const document = { ops: operations.map(toJsonOperation), ...fields }
     const request = post('/batch', document, isWrite, this.#attemptHeaders(isWrite, call))
     const [first] = operations
     const isRenewal = operations.length === 1 && first?.kind === 'touch' && first.condition.kind === 'revision'
-    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call)
+    // If a leader hangs, another gateway finds its successor sooner than the client, which matters most to a renewal.
+    const key = isRenewal || fields.snapshot !== undefined ? undefined : first?.key
+    const { response, lost } = await this.#send(extended(request, { classify: classifyBatch, isRenewal }), call, key)
     const results = listOf<JsonResult>(response, 'results', isWrite)
     if (results.length !== operations.length) throw responseError(response, isWrite)
     return { results, lost }
@@ -399,26 +403,44 @@ export class HttpBackend implements Backend {
   /** A missing key is common, so it must not cost an exception. */
   async #read(key: Key, call: CallContext): Promise<HttpResponse | undefined> {
     const path = call.consistency === 'stale' ? `${keyPath(key)}?consistency=stale` : keyPath(key)
-    const result = await this.#batched.send(withContext({ method: 'GET', path, isWrite: false }, call)).catch(toFailure)
+    const request = withContext({ method: 'GET', path, isWrite: false }, call, key)
+    const result = await this.#batched.send(request).catch(toFailure)
     if (result instanceof FlotillaError) throw result
     if (result.problem?.code === 'KEY_NOT_FOUND') return undefined
     if (isSuccess(result) && (result.headers['flotilla-revision'] ?? result.headers.etag) !== undefined) return result
     throw responseError(result, false)
   }
 
-  #send(request: Request, call: CallContext, channel = this.#batched): Promise<Reply> {
-    return (call.idempotencyKey === undefined ? sendOnce : sendIdempotent)(channel, withContext(request, call))
+  #send(request: Request, call: CallContext, routingKey?: Key): Promise<Reply> {
+    const send = call.idempotencyKey === undefined ? sendOnce : sendIdempotent
+    return send(this.#batched, withContext(request, call, routingKey))
   }
 }
 
-function withContext(request: Request, { limits, traceparent, idempotencyKey }: CallContext): CallRequest {
+function withContext(request: Request, call: CallContext, key?: Key): CallRequest {
+  const { limits, traceparent, idempotencyKey, consistency } = call
   const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
   const { method, path, body, isWrite, classify, isRenewal, isPoll, probesRoute } = request
   let { headers } = request
   // A malformed traceparent is dropped, because it may not be a valid header value.
   if (traceparent !== undefined && parseTraceParent(traceparent) !== undefined) headers = { traceparent, ...headers }
   if (idempotencyKey !== undefined) headers = { 'idempotency-key': idempotencyKey, ...headers }
-  return { method, path, headers, body, isWrite, classify, isRenewal, isPoll, probesRoute, timeoutMs, signal }
+  // Any replica serves a stale read.
+  const routingKey = isWrite || consistency !== 'stale' ? key : undefined
+  return {
+    method,
+    path,
+    headers,
+    body,
+    isWrite,
+    classify,
+    isRenewal,
+    isPoll,
+    probesRoute,
+    routingKey,
+    timeoutMs,
+    signal,
+  }
 }
 
 function post(path: string, document: object, isWrite: boolean, headers: Request['headers'] = {}): Request {

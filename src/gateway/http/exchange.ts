@@ -72,6 +72,8 @@ export class Exchange implements BodySink, CallWitness {
   readonly span: RequestSpan | undefined
   /** The route template, for metrics. */
   route = 'none'
+  /** The key whose leader a hint names. The client chooses the same one. */
+  routingKey: string | undefined
   pathParameters: Readonly<Record<string, string>> = {}
   phase: Phase = 'working'
   /** On the monotonic clock. */

@@ -73,7 +73,12 @@ export class Grant {
   }
 
   covers(key: Key): boolean {
-    return this.#ranges === undefined || this.#ranges.some(({ start, end }) => key >= start && isBelow(key, end))
+    return this.#ranges === undefined || this.rangeAround(key) !== undefined
+  }
+
+  /** The range of a scoped token that contains the key. */
+  rangeAround(key: Key): KeyRange | undefined {
+    return this.#ranges?.find(({ start, end }) => key >= start && isBelow(key, end))
   }
 
   /** Throws PERMISSION_DENIED. */

@@ -50,7 +50,7 @@ export function routeTable(
     ...transactionRoutes(),
     ...machineRoutes(),
     ...coordinationRoutes(),
-    callsRoute(set, dispatchCall),
+    callsRoute(set, dispatchCall, () => options.readiness().ready),
     ...snapshotRoutes(),
     ...changeRoutes(),
     usageRoute(),

@@ -23,6 +23,11 @@ export const LINGER_MS = 500
 export const FLAG_REPEATABLE = 1
 /** The call renews a lease, and may use reserved capacity. */
 export const FLAG_RENEWAL = 2
+/** The headers of the result should include the fields of a `LeaderHint`. Older gateways ignore the flag. */
+export const FLAG_HINT = 4
+
+/** According to the gateway of `store`, `leader` leads the keys in `[start, end)`. Keys have one character per byte. */
+export type LeaderHint = Readonly<{ store: string; leader: string; start: string; end: string | undefined }>
 
 /** The result holds a piece of the body, and more results follow for this call. */
 export const STATUS_PARTIAL = 100

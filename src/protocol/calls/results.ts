@@ -9,7 +9,7 @@ export interface WireResult {
   readonly position: number
   readonly status: number
   readonly revision: number | undefined
-  readonly headers: Readonly<Record<string, string>> | undefined
+  readonly headers: Readonly<Record<string, string | undefined>> | undefined
   readonly body: Uint8Array
 }
 

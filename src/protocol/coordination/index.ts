@@ -10,6 +10,7 @@ export {
   type Operation,
   type OperationName,
   type Results,
+  routingKeyOf,
   TAKE_JOBS_MAX,
   type WaitingName,
 } from './operations.ts'

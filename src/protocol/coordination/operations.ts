@@ -109,3 +109,8 @@ export function isQuery(name: string): boolean {
 export function abandonOf(name: WaitingName): 'locks/abandon' | 'queues/abandon' {
   return name === 'locks/acquire' ? 'locks/abandon' : 'queues/abandon'
 }
+
+/** The key whose leader runs the operation: that of the lock, or the queue's counter, `QueueLayout.last`. */
+export function routingKeyOf(name: OperationName, target: string): string {
+  return name.startsWith('locks/') ? target : `${target}/last`
+}

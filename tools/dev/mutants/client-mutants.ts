@@ -122,4 +122,20 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     after: 'false',
     breaks: 'a write with outcome none is never applied',
   },
+  {
+    id: 'follow a hint to a silent gateway',
+    area: 'client',
+    file: 'src/client/http/calls/leader-hints.ts',
+    before: 'nowMs < gateway.healthyUntilMs',
+    after: 'true',
+    breaks: 'a write goes to a gateway that has responded recently',
+  },
+  {
+    id: 'hint at the whole shard',
+    area: 'client',
+    file: 'src/gateway/routes/calls/leader-hint.ts',
+    before: 'grant.rangeAround(routingKey)',
+    after: 'cached.shard',
+    breaks: 'a token sees no key outside its prefixes',
+  },
 ]

@@ -88,7 +88,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   executor: ['test/executor/executor.test.ts', 'test/executor/containment.test.ts'],
   'machine modules': ['test/executor/module-host.slow.test.ts'],
-  client: ['test/client'],
+  client: ['test/client', 'test/gateway/leader-hints.test.ts'],
   checker: ['test/check', 'test/sim'],
   transactions: [
     'test/machine/participant.test.ts',

@@ -18,6 +18,7 @@ import {
 import { CallBatch, type ResultHandler } from './call-batch.ts'
 import { Connections } from './connections.ts'
 import { Lane } from './lane.ts'
+import { LeaderHints } from './leader-hints.ts'
 import { type CallRequest, type LaneName, PendingCall } from './pending-call.ts'
 
 /** Sends a call on its own route if the rejection of its list calls for that, and otherwise returns undefined. */
@@ -35,6 +36,7 @@ export class Batcher {
   #calls: PendingCall[] = []
   #unsettled = 0
   readonly #connections: Connections
+  readonly #hints: LeaderHints | undefined
   #isScheduled = false
   #paceTimer: Timer | undefined
   #sweepTimer: Timer | undefined
@@ -45,6 +47,8 @@ export class Batcher {
     this.#timers = timers
     this.#connections = new Connections(transport)
     this.#fallback = fallback
+    if (transport.endpoints.length > 1 && !transport.wire.isRequestScoped)
+      this.#hints = new LeaderHints(transport, timers)
   }
 
   /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
@@ -84,8 +88,7 @@ export class Batcher {
         Math.max(lane.readyAtMs, lane.pausedUntilMs, this.#connections.availableAtMs(name))
       while (lane.hasQueued && readyAtMs() <= nowMs) {
         if (name === 'poll' && this.#displacePolls(lane, nowMs)) break
-        const calls = lane.take(nowMs)
-        if (calls.length > 0) void this.#run(name, lane, calls)
+        this.#dispatch(name, lane, nowMs)
         this.#lanes.delete(name)
         this.#lanes.set(name, lane)
       }
@@ -105,12 +108,26 @@ export class Batcher {
     return true
   }
 
-  async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[]): Promise<void> {
+  /** Sends the lane's next calls to their leaders, and the remainder to the preferred gateway. */
+  #dispatch(name: LaneName, lane: Lane, nowMs: number): void {
+    let calls = lane.take(nowMs)
+    for (const [endpoint, group] of this.#hints?.route(calls, nowMs) ?? []) {
+      if (group.length < calls.length && !this.#connections.hasSpare(name)) break
+      void this.#run(name, lane, group, endpoint)
+      calls = calls.filter(({ batch }) => batch === undefined)
+    }
+    if (calls.length > 0) void this.#run(name, lane, calls)
+  }
+
+  async #run(name: LaneName, lane: Lane, calls: readonly PendingCall[], endpoint?: string): Promise<void> {
     const batch = new CallBatch(calls, this.#connections.holdMs(name, calls), this.#timers, this.#onResult)
     lane.open.push(batch)
     this.#connections.add(name, batch)
+    const list = batch.toRequest(endpoint)
+    let isHealthy = false
     try {
-      const response = await this.#transport.sendNow(batch.request)
+      const response = await this.#transport.sendNow(list)
+      isHealthy = response.endpoint === endpoint && response.ok && verdictOf(list, response) === 'served'
       for (const call of batch.unanswered) {
         const request = { ...call.request, timeoutMs: call.deadlineMs - this.#timers.nowMs() }
         // A successful response that is not a list of results says nothing about the call.
@@ -121,6 +138,8 @@ export class Batcher {
     } catch (error) {
       for (const call of batch.unanswered) this.#fail(call, error)
     }
+    // A request that its callers have cancelled says nothing about the gateway.
+    if (endpoint !== undefined && !list.signal?.aborted) this.#hints?.recordHealth(endpoint, isHealthy)
     lane.open.splice(lane.open.indexOf(batch), 1)
     this.#connections.delete(batch)
     if (this.#unsettled > 0) this.#schedule()
@@ -128,6 +147,7 @@ export class Batcher {
 
   readonly #onResult: ResultHandler = (call, response) => {
     const { request } = call
+    if (call.wantsHint) this.#hints?.learn(response)
     if (response.status === STATUS_INTERRUPTED) {
       call.lane = 'bulk'
       if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', [response.endpoint]))
@@ -143,7 +163,7 @@ export class Batcher {
 
   /** Tries each gateway once. If they are overloaded, backs off until the deadline. */
   #retry(call: PendingCall, response: HttpResponse): boolean {
-    const backoffs = ++call.rejections - this.#transport.endpointCount
+    const backoffs = ++call.rejections - this.#transport.endpoints.length
     if (backoffs >= 0 && response.status !== OVERLOADED_STATUS) return false
     const retryAtMs = this.#timers.nowMs() + (backoffs < 0 ? 0 : backoffMs(backoffs))
     if (retryAtMs + RESEND_MS_MIN >= call.deadlineMs) return false

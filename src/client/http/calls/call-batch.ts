@@ -4,6 +4,7 @@ import {
   CALLS_PATH,
   CALLS_TYPE,
   encodeRequest,
+  FLAG_HINT,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
   joinChunks,
@@ -64,13 +65,14 @@ export class CallBatch {
     return this.calls.filter((call) => call.batch === this)
   }
 
-  get request(): HttpRequest {
+  toRequest(firstEndpoint: string | undefined): HttpRequest {
     const { calls, startedMs } = this
     const timeouts = calls.map(({ deadlineMs }) => deadlineMs - startedMs)
     return {
       method: 'POST',
       path: CALLS_PATH,
       headers: HEADERS,
+      firstEndpoint,
       probesRoute: true,
       probeBytes: this.#probeBytes,
       isWrite: calls.some(({ request }) => request.isWrite),
@@ -106,15 +108,16 @@ export class CallBatch {
     const nowMs = this.#timers.nowMs()
     const { holdMs } = this
     const isLingering = sent.length > 1 && (sent[0]?.lane === 'interactive-read' || sent[0]?.lane === 'poll')
-    const calls = sent.map(({ request, deadlineMs }): WireCall => {
+    const calls = sent.map(({ request, deadlineMs, wantsHint }): WireCall => {
       const timeoutMs = Math.max(1, Math.min(Math.ceil(deadlineMs - nowMs), LIMITS.requestTimeoutMsMax))
       const mayInterrupt = holdMs !== undefined || (isLingering && timeoutMs > 4 * LINGER_MS)
-      const flags = (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0)
+      const flags =
+        (mayInterrupt ? FLAG_REPEATABLE : 0) | (request.isRenewal ? FLAG_RENEWAL : 0) | (wantsHint ? FLAG_HINT : 0)
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })
     return {
       body: encodeRequest(holdMs === undefined ? { calls } : { calls, holdMs }),
-      consume: (response) => this.#consume(endpoint, response, sent),
+      consume: (_, response) => this.#consume(endpoint, response, sent),
     }
   }
 

@@ -44,6 +44,11 @@ export class Connections {
     return (oldest?.startedMs ?? NOW) + STALLED_MS
   }
 
+  /** Whether the lane may send two requests instead of one. */
+  hasSpare(lane: LaneName): boolean {
+    return lane !== 'poll' && lane !== 'control' && this.#ordinary.size + 1 < this.#limit - RESERVED
+  }
+
   /** The request that has to end before further polls can be sent. */
   get displacedPolls(): CallBatch | undefined {
     const [oldest] = this.#polls

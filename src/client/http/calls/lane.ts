@@ -7,7 +7,7 @@ import type { PendingCall } from './pending-call.ts'
 
 const RECENT_REQUESTS_MAX = 2
 /** A recent request with this many calls shows load, under which one large batch is cheaper than two smaller ones. */
-const LOADED_CALLS = 8
+export const LOADED_CALLS = 8
 /** A request is recent for this long, or longer if many are open, which bounds the connections to a stalled shard. */
 const RECENT_MS = 10
 const RECENT_MS_PER_REQUEST = 0.25

@@ -2,6 +2,8 @@
 import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/index.ts'
 
 export interface CallRequest extends HttpRequest {
+  /** The call is fastest at the gateway of this key's leader. */
+  readonly routingKey?: string | undefined
   /** A lease renewal never waits for other calls. */
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
@@ -34,6 +36,7 @@ export class PendingCall {
   rejection: HttpResponse | undefined = undefined
   rejections = 0
   lane: LaneName
+  wantsHint = false
   isSettled = false
   unsubscribe: (() => void) | undefined = undefined
 

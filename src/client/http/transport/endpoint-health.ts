@@ -39,8 +39,12 @@ export class EndpointHealth {
     return this.#order.length === 1 || this.#timers.nowMs() < this.#trustedUntilMs ? this.#order[0] : undefined
   }
 
+  startingWith(endpoint: string | undefined): readonly string[] {
+    return endpoint === undefined || endpoint === this.#order[0] ? this.#order : [endpoint, ...this.#except(endpoint)]
+  }
+
   promote(endpoint: string): void {
-    if (this.#order[0] !== endpoint) this.#order = [endpoint, ...this.#except(endpoint)]
+    this.#order = this.startingWith(endpoint)
     this.#trustedUntilMs = this.#timers.nowMs() + TRUST_MS
   }
 

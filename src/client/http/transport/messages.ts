@@ -14,7 +14,7 @@ const textDecoder = new TextDecoder()
 
 export interface PreparedAttempt {
   readonly body: Uint8Array
-  consume(response: WireResponse): Promise<HttpResponse>
+  consume(endpoint: string, response: WireResponse): Promise<HttpResponse>
 }
 
 export interface HttpRequest {
@@ -27,6 +27,8 @@ export interface HttpRequest {
   /** Includes the time spent waiting for a connection. */
   readonly timeoutMs: number
   readonly signal?: CancelSignal | undefined
+  /** A healthy gateway to try first. Serving the request does not make it the preferred one. */
+  readonly firstEndpoint?: string | undefined
   /** Ends a pending write, with an unknown outcome, if its gateway is in one of these states and another is ready. */
   readonly abandonIf?: readonly Unhealthy[]
   /**

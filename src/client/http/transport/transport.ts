@@ -99,7 +99,7 @@ export class HttpTransport {
     this.#maxConnections = maxConnections
     this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
     const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
-    this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#probe(endpoint, controller))
+    this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#readiness(endpoint, controller))
   }
 
   /** Aborts when the transport is closed. */
@@ -107,8 +107,9 @@ export class HttpTransport {
     return this.#closing
   }
 
-  get endpointCount(): number {
-    return this.#health.order.length
+  /** The preferred gateway comes first. */
+  get endpoints(): readonly string[] {
+    return this.#health.order
   }
 
   /** The limit for users of `sendNow`. */
@@ -124,7 +125,8 @@ export class HttpTransport {
   /** Like `send`, without waiting for the pool. */
   async sendNow(request: HttpRequest, deadlineMs = this.#timers.nowMs() + request.timeoutMs): Promise<HttpResponse> {
     if (request.isWrite) return await this.#write(request, deadlineMs)
-    return this.#lastResponse(request, await this.#read(request, this.#health.order, deadlineMs))
+    const endpoints = this.#health.startingWith(request.firstEndpoint)
+    return this.#lastResponse(request, await this.#read(request, endpoints, deadlineMs))
   }
 
   /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
@@ -136,6 +138,14 @@ export class HttpTransport {
     } finally {
       this.#pool.release()
     }
+  }
+
+  /** Sends a short request without effect to one gateway. It leaves the order of the endpoints unchanged. */
+  async probe(endpoint: string, fields: Partial<HttpRequest>, controller = new Cancellation()): Promise<Attempt> {
+    const request = { ...PROBE, ...fields, signal: this.closed }
+    const attempt = await this.#exchange(endpoint, request, this.#timers.nowMs() + request.timeoutMs, controller)
+    if (isResponse(attempt) && attempt.ok) this.#acceptRoute(endpoint + request.path, 0)
+    return attempt
   }
 
   /**
@@ -256,6 +266,8 @@ export class HttpTransport {
     untried: readonly string[],
     deadlineMs: number,
   ): Promise<string | Attempt[]> {
+    const { firstEndpoint } = request
+    if (firstEndpoint !== undefined && untried.includes(firstEndpoint)) return firstEndpoint
     const { trusted } = this.#health
     if (trusted !== undefined && untried.includes(trusted)) return trusted
     // Leave half of the remaining time for the write itself.
@@ -267,15 +279,8 @@ export class HttpTransport {
     return chosen ?? probes
   }
 
-  async #probe(endpoint: string, controller: Cancellation): Promise<Unhealthy | 'ready'> {
-    const deadlineMs = this.#timers.nowMs() + PROBE.timeoutMs
-    const attempt = await this.#attempt(
-      endpoint,
-      { ...PROBE, signal: this.closed },
-      deadlineMs,
-      controller,
-      collectResponse,
-    )
+  async #readiness(endpoint: string, controller: Cancellation): Promise<Unhealthy | 'ready'> {
+    const attempt = await this.probe(endpoint, PROBE, controller)
     if (!isResponse(attempt)) return 'unresponsive'
     // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
     if (!isUnavailable(attempt.status)) return 'ready'
@@ -342,10 +347,8 @@ export class HttpTransport {
   }
 
   #exchange(endpoint: string, request: HttpRequest, deadlineMs: number, controller: Cancellation): Promise<Attempt> {
-    const prepared = request.prepare?.(endpoint)
-    if (prepared === undefined) return this.#attempt(endpoint, request, deadlineMs, controller, collectResponse)
-    const { body, consume } = prepared
-    return this.#attempt(endpoint, request, deadlineMs, controller, (_, response) => consume(response), body)
+    const { body, consume = collectResponse } = request.prepare?.(endpoint) ?? {}
+    return this.#attempt(endpoint, request, deadlineMs, controller, consume, body)
   }
 
   async #attempt<Result>(
@@ -399,8 +402,9 @@ export class HttpTransport {
       else if (isRouteRejection(attempt) || isBodyRejection(attempt))
         this.#acceptedRoutes.delete(attempt.endpoint + request.path)
     }
-    if (verdict === 'served') this.#health.promote(attempt.endpoint)
-    else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
+    if (verdict === 'served') {
+      if (attempt.endpoint !== request.firstEndpoint) this.#health.promote(attempt.endpoint)
+    } else if (verdict !== 'undecided' && request.signal?.aborted !== true) this.#health.demote(attempt.endpoint)
     return verdict
   }
 

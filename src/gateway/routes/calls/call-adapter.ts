@@ -1,5 +1,6 @@
 /** The adapter for one call of `POST /calls`. */
 import {
+  FLAG_HINT,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
   STATUS_INTERRUPTED,
@@ -8,6 +9,7 @@ import {
 } from '../../../protocol/calls/index.ts'
 import { type BodySink, NO_BODY } from '../../http/body.ts'
 import type { CallOrigin, ConnectionAdapter, ResponseBody, ResponseStream } from '../../http/connection-adapter.ts'
+import { leaderHintOf } from './leader-hint.ts'
 import { isRenewalBatch } from './renewal.ts'
 import type { ResultStream } from './result-stream.ts'
 
@@ -32,6 +34,7 @@ export class CallAdapter implements ConnectionAdapter {
   readonly isComplete = true
   readonly #results: ResultStream
   readonly #position: number
+  readonly #wantsHint: boolean
 
   constructor(results: ResultStream, position: number, [method, path, , headers, body, flags]: WireCall) {
     this.method = method
@@ -46,6 +49,7 @@ export class CallAdapter implements ConnectionAdapter {
     }
     this.#results = results
     this.#position = position
+    this.#wantsHint = (flags & FLAG_HINT) !== 0
   }
 
   get isAbandoned(): boolean {
@@ -58,7 +62,8 @@ export class CallAdapter implements ConnectionAdapter {
 
   send(status: number, headers: readonly string[], body: ResponseBody | undefined): void {
     let revision: number | undefined
-    let others: Record<string, string> | undefined
+    const hinted = this.#wantsHint && status !== STATUS_PARTIAL ? this.#results.calls[this.#position] : undefined
+    let others: Record<string, string | undefined> | undefined = hinted && leaderHintOf(hinted)
     for (let i = 0; i < headers.length; i += 2) {
       if (headers[i] === 'Flotilla-Revision') revision = Number(headers[i + 1])
       const name = RESULT_HEADERS.get(headers[i])

@@ -10,6 +10,7 @@ import { isDataRoute } from '../../fast-path/hot-routes.ts'
 import { bodyCost } from '../../http/body.ts'
 import { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
+import { printable } from '../../http/served-headers.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { rejectConditions } from '../kv/conditions.ts'
@@ -33,11 +34,15 @@ const CALL_HEADERS: readonly string[] = [
 const PATH = /^[!-~]+$/
 
 /** `dispatch` runs the middleware and the handler of one call. */
-export function callsRoute(set: ExchangeSet, dispatch: (call: Exchange) => void): RouteDefinition {
+export function callsRoute(
+  set: ExchangeSet,
+  dispatch: (call: Exchange) => void,
+  isReady: () => boolean,
+): RouteDefinition {
   return {
     method: 'POST',
     path: CALLS_PATH,
-    handler: (exchange) => runCalls(exchange, set, dispatch),
+    handler: (exchange) => runCalls(exchange, set, dispatch, isReady),
     access: 'token',
     tag: 'data',
     role: 'read',
@@ -51,19 +56,27 @@ export function callsRoute(set: ExchangeSet, dispatch: (call: Exchange) => void)
     },
     responses: [
       { status: 200, description: 'Binary results, in order of completion', content: [{ type: RESULTS_TYPE }] },
-      { status: 204, description: 'The body was empty or all zeros. Clients probe the route and its size limit' },
+      { status: 204, description: 'A probe, with an empty or all-zero body. If ready, Flotilla-Store names the store' },
       { status: 413, description: 'Too many calls, or too many bytes' },
     ],
   }
 }
 
-async function runCalls(exchange: Exchange, set: ExchangeSet, dispatch: (call: Exchange) => void): Promise<void> {
+async function runCalls(
+  exchange: Exchange,
+  set: ExchangeSet,
+  dispatch: (call: Exchange) => void,
+  isReady: () => boolean,
+): Promise<void> {
   rejectConditions(exchange, 'a list of calls')
   if (exchange.requestHeaders['idempotency-key'] !== undefined)
     throw invalidArgument('Idempotency-Key must be set on each call, not on the list')
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
-  if (body.every((byte) => byte === 0)) return exchange.sendEmpty(204)
+  if (body.every((byte) => byte === 0)) {
+    if (isReady()) exchange.header('Flotilla-Store', printable(exchange.services.storeId))
+    return exchange.sendEmpty(204)
+  }
   const { calls, holdMs } = parseCalls(decodeDocument(body, 'msgpack'))
   if (exchange.phase === 'done') return
   exchange.delegate()

@@ -9,6 +9,7 @@ import {
   longPoll,
   type OperationName,
   POLL_MS,
+  routingKeyOf,
   type WaitingName,
 } from '../../../protocol/coordination/index.ts'
 import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
@@ -38,6 +39,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
     known,
   )
   const target = targetOf(exchange, name, fields)
+  exchange.routingKey = routingKeyOf(name, target)
   const values = argumentsOf(name, fields, limits.valueBytesMax)
   exchange.mayHaveWritten = !isQuery(name)
   const result = isWaiting(name)

@@ -73,6 +73,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     sendResults(exchange, responseType, [])
     return
   }
+  exchange.routingKey = batch.operations[0]?.key
   if (exchange.grant !== undefined) authorizeOperations(exchange.grant, 'ops', batch.operations)
   countOperations(exchange, batch.operations.length)
   if (batch.snapshot !== undefined || batch.lifetimes) {

@@ -295,6 +295,7 @@ function keyOf(exchange: Exchange): Key {
     throw rejection('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
   }
   exchange.grant?.requireKey(key)
+  exchange.routingKey = key
   return key
 }
 

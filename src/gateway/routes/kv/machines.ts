@@ -67,6 +67,7 @@ async function execute(exchange: Exchange): Promise<void> {
   if (key.length > LIMITS.keyBytesMax)
     throw rejection('KEY_TOO_LARGE', `a key must have at most ${LIMITS.keyBytesMax} bytes`)
   exchange.grant?.requireKey(key)
+  exchange.routingKey = key
   rejectConditions(exchange, 'a command')
   const once = idempotencyKeyOf(exchange)
   const { commandBytesMax } = LIMITS

@@ -130,6 +130,7 @@ export async function listKeys(exchange: Exchange): Promise<void> {
   const isScopedSnapshot = listing.snapshot !== undefined && exchange.grant?.isScoped === true
   const readable = isScopedSnapshot ? await withinSnapshot(exchange, listing.snapshot, listing.range) : listing.range
   if (!isEmptyRange(readable)) exchange.grant?.requireRange(readable.start, readable.end)
+  exchange.routingKey = listing.range.start
   const remaining = resume(listing, exchange.query)
   if (preferredType(exchange.requestHeaders.accept, [JSON_TYPE, LINES_TYPE]) === LINES_TYPE) {
     await streamLines(exchange, listing, remaining)

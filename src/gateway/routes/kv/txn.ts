@@ -90,6 +90,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   const request = parseTransaction(decodeDocument(body, requestType), exchange.services.limits.valueBytesMax)
+  exchange.routingKey = request.whenTrue[0]?.key
   if (exchange.grant !== undefined) authorize(exchange.grant, request)
   countOperations(exchange, Math.max(request.conditions.length, request.whenTrue.length, request.whenFalse.length))
   const firstWrite = request.whenTrue.find(isWrite) ?? request.whenFalse.find(isWrite)
