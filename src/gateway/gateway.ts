@@ -73,6 +73,7 @@ class RunningGateway implements Gateway {
     this.#services = {
       router: options.router,
       storeId: options.storeId,
+      incarnation: options.incarnation ?? '',
       clock: options.clock,
       random: options.random,
       logger: options.logger,

@@ -69,6 +69,8 @@ export interface GatewayOptions {
   readonly memory?: MemoryPool
   /** The id of the local store, or the name of a standalone gateway. */
   readonly storeId: string
+  /** The random id of the local store's data directory. */
+  readonly incarnation?: string
   /** False for a standalone gateway. Defaults to true. */
   readonly hasStore?: boolean
   readonly version: string

@@ -10,6 +10,8 @@ import type { GatewayLimits, GatewayMetrics } from './options.ts'
 export interface Services {
   readonly router: Router
   readonly storeId: string
+  /** Empty for a standalone gateway. */
+  readonly incarnation: string
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

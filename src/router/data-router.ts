@@ -341,9 +341,15 @@ export class DataRouter implements StoreRouter {
   }
 
   cachedLeader(key: Key): ReturnType<StoreRouter['cachedLeader']> {
-    const shard = this.#context.view.locate(key)
-    const leader = shard && this.#context.view.leaderOf(shard.id)
-    return shard === undefined || leader === undefined ? undefined : { shard, leader }
+    const { view, refresher } = this.#context
+    const shard = view.locate(key)
+    const id = shard && view.leaderOf(shard.id)
+    if (shard === undefined || id === undefined) return undefined
+    const leader = view.map.stores.find((store) => store.id === id)
+    if (leader !== undefined && leader.incarnation !== '') return { shard, leader }
+    // The map is from before the leader joined, and successful calls would never refresh it.
+    refresher.revalidate()
+    return undefined
   }
 
   watch(request: WatchRequest, options: CallOptions = {}): Watch {

@@ -1,4 +1,4 @@
-import type { Epoch, Key, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
+import type { Epoch, Key, Shard, ShardId, ShardMap, StoreId, StoreInfo } from '../../shard-map/index.ts'
 import type { CancelSignal, Reservation, TraceContext } from '../base/index.ts'
 import type {
   InstanceReceipts,
@@ -379,7 +379,7 @@ export interface Router {
   /** The shard that contains a key, according to the placement driver. */
   locate(key: Key, options?: CallOptions): Promise<Shard>
   /** The shard that contains a key and its leader, if the cache has both. They may be stale. */
-  cachedLeader(key: Key): { readonly shard: Shard; readonly leader: StoreId } | undefined
+  cachedLeader(key: Key): { readonly shard: Shard; readonly leader: StoreInfo } | undefined
   readonly admin: AdminRouter
   close(): Promise<void>
 }

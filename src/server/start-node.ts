@@ -215,6 +215,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     router: node.router,
     memory: node.store.options.memory.requests,
     storeId: config.store.id,
+    incarnation: node.store.options.info.incarnation,
     version: VERSION,
     commit: COMMIT,
     network,

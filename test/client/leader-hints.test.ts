@@ -4,13 +4,14 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { decode } from '@msgpack/msgpack'
 import { fetchWire } from '../../src/client/http/transport/index.ts'
-import { HttpClient } from '../../src/client/index.ts'
+import type { Client } from '../../src/client/index.ts'
+import { openHttpClient } from '../../src/client/index.ts'
 import { encodeResults, FLAG_HINT, RESULTS_TYPE, type WireCall } from '../../src/protocol/calls/index.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
 
 const HOSTS = ['a', 'b', 'c']
 const REJECTED = Buffer.from(JSON.stringify({ status: 503, code: 'DRAINING', outcome: 'none', retryable: true }))
-const TOUCHED = Buffer.from(JSON.stringify({ results: [{ ok: true, found: true }] }))
+const TOUCHED = Buffer.from(JSON.stringify({ results: [{ ok: true, found: true }], token: 1, ok: true }))
 
 type Fault = 'refused' | 'reset' | 'hung' | 'draining' | 'older'
 
@@ -25,14 +26,14 @@ class Gateways {
   hints = 0
   probes = 0
 
-  connect(hosts = HOSTS, maxConnections?: number): HttpClient {
+  connect(hosts = HOSTS, maxConnections?: number): Client {
     const wire = fetchWire((url, init) => this.#respond(new URL(url).host, init))
     const urls = hosts.map((host) => `http://${host}`)
-    return new HttpClient(urls, { wire, maxConnections })
+    return openHttpClient(urls, maxConnections === undefined ? {} : { maxConnections }, wire)
   }
 
   /** Lets the client learn the leaders of the keys, and then their endpoints. */
-  async warmUp(client: HttpClient, keys = HOSTS): Promise<void> {
+  async warmUp(client: Client, keys = HOSTS): Promise<void> {
     for (const key of [...keys, ...keys]) await client.put(key, 'v')
     await delay(10)
     Object.assign(this, { requests: [], forwarded: 0, hints: 0, probes: 0 })
@@ -65,7 +66,7 @@ class Gateways {
   }
 }
 
-function scenario(name: string, run: (gateways: Gateways, client: HttpClient) => Promise<void>): void {
+function scenario(name: string, run: (gateways: Gateways, client: Client) => Promise<void>): void {
   test(name, () =>
     withVirtualTime(1, async () => {
       const gateways = new Gateways()
@@ -78,9 +79,9 @@ function scenario(name: string, run: (gateways: Gateways, client: HttpClient) =>
 }
 
 /** Each character is a key. */
-const putAll = (client: HttpClient, keys: string) => Promise.all([...keys].map((key) => client.put(key, 'v')))
+const putAll = (client: Client, keys: string) => Promise.all([...keys].map((key) => client.put(key, 'v')))
 
-async function putForSeconds(client: HttpClient, seconds: number, keys: readonly string[]): Promise<void> {
+async function putForSeconds(client: Client, seconds: number, keys: readonly string[]): Promise<void> {
   for (let i = 0; i < 5 * seconds; i++) {
     await delay(200)
     for (const key of keys) await client.put(key, 'v')
@@ -174,6 +175,43 @@ scenario('an endpoint that responds as two stores is no longer taken for either'
   gateways.requests = []
   await putForSeconds(client, 3, ['b', 'c'])
   assert.deepEqual(new Set(gateways.requests), new Set(['a1', 'c1']))
+})
+
+for (const noticed of ['a hint', 'a search']) {
+  scenario(`a replaced store receives calls a few minutes after ${noticed} finds it`, async (gateways, client) => {
+    gateways.storeAt = (host) => (host === 'b' ? 'd' : host)
+    gateways.shards = [{ start: '', leader: 'd' }]
+    if (noticed === 'a search') await delay(1_000)
+    await putForSeconds(client, noticed === 'a search' ? 245 : 125, ['b'])
+    assert.equal(gateways.requests.at(-1), 'b1')
+  })
+}
+
+scenario("a read with a long timeout leaves its leader's hung gateway after a second", async (gateways, client) => {
+  gateways.faults.set('b', 'hung')
+  const read = client.get('b', { timeout: 30_000 })
+  await delay(1_050)
+  assert.deepEqual(gateways.requests, ['b1', 'a1'])
+  await read
+})
+
+scenario('a sparse caller sends no probes', async (gateways, client) => {
+  for (let i = 0; i < 5; i++) {
+    await delay(2_100)
+    await client.get('b')
+  }
+  assert.equal(gateways.probes, 0)
+})
+
+scenario("releases at a leader's hung gateway do not delay a renewal", async (gateways, client) => {
+  const locks = await Promise.all(Array.from({ length: 800 }, (_, i) => client.lock(`b${i}`, { ttl: 60 })))
+  gateways.faults.set('b', 'hung')
+  gateways.requests = []
+  const releases = Promise.allSettled(locks.map((lock) => lock.release()))
+  await delay(100)
+  await client.touch('b', { ttl: 5, ifRevision: 1, timeout: 5 })
+  assert.deepEqual(gateways.requests, ['b256', 'b256', 'b256', 'a1'])
+  await releases
 })
 
 scenario('a leader that is unlisted or has an older gateway is reached by forwarding', async (gateways) => {

@@ -322,7 +322,7 @@ export class FakeRouter implements Router {
 
   cachedLeader(key: Key): ReturnType<Router['cachedLeader']> {
     const shard = this.#shardOf(key)
-    const leader = this.leaderOf.get(shard.id)
+    const leader = this.#map().stores.find(({ id }) => id === this.leaderOf.get(shard.id))
     return leader === undefined ? undefined : { shard, leader }
   }
 

@@ -55,7 +55,7 @@ export async function sendIdempotent(channel: Channel, request: CallRequest): Pr
   let lost: FlotillaError | undefined
   for (let lostAttempts = 0; ; lostAttempts++) {
     const attempt =
-      lost === undefined ? request : { ...request, timeoutMs: deadlineMs - webTimers.nowMs(), wasLost: true }
+      lost === undefined ? request : { ...request, timeoutMs: deadlineMs - webTimers.nowMs(), lostAttempts }
     const result = await channel.send(attempt).catch(toFailure)
     const response = result instanceof FlotillaError ? undefined : result
     if (isSuccess(result)) return lost === undefined ? { response: result } : { response: result, lost }

@@ -131,6 +131,22 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: 'a write goes to a gateway that has responded recently',
   },
   {
+    id: 'name a store by its id alone',
+    area: 'client',
+    file: 'src/gateway/gateway.ts',
+    before: "options.incarnation ?? ''",
+    after: "''",
+    breaks: 'a hint names exactly one store among all clusters',
+  },
+  {
+    id: 'queue releases with renewals',
+    area: 'client',
+    file: 'src/client/http/calls/pending-call.ts',
+    before: "'renewal' : 'release'",
+    after: "'renewal' : 'renewal'",
+    breaks: 'a renewal never waits for other calls',
+  },
+  {
     id: 'hint at the whole shard',
     area: 'client',
     file: 'src/gateway/routes/calls/leader-hint.ts',

@@ -149,7 +149,7 @@ export class Batcher {
     const { request } = call
     if (call.wantsHint) this.#hints?.learn(response)
     if (response.status === STATUS_INTERRUPTED) {
-      call.lane = 'bulk'
+      call.interruptions++
       if (request.isWrite) this.#fail(call, cancellation('TIMEOUT', [response.endpoint]))
       else this.#enqueue(call)
       return 'undecided'

@@ -1,7 +1,7 @@
 /**
  * Divides a client's connections. An ordinary request keeps its connection until its slowest call ends. Two connections
- * are reserved for when such requests have stalled: one for interactive calls, and one for bulk calls. The gateway holds
- * a request on these only briefly, and then interrupts its calls, provided that they can be repeated.
+ * are reserved for when such requests have stalled: one for new calls, and one for the stalled lane. The gateway holds
+ * a request on these only briefly, and then interrupts its calls.
  *
  * Long polls may use half of the other connections. Beyond that, the oldest request is interrupted, and its polls share
  * the next one with the new polls.
@@ -11,8 +11,8 @@ import type { LaneName, PendingCall } from './pending-call.ts'
 
 const RESERVED = 2
 const STALLED_MS = 1_000
-const INTERACTIVE_HOLD_MS = 250
-const BULK_HOLD_MS = 2_000
+const HOLD_MS = 250
+const HOLD_MS_MAX = 2_000
 /** A request of polls is interrupted only at this age, so that its polls are likely to be idle. */
 const POLL_AGE_MS = 200
 const NOW = Number.NEGATIVE_INFINITY
@@ -32,21 +32,21 @@ export class Connections {
 
   /** The time from which the lane can have a connection, unless a request completes before. */
   availableAtMs(lane: LaneName): number {
-    if (lane === 'control') return NOW
+    if (isControl(lane)) return NOW
     if (lane === 'poll') return (this.displacedPolls?.startedMs ?? NOW) + POLL_AGE_MS
     const limit = this.#limit
     if (this.#ordinary.size + this.#reserved.size >= limit) return NEVER
     if (this.#hasOrdinary) return NOW
-    if (lane === 'bulk' && [...this.#reserved.values()].includes(lane)) return NEVER
-    // These lanes have calls that cannot be interrupted, so they leave the last connection to the others.
-    if (lane === 'bulk' || lane === 'interactive-write') return this.#ordinary.size < limit - 1 ? NOW : NEVER
+    // These cannot be interrupted, so they leave the last connection to the others.
+    if (!isInterruptible(lane)) return this.#ordinary.size < limit - 1 ? NOW : NEVER
+    if (lane === 'stalled' && [...this.#reserved.values()].includes(lane)) return NEVER
     const [oldest] = this.#ordinary
     return (oldest?.startedMs ?? NOW) + STALLED_MS
   }
 
   /** Whether the lane may send two requests instead of one. */
   hasSpare(lane: LaneName): boolean {
-    return lane !== 'poll' && lane !== 'control' && this.#ordinary.size + 1 < this.#limit - RESERVED
+    return lane !== 'poll' && !isControl(lane) && this.#ordinary.size + 1 < this.#limit - RESERVED
   }
 
   /** The request that has to end before further polls can be sent. */
@@ -57,15 +57,14 @@ export class Connections {
 
   /** Undefined if the next request of the lane is an ordinary one. */
   holdMs(lane: LaneName, calls: readonly PendingCall[]): number | undefined {
-    if (this.#hasOrdinary || lane === 'control' || lane === 'poll') return undefined
-    if (!calls.every(({ isRepeatable }) => isRepeatable)) return undefined
-    return lane === 'bulk' ? BULK_HOLD_MS : INTERACTIVE_HOLD_MS
+    if (this.#hasOrdinary || !isInterruptible(lane)) return undefined
+    return Math.min(HOLD_MS * 4 ** Math.min(...calls.map((call) => call.interruptions)), HOLD_MS_MAX)
   }
 
   add(lane: LaneName, batch: CallBatch): void {
     if (batch.holdMs !== undefined) this.#reserved.set(batch, lane)
     else if (lane === 'poll') this.#polls.add(batch)
-    else if (lane !== 'control') this.#ordinary.add(batch)
+    else if (!isControl(lane)) this.#ordinary.add(batch)
   }
 
   delete(batch: CallBatch): void {
@@ -79,4 +78,12 @@ export class Connections {
   get #limit(): number {
     return Math.max(1, this.#source.connectionLimit - this.#polls.size)
   }
+}
+
+function isControl(lane: LaneName): boolean {
+  return lane === 'renewal' || lane === 'release'
+}
+
+function isInterruptible(lane: LaneName): boolean {
+  return lane === 'read' || lane === 'keyed' || lane === 'stalled'
 }

@@ -1,8 +1,9 @@
 /**
  * Learns from results which store leads each key range, and from probes which endpoint belongs to which store. Any gateway
  * serves any key, so a wrong hint costs only the forwarding that a correct one saves. No call waits for a probe.
+ * The names of stores are opaque, and unique across clusters.
  */
-import type { Key, StoreId } from '../../../../shard-map/index.ts'
+import type { Key } from '../../../../shard-map/index.ts'
 import { EMPTY_BYTES } from '../../../base/index.ts'
 import { CALLS_PATH, CALLS_TYPE, type LeaderHint } from '../../../protocol/calls/index.ts'
 import { HttpResponse, type HttpTransport, type Timers } from '../transport/index.ts'
@@ -15,6 +16,9 @@ const FRESH_MS = 1_000
 const PROBE_INTERVAL_MS = 2_000
 /** Between searches for a store's endpoint, which the client may not have been given. */
 const SEARCH_INTERVAL_MS = 10_000
+/** How long an endpoint is assumed to remain one store's, or a load balancer's. */
+const IDENTITY_MS = 120_000
+const LONG_AGO = Number.NEGATIVE_INFINITY
 const RANGES_MAX = 16_384
 const PROBE = {
   method: 'POST',
@@ -26,20 +30,23 @@ const PROBE = {
 interface Range {
   readonly start: Key
   readonly end: Key | undefined
-  readonly leader: StoreId
+  readonly leader: string
   refreshAtMs: number
 }
 
 class Gateway {
-  store: StoreId | undefined
-  /** Set once the endpoint has responded as two stores, as a load balancer does. */
-  isShared = false
-  healthyUntilMs = Number.NEGATIVE_INFINITY
-  probedAtMs = Number.NEGATIVE_INFINITY
+  store: string | undefined
+  /** Set when the endpoint responds as another store. A load balancer keeps doing so, and a replaced store does not. */
+  sharedUntilMs = LONG_AGO
+  healthyUntilMs = LONG_AGO
+  probedAtMs = LONG_AGO
+  wantedAtMs = LONG_AGO
+  searchAtMs = LONG_AGO
 
-  identify(store: StoreId): void {
-    this.store ??= store
-    this.isShared ||= store !== this.store
+  identify(store: string, nowMs: number): void {
+    this.searchAtMs = nowMs + IDENTITY_MS
+    if (store !== (this.store ?? store)) this.sharedUntilMs = nowMs + IDENTITY_MS
+    this.store = store
   }
 }
 
@@ -61,11 +68,11 @@ export class LeaderHints {
    * Forwarding a few calls is cheaper than a further request for them.
    */
   route(calls: readonly PendingCall[], nowMs: number): Map<string, PendingCall[]> {
-    const byLeader = new Map<StoreId, PendingCall[]>()
+    const byLeader = new Map<string, PendingCall[]>()
     for (const call of calls) {
-      const { routingKey, wasLost } = call.request
+      const { routingKey, lostAttempts } = call.request
       // A retry follows the order of failover.
-      if (routingKey === undefined || wasLost || call.rejections > 0) continue
+      if (routingKey === undefined || lostAttempts || call.rejections > 0) continue
       const range = this.#ranges[this.#firstEndingAfter(routingKey)]
       const isKnown = range !== undefined && range.start <= routingKey
       call.wantsHint = !isKnown || range.refreshAtMs <= nowMs
@@ -88,13 +95,14 @@ export class LeaderHints {
   learn({ endpoint, headers }: HttpResponse): void {
     const { store, leader, start, end }: Partial<LeaderHint> = headers
     if (store === undefined || leader === undefined || start === undefined) return
-    this.#gateways.get(endpoint)?.identify(store)
+    const nowMs = this.#timers.nowMs()
+    this.#gateways.get(endpoint)?.identify(store, nowMs)
     if (this.#ranges.length >= RANGES_MAX) this.#ranges = []
     const ranges = this.#ranges
     const first = this.#firstEndingAfter(start)
     let next = first
     while (next < ranges.length && (end === undefined || (ranges[next] as Range).start < end)) next++
-    ranges.splice(first, next - first, { start, end, leader, refreshAtMs: this.#timers.nowMs() + FRESH_MS })
+    ranges.splice(first, next - first, { start, end, leader, refreshAtMs: nowMs + FRESH_MS })
   }
 
   recordHealth(endpoint: string, isHealthy: boolean): void {
@@ -114,26 +122,29 @@ export class LeaderHints {
   }
 
   /** Undefined if the preferred gateway should serve the store's calls. */
-  #endpointOf(store: StoreId, nowMs: number): string | undefined {
+  #endpointOf(store: string, nowMs: number): string | undefined {
     for (const [endpoint, gateway] of this.#gateways) {
-      if (gateway.store !== store || gateway.isShared) continue
+      if (gateway.store !== store || nowMs < gateway.sharedUntilMs) continue
       if (endpoint === this.#transport.endpoints[0]) return undefined
+      // For a sparse caller, the result of a probe would expire before the next call.
+      const isBusy = nowMs < gateway.wantedAtMs + FRESH_MS
+      gateway.wantedAtMs = nowMs
       if (nowMs < gateway.healthyUntilMs) return endpoint
-      if (nowMs >= gateway.probedAtMs + PROBE_INTERVAL_MS) void this.#probe(endpoint, gateway)
+      if (isBusy && nowMs >= gateway.probedAtMs + PROBE_INTERVAL_MS) void this.#probe(endpoint, gateway, nowMs)
       return undefined
     }
     for (const [endpoint, gateway] of this.#gateways)
-      if (gateway.store === undefined && nowMs >= gateway.probedAtMs + SEARCH_INTERVAL_MS)
-        void this.#probe(endpoint, gateway)
+      if (nowMs >= gateway.searchAtMs) void this.#probe(endpoint, gateway, nowMs)
     return undefined
   }
 
   /** A gateway names its store only if it is ready, and has accepted the route and the client's credentials. */
-  async #probe(endpoint: string, gateway: Gateway): Promise<void> {
-    gateway.probedAtMs = this.#timers.nowMs()
+  async #probe(endpoint: string, gateway: Gateway, nowMs: number): Promise<void> {
+    gateway.probedAtMs = nowMs
+    gateway.searchAtMs = nowMs + SEARCH_INTERVAL_MS
     const response = await this.#transport.probe(endpoint, PROBE)
     const store = response instanceof HttpResponse ? response.headers['flotilla-store'] : undefined
-    if (store !== undefined) gateway.identify(store)
+    if (store !== undefined) gateway.identify(store, nowMs)
     this.recordHealth(endpoint, store !== undefined)
   }
 }

@@ -4,20 +4,20 @@ import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/inde
 export interface CallRequest extends HttpRequest {
   /** The call is fastest at the gateway of this key's leader. */
   readonly routingKey?: string | undefined
-  /** A lease renewal never waits for other calls. */
+  /** A lease renewal or lock release never waits for other calls. Only a release has a routing key. */
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined
-  /** Set if an earlier attempt has an unknown outcome. */
-  readonly wasLost?: boolean | undefined
+  /** The number of earlier attempts with an unknown outcome. */
+  readonly lostAttempts?: number | undefined
 }
 
 /**
- * Calls share a request only within a lane. There is one for each traffic class, and one for long polls. A request fails
- * over as a whole, which divides the interactive class: reads are hedged, writes with an idempotency key may leave an
- * unresponsive gateway, and other writes may do neither. Large calls, and calls that have stalled once, are bulk.
+ * Calls share a request only within a lane. Reads are hedged, `keyed` writes may leave an unresponsive gateway, and
+ * other writes may do neither. `stalled` calls have been interrupted and may be again, whereas `bulk` calls are too
+ * large to send twice. A `release` follows leader hints, so it may wait at a hung gateway that a `renewal` avoids.
  */
-export type LaneName = 'control' | `interactive-${'read' | 'keyed' | 'write'}` | 'bulk' | 'poll'
+export type LaneName = 'renewal' | 'release' | 'poll' | 'read' | 'keyed' | 'write' | 'bulk' | 'stalled'
 
 const LARGE_BYTES = 64 * 1024
 
@@ -35,7 +35,7 @@ export class PendingCall {
   /** The last response after which the call was retried. */
   rejection: HttpResponse | undefined = undefined
   rejections = 0
-  lane: LaneName
+  interruptions: number
   wantsHint = false
   isSettled = false
   unsubscribe: (() => void) | undefined = undefined
@@ -46,21 +46,23 @@ export class PendingCall {
     this.bytes = request.path.length + (request.body?.length ?? 0)
     this.isRepeatable =
       !request.isWrite || request.isPoll === true || request.headers?.['idempotency-key'] !== undefined
-    this.lane = laneOf(this)
+    this.interruptions = request.lostAttempts ?? 0
     this.resolve = resolve
     this.reject = reject
+  }
+
+  get lane(): LaneName {
+    const { request } = this
+    if (request.isRenewal) return request.routingKey === undefined ? 'renewal' : 'release'
+    if (request.isPoll) return 'poll'
+    if (this.bytes > LARGE_BYTES) return 'bulk'
+    if (this.interruptions > 0) return 'stalled'
+    if (!request.isWrite) return 'read'
+    return this.isRepeatable ? 'keyed' : 'write'
   }
 
   /** When the call next needs attention. */
   get dueMs(): number {
     return this.retryAtMs ?? this.deadlineMs + (this.batch === undefined ? 0 : GRACE_MS)
   }
-}
-
-function laneOf({ request, bytes, isRepeatable }: PendingCall): LaneName {
-  if (request.isRenewal) return 'control'
-  if (request.isPoll) return 'poll'
-  if (bytes > LARGE_BYTES || request.wasLost) return 'bulk'
-  if (!request.isWrite) return 'interactive-read'
-  return isRepeatable ? 'interactive-keyed' : 'interactive-write'
 }

@@ -76,7 +76,8 @@ const CONNECTIONS_DEFAULT = 512
 const BROWSER_CONNECTIONS = 5
 /** With the grace period, the timeout allows for a new connection to a distant gateway. */
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
-const PROBE_HEDGE_MS = 1_000
+/** The longest wait before a readiness probe, or a read with a `firstEndpoint`, is hedged. */
+const EARLY_HEDGE_MS = 1_000
 
 export class HttpTransport {
   readonly wire: HttpWire
@@ -272,7 +273,7 @@ export class HttpTransport {
     if (trusted !== undefined && untried.includes(trusted)) return trusted
     // Leave half of the remaining time for the write itself.
     const untilMs = (this.#timers.nowMs() + deadlineMs) / 2
-    const hedgeMs = Math.min(PROBE_HEDGE_MS, this.#hedgeMs(request))
+    const hedgeMs = Math.min(EARLY_HEDGE_MS, this.#hedgeMs(request))
     const probes = await this.#read({ ...PROBE, signal: request.signal }, untried, untilMs, hedgeMs)
     const chosen = probes.findLast(isResponse)?.endpoint
     if (chosen !== undefined) this.#health.promote(chosen)
@@ -408,8 +409,9 @@ export class HttpTransport {
     return verdict
   }
 
-  #hedgeMs({ timeoutMs, urgentMs = timeoutMs }: HttpRequest): number {
-    return urgentMs / Math.max(HEDGE_SHARES, this.#health.order.length)
+  #hedgeMs({ timeoutMs, urgentMs = timeoutMs, firstEndpoint }: HttpRequest): number {
+    const shareMs = urgentMs / Math.max(HEDGE_SHARES, this.#health.order.length)
+    return firstEndpoint === undefined ? shareMs : Math.min(EARLY_HEDGE_MS, shareMs)
   }
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */

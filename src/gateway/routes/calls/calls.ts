@@ -10,12 +10,12 @@ import { isDataRoute } from '../../fast-path/hot-routes.ts'
 import { bodyCost } from '../../http/body.ts'
 import { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
-import { printable } from '../../http/served-headers.ts'
 import { BATCH_BODY_BYTES_MAX } from '../../limits.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { rejectConditions } from '../kv/conditions.ts'
 import { timeout } from '../kv/parameters.ts'
 import { CallAdapter } from './call-adapter.ts'
+import { uniqueStoreName } from './leader-hint.ts'
 import { ResultStream } from './result-stream.ts'
 
 const HOLD_MS_MIN = 100
@@ -74,7 +74,8 @@ async function runCalls(
   const body =
     exchange.takeBody(BATCH_BODY_BYTES_MAX) ?? (await exchange.readBody(BATCH_BODY_BYTES_MAX, 'BATCH_TOO_LARGE'))
   if (body.every((byte) => byte === 0)) {
-    if (isReady()) exchange.header('Flotilla-Store', printable(exchange.services.storeId))
+    const { storeId, incarnation } = exchange.services
+    if (isReady()) exchange.header('Flotilla-Store', uniqueStoreName(storeId, incarnation))
     return exchange.sendEmpty(204)
   }
   const { calls, holdMs } = parseCalls(decodeDocument(body, 'msgpack'))

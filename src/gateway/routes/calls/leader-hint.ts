@@ -2,9 +2,15 @@
 import type { LeaderHint } from '../../../protocol/calls/index.ts'
 import { commonSpan } from '../../../protocol/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { printable } from '../../http/served-headers.ts'
 
 /** Bounds the client's table. Truncation keeps ranges disjoint, and misroutes only keys that share this many bytes. */
 const BOUND_BYTES_MAX = 256
+
+/** Store ids and cluster names recur in other clusters, whereas an incarnation is random. */
+export function uniqueStoreName(id: string, incarnation: string): string {
+  return printable(`${id}/${incarnation}`)
+}
 
 export function leaderHintOf({ routingKey, grant, services }: Exchange): LeaderHint | undefined {
   if (routingKey === undefined) return undefined
@@ -16,5 +22,7 @@ export function leaderHintOf({ routingKey, grant, services }: Exchange): LeaderH
   if (range === undefined) return undefined
   const start = range.start.slice(0, BOUND_BYTES_MAX)
   const end = range.end?.slice(0, BOUND_BYTES_MAX)
-  return start === end ? undefined : { store: services.storeId, leader: cached.leader, start, end }
+  const store = uniqueStoreName(services.storeId, services.incarnation)
+  const leader = uniqueStoreName(cached.leader.id, cached.leader.incarnation)
+  return start === end ? undefined : { store, leader, start, end }
 }
