@@ -96,7 +96,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     new Promise((resolve) => {
       clock.soon(resolve)
     })
-  const location = locationOf(options, pause)
+  const location = locationOf(options)
   if (options.hasLog === true && location.corruption.lostEngine === undefined && (await location.isEmpty()))
     location.corruption.loseEngine('the files of the data engine are gone')
   location.scrubber.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
@@ -150,7 +150,7 @@ async function recoverEngine(location: EngineLocation, neverHadLog: boolean, pau
   throw new Error('unreachable: the last attempt returns or throws')
 }
 
-function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
+function locationOf(options: DataStoreOptions): EngineLocation {
   const { engine, clock, startupCheckBytes = STARTUP_CHECK_BYTES_DEFAULT } = options
   switch (engine.kind) {
     case 'classic-level': {
@@ -193,7 +193,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
         ...withRecordScrubber(clock, () =>
           files.open(() => openSalvaged({ directory, files, open, startupCheckBytes, logger: options.logger })),
         ),
-        runnerOn: (kv) => new InlineRunner(kv, staging, pause, new WorkerTasks()),
+        runnerOn: (kv) => new InlineRunner(kv, staging, clock, new WorkerTasks()),
       }
     }
     case 'memory': {
@@ -212,7 +212,7 @@ function locationOf(options: DataStoreOptions, pause: Pause): EngineLocation {
           recordHoles(disk, corruption)
           return new MemoryKvStore(disk)
         }),
-        runnerOn: (kv) => new InlineRunner(kv, staging, pause),
+        runnerOn: (kv) => new InlineRunner(kv, staging, clock),
       }
     }
   }

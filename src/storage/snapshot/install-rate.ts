@@ -1,10 +1,11 @@
 /**
- * The write rate that a store's snapshot installations share. The main thread sets it, and the workers read it and count
- * their batches.
+ * Paces the installation and deletion of ranges, to leave disk and CPU capacity for requests. A store's installations share
+ * one write rate. The main thread sets it, and the installing threads read it and count their batches.
  */
+import type { Pause } from './range-changer.ts'
 
 /** Limits the batch time that counts towards a pause, because a slow batch has mostly waited for the disk. */
-export const BATCH_MS_MAX = 50
+const BATCH_MS_MAX = 50
 /** A replica applies nothing during its installation, so pauses are limited to this multiple of the work. */
 const PAUSE_RATIO_MAX = 3
 const KIB = 1024
@@ -12,6 +13,12 @@ const KIB = 1024
 const KIB_PER_SECOND = 0
 const INSTALLATIONS = 1
 const BATCHES = 2
+
+export interface Sleeper {
+  nowMs(): number
+  /** Also called with 0, after a batch that needs no pause. */
+  sleep(delayMs: number): Promise<void> | undefined
+}
 
 export class InstallRate {
   readonly memory: SharedArrayBuffer
@@ -55,5 +62,28 @@ export class InstallRate {
     if (bytesPerSecond === 0) return 0
     const dueMs = (Atomics.load(this.#cells, INSTALLATIONS) * bytes * 1000) / bytesPerSecond
     return Math.max(0, Math.min(dueMs - workedMs, PAUSE_RATIO_MAX * Math.min(BATCH_MS_MAX, workedMs)))
+  }
+}
+
+export function installationPause(sleeper: Sleeper, rate: InstallRate): Pause {
+  return pauseFor(sleeper, (workedMs, bytes) => {
+    rate.countBatch()
+    return rate.pauseMs(workedMs, bytes)
+  })
+}
+
+/** Deleting a replica is never urgent, so it pauses for about as long as it works. */
+export function deletionPause(sleeper: Sleeper): Pause {
+  return pauseFor(sleeper, (workedMs) => Math.min(BATCH_MS_MAX, workedMs))
+}
+
+function pauseFor(sleeper: Sleeper, pauseMs: (workedMs: number, bytes: number) => number): Pause {
+  let sinceMs = sleeper.nowMs()
+  return async (bytes = 0) => {
+    const nowMs = sleeper.nowMs()
+    const delayMs = Math.floor(pauseMs(nowMs - sinceMs, bytes))
+    // A late timer counts as work, which shortens the next pause of an installation.
+    sinceMs = nowMs + delayMs
+    await sleeper.sleep(delayMs)
   }
 }

@@ -3,6 +3,7 @@
  * `InlineRunner` serves single-threaded engines. The caller writes the recovery markers first.
  */
 
+import type { Clock } from '../../base/index.ts'
 import { type ChunkEncoding, type EncodedChunk, encodeRecords } from '../../chunks/index.ts'
 import type { BulkWork, KeyRange, SnapshotExport } from '../data-store.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
@@ -10,7 +11,8 @@ import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { InlineExport } from './inline-export.ts'
-import { type Destruction, destroyRange, installRange, type Pause } from './range-changer.ts'
+import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
+import { type Destruction, destroyRange, installRange } from './range-changer.ts'
 import type { Staging } from './staging.ts'
 import type { WorkerTasks } from './worker-tasks.ts'
 
@@ -28,17 +30,21 @@ export interface SnapshotRunner extends BulkWork {
 export class InlineRunner implements SnapshotRunner {
   readonly #kv: ChecksummedKvStore
   readonly #staging: Staging
-  readonly #pause: Pause
+  readonly #sleeper: Sleeper
   readonly #workers: WorkerTasks | undefined
   readonly #exports = new Set<InlineExport>()
-  installedBatches = 0
+  readonly #installRate = new InstallRate()
 
   /** With `workers`, backup chunks are encoded off the main thread. */
-  constructor(kv: ChecksummedKvStore, staging: Staging, pause: Pause, workers?: WorkerTasks) {
+  constructor(kv: ChecksummedKvStore, staging: Staging, clock: Clock, workers?: WorkerTasks) {
     this.#workers = workers
     this.#kv = kv
     this.#staging = staging
-    this.#pause = pause
+    this.#sleeper = {
+      nowMs: () => clock.nowMs(),
+      // Work on the main thread yields after every batch.
+      sleep: (delayMs) => new Promise((resolve) => (delayMs > 0 ? clock.after(delayMs, resolve) : clock.soon(resolve))),
+    }
   }
 
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport {
@@ -49,16 +55,14 @@ export class InlineRunner implements SnapshotRunner {
 
   async install(group: GroupId, links: readonly number[], marker: InstallMarker): Promise<readonly number[]> {
     const sequence = new BatchSequence(group, links)
-    await installRange(this.#kv, this.#staging, group, sequence, marker, (bytes) => {
-      this.installedBatches++
-      return this.#pause(bytes)
-    })
+    const pause = installationPause(this.#sleeper, this.#installRate)
+    await this.#installRate.share(() => installRange(this.#kv, this.#staging, group, sequence, marker, pause))
     return sequence.numbers
   }
 
   async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
     const sequence = new BatchSequence(group, links)
-    await destroyRange(this.#kv, group, sequence, destruction, this.#pause)
+    await destroyRange(this.#kv, group, sequence, destruction, deletionPause(this.#sleeper))
     return sequence.numbers
   }
 
@@ -66,8 +70,13 @@ export class InlineRunner implements SnapshotRunner {
     return this.#workers?.encode(records, encoding) ?? encodeRecords(records, encoding)
   }
 
-  /** Inline work yields to the event loop after every batch instead. */
-  setInstallRate(): void {}
+  get installedBatches(): number {
+    return this.#installRate.batches
+  }
+
+  setInstallRate(bytesPerSecond: number): void {
+    this.#installRate.set(bytesPerSecond)
+  }
 
   async close(): Promise<void> {
     await Promise.all([...this.#exports].map((run) => run.end()))

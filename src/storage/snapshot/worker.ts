@@ -14,8 +14,8 @@ import { LevelKvStore } from '../engines/level/index.ts'
 import { BatchSequence } from '../integrity/batch-sequence.ts'
 import { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import type { KvStore } from '../kv-store.ts'
-import { BATCH_MS_MAX, InstallRate } from './install-rate.ts'
-import { destroyRange, installRange, type Pause } from './range-changer.ts'
+import { deletionPause, InstallRate, installationPause, type Sleeper } from './install-rate.ts'
+import { destroyRange, installRange } from './range-changer.ts'
 import { RangeExporter } from './range-exporter.ts'
 import { FileStaging } from './staging.ts'
 import {
@@ -31,16 +31,9 @@ import {
   type WorkerDatabase,
 } from './worker-protocol.ts'
 
-/** Pauses after each batch, to leave disk and CPU capacity for requests. */
-function pauseFor(pauseMs: (workedMs: number, bytes: number) => number): Pause {
-  let sinceMs = performance.now()
-  return async (bytes = 0) => {
-    const nowMs = performance.now()
-    const delayMs = pauseMs(nowMs - sinceMs, bytes)
-    // A late timer counts as work, which shortens the next pause of an installation.
-    sinceMs = delayMs >= 1 ? nowMs + delayMs : nowMs
-    if (delayMs >= 1) await delay(delayMs)
-  }
+const SLEEPER: Sleeper = {
+  nowMs: () => performance.now(),
+  sleep: (delayMs) => (delayMs > 0 ? delay(delayMs) : undefined),
 }
 
 /** Shows that the thread has started and loaded its modules. */
@@ -86,10 +79,7 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
   return await attempt('install a snapshot', task.database, async (kv) => {
     const sequence = new BatchSequence(task.group, task.links)
     const rate = new InstallRate(task.rate)
-    const pause = pauseFor((workedMs, bytes) => {
-      rate.countBatch()
-      return rate.pauseMs(workedMs, bytes)
-    })
+    const pause = installationPause(SLEEPER, rate)
     await installRange(kv, staging, task.group, sequence, task.marker, pause, () => rate.isIdle)
     return sequence.numbers
   })
@@ -98,9 +88,7 @@ export async function installSnapshot(task: InstallTask): Promise<TaskOutcome> {
 export async function destroyGroup(task: DestroyTask): Promise<TaskOutcome> {
   return await attempt('delete the data of a group', task.database, async (kv) => {
     const sequence = new BatchSequence(task.group, task.links)
-    // Deleting a replica is never urgent.
-    const pause = pauseFor((workedMs) => Math.min(BATCH_MS_MAX, workedMs))
-    await destroyRange(kv, task.group, sequence, task.destruction, pause)
+    await destroyRange(kv, task.group, sequence, task.destruction, deletionPause(SLEEPER))
     return sequence.numbers
   })
 }

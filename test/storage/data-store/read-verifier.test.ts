@@ -65,6 +65,21 @@ test('a verified block is not read again in a store of ten gigabytes', async (t)
   assert.equal(open.mock.callCount(), tables.length)
 })
 
+test('a get passes the check of a long range, which still finds a defect in its last block', async (t) => {
+  const { directory, table, file } = await writeTable()
+  const content = await fs.readFile(file)
+  content[content.lastIndexOf('vvvvvvvv')] = 0
+  await fs.writeFile(file, content)
+  const links = new TableLinks(directory)
+  t.mock.method(links, 'fileOf', () => file)
+  const onDefect = t.mock.fn()
+  const verify = new ReadVerifier([table], links, onDefect).begin() ?? assert.fail('nothing to verify')
+  const scan = assert.rejects(verify([{ start: keyOf(0), end: '~' }]), { code: 'DAMAGED' })
+  await verify([{ start: keyOf(200), end: `${keyOf(200)}\0` }])
+  assert.equal(onDefect.mock.callCount(), 0, 'the get waited for the whole range')
+  await scan
+})
+
 test('the manifest reports each added or deleted table once', async () => {
   const { directory, table } = await writeTable()
   const db = new ClassicLevel(directory, { compression: false })

@@ -14,6 +14,8 @@ import type { IndexEntry, TableIndex } from './table-index.ts'
 import type { TableLinks } from './table-links.ts'
 
 const CONCURRENT_CHECKS = 4
+/** A long check, as for a Raft snapshot, gives up its lane after this many blocks, so that gets do not wait for its end. */
+const STEP_BLOCKS = 16
 /** Enough for about 20 GB of tables with short keys. Beyond that, a read may have to load an index again. */
 const INDEX_CACHE_BYTES = 32 * 1024 * 1024
 
@@ -105,9 +107,11 @@ export class ReadVerifier {
       }
     }
     const unchecked = [...touched].filter(([entry, spans]) => this.#needsCheck(entry, spans))
-    await Promise.all(
-      unchecked.map(([entry, spans]) => this.#lanes.run(() => this.#check(entry, spans), entry.table.number)),
-    )
+    const step = ([entry, spans]: [Unverified, Span[]]): Promise<boolean> =>
+      this.#lanes.run(() => this.#check(entry, spans), entry.table.number)
+    const unfinished = await Promise.all(unchecked.map(step))
+    // One step at a time, which leaves the other lanes free.
+    for (const [i, check] of unchecked.entries()) while (unfinished[i]) unfinished[i] = await step(check)
     for (const [{ table, defects, isCompacted }, spans] of touched) {
       if (defects.some((defect) => isCompacted || spans.some((span) => affects(defect, span))))
         throw new DataStoreError('DAMAGED', `the file ${nameOf(table)} has a part that fails its checksum`)
@@ -129,14 +133,15 @@ export class ReadVerifier {
     return index === undefined ? entry.checked?.includes(0) !== false : uncheckedBlocks(entry, index, spans).length > 0
   }
 
-  async #check(entry: Unverified, spans: readonly Span[]): Promise<void> {
-    if (!this.#needsCheck(entry, spans)) return
+  /** Checks one step, and returns whether another is needed. */
+  async #check(entry: Unverified, spans: readonly Span[]): Promise<boolean> {
+    if (!this.#needsCheck(entry, spans)) return false
     const { table } = entry
     let index = this.#indexes.get(entry)
     let blocks: number[] = []
     const select = (all: TableIndex): IndexEntry[] => {
       index = all
-      blocks = uncheckedBlocks(entry, all, spans)
+      blocks = uncheckedBlocks(entry, all, spans).slice(0, STEP_BLOCKS)
       return blocks.map((block) => all.entry(block))
     }
     const options = { index, select, skipsFilter: entry.checked !== undefined, stepBytes: URGENT_STEP_BYTES }
@@ -145,10 +150,11 @@ export class ReadVerifier {
       throw new DataStoreError('IO_ERROR', `${this.#links.fileOf(table)} was deleted while in use`)
     entry.defects = [...entry.defects, ...defects]
     if (defects.length > 0) this.#onDefect(table)
-    if (index === undefined) return
+    if (index === undefined) return false
     entry.checked ??= new Uint8Array(index.length)
     for (const block of blocks) entry.checked[block] = 1
     this.#cache(entry, index)
+    return blocks.length === STEP_BLOCKS
   }
 
   #cache(entry: Unverified, index: TableIndex): void {
