@@ -36,7 +36,10 @@ export interface TableScrubberOptions {
 
 /** The relative cost of a table's first check, which also verifies its records. */
 const RECORDS_WEIGHT = 4
-/** Timer lateness indicates load. The next pause is extended by this multiple of it. */
+/**
+ * Timer lateness indicates load, and extends the next pause by this multiple. A pause at most doubles, because a busy store
+ * would otherwise never complete a pass.
+ */
 const LATENESS_FACTOR = 16
 /** Normal timer lateness. */
 const TIMER_MS = 1
@@ -307,7 +310,8 @@ export class TableScrubber implements Scrubber {
     const { clock } = this.#options
     // Do not pause while urgent work is waiting.
     if (weight > 0 && this.#urgent.size === 0 && this.#compacted.size === 0 && this.#examined.length === 0) {
-      const pauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond) + LATENESS_FACTOR * this.#lateMs
+      const idlePauseMs = (1000 * weight * bytes) / Math.max(1, this.#bytesPerSecond)
+      const pauseMs = idlePauseMs + Math.min(idlePauseMs, LATENESS_FACTOR * this.#lateMs)
       const dueMs = clock.nowMs() + pauseMs + TIMER_MS
       await this.#sleep(pauseMs)
       this.#lateMs += (Math.max(0, clock.nowMs() - dueMs) - this.#lateMs) * LATENESS_NEWEST
