@@ -141,7 +141,7 @@ export class Round {
         // Another copy of the poll has this grant, and its response may have reached the caller.
         this.#cleared.delete(waiter)
         waiter.mayHold = true
-        waiter.endPoll(this.#context.clock.nowMs())
+        if (waiter.open === open) waiter.endPoll(this.#context.clock.nowMs())
       }
     }
     return true
