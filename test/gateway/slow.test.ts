@@ -6,7 +6,7 @@ import { whereTimeWent } from '../../src/gateway/http/slow-summary.ts'
 import { parseTarget } from '../../src/gateway/http/target.ts'
 import type { SlowRequest } from '../../src/gateway/index.ts'
 import type { CallAccount } from '../../src/router/index.ts'
-import { startHarness } from './harness.ts'
+import { realClock, startHarness } from './harness.ts'
 
 const CALL: CallAccount = {
   startedMs: 1_010,
@@ -78,9 +78,12 @@ test('each phase has a summary that names where the time went', () => {
 test('records only data requests at or above the threshold', async (t) => {
   const taken: SlowRequest[] = []
   const slow = { afterMs: 60, keepsKeys: false, take: (request: SlowRequest) => void taken.push(request) }
-  const h = await startHarness(t, { slow })
+  let nowMs = 0
+  const h = await startHarness(t, { slow, clock: { ...realClock, nowMs: () => nowMs } })
   await h.ask('/kv/a', { method: 'PUT', body: 'x' })
-  h.router.before = () => new Promise((resolve) => setTimeout(resolve, 80))
+  h.router.before = async () => {
+    nowMs += slow.afterMs
+  }
   await h.ask('/admin/shards')
   assert.deepEqual(taken, [])
   await h.ask('/kv/a')
