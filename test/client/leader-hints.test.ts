@@ -195,6 +195,14 @@ scenario("a read with a long timeout leaves its leader's hung gateway after a se
   await read
 })
 
+scenario('only the first hedge of a slow read is early', async (gateways, client) => {
+  for (const host of ['a', 'b']) gateways.faults.set(host, 'hung')
+  const read = client.get('b', { timeout: 30_000 })
+  await delay(6_500)
+  assert.deepEqual(gateways.requests, ['b1', 'a1'])
+  await read
+})
+
 scenario('a sparse caller sends no probes', async (gateways, client) => {
   for (let i = 0; i < 5; i++) {
     await delay(2_100)

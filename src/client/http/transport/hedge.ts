@@ -13,6 +13,7 @@ export function hedge<Result>(
   delayMs: number,
   attempt: (endpoint: string, controller: Cancellation) => Promise<Result>,
   isAccepted: (result: Result) => boolean,
+  firstDelayMs = delayMs,
 ): Promise<Result[]> {
   const untried = [...endpoints]
   const pending = new Set<Cancellation>()
@@ -43,7 +44,7 @@ export function hedge<Result>(
           stop()
           reject(error)
         })
-      if (untried.length > 0) timer = timers.after(delayMs, startNext)
+      if (untried.length > 0) timer = timers.after(endpoint === endpoints[0] ? firstDelayMs : delayMs, startNext)
     }
     startNext()
   })

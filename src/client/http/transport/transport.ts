@@ -193,6 +193,7 @@ export class HttpTransport {
       hedgeMs,
       (endpoint, controller) => this.#exchange(endpoint, request, deadlineMs, controller),
       (attempt) => ['served', 'undecided'].includes(this.#record(request, attempt)),
+      request.firstEndpoint === undefined ? hedgeMs : Math.min(EARLY_HEDGE_MS, hedgeMs),
     )
   }
 
@@ -409,9 +410,8 @@ export class HttpTransport {
     return verdict
   }
 
-  #hedgeMs({ timeoutMs, urgentMs = timeoutMs, firstEndpoint }: HttpRequest): number {
-    const shareMs = urgentMs / Math.max(HEDGE_SHARES, this.#health.order.length)
-    return firstEndpoint === undefined ? shareMs : Math.min(EARLY_HEDGE_MS, shareMs)
+  #hedgeMs({ timeoutMs, urgentMs = timeoutMs }: HttpRequest): number {
+    return urgentMs / Math.max(HEDGE_SHARES, this.#health.order.length)
   }
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
