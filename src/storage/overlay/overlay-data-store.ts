@@ -462,6 +462,7 @@ export class OverlayDataStore implements DataStore {
   }
 
   async close(): Promise<void> {
+    this.#parts.runner.setInstallRate(Number.POSITIVE_INFINITY)
     this.#tombstones.stop()
     this.#reclaimer.stop()
     try {

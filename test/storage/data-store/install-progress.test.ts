@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { encodeRecord } from '../../../src/machine/kv/record.ts'
+import { MemoryDisk } from '../../../src/storage/index.ts'
 import { testClock } from './clock.ts'
 import { bytes, type EngineUnderTest, engines, openStore } from './support.ts'
 
@@ -32,6 +33,14 @@ for (const engine of engines.filter(({ name }) => name === 'memory' || name === 
     assert.ok(target.bulk.installedBatches >= Math.ceil(MIB_INSTALLED / 4), String(target.bulk.installedBatches))
   })
 }
+
+test('closing the store lifts the limit on installations', async (t) => {
+  const store = await openStore({ kind: 'memory', disk: new MemoryDisk() })
+  const setRate = t.mock.method(store.bulk, 'setInstallRate')
+  const closed = store.close()
+  assert.deepEqual(setRate.mock.calls[0]?.arguments, [Number.POSITIVE_INFINITY])
+  await closed
+})
 
 for (const [bytesPerSecond, pauses] of [
   [40 * MIB, new Array(MIB_INSTALLED).fill(15)],
