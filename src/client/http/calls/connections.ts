@@ -1,7 +1,7 @@
 /**
  * Divides a client's connections. An ordinary request keeps its connection until its slowest call ends. Two connections
- * are reserved for when such requests have stalled: one for new calls, and one for the slow lane. The gateway holds a
- * request on these only briefly, and then interrupts its calls.
+ * are reserved for when such requests have stalled: one for new calls, and one for the stalled lane. The gateway holds
+ * a request on these only briefly, and then interrupts its calls.
  *
  * Long polls may use half of the other connections. Beyond that, the oldest request is interrupted, and its polls share
  * the next one with the new polls.
@@ -32,16 +32,21 @@ export class Connections {
 
   /** The time from which the lane can have a connection, unless a request completes before. */
   availableAtMs(lane: LaneName): number {
-    if (lane === 'renewal') return NOW
+    if (isControl(lane)) return NOW
     if (lane === 'poll') return (this.displacedPolls?.startedMs ?? NOW) + POLL_AGE_MS
     const limit = this.#limit
     if (this.#ordinary.size + this.#reserved.size >= limit) return NEVER
     if (this.#hasOrdinary) return NOW
     // These cannot be interrupted, so they leave the last connection to the others.
     if (!isInterruptible(lane)) return this.#ordinary.size < limit - 1 ? NOW : NEVER
-    if (lane === 'slow' && [...this.#reserved.values()].includes(lane)) return NEVER
+    if (lane === 'stalled' && [...this.#reserved.values()].includes(lane)) return NEVER
     const [oldest] = this.#ordinary
     return (oldest?.startedMs ?? NOW) + STALLED_MS
+  }
+
+  /** Whether the lane may send two requests instead of one. */
+  hasSpare(lane: LaneName): boolean {
+    return lane !== 'poll' && !isControl(lane) && this.#ordinary.size + 1 < this.#limit - RESERVED
   }
 
   /** The request that has to end before further polls can be sent. */
@@ -59,7 +64,7 @@ export class Connections {
   add(lane: LaneName, batch: CallBatch): void {
     if (batch.holdMs !== undefined) this.#reserved.set(batch, lane)
     else if (lane === 'poll') this.#polls.add(batch)
-    else if (lane !== 'renewal') this.#ordinary.add(batch)
+    else if (!isControl(lane)) this.#ordinary.add(batch)
   }
 
   delete(batch: CallBatch): void {
@@ -75,6 +80,10 @@ export class Connections {
   }
 }
 
+function isControl(lane: LaneName): boolean {
+  return lane === 'renewal' || lane === 'release'
+}
+
 function isInterruptible(lane: LaneName): boolean {
-  return lane === 'read' || lane === 'keyed' || lane === 'slow'
+  return lane === 'read' || lane === 'keyed' || lane === 'stalled'
 }

@@ -2,7 +2,9 @@
 import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/index.ts'
 
 export interface CallRequest extends HttpRequest {
-  /** A lease renewal never waits for other calls. */
+  /** The call is fastest at the gateway of this key's leader. */
+  readonly routingKey?: string | undefined
+  /** A lease renewal or lock release never waits for other calls. Only a release has a routing key. */
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined
@@ -12,9 +14,10 @@ export interface CallRequest extends HttpRequest {
 
 /**
  * Calls share a request only within a lane. Reads are hedged, `keyed` writes may leave an unresponsive gateway, and
- * other writes may do neither. `slow` holds the calls that have stalled once.
+ * other writes may do neither. `stalled` calls have been interrupted and may be again, whereas `bulk` calls are too
+ * large to send twice. A `release` follows leader hints, so it may wait at a hung gateway that a `renewal` avoids.
  */
-export type LaneName = 'renewal' | 'poll' | 'read' | 'keyed' | 'write' | 'large' | 'slow'
+export type LaneName = 'renewal' | 'release' | 'poll' | 'read' | 'keyed' | 'write' | 'bulk' | 'stalled'
 
 const LARGE_BYTES = 64 * 1024
 
@@ -33,6 +36,7 @@ export class PendingCall {
   rejection: HttpResponse | undefined = undefined
   rejections = 0
   interruptions: number
+  wantsHint = false
   isSettled = false
   unsubscribe: (() => void) | undefined = undefined
 
@@ -48,11 +52,12 @@ export class PendingCall {
   }
 
   get lane(): LaneName {
-    if (this.request.isRenewal === true) return 'renewal'
-    if (this.request.isPoll === true) return 'poll'
-    if (this.bytes > LARGE_BYTES) return 'large'
-    if (this.interruptions > 0) return 'slow'
-    if (!this.request.isWrite) return 'read'
+    const { request } = this
+    if (request.isRenewal) return request.routingKey === undefined ? 'renewal' : 'release'
+    if (request.isPoll) return 'poll'
+    if (this.bytes > LARGE_BYTES) return 'bulk'
+    if (this.interruptions > 0) return 'stalled'
+    if (!request.isWrite) return 'read'
     return this.isRepeatable ? 'keyed' : 'write'
   }
 
