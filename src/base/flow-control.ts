@@ -25,8 +25,6 @@ export const FLOW = {
   shardWindowBytes: LIMITS.uncommittedBytesMax / 4,
   /** The large stored values that the writes in flight read, per store. */
   readWindowBytes: 8 * LIMITS.valueBytesMax,
-  /** The multiple of both windows that the decisions of transactions may fill. */
-  decisionHeadroom: 1.5,
   /** The cost of a shard's waiting writes. Each costs its command and the overhead. */
   waitingBytesMax: LIMITS.uncommittedBytesMax,
   writeOverheadBytes: 512,
@@ -42,7 +40,7 @@ export const FLOW = {
 
 /** Checks the relations that the derivations do not ensure. A store calls it when it starts. */
 export function assertFlowLimits(): void {
-  const proposedBytes = FLOW.decisionHeadroom * FLOW.shardWindowBytes + LIMITS.batchBytesMax
+  const proposedBytes = FLOW.shardWindowBytes + LIMITS.batchBytesMax
   const replyBytes = FLOW.headroom.interactive * FLOW.callerBacklogBytes + LIMITS.answerValuesBytesMax
   assert(proposedBytes <= LIMITS.uncommittedBytesMax, 'Raft must accept a full window and one more batch')
   assert(replyBytes <= LIMITS.destinationQueueBytesMax, 'the transport must hold a full backlog and one more reply')

@@ -285,12 +285,16 @@ test('a write is charged again after a lock wait', () =>
     assert.notEqual(call.charge, undefined)
   }))
 
-test('decisions pass a backlog within their own limit, and prepares do not', () => {
-  const { admitted, write, writeMany } = setUp()
+test('decisions pass a backlog of prepares without starving it', () => {
+  const { admitted, write, writeMany, answer } = setUp()
   const shard = leader()
   writeMany(10, shard, step(FORMAT_PREPARE))
-  writeMany(10, shard, step(FORMAT_DECIDE))
-  assert.equal(admitted.length, WINDOW_WRITES + 2)
+  const decisions = writeMany(10, shard, step(FORMAT_DECIDE))
+  for (let i = 0; i < 4; i++) answer(i)
+  assert.deepEqual(
+    admitted.slice(WINDOW_WRITES).map((call) => decisions.includes(call)),
+    [false, true, false, true],
+  )
   const calls = [{ tokenName: 'a' }, step(FORMAT_PREPARE, 9), step(FORMAT_DECIDE, 9)].map((each) => write(shard, each))
   assert.deepEqual(
     inTurns(calls).map((call) => calls.indexOf(call)),

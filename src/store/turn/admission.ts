@@ -166,13 +166,12 @@ export class Admission implements AdmissionObserver {
   }
 
   #tryCharge({ call, replica, shard, command, storedBytes }: Write, nowMs: number): boolean {
-    const factor = isDecision(command) ? FLOW.decisionHeadroom : 1
-    const mayRead = !this.#options.data.overFull && this.#readWindow.amount < factor * FLOW.readWindowBytes
+    const mayRead = !this.#options.data.overFull && this.#readWindow.amount < FLOW.readWindowBytes
     if (isBulk(storedBytes) && !mayRead) return false
     if (isBulk(command.length)) {
       // Raft's count includes the entries of writes that have timed out.
       const bytes = shard.unproposed.amount + replica.raft.status().uncommittedBytes
-      if (bytes >= factor * FLOW.shardWindowBytes) return false
+      if (bytes >= FLOW.shardWindowBytes) return false
       charge(call, shard.unproposed, command.length)
     }
     if (isBulk(storedBytes)) {
