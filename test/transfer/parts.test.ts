@@ -14,6 +14,7 @@ import { isUserKey, keyAfter } from '../../tools/transfer/keys.ts'
 import { sentenceOf } from '../../tools/transfer/mirror/mirror-report.ts'
 import { keyDigest, TargetGuard } from '../../tools/transfer/mirror/target-guard.ts'
 import { planWrite, type TargetEntry } from '../../tools/transfer/plan.ts'
+import { withVirtualTime } from '../store/virtual-time.ts'
 
 const ALL = { start: '', end: undefined }
 
@@ -129,43 +130,44 @@ test('an oversized batch is halved, and each key is processed once and in order'
   await assert.rejects(inParts(keys, 10, never), /too much/)
 })
 
-test('the guard settles when its own write was attributed to the previous process', async (t) => {
-  const range = { start: '', end: undefined }
-  const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
-  let connections = 0
-  const client = {
-    send: () => Promise.reject(new CliError(EXIT.failed, 'ROUTE_NOT_FOUND', 'an older gateway')),
-    async *events(_path: string, _after: string | undefined, signal: AbortSignal) {
-      if (connections++ === 0) yield { type: 'put', data: '{"key":"k","revision":5}' }
-      yield { id: tokenAt(5), type: 'progress', data: '{}' }
-      await once(signal, 'abort')
-    },
-  }
-  const context = {
-    clock: {
-      nowMs: () => performance.now() * 100,
-      after: (delayMs: number, done: () => void) => setTimeout(done, delayMs / 100),
-    },
-  }
-  const target = {
-    name: 'target',
-    session: { client, context },
-    interrupted() {},
-    markReachable() {},
-  } as unknown as ClusterConnection
-  const doubted: string[] = []
-  const guard = new TargetGuard({ target, span: range, onStale: (key) => doubted.push(key) })
-  t.after(() => guard.close())
-  await guard.resume(tokenAt(1), [keyDigest('k')])
-  assert.deepEqual(doubted, ['k'])
-  guard.wrote(
-    [{ kind: 'put', key: 'k', value: Buffer.from('x'), condition: { kind: 'absent' } }],
-    [{ ok: true, revision: 5 }],
-  )
-  await guard.settle()
-  assert.ok(guard.isSettled)
-  assert.ok(connections > 1)
-})
+test('the guard settles when its own write was attributed to the previous process', () =>
+  withVirtualTime(1, async () => {
+    const range = { start: '', end: undefined }
+    const tokenAt = (revision: number): string => encodeToken(range, [{ start: '', revision }])
+    let connections = 0
+    const client = {
+      send: () => Promise.reject(new CliError(EXIT.failed, 'ROUTE_NOT_FOUND', 'an older gateway')),
+      async *events(_path: string, _after: string | undefined, signal: AbortSignal) {
+        if (connections++ === 0) yield { type: 'put', data: '{"key":"k","revision":5}' }
+        yield { id: tokenAt(5), type: 'progress', data: '{}' }
+        await once(signal, 'abort')
+      },
+    }
+    const context = {
+      clock: {
+        nowMs: () => performance.now(),
+        after: (delayMs: number, done: () => void) => setTimeout(done, delayMs),
+      },
+    }
+    const target = {
+      name: 'target',
+      session: { client, context },
+      interrupted() {},
+      markReachable() {},
+    } as unknown as ClusterConnection
+    const doubted: string[] = []
+    const guard = new TargetGuard({ target, span: range, onStale: (key) => doubted.push(key) })
+    await guard.resume(tokenAt(1), [keyDigest('k')])
+    assert.deepEqual(doubted, ['k'])
+    guard.wrote(
+      [{ kind: 'put', key: 'k', value: Buffer.from('x'), condition: { kind: 'absent' } }],
+      [{ ok: true, revision: 5 }],
+    )
+    await guard.settle()
+    assert.ok(guard.isSettled)
+    assert.ok(connections > 1)
+    guard.close()
+  }))
 
 test('the terminal report is one line', () => {
   const line = { at: '2026-01-31T12:00:05.000Z', copied: 10, differed: 2, changes: 3, caughtUpTo: null } as const
