@@ -130,11 +130,12 @@ export class Movements {
     const rate = this.#histories.get(key)?.rate.at(wallMs, busySinceMs)
     const replicasLeft = backlog.replicas + copies.length
     const bytesLeft = backlog.bytes + copyingBytes
-    const copySeconds =
-      rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
+    // The rate omits the progress of running copies, so it is far too low while they hold most of the bytes.
+    const isMeasured = rate !== undefined && !isSmall(rate) && 2 * rate.bytes >= copyingBytes
+    const copySeconds = isMeasured ? copyingBytes / rate.bytesPerSecond : (wallMs - busySinceMs) / 1000
     const stall = unreachableLimit(copies, index)
     const flows = flowsOf(copies, copySeconds, index)
-    const floor = subject.kind === 'rebalance' || rate === undefined ? null : floorLimit(flows, inputs)
+    const floor = subject.kind === 'rebalance' || !isMeasured ? null : repairRateLimit(flows, inputs)
     const isPredictable = rate !== undefined && stall === null && backlog.obstacle === undefined
     return {
       ...subject,
@@ -206,7 +207,7 @@ function bandwidthLimit(flows: readonly Flow[], { snapshotBytesPerSecond }: Move
 }
 
 /** Finds a store that its requests hold at the repair rate. An idle store is not paced, whatever its rate. */
-function floorLimit(flows: readonly Flow[], { repairBytesPerSecond, index }: MovementInputs): Movement['limit'] {
+function repairRateLimit(flows: readonly Flow[], { repairBytesPerSecond, index }: MovementInputs): Movement['limit'] {
   const flow = flows.find(({ store, bytesPerSecond }) => {
     const ratio = bytesPerSecond / repairBytesPerSecond
     const isLoaded = (index.store(store)?.planned.ops ?? 0) >= LOADED_OPS_PER_SECOND
