@@ -12,6 +12,9 @@ import { idempotencyKeyOf } from '../kv/idempotency.ts'
 
 /** However short a block is, it can expand to the largest batch, with an object for each record. */
 const DECODED_BYTES = 8 * LIMITS.batchBytesMax
+const RECORD_LIMITS =
+  `a key of 1 to ${LIMITS.keyBytesMax} bytes, a value of at most ${LIMITS.valueBytesMax} bytes ` +
+  `and a TTL of at most ${LIMITS.ttlSecondsMax} seconds`
 const UNCONDITIONAL = { kind: 'none' } as const
 
 export const ingestRoute: RouteDefinition = {
@@ -53,8 +56,7 @@ async function ingest(exchange: Exchange): Promise<void> {
     puts.push({ kind: 'put', key, value, condition: UNCONDITIONAL, ttlSeconds })
     previous = key
   }
-  if (!cursor.isAtEnd)
-    throw invalidArgument(`record ${puts.length} must be complete, and within the limits for keys, values and TTLs`)
+  if (!cursor.isAtEnd) throw invalidArgument(`record ${puts.length} must be complete, with ${RECORD_LIMITS}`)
   countOperations(exchange, puts.length)
   exchange.mayHaveWritten = true
   const { remainingMs: timeoutMs, signal, services } = exchange
