@@ -1,5 +1,5 @@
 /** The command line of `bench large`. It measures one size after the other, and ends with their ratios. */
-import { statfsSync, writeFileSync } from 'node:fs'
+import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir, totalmem } from 'node:os'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
@@ -55,6 +55,7 @@ async function largeCommand(flags: Flags, print: Print): Promise<void> {
   }
   const { engine } = flags
   const parent = resolve(flags.dir)
+  mkdirSync(parent, { recursive: true })
   const disk = checkDisk(parent, Math.max(...sizes))
   const machine = `Node ${process.version}, ${availableParallelism()} cores, ${gigabytes(totalmem())} of memory, ${disk}`
   const phases: PhaseResult[] = []
