@@ -19,6 +19,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a scan never omits a key because of corruption',
   },
   {
+    id: 'verify only the first step of a table',
+    area: 'data store',
+    file: 'src/storage/engines/level/read-verifier.ts',
+    before: 'return blocks.length === STEP_BLOCKS',
+    after: 'return false',
+    breaks: 'a long read verifies every block that it depends on',
+  },
+  {
     id: 'export unverified tables',
     area: 'data store',
     file: 'src/storage/engines/level/table-scrubber.ts',
