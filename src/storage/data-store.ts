@@ -247,11 +247,16 @@ export interface DataStore {
   /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */
   diskBytes(range: KeyRange): Promise<number>
   /**
-   * A more accurate estimate for repeated use. Small ranges are counted incrementally, up to `itemsMax` records per
-   * call, and the keys of others are sampled. The caller changes `version` with every write; `isSettled` means that the
+   * A more accurate estimate for repeated use. The range is counted incrementally, up to `itemsMax` records per call,
+   * and sampled until that count is complete. The caller changes `version` with every write; `isSettled` means that the
    * result is final for that version.
    */
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
+  /**
+   * The number of keys in `part` of a range, or undefined unless `scanSize` has counted this version of the range. It
+   * reads a few MiB at each end of the part.
+   */
+  countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined>
   /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */
   reclaim(context: SpaceContext): void
   /** Compacts the whole engine. Resolves with a reason if garbage may be left. */

@@ -23,7 +23,7 @@ async function usageOf(store: DataStore, shardEnds: readonly string[]) {
     const start: string = next
     const page = await measureUsage(
       store,
-      shardEnds.find((end) => end > start),
+      { shard: { start, end: shardEnds.find((end) => end > start) }, changedIndex: 1 },
       { prefix: '', start, end: undefined },
     )
     for (const row of page.prefixes) {

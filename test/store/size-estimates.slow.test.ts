@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { fnv1a } from '../../src/base/index.ts'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
+import { TombstoneDetector } from '../../src/storage/engines/tombstone-detector.ts'
 import type { DataStore } from '../../src/storage/index.ts'
 import { measureUsage } from '../../src/store/requests/prefix-usage.ts'
 import { bytes, type EngineUnderTest, engines, openStore, temporaryDirectory } from '../storage/data-store/support.ts'
@@ -60,6 +61,21 @@ async function apply(store: DataStore, writes: readonly Write[]): Promise<void> 
   }
 }
 
+/** What `du` reports for one child of its parent prefix. */
+async function usageOf(store: DataStore, changedIndex: number, child: string) {
+  const usage = { keys: 0, bytes: 0 }
+  const prefix = child.replace(/[^/]+\/$/, '')
+  for (let start: string | undefined = SHARD.start; start !== undefined; ) {
+    const page = await measureUsage(store, { shard: SHARD, changedIndex }, { prefix, start, end: SHARD.end })
+    for (const row of page.prefixes.filter((each) => each.prefix === child)) {
+      usage.keys += row.keys
+      usage.bytes += row.bytes
+    }
+    start = page.next
+  }
+  return usage
+}
+
 function assertNear(actual: Record<string, number>, expected: Record<string, number>): void {
   const isNear = Object.entries(expected).every(([name, value]) => Math.abs((actual[name] ?? 0) / value - 1) <= 0.2)
   assert(isNear, JSON.stringify({ actual, expected }))
@@ -86,6 +102,36 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
     assert.equal((await store.scanSize(SHARD, 8, 8_000)).keys, 100)
   })
 
+  test(`the key counts of a settled shard include records that samples miss (${engine.name})`, async (t) => {
+    const small = run('m/100150/', 15_000, () => random(1))
+    const store = await load(t, engine, [
+      ...run('a/', 1_000, () => random(30_000)),
+      ...run('m/', 450, () => random(100_000)),
+      ...small,
+      ...run('z/', 400, () => random(100_000)),
+    ])
+    let size = await store.scanSize(SHARD, 1, 8_000)
+    for (let scans = 1; !size.isSettled; scans++) {
+      assert.ok(scans < 130)
+      size = await store.scanSize(SHARD, 1, 8_000)
+    }
+    assert.equal(size.keys, 16_850)
+    for (const [child, keys] of Object.entries({ 't/': 16_850, 't/a/': 1_000, 't/m/': 15_450, 't/z/': 400 }))
+      assert.equal((await usageOf(store, 1, child)).keys, keys, child)
+
+    // Each iterator reads about 1 MiB.
+    const iterate = t.mock.method(TombstoneDetector.prototype, 'iterate')
+    assert.equal(await store.countedKeys(SHARD, 1, { start: 't/m/100150/100010', end: 't/z/100300' }), 15_589)
+    assert.ok(iterate.mock.callCount() <= 12, `${iterate.mock.callCount()} iterators`)
+    assert.equal(await store.countedKeys({ ...SHARD, end: 't/z' }, 1, SHARD), undefined, 'after a split')
+
+    await apply(
+      store,
+      small.map(([key]) => [key, undefined]),
+    )
+    assertNear(await usageOf(store, 2, 't/m/'), { keys: 450 })
+  })
+
   for (const [name, layout] of Object.entries(LAYOUTS)) {
     test(`estimates are within 20% with ${name} (${engine.name})`, async (t) => {
       const writes = layout()
@@ -93,15 +139,7 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
       const live = [...new Map(writes)].flatMap(([key, value]) =>
         value === undefined ? [] : key.length + value.length,
       )
-      const usage = { keys: 0, bytes: 0 }
-      for (let start: string | undefined = SHARD.start; start !== undefined; ) {
-        const page = await measureUsage(store, undefined, { prefix: '', start, end: undefined })
-        for (const row of page.prefixes) {
-          usage.keys += row.keys
-          usage.bytes += row.bytes
-        }
-        start = page.next
-      }
+      const usage = await usageOf(store, 1, 't/')
       const shardKeys = (await store.scanSize(SHARD, 1, 8_000)).keys
       assertNear(
         { ...usage, shardKeys },

@@ -15,8 +15,6 @@ import type { Walked } from './size-scanner.ts'
  * MiB) by either measure.
  */
 const GARBAGE_BYTES_MAX = 8 * 1024 * 1024
-/** With this much excess garbage, a size scan continues even in an unchanged range. */
-const SUSPICIOUS_BYTES = 1024 * 1024
 /** The oldest ranges are evicted beyond this count. */
 const RANGES_MAX = 20_000
 /** Less than the time in which a bulk load fills a memtable. */
@@ -60,11 +58,6 @@ export class RangeCompactor {
 
   get hasSnapshots(): boolean {
     return this.#snapshots.size > 0
-  }
-
-  /** Whether the scanned part has enough garbage to justify scanning the rest. */
-  isSuspicious({ bytes, engineBytes }: Walked): boolean {
-    return engineBytes > 2 * bytes + SUSPICIOUS_BYTES
   }
 
   /** Registers an engine snapshot. Returns the function to call when it has closed. */

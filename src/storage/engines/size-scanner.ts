@@ -10,10 +10,11 @@ import { DATA_RANGE, dataKeyOf, engineRange } from '../layout.ts'
 /** Limits per read and per call, small enough not to delay requests. */
 const STEP_ITEMS = 256
 const SCAN_BYTES_MAX = 1024 * 1024
-/** Larger ranges use the engine's estimate, where the memtables (16 MiB each) matter less. */
+/** The bytes of a larger range are the engine's estimate, where the memtables (16 MiB each) matter less. */
 const COUNTED_BYTES_MAX = 64 * 1024 * 1024
-/** They are still scanned slowly, to detect garbage. */
-const LARGE_SCAN_BYTES_MAX = 64 * 1024
+/** The distance between checkpoints, which grows with their keys so that they take little memory. */
+const CHECKPOINT_BYTES = 4 * 1024 * 1024
+const CHECKPOINT_BYTES_PER_KEY_BYTE = 8 * 1024
 /** The checksum, sequence number and lengths that a table stores with each record. */
 const RECORD_OVERHEAD_BYTES = 16
 /** The least recently used ranges are evicted beyond this count. */
@@ -32,7 +33,7 @@ export interface SizeScan {
   readonly asOf: number | undefined
   /** The value of `scans` when that count started. */
   readonly startScan: number
-  /** The engine's estimate should be used instead. */
+  /** The engine's estimate should be used instead of the counted bytes. */
   readonly isLarge: boolean
   readonly walked: Walked
 }
@@ -46,18 +47,24 @@ export interface Walked {
   readonly engineBytes: number
 }
 
-/** One pass over a range. Invariant: all keys below `next` have been counted since `asOf`. */
-interface Pass {
-  readonly end: DataKey | undefined
+/** A key of a range, and the count of the range's records below it. */
+interface Position {
   next: DataKey
   bytes: number
   keys: number
+}
+
+/** One pass over a range. Invariant: all keys below `next` have been counted since `asOf`. */
+interface Pass extends Position {
+  readonly end: DataKey | undefined
+  /** Earlier positions, in key order. */
+  readonly checkpoints: Readonly<Position>[]
   asOf: number | undefined
   startScan: number
   /** The garbage found by this pass and by the previous one. It is measured per slice, so later writes do not count. */
   garbageBytes: number
   lastGarbageBytes: number
-  last: (Count & Pick<SizeScan, 'asOf' | 'startScan'>) | undefined
+  last: (Count & Pick<Pass, 'asOf' | 'startScan' | 'checkpoints'>) | undefined
 }
 
 export class SizeScanner {
@@ -82,6 +89,20 @@ export class SizeScanner {
     return version !== undefined && pass?.end === end && pass?.last?.asOf === version
   }
 
+  /** See `DataStore.countedKeys`. */
+  async countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined> {
+    const count = this.#passes.get(range.start)?.last
+    if (count === undefined || !this.isCounted(range, version)) return undefined
+    const keysBelow = async (end: DataKey | undefined): Promise<number> => {
+      if (end === undefined || end === range.end) return count.keys
+      const position = { ...(count.checkpoints.findLast(({ next }) => next <= end) ?? begin(range, version)) }
+      for (let isThrough = position.next >= end; !isThrough; ) isThrough = await this.#walk(position, end)
+      return position.keys
+    }
+    // A write may be flushed between the two reads.
+    return Math.max(0, (await keysBelow(part.end)) - (await keysBelow(part.start)))
+  }
+
   /** Estimates how much of the range's `engineBytes` is garbage. Data that no pass has reached counts as live. */
   garbageIn({ start, end }: KeyRange, engineBytes: number, isCounted: boolean): number {
     const pass = this.#passes.get(start)
@@ -102,21 +123,22 @@ export class SizeScanner {
 
   /**
    * Counts up to `itemsMax` more records. `asOf` applies if this call starts a pass. Calls for one range must not
-   * overlap. With `isThorough`, a large range is scanned as fast as a small one.
+   * overlap.
    */
-  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined, isThorough = false): Promise<SizeScan> {
+  async advance(range: KeyRange, itemsMax: number, asOf: number | undefined): Promise<SizeScan> {
     const isLarge = (await this.#kv.approximateBytes(engineRange(range))) > COUNTED_BYTES_MAX
     const pass = this.#passOf(range, asOf)
     const before = { next: pass.next, bytes: storedBytes(pass) }
-    const bytesMax = isLarge && !isThorough ? LARGE_SCAN_BYTES_MAX : SCAN_BYTES_MAX
-    const isThrough = await this.#walk(pass, range, itemsMax, bytesMax)
+    const isThrough = await this.#walk(pass, range.end, itemsMax)
+    if (asOf !== undefined && asOf === pass.asOf) addCheckpoint(pass)
     const part = { start: range.start, end: isThrough ? range.end : pass.next }
     const engineBytes = await this.#kv.approximateBytes(engineRange(part))
     const slice = engineRange({ start: before.next, end: part.end })
     const sliceBytes = before.next === range.start ? engineBytes : await this.#kv.approximateBytes(slice)
     pass.garbageBytes += sliceBytes - (storedBytes(pass) - before.bytes)
     if (isThrough) {
-      pass.last = { bytes: pass.bytes, keys: pass.keys, asOf: pass.asOf, startScan: pass.startScan }
+      const { bytes, keys, startScan, checkpoints } = pass
+      pass.last = { bytes, keys, asOf: pass.asOf, startScan, checkpoints }
       this.#passes.set(range.start, { ...begin(range, asOf), last: pass.last, lastGarbageBytes: pass.garbageBytes })
     }
     this.#scans++
@@ -149,34 +171,41 @@ export class SizeScanner {
     return pass
   }
 
-  /** Whether the end was reached. */
-  async #walk(pass: Pass, range: KeyRange, itemsMax: number, bytesMax: number): Promise<boolean> {
-    const rest: EngineRange = engineRange({ start: pass.next, end: range.end })
-    const iterator = this.#scanner.iterate(rest, { reverse: false, keysOnly: false, pageBytes: bytesMax })
+  /** Advances the position. Returns whether the end was reached. */
+  async #walk(position: Position, end: DataKey | undefined, itemsMax = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const rest: EngineRange = engineRange({ start: position.next, end })
+    const iterator = this.#scanner.iterate(rest, { reverse: false, keysOnly: false, pageBytes: SCAN_BYTES_MAX })
     let items = 0
     let bytes = 0
     try {
-      while (items < itemsMax && bytes < bytesMax) {
+      while (items < itemsMax && bytes < SCAN_BYTES_MAX) {
         const entries = await iterator.next(Math.min(STEP_ITEMS, itemsMax - items))
         const last = entries.at(-1)
         if (last === undefined) return true
         for (const [key, value] of entries) bytes += key.length + value.length
         items += entries.length
         // The key after this one.
-        pass.next = `${dataKeyOf(last[0])}\0`
+        position.next = `${dataKeyOf(last[0])}\0`
       }
       return false
     } finally {
-      pass.keys += items
-      pass.bytes += bytes
+      position.keys += items
+      position.bytes += bytes
       await iterator.close()
     }
   }
 }
 
+function addCheckpoint({ next, bytes, keys, checkpoints }: Pass): void {
+  const distance = storedBytes({ bytes, keys }) - storedBytes(checkpoints.at(-1) ?? { bytes: 0, keys: 0 })
+  if (distance >= Math.max(CHECKPOINT_BYTES, next.length * CHECKPOINT_BYTES_PER_KEY_BYTE))
+    checkpoints.push({ next, bytes, keys })
+}
+
 function begin({ start, end }: KeyRange, asOf: number | undefined): Pass {
   return {
     end,
+    checkpoints: [],
     next: start,
     bytes: 0,
     keys: 0,

@@ -87,7 +87,7 @@ export class SpaceReclaimer {
     this.#unowned = new UnownedData(options.kv)
   }
 
-  get isShort(): boolean {
+  get #isShort(): boolean {
     const { disk } = this
     return this.#isFull || (disk !== undefined && disk.availableBytes < disk.capacityBytes * SHORT_DISK_SHARE)
   }
@@ -157,7 +157,7 @@ export class SpaceReclaimer {
   async #reclaim(context: SpaceContext): Promise<void> {
     const { clock, scanner, compactor, budget } = this.#options
     await compactor.deleteObsoleteTables()
-    const { isShort } = this
+    const isShort = this.#isShort
     const inputs = [this.#version, scanner.scans, isShort, this.#isFull, context.hasDamagedReplicas()].join()
     if (inputs === this.#idleAt) return
     const extents = await this.#survey(context)

@@ -75,6 +75,7 @@ export class OverlayDataStore implements DataStore {
   readonly #readCache = new ReadCache()
   readonly #metadataFilter: MetadataFilter
   readonly #expiryIndex: ExpiryIndex
+  readonly #scanner: SizeScanner
   readonly #sizer: RangeSizer
   readonly #compactor: RangeCompactor
   readonly #reclaimer: SpaceReclaimer
@@ -109,6 +110,7 @@ export class OverlayDataStore implements DataStore {
       track: (work) => this.#track(work),
     })
     const scanner = new SizeScanner(parts.kv, this.#tombstones)
+    this.#scanner = scanner
     this.#reclaimer = new SpaceReclaimer({ ...parts, scanner, compactor: this.#compactor, budget })
     this.#sizer = new RangeSizer({
       kv: parts.kv,
@@ -116,7 +118,6 @@ export class OverlayDataStore implements DataStore {
       scanner,
       keyCounts: new KeyCounts(this, parts.clock),
       compactor: this.#compactor,
-      reclaimer: this.#reclaimer,
       track: (work) => this.#track(work),
     })
     this.#groups = new StoredGroups(parts)
@@ -371,6 +372,10 @@ export class OverlayDataStore implements DataStore {
 
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
     return this.#sizer.measure(range, version, itemsMax)
+  }
+
+  countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined> {
+    return this.#scanner.countedKeys(range, version, part)
   }
 
   reclaim(context: SpaceContext): void {

@@ -2,7 +2,6 @@
 import type { KeyRange, RangeSize } from '../data-store.ts'
 import type { RangeCompactor } from '../engines/range-compactor.ts'
 import type { SizeScanner } from '../engines/size-scanner.ts'
-import type { SpaceReclaimer } from '../engines/space-reclaimer.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { KeyCounts } from '../sampling/key-counts.ts'
 import type { Overlay } from './overlay.ts'
@@ -14,7 +13,6 @@ interface RangeSizerParts {
   readonly scanner: SizeScanner
   readonly keyCounts: KeyCounts
   readonly compactor: RangeCompactor
-  readonly reclaimer: SpaceReclaimer
   /** Receives the compactions that a count has started. */
   readonly track: (work: Promise<unknown>) => void
 }
@@ -27,20 +25,20 @@ export class RangeSizer {
   }
 
   async measure(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
-    const { kv, overlay, scanner, keyCounts, compactor, reclaimer, track } = this.#parts
+    const { kv, overlay, scanner, keyCounts, compactor, track } = this.#parts
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(overlay, range)
     // Unflushed writes could land behind the scan position, so the count is final only without them.
     const asOf = pending.keys === 0 ? version : undefined
-    const { isShort } = reclaimer
-    const scan = await scanner.advance(range, itemsMax, asOf, isShort)
+    const scan = await scanner.advance(range, itemsMax, asOf)
     const compaction = compactor.consider(scan.walked)
     if (compaction !== undefined) track(compaction)
     const isCounted = scan.asOf === version
+    // A sample is never final, because it can miss many small records between large ones.
+    const isSettled = isCounted && !compactor.isDue(scan.walked)
     const sampled = isCounted ? undefined : await keyCounts.estimate(range, asOf, scanner.scans)
     const countedKeys = Math.round(scan.count.keys + pending.keys)
     if (scan.isWhole && !scan.isLarge) {
-      const isSettled = isCounted && !compactor.isDue(scan.walked)
       // A count takes minutes, so it may predate most of a load or a deletion that a sample has seen.
       if (sampled !== undefined && (sampled.isCurrent || sampled.scan > scan.startScan + 1))
         return { bytes: sampled.bytes, keys: sampled.keys, isSettled }
@@ -48,8 +46,6 @@ export class RangeSizer {
     }
     const size = await estimateSize(kv, overlay, range)
     if (scan.isLarge) {
-      const mayHaveGarbage = compactor.isSuspicious(scan.walked) || (isShort && !isCounted)
-      const isSettled = pending.keys === 0 && !mayHaveGarbage && (isCounted || sampled?.isCurrent === true)
       const sampledKeys = sampled && Math.round(sampled.keys * sampled.growth)
       return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampledKeys ?? size.keys), isSettled }
     }

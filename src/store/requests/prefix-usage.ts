@@ -2,7 +2,7 @@
 import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
 import { LIMITS } from '../../base/index.ts'
 import type { PrefixUsage, UsageReply, UsageRequest } from '../../protocol/index.ts'
-import { type DataStore, type ScanPage, sampleRange } from '../../storage/index.ts'
+import { type DataStore, type KeyRange, type ScanPage, sampleRange } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
 import { notReady } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -29,7 +29,7 @@ export function serveUsage(
     return
   }
   loop.reads.start(cost)
-  measureUsage(options.data, replica.shard.end, request)
+  measureUsage(options.data, replica, request)
     .finally(() => loop.reads.finish(cost, 0))
     .then(
       (reply) => call.respond(reply),
@@ -39,10 +39,10 @@ export function serveUsage(
 
 export async function measureUsage(
   data: DataStore,
-  shardEnd: Key | undefined,
+  { shard, changedIndex }: { readonly shard: KeyRange; readonly changedIndex: number },
   { prefix, start, end }: Pick<UsageRequest, 'prefix' | 'start' | 'end'>,
 ): Promise<UsageReply> {
-  const limit = lowerEnd(shardEnd, end)
+  const limit = lowerEnd(shard.end, end)
   const { items, more } = await data.scan({ start, end: limit, ...PAGE })
   const sums = new Map<Key, Sum>()
   let next = more ? `${items.at(-1)?.key}\0` : limit
@@ -64,8 +64,10 @@ export async function measureUsage(
   // Keys directly under the prefix are always read, because children may lie between them.
   if (more && next !== undefined && first?.keys === items.length && first.prefix !== prefix) {
     const childEnd = lowerEnd(keyPrefixEnd(first.prefix), limit)
-    const rest = await sampleRange(data, { start: next, end: childEnd }, sizeOf)
-    first.keys += rest.keys
+    const unread = { start: next, end: childEnd }
+    const rest = await sampleRange(data, unread, sizeOf)
+    const countedKeys = rest.isEstimate ? await data.countedKeys(shard, changedIndex, unread) : undefined
+    first.keys += countedKeys ?? rest.keys
     first.bytes += rest.bytes
     first.isEstimate = rest.isEstimate
     next = childEnd
