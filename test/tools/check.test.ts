@@ -74,6 +74,23 @@ test('ranges: retries a quick failure and a changed map, but not a timeout', asy
   assert.deepEqual(await checkWithFault(t, 10_000, true), [2, 'false,agreement,s2: no response'])
 })
 
+test('consistency: needs a lost store only until its replicas have been replaced', async (t) => {
+  const [s1, s2] = [await startFakeGateway(), await startFakeGateway()]
+  t.after(() => s1.close())
+  await s2.close()
+  const stores = Object.entries({ s1, s2 }).map(([id, { endpoint }]) => ({ id, address: new URL(endpoint).host }))
+  const checkWithReplicasOn = (...ids: string[]) => {
+    s1.misbehaviour = ({ url }, response) => {
+      if (!url?.startsWith('/admin/')) return false
+      sendJson(response, 200, { stores, shards: [{ replicas: ids.map((store) => ({ store })) }], next: null })
+      return true
+    }
+    return run(['-e', s1.endpoint, 'check', 'consistency'])
+  }
+  assert.equal((await checkWithReplicasOn('s1', 's2')).exitCode, 5)
+  assert.equal((await checkWithReplicasOn('s1')).exitCode, 0)
+})
+
 test('consistency: reports differing values, differing revisions and missing keys', () => {
   const members = ['s1', 's2'].map((store) => ({ store, endpoint: '' }))
   const entry = { key: 'k', value: 'v', encoding: 'utf8', revision: 7 } as const

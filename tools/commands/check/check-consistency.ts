@@ -9,6 +9,7 @@ import { type HttpClient, printable, type Session } from '../../cli/index.ts'
 import { clusterMembers, type Member, unreachableMember } from '../../cli/members.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { pause } from '../../cli/retry.ts'
+import { allShards } from '../../cli/shard-ranges.ts'
 import { keyAfter, keyOf, spanOf } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { type Finding, finding } from './check-finding.ts'
@@ -22,7 +23,7 @@ const AGREE_MS_MAX = 10_000
 const RETRY_DELAY_MS = 250
 
 export async function checkConsistency(session: Session, prefix: Uint8Array): Promise<readonly Finding[]> {
-  const members = await clusterMembers(session)
+  const members = await membersWithReplicas(session)
   const readers = members.flatMap(({ store, endpoint }) =>
     endpoint === undefined ? [] : [{ store, endpoint, client: session.clientAt(endpoint) }],
   )
@@ -47,6 +48,13 @@ export async function checkConsistency(session: Session, prefix: Uint8Array): Pr
   }
   await progress.clear()
   return [finding('data', differences, `${readers.length} stores hold the same ${keys} keys, values and revisions`)]
+}
+
+/** A store without replicas has nothing to compare. It may be a lost one whose replicas have been replaced. */
+async function membersWithReplicas(session: Session): Promise<readonly Member[]> {
+  const shards = await allShards(session.client)
+  const holders = new Set(shards.flatMap(({ replicas }) => replicas.map(({ store }) => store)))
+  return (await clusterMembers(session)).filter(({ store }) => holders.has(store))
 }
 
 /** Retries until all stores agree or the deadline passes, because replicas lag slightly under load. */
