@@ -96,6 +96,13 @@ test('one of three stores is down: everything is served, and every shard lacks a
   assert.deepEqual([missing, underReplicated], [['s-c'], [1, 2, 3]])
 })
 
+test('a lost store means fewer copies only until its replicas have been replaced', () => {
+  const before = stateOf(['abd', 'abc'], 'abc', [])
+  assert.match(evaluateHealth(before).next ?? '', /^Everything is served, with fewer copies\./)
+  const { map } = stateOf(['abc', 'abc'], 'abc', [])
+  assert.match(evaluateHealth({ ...before, map }).next ?? '', /^Everything is served\. /)
+})
+
 test('two of three stores are down: names stores and shards, and says that one store suffices', () => {
   const { health, next, missing, underReplicated } = judge(['abc', 'abc'], 'a', [1, 2, 3], false)
   assert.equal(

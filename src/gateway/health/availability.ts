@@ -31,7 +31,7 @@ export function availabilityOf(state: ClusterState): Availability {
   const unserved = leaderless.filter((id) => id !== PLACEMENT_SHARD)
   const short = underReplicated.filter((id) => !withoutLeader.has(id))
   const findings: FindingDocument[] = []
-  if (missing.length > 0) findings.push(unreachable(missing, outage))
+  if (missing.length > 0) findings.push(unreachable(missing, outage, short.length > 0))
   if (unserved.length > 0) {
     const message = `${leaderlessWords(unserved, map.shards.length)} and can be neither written nor read safely`
     findings.push(finding('shard-leaderless', 'shards', message, outage))
@@ -42,13 +42,13 @@ export function availabilityOf(state: ClusterState): Availability {
   return { findings, missing, underReplicated }
 }
 
-function unreachable(missing: readonly StoreId[], outage: string | undefined): FindingDocument {
+function unreachable(missing: readonly StoreId[], outage: string | undefined, lacksCopies: boolean): FindingDocument {
   return finding(
     'store-unreachable',
     missing.join(),
     `${listed(missing)} ${missing.length === 1 ? 'does' : 'do'} not answer`,
     outage ??
-      `Everything is served, with fewer copies. ${startAgain(listed(missing))} To replace a permanently lost store, join a new one under a new id, then \`flotilla store decommission ${missing[0]} -y\`.`,
+      `Everything is served${lacksCopies ? ', with fewer copies' : ''}. ${startAgain(listed(missing))} To replace a permanently lost store, join a new one under a new id, then \`flotilla store decommission ${missing[0]} -y\`.`,
   )
 }
 
