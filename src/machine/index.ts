@@ -3,7 +3,6 @@ export { ByteReader } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
 export { expandRun } from './expand-run.ts'
 export {
-  commandRangeEpoch,
   decodeKvCommand,
   encodeKvCommand,
   isAtomicCommand,

@@ -18,7 +18,6 @@ import {
 } from '../../shard-map/index.ts'
 import { AssertionFailure, bytesToLatin1, KeyMap, silentLogger } from '../../src/base/index.ts'
 import {
-  commandRangeEpoch,
   decodeKvCommand,
   decodeRecord,
   encodeKvCommand,
@@ -213,10 +212,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
       'src/machine/kv/txn/lock-codec.ts#readAttempt',
       'src/machine/kv/txn/lock-codec.ts#readSpan',
     ],
-    decode: (bytes) => {
-      commandRangeEpoch(bytes)
-      return decodeKvCommand(bytes).kind !== 'malformed'
-    },
+    decode: (bytes) => decodeKvCommand(bytes).kind !== 'malformed',
     seeds: [
       ...fc.sample(command, { seed: 5, numRuns: 40 }).map(encodeKvCommand),
       ...fc

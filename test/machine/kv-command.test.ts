@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import {
-  commandRangeEpoch,
   decodeKvCommand,
   decodeRecord,
   encodeKvCommand,
@@ -44,7 +43,6 @@ test('every command round-trips', () => {
       const decoded = decodeKvCommand(bytes)
       assert.notEqual(decoded.kind, 'malformed')
       assert.deepEqual(plain(decoded as KvCommand), plain(original))
-      assert.equal(commandRangeEpoch(bytes), original.rangeEpoch)
       // The same from the middle of a larger buffer, as it comes out of a frame.
       const frame = new Uint8Array(bytes.length + 20)
       frame.set(bytes, 7)

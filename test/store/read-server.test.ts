@@ -71,7 +71,6 @@ async function answerTo(kind: 'get' | 'scan' | 'list', rangeEpoch: number, about
     new SuspendAwareClock(new VirtualClock()),
     {} as Fetcher,
     () => assert.fail(),
-    () => assert.fail(),
     new TracedWrites(silentTracer, new VirtualClock()),
     {} as ChangePolls,
     {

@@ -27,7 +27,6 @@ import {
   LIMITS,
   unreachable,
 } from '../../base/index.ts'
-import { ByteReader } from '../byte-reader.ts'
 import type { TransactionStep } from '../machine.ts'
 import {
   decodeDeleteRange,
@@ -373,12 +372,6 @@ export function isAtomicCommand(command: Uint8Array): boolean {
   if (command[0] === FORMAT_TRANSACTION || command[0] === FORMAT_DECIDE) return true
   const hasFlag = command[0] === FORMAT_OPERATIONS || command[0] === FORMAT_TTL_OPERATIONS
   return hasFlag && ((command[1] as number) & FLAG_ATOMIC) !== 0
-}
-
-/** Reads the range epoch from the header. Returns undefined if the header is truncated. */
-export function commandRangeEpoch(command: Uint8Array): number | undefined {
-  if (command.length < HEADER_BYTES) return undefined
-  return new ByteReader(command, 2).u32()
 }
 
 /** The command's read and write sets, if it is a transaction or one shard's share of one. */

@@ -12,7 +12,7 @@ import { isInvalidated } from '../../machine/index.ts'
 import type { QueueTicket } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing, notLeader } from '../replica/errors.ts'
+import { draining, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { insertByDeadline, outranks } from './deadline-order.ts'
 
@@ -99,7 +99,7 @@ export class HotKeyQueue {
     this.#timer?.cancel()
     this.#take(
       () => true,
-      ({ call }) => respondWithError(call, closing('none')),
+      ({ call }) => respondWithError(call, draining('none')),
     )
   }
 

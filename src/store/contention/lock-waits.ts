@@ -8,7 +8,7 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing, locked } from '../replica/errors.ts'
+import { draining, locked } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** A transaction normally holds its locks for two log writes and three messages. */
@@ -60,7 +60,7 @@ export class LockWaits {
     this.#timer?.cancel()
     this.#take(
       () => true,
-      ({ call }) => respondWithError(call, closing('none')),
+      ({ call }) => respondWithError(call, draining('none')),
     )
   }
 

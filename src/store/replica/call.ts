@@ -11,25 +11,33 @@ import {
 import type { IncomingRequest } from '../../transport/index.ts'
 import { deferredForMemory, responseTooLarge } from './errors.ts'
 
-/**
- * An accepted local or remote request, which must receive exactly one response. Times use the store's monotonic clock.
- */
-export interface Call {
+/** Initialises every field, so that a call keeps its shape. Times use the store's monotonic clock. */
+class CallState {
   readonly request: Request
   readonly arrivedMs: number
   readonly deadlineMs: number
+  /** The log write that contains its entry; set when the entry is proposed. */
+  logWrite?: LogWrite | undefined = undefined
+  observer?: AdmissionObserver | undefined = undefined
+  /** The number of stored values that a write reads. Set when it is offered to the admission queue. */
+  valueReads?: number | undefined = undefined
+  charge?: Charge | undefined = undefined
+  /** Receives the reply of an audited call. */
+  onReply?: ((reply: Reply) => void) | undefined = undefined
+
+  constructor(request: Request, arrivedMs: number, timeoutMs: number) {
+    this.request = request
+    this.arrivedMs = arrivedMs
+    this.deadlineMs = arrivedMs + timeoutMs
+  }
+}
+
+/** An accepted local or remote request, which must receive exactly one response. */
+export interface Call extends CallState {
   /** The transport address of a remote caller. */
   readonly caller?: string
   /** The encoded size of a remote request. */
   readonly wireBytes?: number
-  /** The log write that contains its entry; set when the entry is proposed. */
-  logWrite?: LogWrite | undefined
-  observer?: AdmissionObserver | undefined
-  /** The number of stored values that a write reads. Set when it is offered to the admission queue. */
-  valueReads?: number | undefined
-  charge?: Charge | undefined
-  /** Receives the reply of an audited call. */
-  onReply?: ((reply: Reply) => void) | undefined
   /** Whether a reply of about this size would find the transport congested. */
   isBacklogged?(bytes: number): boolean
   respond(reply: Reply): void
@@ -60,24 +68,6 @@ export interface LogWrite {
   /** Both times use the store's clock, and are undefined until they are reached. */
   startedMs: number | undefined
   durableMs: number | undefined
-}
-
-/** Initialises every field, so that a call keeps its shape. */
-class CallState {
-  readonly request: Request
-  readonly arrivedMs: number
-  readonly deadlineMs: number
-  logWrite: LogWrite | undefined = undefined
-  observer: AdmissionObserver | undefined = undefined
-  valueReads: number | undefined = undefined
-  charge: Charge | undefined = undefined
-  onReply: Call['onReply'] = undefined
-
-  constructor(request: Request, arrivedMs: number, timeoutMs: number) {
-    this.request = request
-    this.arrivedMs = arrivedMs
-    this.deadlineMs = arrivedMs + timeoutMs
-  }
 }
 
 /** A call from this process, which needs no encoding. */
@@ -111,8 +101,9 @@ export class RemoteCall extends CallState implements Call {
     return this.#incoming.from
   }
 
+  /** The limits are lower than for replies, which leaves room for the running reads. */
   isBacklogged(bytes: number): boolean {
-    return isBacklogged(bytes, this.#incoming, this.#memory)
+    return !this.#incoming.hasRoom(bytes, FLOW.callerBacklogBytes / 3, this.#memory.replyBytesMax / 2)
   }
 
   get wireBytes(): number {
@@ -164,11 +155,6 @@ function withinLimits(reply: Reply): Reply {
   const bytes = storedBytesOf(reply)
   if (bytes <= LIMITS.answerValuesBytesMax) return reply
   return { kind: 'error', error: responseTooLarge(reply.kind === 'get' ? 'none' : 'applied', bytes) }
-}
-
-/** Whether a read should wait. The limits are lower than for replies, which leaves room for the running reads. */
-function isBacklogged(bytes: number, incoming: IncomingRequest, memory: MemoryBudget): boolean {
-  return !incoming.hasRoom(bytes, FLOW.callerBacklogBytes / 3, memory.replyBytesMax / 2)
 }
 
 /** Replaces a reply with an error if too many bytes already wait for the transport. */

@@ -2,7 +2,6 @@ import type { Shard, StoreId } from '../../../shard-map/index.ts'
 import { FORMAT_EXTENDED, LIMITS } from '../../base/index.ts'
 import type { LockConflict } from '../../machine/index.ts'
 import {
-  draining,
   type ErrorValue,
   errorValue,
   memoryExhausted,
@@ -14,7 +13,7 @@ import {
  * The errors that a store returns, with the hints and routing information needed to recover from them. Outcome `none`
  * guarantees that the request has not been applied and never will be.
  */
-export { notLeader, staleEpoch } from '../../protocol/index.ts'
+export { draining, notLeader, staleEpoch } from '../../protocol/index.ts'
 
 export function quorumLost(shard: number, outcome: 'none' | 'unknown', leaderlessMs: number): ErrorValue {
   const seconds = Math.round(leaderlessMs / 100) / 10
@@ -67,11 +66,11 @@ export function formatNotInUse(shard: number, leader: StoreId, reason: string, f
   const error = { ...notReady(shard, reason), leader }
   // A reason makes routers stop waiting early. Requests for earlier formats keep waiting until their deadline.
   if (format < FORMAT_EXTENDED) return error
-  return { ...error, reason: needsUpgrade(reason) ? 'upgrade-required' : 'format-pending' }
+  return { ...error, reason: namesOlderStore(reason) ? 'upgrade-required' : 'format-pending' }
 }
 
 /** The placement driver may run an older release, which describes the obstacle to a format only in text. */
-export function needsUpgrade(reason: string): boolean {
+export function namesOlderStore(reason: string): boolean {
   return reason.endsWith('; upgrade that store')
 }
 
@@ -165,10 +164,6 @@ export function deadlinePassed(shard: number, outcome: 'none' | 'unknown'): Erro
       ? `shard ${shard} did not respond in time`
       : `shard ${shard} did not confirm the write in time; it may still be applied`
   return timeout(message, outcome, shard)
-}
-
-export function closing(outcome: 'none' | 'unknown'): ErrorValue {
-  return draining(outcome)
 }
 
 /** This store can no longer determine whether a proposed write was committed. */

@@ -1,7 +1,7 @@
 /** Validates requests to transfer leadership (Thesis §3.10), and holds them until their outcome is known. */
 import { LIMITS } from '../../base/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing, deadlinePassed, lagging, leavingStore, notLeader, replicaDamaged } from '../replica/errors.ts'
+import { deadlinePassed, draining, lagging, leavingStore, notLeader, replicaDamaged } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestContext } from './request-context.ts'
 
@@ -90,7 +90,7 @@ export class LeadershipTransfers {
   }
 
   close(): void {
-    for (const transfer of this.#transfers) respondWithError(transfer.call, closing('unknown'))
+    for (const transfer of this.#transfers) respondWithError(transfer.call, draining('unknown'))
     this.#transfers = []
   }
 }

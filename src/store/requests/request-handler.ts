@@ -17,9 +17,9 @@ import { findMiddleKey } from '../lifecycle/middle-key.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
 import { corruptionIn } from '../replica/corruption.ts'
 import {
-  closing,
   deadlinePassed,
   diagnosticsUnavailable,
+  draining,
   formatNotInUse,
   frozenForMerge,
   invalidChange,
@@ -47,8 +47,6 @@ export const QUORUM_LOST_AFTER_MS = 3_000
 
 /** Limits concurrent split-key searches, each of which reads several megabytes. */
 const SPLIT_KEY_SEARCHES_MAX = 2
-
-type StoreRequest = Request & { readonly kind: 'store-leaves' | 'store-room' | 'identify' | 'recover' }
 
 type ClusterRequest = Extract<
   Request,
@@ -95,7 +93,7 @@ export class RequestHandler {
   handle(call: Call): void {
     const { request } = call
     if (this.#closed) {
-      respondWithError(call, closing('none'))
+      respondWithError(call, draining('none'))
       return
     }
     switch (request.kind) {
@@ -174,10 +172,16 @@ export class RequestHandler {
         call.respond({ kind: 'done' })
         return
       case 'store-leaves':
+        this.#store.shutdown.onAnnouncement(call, request)
+        return
       case 'store-room':
+        this.#store.reserve.onPeerState(call, request)
+        return
       case 'identify':
+        call.respond({ kind: 'identity', instance: this.#store.options.identify?.(request.store) })
+        return
       case 'recover':
-        this.#storeRequest(call, request)
+        this.#store.recovery.handle(call, request.step)
         return
       case 'compact-store':
         this.#compaction.handle(call, request.starts)
@@ -218,15 +222,6 @@ export class RequestHandler {
     else call.respond({ kind: 'describe-replica', replica: describeReplica(this.#store, replica) })
   }
 
-  /** Handles store-level notifications, identity queries and recovery steps. */
-  #storeRequest(call: Call, request: StoreRequest): void {
-    const store = this.#store
-    if (request.kind === 'store-leaves') store.shutdown.onAnnouncement(call, request)
-    else if (request.kind === 'store-room') store.reserve.onPeerState(call, request)
-    else if (request.kind === 'recover') store.recovery.handle(call, request.step)
-    else call.respond({ kind: 'identity', instance: store.options.identify?.(request.store) })
-  }
-
   #sendMap(call: Call, since: number): void {
     const { map, leaders } = this.#store.map
     call.respond({ kind: 'map', map: map.version > since ? map : undefined, leaders })
@@ -251,21 +246,11 @@ export class RequestHandler {
     for (const replica of this.#store.loop.active) {
       if (replica.writes.size === 0 && replica.reads.size === 0) continue
       const leaderlessMs = replica.leaderlessSinceMs === undefined ? 0 : nowMs - replica.leaderlessSinceMs
-      const isQuorumLost = leaderlessMs > QUORUM_LOST_AFTER_MS
-      const over = (call: Call): boolean => isQuorumLost || call.deadlineMs <= nowMs
-      for (const { call, proposed } of replica.writes.remove(over)) {
-        const outcome = proposed ? 'unknown' : 'none'
-        respondWithError(
-          call,
-          isQuorumLost ? quorumLost(replica.group, outcome, leaderlessMs) : deadlinePassed(replica.group, outcome),
-        )
-      }
-      for (const call of replica.reads.remove(over)) {
-        respondWithError(
-          call,
-          isQuorumLost ? quorumLost(replica.group, 'none', leaderlessMs) : deadlinePassed(replica.group, 'none'),
-        )
-      }
+      const { group } = replica
+      const isOverdue = (call: Call): boolean => call.deadlineMs <= nowMs
+      if (leaderlessMs > QUORUM_LOST_AFTER_MS)
+        failPending(replica, (outcome) => quorumLost(group, outcome, leaderlessMs))
+      else failPending(replica, (outcome) => deadlinePassed(group, outcome), isOverdue)
       if (!replica.isLeader) this.#redirectOverdueReads(replica, nowMs)
     }
     this.#transfers.sweep(nowMs)
@@ -281,10 +266,8 @@ export class RequestHandler {
 
   /** Fails all pending requests of a replica that was taken out of service. */
   replicaRemoved(replica: Replica, reason: string): void {
-    for (const { call, proposed } of replica.writes.remove(() => true)) {
-      respondWithError(call, proposed ? outcomeUnknown(replica.group) : replicaDamaged(replica.group, reason))
-    }
-    for (const call of replica.reads.remove(() => true)) respondWithError(call, replicaDamaged(replica.group, reason))
+    const { group } = replica
+    failPending(replica, (outcome) => (outcome === 'unknown' ? outcomeUnknown(group) : replicaDamaged(group, reason)))
     this.#transfers.replicaRemoved(replica, reason)
   }
 
@@ -295,12 +278,7 @@ export class RequestHandler {
     this.#store.loop.reads.close()
     this.#store.loop.admission.close()
     this.#store.loop.contention.close()
-    for (const replica of this.#store.replicas.values()) {
-      for (const { call, proposed } of replica.writes.remove(() => true)) {
-        respondWithError(call, closing(proposed ? 'unknown' : 'none'))
-      }
-      for (const call of replica.reads.remove(() => true)) respondWithError(call, closing('none'))
-    }
+    for (const replica of this.#store.replicas.values()) failPending(replica, draining)
     this.#transfers.close()
   }
 
@@ -492,6 +470,17 @@ export class RequestHandler {
     const replica = this.#leading(call, shard)
     if (replica !== undefined) this.#transfers.start(call, replica, target)
   }
+}
+
+/** Fails the matching requests of a replica. A write that has been proposed may still be applied. */
+function failPending(
+  { writes, reads }: Replica,
+  errorFor: (outcome: 'none' | 'unknown') => ErrorValue,
+  matches = (_: Call): boolean => true,
+): void {
+  for (const { call, proposed } of writes.remove(matches))
+    respondWithError(call, errorFor(proposed ? 'unknown' : 'none'))
+  for (const call of reads.remove(matches)) respondWithError(call, errorFor('none'))
 }
 
 function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {

@@ -20,7 +20,7 @@ import { isCleanup, transactionStepOf } from '../../machine/index.ts'
 import type { ErrorValue, Request } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
 import { type AdmissionObserver, type Call, respondWithError, type Usage } from '../replica/call.ts'
-import { closing, deadlinePassed, deferredForMemory } from '../replica/errors.ts'
+import { deadlinePassed, deferredForMemory, draining } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ApplyReads } from './apply-reads.ts'
 import type { FetchedValues } from './fetcher.ts'
@@ -162,7 +162,7 @@ export class Admission implements AdmissionObserver {
   }
 
   close(): void {
-    for (const write of this.#waiting) respondWithError(this.#remove(write), closing('none'))
+    for (const write of this.#waiting) respondWithError(this.#remove(write), draining('none'))
   }
 
   #tryCharge({ call, replica, shard, command, storedBytes }: Write, nowMs: number): boolean {

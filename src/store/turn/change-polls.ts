@@ -9,7 +9,7 @@ import { type Clock, FORMAT_WATCH, type FormatsInUse, LIMITS } from '../../base/
 import { encodeKvCommand } from '../../machine/index.ts'
 import { type ChangesRequest, type ErrorValue, errorValue, type Reply } from '../../protocol/index.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
-import { closing, frozenForMerge, notLeader, notReady, replicaReplaced, staleEpoch } from '../replica/errors.ts'
+import { draining, frozenForMerge, notLeader, notReady, replicaReplaced, staleEpoch } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { type WaitingPoll, WaitingPolls } from '../replica/waiting-polls.ts'
 import { type ChangeRetention, RENEW_MS } from './change-retention.ts'
@@ -102,7 +102,7 @@ export class ChangePolls {
   }
 
   close(): void {
-    for (const replica of this.#polled) this.#rejectAll(replica, closing('none'))
+    for (const replica of this.#polled) this.#rejectAll(replica, draining('none'))
   }
 
   #rejectAll(replica: Replica, error: ErrorValue): void {

@@ -43,8 +43,8 @@ export interface LoopHooks {
   logFailed(error: LogStoreError): void
 }
 
-export interface LoopOptions {
-  readonly storeId: StoreId
+/** The options of the store that the loop uses too. */
+export interface LoopDependencies {
   readonly raft: RaftSettings
   readonly clock: Clock
   readonly random: Random
@@ -53,12 +53,18 @@ export interface LoopOptions {
   readonly transport: Transport
   readonly events: EventSink
   readonly logger: Logger
+  /** Records Raft messages, if the RPC log is enabled. */
   readonly rpc?: RpcRecorder | undefined
+  /** Tracing is disabled if absent. */
   readonly tracer?: Tracer | undefined
-  readonly formats: FormatsInUse
   readonly memory: MemoryBudget
   /** Memory limit for the change histories of all watched shards. Defaults to `LIMITS.watchHistoryBytesDefault`. */
   readonly watchHistoryBytes?: number | undefined
+}
+
+export interface LoopOptions extends LoopDependencies {
+  readonly storeId: StoreId
+  readonly formats: FormatsInUse
   readonly hooks: LoopHooks
   readonly replicas: ReadonlyMap<number, Replica>
   readonly time: ClusterTime

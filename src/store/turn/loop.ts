@@ -2,9 +2,6 @@ import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import {
   assert,
   type Clock,
-  type ClusterTime,
-  type EventSink,
-  type Logger,
   present,
   type RpcRecorder,
   SuspendAwareClock,
@@ -79,15 +76,12 @@ export class Loop {
   readonly polls: ChangePolls
   readonly slow = new SlowWrites()
   readonly contention: ContentionManager
+  readonly #options: LoopOptions
   readonly #clock: Clock
   readonly #log: LogStore
   readonly #transport: Transport
-  readonly #events: EventSink
-  readonly #logger: Logger
   readonly #rpc: RpcRecorder | undefined
   readonly #hooks: LoopHooks
-  readonly #formats: LoopOptions['formats']
-  readonly #time: ClusterTime
   readonly reads: ReadScheduler
   readonly admission: Admission
   readonly #fetcher: Fetcher
@@ -120,21 +114,18 @@ export class Loop {
   #nowMs = 0
 
   constructor(options: LoopOptions) {
+    this.#options = options
     this.#clock = options.clock
     this.#log = options.log
     this.#transport = options.transport
-    this.#events = options.events
-    this.#logger = options.logger
     this.#rpc = options.rpc
     this.traces = new TracedWrites(options.tracer ?? silentTracer, options.clock)
     this.#outgoing = new Outgoing(options.transport, options.rpc, this.stats, this.traces)
     this.#hooks = options.hooks
-    this.#formats = options.formats
-    this.#time = options.time
     this.#replicas = options.replicas
     const wake = (replica: Replica): void => this.wake(replica)
     const damaged = (replica: Replica, reason: string): void => this.#hooks.replicaDamaged(replica, reason)
-    this.#fetcher = new Fetcher(options.data, crash)
+    this.#fetcher = new Fetcher(options.data, rethrow)
     this.#applyReads = new ApplyReads(options.data, this.#fetcher, () => this.#schedule())
     this.admission = new Admission(options, this.#applyReads)
     this.#readLimiter = new ReadLimiter(options.formats, options.clock)
@@ -171,7 +162,6 @@ export class Loop {
       suspendAwareClock,
       this.#fetcher,
       damaged,
-      crash,
       this.traces,
       this.polls,
       this.contention,
@@ -426,14 +416,14 @@ export class Loop {
       this.stats.writesProposed += proposeWrites(
         replica,
         this.traces,
-        this.#time,
+        this.#options.time,
         this.#logWrite,
         this.contention,
         this.#readLimiter,
-        this.#formats.inUse,
+        this.#options.formats.inUse,
       )
     const readsWait = !beginReads(replica, this.liveness)
-    if (replica.raft.hasReady()) this.#perform(replica, replica.raft.ready())
+    if (replica.raft.hasReady()) this.#handleReady(replica, replica.raft.ready())
     // The Ready may have started a snapshot installation. Reads must wait for it.
     if (replica.installing) return
     this.#apply(replica)
@@ -476,10 +466,10 @@ export class Loop {
     this.#held.push(replica)
   }
 
-  #perform(replica: Replica, ready: Ready): void {
+  #handleReady(replica: Replica, ready: Ready): void {
     if (ready.mode !== 'async') assert(false, `group ${replica.group}: the Raft core must use asynchronous storage`)
     if (ready.softState !== undefined) this.#leadershipChanged(replica)
-    emitLogEvents(this.#events, replica, ready)
+    emitLogEvents(this.#options.events, replica, ready)
     for (const message of ready.messages) this.#outgoing.send(replica, message)
     const append = ready.append
     if (append !== undefined) {
@@ -507,7 +497,7 @@ export class Loop {
   }
 
   #leadershipChanged(replica: Replica): void {
-    const change = recordLeadership(replica, this.#nowMs, this.#events)
+    const change = recordLeadership(replica, this.#nowMs, this.#options.events)
     if (change.won) this.stats.elections++
     if (change.lost) {
       this.liveness.leadershipLost(replica, replica.raft.term)
@@ -545,7 +535,7 @@ export class Loop {
       this.#syncing = false
       if (this.#stopped) return
       logWrite.durableMs = this.#clock.nowMs()
-      recordSync(this.#events, this.stats, logWrite.durableMs - startedMs)
+      recordSync(this.#options.events, this.stats, logWrite.durableMs - startedMs)
       if (error !== undefined) {
         // Drop the responses in `pending`: nothing may be acknowledged after a failed write.
         this.#stopped = true
@@ -595,7 +585,9 @@ export class Loop {
       },
       (error: unknown) => {
         // A partially replaced replica must not continue. The data store repeats the installation at the next start.
-        this.#logger.log('error', `installing a snapshot of group ${replica.group} failed`, { error: String(error) })
+        this.#options.logger.log('error', `installing a snapshot of group ${replica.group} failed`, {
+          error: String(error),
+        })
         throw error
       },
     )
@@ -604,8 +596,4 @@ export class Loop {
 
 function hasWork({ dirty, writes, reads }: Replica): boolean {
   return dirty || writes.size > 0 || reads.size > 0
-}
-
-function crash(error: unknown): void {
-  throw error
 }

@@ -5,7 +5,7 @@
  */
 import { type Clock, FORMAT_READ_LIMIT, type FormatsInUse } from '../../base/index.ts'
 import { withReadLimit } from '../../machine/index.ts'
-import { needsUpgrade } from '../replica/errors.ts'
+import { namesOlderStore } from '../replica/errors.ts'
 
 const WAIT_MS = 2000
 const WAIT_INTERVAL_MS = 10 * 60_000
@@ -26,7 +26,7 @@ export class ReadLimiter {
     if (limited === undefined) return command
     const reason = this.#formats.unavailableReason(FORMAT_READ_LIMIT)
     if (reason === undefined) return limited
-    if (needsUpgrade(reason)) return command
+    if (namesOlderStore(reason)) return command
     const nowMs = this.#clock.nowMs()
     if (nowMs - this.#waitStartedMs >= WAIT_INTERVAL_MS) this.#waitStartedMs = nowMs
     return nowMs - this.#waitStartedMs < WAIT_MS ? undefined : command

@@ -9,7 +9,7 @@
  */
 import { type Clock, LIMITS, type MemoryBudget, type MemoryShare, type Timer } from '../../base/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing, deferredForMemory } from '../replica/errors.ts'
+import { deferredForMemory, draining } from '../replica/errors.ts'
 
 const BACKLOG_MS = 100
 const TURN_BYTES = 8 * LIMITS.valueBytesMax
@@ -104,7 +104,7 @@ export class ReadScheduler {
   }
 
   close(): void {
-    for (const call of this.#remove(() => true)) respondWithError(call, closing('none'))
+    for (const call of this.#remove(() => true)) respondWithError(call, draining('none'))
   }
 
   #remove(matches: (read: WaitingRead) => boolean): Call[] {

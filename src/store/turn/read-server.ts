@@ -19,7 +19,7 @@ import {
 import type { DataKey, DataStore, ScanOptions, ScanPage } from '../../storage/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { corruptionIn } from '../replica/corruption.ts'
+import { corruptionIn, rethrow } from '../replica/corruption.ts'
 import { notLeader, replicaDamaged, replicaReplaced, responseTooLarge, staleEpoch } from '../replica/errors.ts'
 import { ageMs } from '../replica/freshness.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -45,7 +45,6 @@ export class ReadServer {
   readonly #clock: Clock
   readonly #suspendAwareClock: SuspendAwareClock
   readonly #fetcher: Fetcher
-  readonly #crash: (error: unknown) => void
   readonly #damaged: (replica: Replica, reason: string) => void
   readonly #traces: TracedWrites
   readonly #time: ClusterTime
@@ -53,13 +52,12 @@ export class ReadServer {
   readonly #contention: ContentionManager
   readonly #scheduler: ReadScheduler
 
-  /** `damaged` is called if a replica's data is corrupt, and `crash` for any other read error. */
+  /** `damaged` is called if a replica's data is corrupt. Any other read error stops the process. */
   constructor(
     { data, clock, time }: Pick<LoopOptions, 'data' | 'clock' | 'time'>,
     suspendAwareClock: SuspendAwareClock,
     fetcher: Fetcher,
     damaged: (replica: Replica, reason: string) => void,
-    crash: (error: unknown) => void,
     traces: TracedWrites,
     polls: ChangePolls,
     contention: ContentionManager,
@@ -75,7 +73,6 @@ export class ReadServer {
     this.#clock = clock
     this.#suspendAwareClock = suspendAwareClock
     this.#fetcher = fetcher
-    this.#crash = crash
   }
 
   serve(replica: Replica, calls: readonly Call[]): void {
@@ -187,9 +184,7 @@ export class ReadServer {
 
   #failRead(replica: Replica, dataGeneration: number, call: Call, cost: number, error: unknown): void {
     this.#scheduler.finish(cost, 0)
-    const reason = corruptionIn(error)
-    if (reason === undefined) this.#crash(error)
-    else this.#rejectCorrupt(replica, dataGeneration, call, reason)
+    this.#rejectCorrupt(replica, dataGeneration, call, corruptionIn(error) ?? rethrow(error))
   }
 
   /** Rejects a read that hit corruption. The replica keeps running if its data has been replaced since. */

@@ -1,6 +1,6 @@
 import type { Clock, SuspendAwareClock, Timer } from '../../base/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing, replicaReplaced } from '../replica/errors.ts'
+import { draining, replicaReplaced } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /**
@@ -63,7 +63,7 @@ export class StaleReads {
   close(): void {
     for (const { calls, timer } of this.#waiting.values()) {
       timer.cancel()
-      for (const call of calls) respondWithError(call, closing('none'))
+      for (const call of calls) respondWithError(call, draining('none'))
     }
     this.#waiting.clear()
   }

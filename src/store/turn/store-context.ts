@@ -3,59 +3,27 @@
  * implements the interface; components declare any further dependencies themselves.
  */
 import type { Shard, ShardMap, StoreId, StoreInfo } from '../../../shard-map/index.ts'
-import type {
-  Clock,
-  ClusterTime,
-  EventSink,
-  FormatsInUse,
-  Logger,
-  MemoryBudget,
-  Random,
-  RpcRecorder,
-} from '../../base/index.ts'
+import type { ClusterTime, FormatsInUse } from '../../base/index.ts'
 import type { StateMachine } from '../../machine/index.ts'
 import type { DiagnosticsTopic, MapCache, Reply, Request, StoreInstance } from '../../protocol/index.ts'
-import type {
-  DataStore,
-  DiskLimits,
-  DiskRole,
-  DiskSpace,
-  FormatMark,
-  LogLimits,
-  LogStore,
-} from '../../storage/index.ts'
-import type { Transport } from '../../transport/index.ts'
+import type { DiskLimits, DiskRole, DiskSpace, FormatMark, LogLimits } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import type { DirectoryRollback } from '../replica/corruption.ts'
 import type { RecoveryJournal } from '../replica/recovery-journal.ts'
-import type { RaftSettings, Replica } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import type { SnapshotBudgets } from '../snapshots/byte-budget.ts'
 import type { Loop } from './loop.ts'
-import type { LoopOptions } from './loop-hooks.ts'
+import type { LoopDependencies } from './loop-hooks.ts'
 
-export interface StoreOptions {
+export interface StoreOptions extends LoopDependencies {
   readonly info: StoreInfo
   /** The placement group as bootstrapped. Must be identical on every store. */
   readonly placementShard: Shard
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: LogStore
   readonly logLimits: LogLimits
-  readonly data: DataStore
-  readonly transport: Transport
-  readonly memory: MemoryBudget
   /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark
   /** The newest format that the store can read. Defaults to that of this release. */
   readonly formatRead?: number
-  readonly events: EventSink
-  readonly logger: Logger
-  readonly raft: RaftSettings
-  /** Records Raft messages, if the RPC log is enabled. */
-  readonly rpc?: RpcRecorder | undefined
-  /** Tracing is disabled if absent. */
-  readonly tracer?: LoopOptions['tracer']
-  readonly watchHistoryBytes?: LoopOptions['watchHistoryBytes']
   /** Creates a group's state machine from its saved state. */
   readonly createMachine: (shard: Shard, saved: Uint8Array) => StateMachine
   /** Returns the known instance of a store, which may be this one. */

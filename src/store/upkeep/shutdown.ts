@@ -2,7 +2,7 @@ import type { StoreId } from '../../../shard-map/index.ts'
 import { callStore, type Request } from '../../protocol/index.ts'
 import { type Message, NO_REPLICA } from '../../raft/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { closing } from '../replica/errors.ts'
+import { draining } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
@@ -43,7 +43,7 @@ export class Shutdown {
   onAnnouncement(call: Call, { store, isBack }: Request & { readonly kind: 'store-leaves' }): void {
     if (isBack) this.#leaving.delete(store)
     else this.#markLeaving(store)
-    if (this.#isLeaving) respondWithError(call, closing('none'))
+    if (this.#isLeaving) respondWithError(call, draining('none'))
     else call.respond({ kind: 'done' })
   }
 

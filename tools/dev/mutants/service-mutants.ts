@@ -103,8 +103,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'promise that a proposed write did not happen',
     area: 'store',
     file: 'src/store/requests/request-handler.ts',
-    before: "const outcome = proposed ? 'unknown' : 'none'",
-    after: "const outcome = proposed ? 'none' : 'none'",
+    before: "proposed ? 'unknown' : 'none'",
+    after: "proposed ? 'none' : 'none'",
     breaks: 'a write with outcome none is never applied',
   },
   {
