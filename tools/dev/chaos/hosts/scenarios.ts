@@ -171,6 +171,9 @@ async function medianMs(work: () => Promise<unknown>): Promise<number> {
 
 /** Separate clients write, hold a lock and watch, so that none of them learns of the fault from another. */
 async function isolatedGateway({ deployment, clients }: Stage): Promise<string> {
+  // The writer follows leader hints, so it stays at the gateway that is cut off only if that store leads its key.
+  const { shard } = await deployment.request<{ shard: { id: number } }>('a', '/admin/shards/lookup?key=written')
+  await deployment.request('a', `/admin/shards/${shard.id}/transfer-leader?wait=30s`, { store: 'a' })
   const open = () => connect(deployment.ids.map((id) => deployment.url(id)).join())
   const [writer, holder, watcher] = await Promise.all([open(), open(), open()])
   const meter = new OutageMeter()
