@@ -114,6 +114,16 @@ test('a stalled shard keeps its own limit, and does not delay other shards or cl
   assert.equal(admitted.length, WINDOW_WRITES + 4 + others.length)
 })
 
+test('the renewal of a large value does not wait for the window of large commands', () => {
+  const { admitted, write, writeMany, advance } = setUp()
+  const shard = leader('k')
+  writeMany(WINDOW_WRITES + 1, shard, LARGE)
+  advance(1)
+  const renewal = write(shard, { isControl: true })
+  advance(1)
+  assert.equal(admitted.indexOf(renewal), WINDOW_WRITES)
+})
+
 test('expiry and intent resolution pass full windows', () => {
   const { admitted, write, writeMany } = setUp()
   const shard = leader()

@@ -40,6 +40,7 @@ class ShardQueue {
   readonly decisions: Lane = new Map()
   readonly largeReads: Lane = new Map()
   readonly largeCommands: Lane = new Map()
+  readonly largeCommandsWithReads: Lane = new Map()
   readonly waitingCost = new Shares()
   readonly unproposed: Usage = { amount: 0, endsAtProposal: true }
 }
@@ -269,7 +270,8 @@ function tenantOf({ request }: Call): string | undefined {
 function laneOf({ shard, command, storedBytes }: Write): Lane | undefined {
   if (!isBulk(storedBytes) && !isBulk(command.length)) return undefined
   if (isDecision(command)) return shard.decisions
-  return isBulk(storedBytes) ? shard.largeReads : shard.largeCommands
+  if (!isBulk(command.length)) return shard.largeReads
+  return isBulk(storedBytes) ? shard.largeCommandsWithReads : shard.largeCommands
 }
 
 function charge(call: Call, usage: Usage, amount: number): void {
