@@ -73,7 +73,7 @@ export interface EndedRequest {
 export function slowRequestOf(ended: EndedRequest, status: number, tookMs: number, keepsKeys: boolean): SlowRequest {
   const { requestId, method, route, startedMs, span, calls } = ended
   const endedMs = startedMs + tookMs
-  const call = longest(calls, endedMs)
+  const call = slowestCall(calls, endedMs)
   const key = keepsKeys ? keyOf(ended.target) : undefined
   return {
     requestId,
@@ -93,11 +93,11 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
 }
 
 /** A call without a response counts as lasting until `endedMs`. */
-function longest(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
-  const length = ({ startedMs, sentMs, timing }: CallAccount): number =>
+function slowestCall(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
+  const durationMs = ({ startedMs, sentMs, timing }: CallAccount): number =>
     timing === undefined ? endedMs - startedMs : sentMs - startedMs + timing.raftMs + timing.applyMs
   return calls.reduce<CallAccount | undefined>(
-    (found, call) => (found === undefined || length(call) > length(found) ? call : found),
+    (found, call) => (found === undefined || durationMs(call) > durationMs(found) ? call : found),
     undefined,
   )
 }
