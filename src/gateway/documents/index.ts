@@ -32,6 +32,7 @@ export type MovementDocument = Given<typeof cluster.movement>
 export type SchedulerDocument = Given<typeof cluster.scheduler>
 export type DecisionDocument = Given<typeof cluster.explanation>['decisions'][number]
 export type EventDocument = Given<typeof diagnostics.event>
+export type EventsDocument = Given<typeof diagnostics.events>
 export type SlowRequestDocument = Given<typeof diagnostics.slowRequest>
 export type OpenSnapshotsDocument = Given<typeof diagnostics.openSnapshots>
 export type HistoryDocument = Given<typeof diagnostics.history>

@@ -1,29 +1,16 @@
 /** Formats errors as `application/problem+json` (RFC 9457). */
+
+import type { z } from 'zod'
 import { ERROR_TABLE, type ErrorValue } from '../../protocol/index.ts'
+import type { problem } from '../openapi/common-schemas.ts'
 
 export const PROBLEM_CONTENT_TYPE = 'application/problem+json'
 
 /** Long enough for an election to finish or a queue to drain. */
 export const RETRY_AFTER_SECONDS = 1
 
-export interface Problem {
-  readonly type: string
-  readonly title: string
-  readonly status: number
-  readonly detail: string
-  readonly code: string
-  readonly retryable: boolean
-  readonly outcome: string
-  readonly reason?: string
-  readonly shard?: number
-  readonly leader?: string
-  readonly hint: string
-  readonly revision?: number | null
-  readonly index?: number
-  readonly applicationCode?: string
-  readonly details?: unknown
-  readonly requestId: string
-}
+/** Both JSON and MessagePack omit the undefined members. */
+export type Problem = Readonly<z.infer<typeof problem>>
 
 /** `extensions` are further members, such as the reasons why a store is not ready. */
 export function problemOf(
@@ -40,14 +27,14 @@ export function problemOf(
     code: error.code,
     retryable: error.retryable,
     outcome: error.outcome,
-    ...(error.reason === undefined ? {} : { reason: error.reason }),
-    ...(error.shard === undefined ? {} : { shard: error.shard }),
-    ...(error.leader === undefined ? {} : { leader: error.leader }),
+    reason: error.reason,
+    shard: error.shard,
+    leader: error.leader,
     hint: error.hint ?? meaning.cure,
-    ...(error.revision === undefined ? {} : { revision: error.revision }),
-    ...(error.index === undefined ? {} : { index: error.index }),
-    ...(error.applicationCode === undefined ? {} : { applicationCode: error.applicationCode }),
-    ...(error.details === undefined ? {} : { details: error.details }),
+    revision: error.revision,
+    index: error.index,
+    applicationCode: error.applicationCode,
+    details: error.details,
     ...extensions,
     requestId,
   }

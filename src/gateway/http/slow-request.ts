@@ -4,31 +4,13 @@
  */
 import type { RequestTiming } from '../../protocol/index.ts'
 import type { CallAccount, Detour } from '../../router/index.ts'
+import type { SlowRequestDocument } from '../documents/index.ts'
 import { type JsonKey, jsonKey } from '../encoding/json-bytes.ts'
 import { base64UrlDecode, percentDecode } from '../encoding/percent.ts'
 import type { Target } from './target.ts'
 
 /** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
-export interface SlowParts {
-  /** Receiving the request. */
-  readonly receiveMs?: number
-  /** Finding a store that can serve it. */
-  readonly seekMs?: number
-  /** The round trip to that store, including event loop delays. */
-  readonly travelMs?: number
-  /** Writes: queueing for the leader's log. */
-  readonly waitMs?: number
-  /** Writes: appending to the leader's log. */
-  readonly logMs?: number
-  /** Writes: replicating to a quorum. */
-  readonly replicateMs?: number
-  /** The sum of the previous three, if the leader does not report them separately. */
-  readonly commitMs?: number
-  /** Reads: confirming that the result is linearizable. */
-  readonly confirmMs?: number
-  /** Applying a write, or reading the data. */
-  readonly applyMs?: number
-}
+export type SlowParts = SlowRequestDocument['parts']
 
 export interface SlowRequest {
   readonly requestId: string

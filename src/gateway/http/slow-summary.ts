@@ -1,16 +1,9 @@
 /** Summarises a slow request: its longest phase, the store involved and the likely cause. */
-import type { Detour } from '../../router/index.ts'
+
+import type { SlowRequestDocument } from '../documents/index.ts'
 import type { SlowParts } from './slow-request.ts'
 
-export interface SlowFacts {
-  readonly tookMs: number
-  readonly shard?: number | undefined
-  /** The store that responded, or the last one tried. */
-  readonly servedBy?: string | undefined
-  readonly calls: number
-  readonly parts: SlowParts
-  readonly detours: readonly Detour[]
-}
+type SlowFacts = Pick<SlowRequestDocument, 'tookMs' | 'shard' | 'servedBy' | 'calls' | 'parts' | 'detours'>
 
 export function whereTimeWent(facts: SlowFacts): string {
   const { parts, tookMs, calls } = facts
@@ -62,7 +55,7 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 /** Lists failed attempts without duplicates. */
-function tried(detours: readonly Detour[]): string {
+function tried(detours: SlowFacts['detours']): string {
   const descriptions = detours.map(({ store, reason }) => `${store} ${REASONS[reason] ?? `returned ${reason}`}`)
   return [...new Set(descriptions)].join(', ')
 }

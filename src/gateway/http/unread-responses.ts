@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import { type Clock, isBulk, type MemoryPool, Reservation } from '../../base/index.ts'
 import { CONTENDED_STALL_MS } from '../limits.ts'
+import type { GatewayLimits } from '../options.ts'
 import type { ResponseStream } from './connection-adapter.ts'
 
 /** Even in an exhausted pool, a stream gets this long, because every large write briefly blocks it. */
@@ -17,18 +18,13 @@ interface UnreadResponse {
   once(event: 'close', run: () => void): unknown
 }
 
-export interface UnreadLimits {
-  /** How long a reader may stall. */
-  readonly stallMsMax: number
-}
-
 interface Backlog {
   readonly bytes: number
   readonly sinceMs: number
 }
 
 export class UnreadResponses {
-  readonly #limits: UnreadLimits
+  readonly #limits: Pick<GatewayLimits, 'stallMsMax'>
   /** Oldest first, with their bytes. */
   readonly #waiting = new Map<UnreadResponse, Backlog & { readonly socket: Socket }>()
   /** The streams that wait for their clients, oldest first. */
@@ -39,7 +35,7 @@ export class UnreadResponses {
   readonly #memory: Reservation
 
   /** `limits` may change while this runs. */
-  constructor(limits: UnreadLimits, clock: Clock, pool: MemoryPool) {
+  constructor(limits: Pick<GatewayLimits, 'stallMsMax'>, clock: Clock, pool: MemoryPool) {
     this.#clock = clock
     this.#memory = new Reservation(pool)
     this.#limits = limits

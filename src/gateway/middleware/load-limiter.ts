@@ -7,15 +7,10 @@
  * At the limit, a token that holds less than an equal share is still admitted, so rejections fall on the heaviest ones.
  */
 import { assert, type Clock } from '../../base/index.ts'
+import type { GatewayLimits } from '../options.ts'
 
-export interface LoadLimits {
-  /** The initial and maximum limit. */
-  readonly inflightMax: number
-  /** The minimum limit, so that a slow disk cannot lock out all clients. */
-  readonly inflightMin: number
-  /** The target for the minimum latency per interval. */
-  readonly queueDelayMs: number
-}
+/** The limit starts at `inflightMax`. `inflightMin` keeps a slow disk from locking out all clients. */
+type LoadLimits = Pick<GatewayLimits, 'inflightMax' | 'inflightMin' | 'queueDelayMs'>
 
 /** The slots of one token. */
 interface Share {

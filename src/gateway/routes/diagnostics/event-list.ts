@@ -1,6 +1,7 @@
 /** Merges the event histories of all stores with the cluster's audit log of deletes. */
 import { LIMITS } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
+import type { EventsDocument } from '../../documents/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
 import { type MissingStore, queryStores } from './fan-out.ts'
@@ -23,21 +24,13 @@ export interface EventsRequest {
   readonly isReplay?: boolean
 }
 
-/** See `schemas.events`. */
-interface EventList {
-  readonly events: readonly EventView[]
-  readonly missing: readonly MissingStore[]
-  readonly truncated: boolean
-  readonly discardedUntil?: string
-}
-
 interface AuditListing {
   readonly records?: readonly EventView[]
   readonly discardedMs?: number
   readonly missing?: readonly MissingStore[]
 }
 
-export async function eventsOfAll(exchange: Exchange, request: EventsRequest): Promise<EventList> {
+export async function eventsOfAll(exchange: Exchange, request: EventsRequest): Promise<EventsDocument> {
   const { port, filter, only } = request
   // One more event shows whether the list is complete. At the stores' own limit, a full list counts as truncated.
   const limit = Math.min(request.limit + 1, LIMITS.scanPageItemsMax)
@@ -86,7 +79,7 @@ function byRequest(events: readonly EventView[]): Map<string, EventView | undefi
 }
 
 /** Returns a warning if the list has only part of the matches. */
-export function omissionsOf({ events, truncated, discardedUntil }: EventList): string | undefined {
+export function omissionsOf({ events, truncated, discardedUntil }: EventsDocument): string | undefined {
   const omissions = [
     truncated && `only the newest ${events.length} matching events are shown; raise the limit or narrow the filter`,
     discardedUntil && `the audit log has discarded some of the deletes and purges up to ${discardedUntil}`,

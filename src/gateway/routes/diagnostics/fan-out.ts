@@ -1,13 +1,11 @@
 /** Sends a history query to all stores. Those that do not respond within a short timeout are reported as missing. */
 import type { DiagnosticsTopic } from '../../../protocol/index.ts'
+import type { MissingStoreDocument } from '../../documents/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { QueryDiagnostics } from '../../ports/history-port.ts'
 
 /** A store that is missing from the result, and the reason. */
-export interface MissingStore {
-  readonly store: string
-  readonly reason: string
-}
+export type MissingStore = MissingStoreDocument
 
 export interface Recollections {
   /** Unordered. */

@@ -2,19 +2,11 @@
  * Aggregates events into timeline marks by type, store and step, so that a thousand elections after a restart become
  * one mark.
  */
+
+import type { HistoryDocument } from '../../documents/index.ts'
 import type { EventView } from '../../ports/history-port.ts'
 
-export interface HistoryMark {
-  /** The time of the first event. */
-  readonly ts: string
-  readonly type: string
-  readonly store: string
-  readonly count: number
-  /** A human-readable label. */
-  readonly text: string
-}
-
-export function marksOf(events: readonly EventView[], fromMs: number, stepMs: number): HistoryMark[] {
+export function marksOf(events: readonly EventView[], fromMs: number, stepMs: number): HistoryDocument['marks'] {
   const ordered = [...events].sort((left, right) => Date.parse(left.ts) - Date.parse(right.ts))
   const together = new Map<string, EventView[]>()
   for (const event of ordered) {

@@ -12,20 +12,7 @@ import { COMMON_PARAMETERS, HISTORY_LIMIT_MAX, heartbeats, historyFormat, histor
 import * as schemas from './schemas.ts'
 
 export const CALL_TYPES = ['RequestVote', 'PreVote', 'AppendEntries', 'InstallSnapshot', 'TimeoutNow'] as const
-const COLUMNS = [
-  'id',
-  'ts',
-  'from',
-  'to',
-  'type',
-  'group',
-  'term',
-  'entries',
-  'bytes',
-  'latencyMs',
-  'heartbeat',
-  'error',
-] as const
+const COLUMNS = schemas.call.keyof().options
 /** The polling interval of a stream. */
 const POLL_MS = 500
 const BEGINNING: CallPosition = { calls: 0, heartbeats: 0 }

@@ -5,7 +5,7 @@ import type { SlowRequestDocument } from '../../documents/index.ts'
 import { type CsvValue, csvText } from '../../encoding/csv.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
-import { type SlowFacts, whereTimeWent } from '../../http/slow-summary.ts'
+import { whereTimeWent } from '../../http/slow-summary.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { QueryDiagnostics } from '../../ports/history-port.ts'
@@ -15,19 +15,9 @@ import { newestFirst } from './merged-lists.ts'
 import * as schemas from './schemas.ts'
 
 /** A slow request as reported by its store. */
-type ReportedRequest = Omit<SlowRequestDocument, 'sentence'> & SlowFacts
+type ReportedRequest = Omit<SlowRequestDocument, 'sentence'>
 
-const SLOW_PARTS = [
-  'receiveMs',
-  'seekMs',
-  'travelMs',
-  'waitMs',
-  'logMs',
-  'replicateMs',
-  'commitMs',
-  'confirmMs',
-  'applyMs',
-] as const
+const SLOW_PARTS = schemas.slowRequest.shape.parts.keyof().options
 const COLUMNS = ['ts', 'store', 'method', 'route', 'status', 'tookMs', 'shard', 'servedBy'] as const
 const LAST_COLUMNS = ['key', 'requestId', 'traceId', 'sentence'] as const
 
