@@ -3,6 +3,7 @@ import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, Shares, silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
+import { pause } from './delays.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
 import { Exchange } from './http/exchange.ts'
 import { ExchangeSet } from './http/exchange-set.ts'
@@ -177,8 +178,7 @@ class RunningGateway implements Gateway {
 
   async #drainMounted(untilMs: number): Promise<void> {
     const { clock } = this.#services
-    while (this.#set.openOn(undefined).length > 0 && clock.nowMs() < untilMs)
-      await new Promise<void>((resolve) => void clock.after(DRAIN_POLL_MS, resolve))
+    while (this.#set.openOn(undefined).length > 0 && clock.nowMs() < untilMs) await pause(clock, DRAIN_POLL_MS)
     for (const exchange of this.#set.openOn(undefined))
       exchange.sendError(draining(exchange.mayHaveWritten ? 'unknown' : 'none'))
   }

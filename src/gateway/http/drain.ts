@@ -7,6 +7,7 @@
 import type { Server } from 'node:http'
 import { Server as NetServer } from 'node:net'
 import type { Clock } from '../../base/index.ts'
+import { nextTurn, pause } from '../delays.ts'
 import type { GatewayLimits } from '../options.ts'
 import type { ExchangeSet } from './exchange-set.ts'
 
@@ -92,22 +93,7 @@ async function untilFlushed(set: ExchangeSet, clock: Clock): Promise<void> {
   do {
     await set.empty()
     await pause(clock, FLUSH_MS)
-    await unreadGone(set, clock)
+    // Stalled readers are eventually disconnected.
+    while (set.unread.bytes > 0) await pause(clock, FLUSH_MS)
   } while (set.size > 0)
-}
-
-/** Resolves when no response is unread. Stalled readers are eventually disconnected. */
-async function unreadGone(set: ExchangeSet, clock: Clock): Promise<void> {
-  while (set.unread.bytes > 0) await pause(clock, FLUSH_MS)
-}
-
-/** Resolves after pending socket input has been read. */
-function nextTurn(clock: Clock): Promise<void> {
-  return new Promise((resolve) => clock.soon(resolve))
-}
-
-function pause(clock: Clock, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.after(delayMs, resolve)
-  })
 }

@@ -1,4 +1,6 @@
 /** Writes responses whose chunks are produced as the client reads them. */
+
+import { nextTurn } from '../delays.ts'
 import type { Exchange } from './exchange.ts'
 
 type Chunks = Iterable<string | Uint8Array>
@@ -25,6 +27,6 @@ export async function writeChunks(exchange: Exchange, chunks: Chunks): Promise<v
   for (const chunk of chunks) {
     await exchange.write(chunk)
     // Yield explicitly, since a fast client never causes backpressure.
-    await new Promise<void>((resolve) => exchange.services.clock.soon(resolve))
+    await nextTurn(exchange.services.clock)
   }
 }

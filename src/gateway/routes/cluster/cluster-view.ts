@@ -6,6 +6,7 @@
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
 import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
 import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
+import { pause } from '../../delays.ts'
 import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
 import { fetchBackups } from '../../health/backups.ts'
 import { allShards, type ClusterState } from '../../health/cluster-state.ts'
@@ -125,7 +126,7 @@ async function findSettledLeaders(
   const found = new Map<number, ShardLeadership>()
   let open = shards
   for (let attempt = 0; attempt < ATTEMPTS_MAX && open.length > 0; attempt++) {
-    if (attempt > 0) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+    if (attempt > 0) await pause(clock, RETRY_MS)
     const described = await router.admin.findLeaders(open, partOptions(exchange, timeoutMs))
     for (const each of described) found.set(each.shard.id, each)
     open = described.flatMap(({ leader, lastKnown, shard }) =>

@@ -6,6 +6,7 @@ import { z } from 'zod'
 import { type Key, locate, type Shard, type ShardMap } from '../../../../shard-map/index.ts'
 import { LIMITS } from '../../../base/index.ts'
 import type { ShardDescription } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
@@ -163,7 +164,7 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
     if (exchange.remainingMs <= RETRY_MS || exchange.signal.aborted) {
       throw rejection('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)
     }
-    await pause(exchange, RETRY_MS)
+    await pause(exchange.services.clock, RETRY_MS)
     shard = locate((await viewCluster(exchange)).map, key) ?? shard
     description = await describeShard(exchange, shard)
   }
@@ -178,12 +179,6 @@ async function describeShard(exchange: Exchange, shard: Shard): Promise<ShardDes
 
 function holds({ start, end }: Shard, key: Key): boolean {
   return start <= key && (end === undefined || key < end)
-}
-
-function pause(exchange: Exchange, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    exchange.services.clock.after(delayMs, resolve)
-  })
 }
 
 /** The shard that the path names. */

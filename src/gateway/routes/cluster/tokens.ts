@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import { LIMITS, latin1ToBytes, TOKEN_SETTING_PREFIX, utf8Decode, utf8Encode } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import type { TokenDocument } from '../../documents/index.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -178,7 +179,7 @@ async function change(
           'the placement driver runs an older release, which cannot store tokens; upgrade all stores',
         )
       if (code !== 'OPERATOR_CONFLICT' || exchange.remainingMs < 2 * RETRY_MS_MAX) throw error
-      await new Promise<void>((resolve) => void clock.after(random.below(RETRY_MS_MAX), resolve))
+      await pause(clock, random.below(RETRY_MS_MAX))
     }
   }
 }

@@ -13,6 +13,7 @@ import {
   type WaitingName,
 } from '../../../protocol/coordination/index.ts'
 import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
 import { boundField, keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
@@ -147,7 +148,7 @@ async function pollForCaller(
       waitMs: values.wait ?? 0,
       timeoutMs,
       nowMs: () => clock.nowMs(),
-      pause: (delayMs) => new Promise((resolve) => void clock.after(delayMs, resolve)),
+      pause: (delayMs) => pause(clock, delayMs),
       send: (poll, limitMs) =>
         router.coordinate(
           name,

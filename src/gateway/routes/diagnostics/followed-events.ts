@@ -3,6 +3,7 @@
  * are buffered briefly to sort them by time. A store that reconnects replays what was missed.
  */
 import type { Timer } from '../../../base/index.ts'
+import { pause } from '../../delays.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
 import { type MissingStore, targetStores } from './fan-out.ts'
@@ -103,7 +104,7 @@ export class FollowedEvents {
         isNew = false
         settled()
         // Pausing batches a burst into a few responses.
-        await this.#pause(HOLD_MS)
+        await pause(clock, HOLD_MS)
       } catch (error) {
         // Retry after any error. Other stores are unaffected.
         if (!isMissing && !this.#isOver)
@@ -113,13 +114,9 @@ export class FollowedEvents {
         feed = nextRequestId()
         sinceMs = receivedMs
         settled()
-        await this.#pause(AGAIN_MS)
+        await pause(clock, AGAIN_MS)
       }
     }
-  }
-
-  #pause(forMs: number): Promise<void> {
-    return new Promise((resolve) => void this.#exchange.services.clock.after(forMs, resolve))
   }
 
   #take(events: readonly EventView[]): void {

@@ -1,6 +1,7 @@
 /** Process routes: liveness, readiness, metrics and version. */
 
 import { errorValue, FlotillaError } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import { rejection } from '../../failures.ts'
 import { summarise } from '../../health/evaluate.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -154,9 +155,7 @@ interface HealthOfCluster {
 
 async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promise<HealthOfCluster> {
   const unknown = { ok: null, health: null, next: null }
-  const tooLate = new Promise<undefined>((resolve) => {
-    exchange.services.clock.after(CLUSTER_MS_MAX, () => resolve(undefined))
-  })
+  const tooLate = pause(exchange.services.clock, CLUSTER_MS_MAX)
   // Report local health even if the cluster status is unavailable.
   const pendingStatus = viewStatus(exchange, options).catch((error: unknown) => {
     if (error instanceof FlotillaError) return undefined

@@ -1,6 +1,7 @@
 /** Supplies the cluster status for `/metrics`. A scrape must stay cheap, and must succeed while the cluster is down. */
 import { Cancellation } from '../../../base/index.ts'
 import { FlotillaError } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import type { StatusDocument } from '../../documents/index.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { Services } from '../../services.ts'
@@ -23,8 +24,7 @@ export class StatusCache {
   /** Undefined if the status is unknown. */
   async read(services: Services): Promise<StatusDocument | undefined> {
     const { clock } = services
-    if (clock.nowMs() >= this.#dueMs)
-      await Promise.race([this.#refresh(services), new Promise<void>((resolve) => clock.after(WAIT_MS_MAX, resolve))])
+    if (clock.nowMs() >= this.#dueMs) await Promise.race([this.#refresh(services), pause(clock, WAIT_MS_MAX)])
     return this.#status
   }
 
