@@ -113,11 +113,11 @@ export class FastConnection implements Responder {
   }
 
   /** Uses chunked transfer coding, so the response must have a body. */
-  stream(status: number, headers: string[], isLast: boolean): ResponseStream {
+  stream(headers: string[], isLast: boolean): ResponseStream {
     const { socket } = this
     headers.push('Transfer-Encoding', 'chunked')
-    socket.write(this.#host.heads.write(status, headers, isLast ? undefined : this.#host.limits.keepAliveMs), 'latin1')
-    return new DirectStream(status, socket, {
+    socket.write(this.#host.heads.write(200, headers, isLast ? undefined : this.#host.limits.keepAliveMs), 'latin1')
+    return new DirectStream(socket, {
       write: (chunk) => {
         if (chunk.length === 0) return true
         const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk

@@ -58,8 +58,8 @@ export class FastRequest implements ConnectionAdapter {
     this.#connection.send(status, headers, body, isLast || this.#head.section.isLast)
   }
 
-  stream(status: number, headers: string[], isLast: boolean): ResponseStream {
-    return this.#connection.stream(status, headers, isLast || this.#head.section.isLast)
+  stream(headers: string[], isLast: boolean): ResponseStream {
+    return this.#connection.stream(headers, isLast || this.#head.section.isLast)
   }
 
   whenClosed(run: () => void): void {

@@ -44,8 +44,8 @@ export interface ConnectionAdapter {
   readBody(declaredBytes: number | undefined, sink: BodySink): void
   /** Sends a complete response. `headers` alternates names and values. `isLast` closes the connection afterwards. */
   send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void
-  /** Begins a response of unknown length. */
-  stream(status: number, headers: string[], isLast: boolean): ResponseStream
+  /** Begins a response of unknown length, with status 200. */
+  stream(headers: string[], isLast: boolean): ResponseStream
   /** Calls `run` when the client leaves before the response, and possibly after it. One listener. */
   whenClosed(run: () => void): void
   /** Called instead of a response, or of the end of a stream, if the client has left. */
@@ -53,7 +53,6 @@ export interface ConnectionAdapter {
 }
 
 export interface ResponseStream {
-  readonly status: number
   /** Returns false to signal backpressure. */
   write(chunk: string | Uint8Array): boolean
   /** Resolves to true once writable, or to false if the client disconnected or the stream was aborted. */

@@ -3,15 +3,13 @@ import type { Writable } from 'node:stream'
 import type { ResponseStream } from './connection-adapter.ts'
 
 export class DirectStream implements ResponseStream {
-  readonly status: number
   readonly write: ResponseStream['write']
   readonly end: ResponseStream['end']
   readonly #target: Writable
   #wake: (() => void) | undefined
 
   /** `writer` frames the body and writes it to `target`. */
-  constructor(status: number, target: Writable, writer: Pick<ResponseStream, 'write' | 'end'>) {
-    this.status = status
+  constructor(target: Writable, writer: Pick<ResponseStream, 'write' | 'end'>) {
     this.write = writer.write
     this.end = writer.end
     this.#target = target

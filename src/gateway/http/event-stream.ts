@@ -40,7 +40,7 @@ export async function streamMessages(
   })
   try {
     const first = await source.first
-    exchange.startStream(200, 'text/event-stream')
+    exchange.startStream('text/event-stream')
     if (exchange.isHead) {
       exchange.endStream()
       return

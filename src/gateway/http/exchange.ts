@@ -434,19 +434,19 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, PROBLEM_CONTENT_TYPE, jsonText(problemOf(error, this.requestId, extensions)))
   }
 
-  /** Starts a streaming response. Continue with `write` and `endStream`. */
-  startStream(status: number, contentType: string): void {
+  /** Starts a streaming response with status 200. Continue with `write` and `endStream`. */
+  startStream(contentType: string): void {
     this.#isTimed = false
-    this.#startStream(status, contentType, true)
+    this.#startStream(contentType, true)
   }
 
   /** Like `startStream`, for an ordinary response that is too large to encode at once. */
   startLargeResponse(contentType: string): void {
     this.#isTimed ||= this.limiter !== undefined
-    this.#startStream(200, contentType, false)
+    this.#startStream(contentType, false)
   }
 
-  #startStream(status: number, contentType: string, isLive: boolean): void {
+  #startStream(contentType: string, isLive: boolean): void {
     if (this.phase === 'done' || this.phase === 'streaming') return
     this.phase = 'streaming'
     this.#owner.streams(this)
@@ -456,7 +456,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
     if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
-    this.#stream = this.adapter.stream(status, this.#headers, this.services.isDraining())
+    this.#stream = this.adapter.stream(this.#headers, this.services.isDraining())
   }
 
   /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
@@ -481,9 +481,8 @@ export class Exchange implements BodySink, CallWitness {
 
   endStream(): void {
     if (this.phase !== 'streaming') return
-    const stream = present(this.#stream, 'the stream')
-    stream.end()
-    this.#done(stream.status)
+    present(this.#stream, 'the stream').end()
+    this.#done(200)
   }
 
   // Called by the set's sweep.

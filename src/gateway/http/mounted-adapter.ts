@@ -65,8 +65,8 @@ export class MountedAdapter implements ConnectionAdapter {
     this.builder.send(status, headers, body instanceof Uint8Array ? new Uint8Array(body) : body)
   }
 
-  stream(status: number, headers: string[]): ResponseStream {
-    return this.builder.stream(status, headers)
+  stream(headers: string[]): ResponseStream {
+    return this.builder.stream(headers)
   }
 
   whenClosed(run: () => void): void {

@@ -75,11 +75,11 @@ export class NodeAdapter implements ConnectionAdapter {
     this.#unread.note(outgoing, this.socket)
   }
 
-  stream(status: number, headers: string[], isLast: boolean): ResponseStream {
+  stream(headers: string[], isLast: boolean): ResponseStream {
     if (isLast) headers.push('Connection', 'close')
-    if (this.#builder !== undefined) return this.#builder.stream(status, headers)
-    const outgoing = this.#outgoing.writeHead(status, headers)
-    return new DirectStream(status, outgoing, { write: (chunk) => outgoing.write(chunk), end: () => outgoing.end() })
+    if (this.#builder !== undefined) return this.#builder.stream(headers)
+    const outgoing = this.#outgoing.writeHead(200, headers)
+    return new DirectStream(outgoing, { write: (chunk) => outgoing.write(chunk), end: () => outgoing.end() })
   }
 
   whenClosed(run: () => void): void {

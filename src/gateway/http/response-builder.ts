@@ -27,9 +27,9 @@ export class ResponseBuilder {
     else this.#respond(status, headers, body === undefined ? null : completeStream(body))
   }
 
-  stream(status: number, headers: readonly string[]): ResponseStream {
-    this.#stream = new BodyStream(status, this.#disconnected)
-    this.#respond(status, headers, this.#stream.readable)
+  stream(headers: readonly string[]): ResponseStream {
+    this.#stream = new BodyStream(this.#disconnected)
+    this.#respond(200, headers, this.#stream.readable)
     return this.#stream
   }
 
@@ -62,15 +62,13 @@ function completeStream(body: ResponseBody): ReadableStream<Uint8Array> {
 }
 
 class BodyStream implements ResponseStream {
-  readonly status: number
   readonly readable: ReadableStream<Uint8Array>
   readonly #disconnected: () => void
   /** Undefined once the stream has ended. */
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined
   #wake: (() => void) | undefined
 
-  constructor(status: number, disconnected: () => void) {
-    this.status = status
+  constructor(disconnected: () => void) {
     this.#disconnected = disconnected
     this.readable = new ReadableStream<Uint8Array>(
       {

@@ -75,15 +75,14 @@ export class CallAdapter implements ConnectionAdapter {
     this.#results.push({ position: this.#position, status, revision, headers: others, body: bytes })
   }
 
-  stream(status: number, headers: string[]): ResponseStream {
+  stream(headers: string[]): ResponseStream {
     return {
-      status,
       write: (chunk) => {
         this.send(STATUS_PARTIAL, [], chunk)
         return false
       },
       drained: () => this.#results.flushed(),
-      end: () => this.send(status, headers, undefined),
+      end: () => this.send(200, headers, undefined),
       // The list's own stream detects a stalled client.
       abort() {},
     }

@@ -102,7 +102,7 @@ export class ResultStream {
     }
     const { socket } = exchange.adapter
     socket?.cork()
-    exchange.startStream(200, RESULTS_TYPE)
+    exchange.startStream(RESULTS_TYPE)
     const hasRoom = exchange.writeNow(frame)
     if (isLast) exchange.endStream()
     socket?.uncork()

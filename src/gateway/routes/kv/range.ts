@@ -332,7 +332,7 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
       left -= page.count
       rest = following(rest, page.next, listing.reverse)
     }
-    exchange.startStream(200, LINES_TYPE)
+    exchange.startStream(LINES_TYPE)
     exchange.endStream()
   } catch (error) {
     // Before the stream starts, send a normal error response. Afterwards, send an error line.
@@ -357,7 +357,7 @@ async function streamPage(
   const page = await readPage(exchange, listing, request, { timeoutMs, signal, memory })
   if (exchange.phase === 'working') {
     stalenessHeader(exchange, listing, page)
-    exchange.startStream(200, LINES_TYPE)
+    exchange.startStream(LINES_TYPE)
   }
   const lines = listPieces('', page.items, (item) => itemPieces(item, listing.keysOnly), '\n', '\n')
   if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, inChunks(lines))

@@ -86,7 +86,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     // An error before the first event gets a normal error response. No variable here may retain those events.
     await watch.next().then((first) => {
       if (first === undefined) throw rejection('DRAINING', 'the gateway is stopping')
-      exchange.startStream(200, STREAM_TYPE)
+      exchange.startStream(STREAM_TYPE)
       return exchange.isHead ? exchange.endStream() : stream(exchange, watch, first, keysOnly)
     })
   } catch (error) {
