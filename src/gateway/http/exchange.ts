@@ -388,21 +388,17 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, JSON_CONTENT_TYPE, `${json}\n`)
   }
 
-  /**
-   * Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its
-   * request id.
-   */
+  /** Ends the request with an error. */
   fail(error: unknown): void {
-    if (this.phase === 'done') return
-    if (error instanceof FlotillaError) {
-      this.sendError(error)
-      return
-    }
-    this.sendError(this.reportBug(error))
+    if (this.phase !== 'done') this.sendError(this.#toClientError(error))
   }
 
-  /** Logs an unexpected error and returns a value that is safe to send. A failed assertion also stops the process. */
-  reportBug(error: unknown): ErrorValue {
+  /**
+   * Anything but a FlotillaError is a bug: it is logged, and the client learns only its request id. A failed assertion
+   * also stops the process.
+   */
+  #toClientError(error: unknown): ErrorValue {
+    if (error instanceof FlotillaError) return error
     this.services.logger.log('error', 'a request failed unexpectedly', {
       requestId: this.requestId,
       route: this.route,
@@ -483,6 +479,14 @@ export class Exchange implements BodySink, CallWitness {
     if (this.phase !== 'streaming') return
     present(this.#stream, 'the stream').end()
     this.#done(200)
+  }
+
+  /** Ends a stream with the error as its last message. Before the stream starts, rethrows for a normal response. */
+  async failStream(error: unknown, format: (error: ErrorValue, requestId: string) => string): Promise<void> {
+    if (this.phase !== 'streaming') throw error
+    if (this.isAbandoned) return this.abandon()
+    await this.write(format(this.#toClientError(error), this.requestId))
+    this.endStream()
   }
 
   // Called by the set's sweep.

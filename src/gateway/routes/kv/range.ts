@@ -5,11 +5,11 @@
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
 import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
-import type { Consistency } from '../../../protocol/index.ts'
-import { bytesOfItems, commonSpan, FlotillaError } from '../../../protocol/index.ts'
+import { bytesOfItems, type Consistency, commonSpan, type ErrorValue } from '../../../protocol/index.ts'
 import type { CallOptions, DeleteRangeResponse, ScanRequest, ScanResponse } from '../../../router/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
+import { jsonText } from '../../encoding/json-text.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import { callerOf } from '../../http/caller.ts'
@@ -335,9 +335,7 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
     exchange.startStream(LINES_TYPE)
     exchange.endStream()
   } catch (error) {
-    // Before the stream starts, send a normal error response. Afterwards, send an error line.
-    if (exchange.phase !== 'streaming') throw error
-    await endWithError(exchange, error)
+    await exchange.failStream(error, errorLine)
   }
 }
 
@@ -364,14 +362,8 @@ async function streamPage(
   return { count: page.items.length, next: page.next }
 }
 
-async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
-  if (exchange.isAbandoned) {
-    exchange.abandon()
-    return
-  }
-  const value = error instanceof FlotillaError ? error : exchange.reportBug(error)
-  await exchange.write(`${JSON.stringify({ error: problemOf(value, exchange.requestId) })}\n`)
-  exchange.endStream()
+function errorLine(error: ErrorValue, requestId: string): string {
+  return jsonText({ error: problemOf(error, requestId) })
 }
 
 function scanRequest(listing: Listing, range: KeyRange, itemsMax: number): ScanRequest {

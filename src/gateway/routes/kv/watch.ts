@@ -3,7 +3,7 @@
  */
 
 import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
-import { draining, errorValue, FlotillaError } from '../../../protocol/index.ts'
+import { draining, type ErrorValue, errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
 import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
 import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
@@ -90,8 +90,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
       return exchange.isHead ? exchange.endStream() : stream(exchange, watch, first, keysOnly)
     })
   } catch (error) {
-    if (exchange.phase !== 'streaming') throw error
-    await endWithError(exchange, error)
+    await exchange.failStream(error, failedEvent)
   } finally {
     drains.delete(close)
     shares.watches.add(tokenName, -1)
@@ -251,13 +250,7 @@ function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, ke
 }
 
 /** Clients that ignore the `failed` event reconnect and get the same error as a normal response. */
-async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
-  if (exchange.isAbandoned) {
-    exchange.abandon()
-    return
-  }
-  const value = error instanceof FlotillaError ? error : exchange.reportBug(error)
-  const known = value.code === 'ABORTED' ? errorValue('UNAVAILABLE', value.message) : value
-  await exchange.write(`event: failed\ndata: ${JSON.stringify(problemOf(known, exchange.requestId))}\n\n`)
-  exchange.endStream()
+function failedEvent(error: ErrorValue, requestId: string): string {
+  const known = error.code === 'ABORTED' ? errorValue('UNAVAILABLE', error.message) : error
+  return `event: failed\ndata: ${JSON.stringify(problemOf(known, requestId))}\n\n`
 }
