@@ -60,7 +60,6 @@ class RunningGateway implements Gateway {
   readonly #app: GatewayApp
   readonly #authentication: Authentication
   readonly #listener: Listener | undefined
-  readonly #limits: GatewayLimits
   #draining = false
   #closed: Promise<void> | undefined
   host = ''
@@ -68,8 +67,7 @@ class RunningGateway implements Gateway {
   tls: GatewayTls | undefined
 
   constructor(options: GatewayOptions) {
-    this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
-    const limits = this.#limits
+    const limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.tls = options.tls
     this.#services = {
       router: options.router,
@@ -134,8 +132,8 @@ class RunningGateway implements Gateway {
   }
 
   setLimits(limits: Partial<GatewayLimits>): void {
-    Object.assign(this.#limits, limits)
-    if (this.#listener !== undefined) this.#listener.server.keepAliveTimeout = this.#limits.keepAliveMs
+    Object.assign(this.#services.limits, limits)
+    if (this.#listener !== undefined) this.#listener.server.keepAliveTimeout = this.#services.limits.keepAliveMs
   }
 
   setTokens(tokens: readonly AccessToken[]): void {

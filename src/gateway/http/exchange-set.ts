@@ -13,8 +13,8 @@ import { UnreadResponses } from './unread-responses.ts'
 
 interface Watched {
   /** As of the last sweep. */
-  receivedBytes: number
-  changedMs: number
+  readonly receivedBytes: number
+  readonly changedMs: number
 }
 
 /** Active streams detect a disconnect when they write, so only idle ones need the sweep. */
@@ -39,7 +39,6 @@ export class ExchangeSet {
   readonly #bodies = new WeakMap<Exchange, Watched>()
   readonly memory: MemoryPool
   #begun = 0
-  #responseCount = 0
   #timer: Timer | undefined
   #whenEmpty: (() => void) | undefined
 
@@ -61,7 +60,7 @@ export class ExchangeSet {
 
   /** The total number of requests completed. */
   get answered(): number {
-    return this.#responseCount
+    return this.#begun - this.size
   }
 
   get bodyBytes(): number {
@@ -82,7 +81,6 @@ export class ExchangeSet {
 
   remove(exchange: Exchange): void {
     leave(this.#streaming[exchange.place] === exchange ? this.#streaming : this.#open, exchange)
-    this.#responseCount++
     if (exchange.hasUnreadBody) this.#unfinished.set(exchange, this.#clock.nowMs())
     if (this.size === 0) this.#whenEmpty?.()
   }
@@ -160,11 +158,8 @@ export class ExchangeSet {
     const isContended = this.memory.hasWaiters && isBulk(exchange.memory.bytes)
     const stallMsMax = isContended ? CONTENDED_STALL_MS : this.#limits.stallMsMax
     if (nowMs > exchange.deadlineMs) exchange.failBody(slowBody())
-    else if (watched === undefined) {
+    else if (watched?.receivedBytes !== exchange.receivedBytes) {
       this.#bodies.set(exchange, { receivedBytes: exchange.receivedBytes, changedMs: nowMs })
-    } else if (watched.receivedBytes !== exchange.receivedBytes) {
-      watched.receivedBytes = exchange.receivedBytes
-      watched.changedMs = nowMs
     } else if (nowMs - watched.changedMs > stallMsMax) exchange.failBody(slowBody())
   }
 }

@@ -12,15 +12,13 @@ import { invalidArgument, rejection } from '../failures.ts'
 /** A bound may be the successor of the longest key: the key and one zero byte. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
 
-const NO_PARAMETERS: ReadonlyMap<string, Key> = new Map()
-
 export class Query {
   readonly #text: string
   readonly #parameters: ReadonlyMap<string, Key>
 
   /** Throws INVALID_ARGUMENT when an escape is malformed or a name appears twice. */
   constructor(text: string) {
-    this.#parameters = text === '' ? NO_PARAMETERS : parse(text)
+    this.#parameters = parse(text)
     this.#text = text
   }
 

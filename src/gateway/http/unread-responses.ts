@@ -29,8 +29,7 @@ export class UnreadResponses {
   readonly #waiting = new Map<UnreadResponse, Backlog & { readonly socket: Socket }>()
   /** The streams that wait for their clients, oldest first. */
   readonly #streams = new Map<ResponseStream, Backlog>()
-  readonly #onSocket = new Map<Socket, Set<UnreadResponse>>()
-  readonly #watched = new WeakSet<Socket>()
+  readonly #onSocket = new WeakMap<Socket, Set<UnreadResponse>>()
   readonly #clock: Clock
   readonly #memory: Reservation
 
@@ -53,16 +52,11 @@ export class UnreadResponses {
     if (!isBulk(bytes) || response.destroyed || socket.destroyed) return
     this.#waiting.set(response, { bytes, socket, sinceMs: this.#clock.nowMs() })
     this.#memory.pool.charge(this.#memory, bytes)
-    let others = this.#onSocket.get(socket)
-    if (others === undefined) {
-      others = new Set()
-      this.#onSocket.set(socket, others)
-      // Node closes the connection after this long without progress.
-      socket.setTimeout(this.#limits.stallMsMax)
-    }
+    const others = this.#onSocket.get(socket) ?? this.#track(socket)
+    // Node closes the connection after this long without progress.
+    if (others.size === 0) socket.setTimeout(this.#limits.stallMsMax)
     others.add(response)
     response.once('close', () => this.#forget(response))
-    this.#watch(socket)
     this.makeRoom()
   }
 
@@ -78,12 +72,13 @@ export class UnreadResponses {
   }
 
   /** Node does not notify queued responses when their connection closes, so listen once per socket. */
-  #watch(socket: Socket): void {
-    if (this.#watched.has(socket)) return
-    this.#watched.add(socket)
+  #track(socket: Socket): Set<UnreadResponse> {
+    const responses = new Set<UnreadResponse>()
+    this.#onSocket.set(socket, responses)
     socket.once('close', () => {
-      for (const response of this.#onSocket.get(socket) ?? []) this.#forget(response)
+      for (const response of responses) this.#forget(response)
     })
+    return responses
   }
 
   /** Disconnects the clients that have stalled longest, while memory is short. */
@@ -120,7 +115,6 @@ export class UnreadResponses {
     const others = this.#onSocket.get(socket)
     others?.delete(response)
     if (others === undefined || others.size > 0) return
-    this.#onSocket.delete(socket)
     // If the connection is idle, Node has already set its keep-alive timeout.
     if (socket.timeout === this.#limits.stallMsMax) socket.setTimeout(0)
   }

@@ -2,7 +2,7 @@
  * Delays overload rejections briefly and sends them in batches. This throttles clients that retry immediately, whose
  * retries would otherwise crowd out useful work.
  */
-import { type Clock, LIMITS, type Timer } from '../../base/index.ts'
+import { type Clock, LIMITS } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
 import type { Exchange } from '../http/exchange.ts'
 
@@ -11,8 +11,7 @@ const HOLD_MS = 50
 
 export class DelayedRejections {
   readonly #clock: Clock
-  #held: { readonly exchange: Exchange; readonly error: FlotillaError }[] = []
-  #timer: Timer | undefined
+  readonly #held: { readonly exchange: Exchange; readonly error: FlotillaError }[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -24,11 +23,9 @@ export class DelayedRejections {
       return
     }
     this.#held.push({ exchange, error })
-    this.#timer ??= this.#clock.after(HOLD_MS, () => {
-      this.#timer = undefined
-      const held = this.#held
-      this.#held = []
-      for (const { exchange, error } of held) exchange.sendError(error)
+    if (this.#held.length > 1) return
+    this.#clock.after(HOLD_MS, () => {
+      for (const { exchange, error } of this.#held.splice(0)) exchange.sendError(error)
     })
   }
 }
