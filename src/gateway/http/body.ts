@@ -2,7 +2,6 @@
  * Collects a request body. A single chunk is passed on without copying. Multiple chunks go into one growing buffer,
  * because a list of millions of tiny chunks would use far more memory than the body.
  */
-import type { IncomingMessage } from 'node:http'
 import { EMPTY_BYTES, isBulk } from '../../base/index.ts'
 import type { FlotillaError } from '../../protocol/index.ts'
 import { rejection } from '../failures.ts'
@@ -45,21 +44,9 @@ export interface BodySink {
   failBody(error: FlotillaError): void
 }
 
-/** `declaredBytes` is undefined for a chunked body. */
-export function collectBody(incoming: IncomingMessage, declaredBytes: number | undefined, sink: BodySink): void {
-  const body = new BodyBuffer(declaredBytes)
-  incoming.on('data', (chunk: Buffer) => {
-    if (!sink.takeBytes(chunk.length)) return
-    body.append(chunk)
-    if (body.bytes.length === declaredBytes) sink.endBody(body.bytes)
-  })
-  if (declaredBytes === undefined) incoming.on('end', () => sink.endBody(body.bytes))
-}
-
 export class BodyBuffer {
   bytes: Buffer = NO_BODY
-  #buffer: Buffer | undefined
-
+  #buffer: Buffer = NO_BODY
   readonly #declaredBytes: number
 
   constructor(declaredBytes = 0) {
@@ -68,18 +55,18 @@ export class BodyBuffer {
 
   append(chunk: Buffer): void {
     const used = this.bytes.length
-    this.#buffer = used === 0 ? chunk : appended(this.#buffer ?? this.bytes, used, chunk, this.#declaredBytes)
-    this.bytes = used === 0 ? chunk : this.#buffer.subarray(0, used + chunk.length)
+    if (used === 0) {
+      // The chunk belongs to Node, so it never serves as the buffer.
+      this.bytes = chunk
+      return
+    }
+    const needed = used + chunk.length
+    if (this.#buffer.length < needed) {
+      const capacity = this.#declaredBytes >= needed ? this.#declaredBytes : Math.max(GROWTH_BYTES_MIN, 2 * needed)
+      this.#buffer = Buffer.allocUnsafe(capacity)
+      this.bytes.copy(this.#buffer)
+    }
+    chunk.copy(this.#buffer, used)
+    this.bytes = this.#buffer.subarray(0, needed)
   }
-}
-
-/** Appends `chunk` after the first `used` bytes of `buffer`, reallocating if necessary. */
-function appended(buffer: Buffer, used: number, chunk: Buffer, declaredBytes: number): Buffer {
-  const needed = used + chunk.length
-  const capacity = declaredBytes >= needed ? declaredBytes : Math.max(GROWTH_BYTES_MIN, 2 * needed)
-  // A buffer of exactly the used size may be a received chunk, which belongs to Node.
-  const target = buffer.length >= needed ? buffer : Buffer.allocUnsafe(capacity)
-  if (target !== buffer) buffer.copy(target, 0, 0, used)
-  chunk.copy(target, used)
-  return target
 }

@@ -40,7 +40,7 @@ export interface ConnectionAdapter {
   readonly isAbandoned: boolean
   /** The complete body, if it arrived with the head. */
   readonly body?: Buffer
-  /** Hands the body to `sink`, possibly before this returns. */
+  /** Hands the body to `sink`, possibly before this returns. `declaredBytes` is undefined for a chunked body. */
   readBody(declaredBytes: number | undefined, sink: BodySink): void
   /** Sends a complete response. `headers` alternates names and values. `isLast` closes the connection afterwards. */
   send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void

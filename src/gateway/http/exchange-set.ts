@@ -139,7 +139,7 @@ export class ExchangeSet {
         if (exchange.isAbandoned || this.#hasLostAccess(exchange)) exchange.abandon()
     for (const [exchange, sinceMs] of this.#unfinished) {
       if (exchange.hasUnreadBody && nowMs - sinceMs <= this.#limits.stallMsMax) continue
-      exchange.destroyIfUnread()
+      if (exchange.hasUnreadBody) exchange.adapter.socket?.destroy()
       this.#unfinished.delete(exchange)
     }
   }

@@ -30,7 +30,7 @@ import {
 } from './connection-adapter.ts'
 import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
 import { EMPTY_QUERY, Query } from './query.ts'
-import { isSaneRequestId, parseTimeoutMs } from './request-headers.ts'
+import { SANE_REQUEST_ID } from './request-headers.ts'
 import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-span.ts'
 import { addServedHeaders, printable } from './served-headers.ts'
 import { slowRequestOf } from './slow-request.ts'
@@ -124,7 +124,7 @@ export class Exchange implements BodySink, CallWitness {
     this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
     const { headers } = adapter
     const ownId = headers['request-id']
-    this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
+    this.requestId = typeof ownId === 'string' && SANE_REQUEST_ID.test(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
     if (adapter.call === undefined) this.#headers.push('Flotilla-Request', requestLabel(this.method, this.path))
     this.#isBodyExpected =
@@ -133,12 +133,6 @@ export class Exchange implements BodySink, CallWitness {
     if (traceparent !== undefined || services.tracer.isOn)
       this.span = beginRequestSpan(services, traceparent, this.#headers)
     owner.add(this)
-  }
-
-  /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
-  takeTimeout(): void {
-    const timeout = this.adapter.headers['flotilla-timeout-ms']
-    if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
   }
 
   get isHead(): boolean {
@@ -505,11 +499,6 @@ export class Exchange implements BodySink, CallWitness {
     this.adapter.abandon?.()
     this.#stream?.abort()
     this.#wanted?.reject(clientGone())
-  }
-
-  /** Closes the connection of a completed exchange whose body is still incomplete. */
-  destroyIfUnread(): void {
-    if (this.hasUnreadBody) this.adapter.socket?.destroy()
   }
 
   /** The client has announced a body and not sent all of it. */

@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { bytesToLatin1 } from '../../base/index.ts'
-import { type BodySink, collectBody } from './body.ts'
+import { BodyBuffer, type BodySink } from './body.ts'
 import {
   type ConnectionAdapter,
   JOINED_BYTES_MAX,
@@ -55,7 +55,13 @@ export class NodeAdapter implements ConnectionAdapter {
 
   readBody(declaredBytes: number | undefined, sink: BodySink): void {
     if (this.expectsContinue) this.#outgoing.writeContinue()
-    collectBody(this.#incoming, declaredBytes, sink)
+    const body = new BodyBuffer(declaredBytes)
+    this.#incoming.on('data', (chunk: Buffer) => {
+      if (!sink.takeBytes(chunk.length)) return
+      body.append(chunk)
+      if (body.bytes.length === declaredBytes) sink.endBody(body.bytes)
+    })
+    if (declaredBytes === undefined) this.#incoming.on('end', () => sink.endBody(body.bytes))
   }
 
   send(status: number, headers: string[], body: ResponseBody | undefined, isLast: boolean): void {

@@ -2,12 +2,8 @@
 import { LIMITS } from '../../base/index.ts'
 import { invalidArgument } from '../failures.ts'
 
-const SANE_REQUEST_ID = /^[A-Za-z0-9._-]{1,128}$/
-
-/** Whether a caller's request id is safe to echo in headers and logs. */
-export function isSaneRequestId(value: string): boolean {
-  return SANE_REQUEST_ID.test(value)
-}
+/** Matches the request ids that are safe to echo in headers and logs. */
+export const SANE_REQUEST_ID = /^[A-Za-z0-9._-]{1,128}$/
 
 /** `Flotilla-Timeout-Ms`; throws INVALID_ARGUMENT outside of its range. */
 export function parseTimeoutMs(value: string): number {

@@ -1,5 +1,6 @@
 /** The gateway's middleware, in order. Hono and the fast path both run this list. */
 import type { Exchange } from '../http/exchange.ts'
+import { parseTimeoutMs } from '../http/request-headers.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { Services } from '../services.ts'
 import { admission } from './admission.ts'
@@ -22,16 +23,13 @@ export function createMiddleware(
 ): Middleware {
   return {
     beforeRouting: origins === undefined ? [deadline] : [cors(origins), deadline],
-    beforeHandler: [authentication.check, admission(services.clock, limiter), queryNames],
+    beforeHandler: [authentication.check, admission(services.clock, limiter), checkQueryNames],
   }
 }
 
+/** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
 function deadline(exchange: Exchange): boolean {
-  exchange.takeTimeout()
-  return true
-}
-
-function queryNames(exchange: Exchange, route: RouteDefinition): boolean {
-  checkQueryNames(exchange, route)
+  const timeout = exchange.requestHeaders['flotilla-timeout-ms']
+  if (timeout !== undefined) exchange.deadlineMs = exchange.startedMs + parseTimeoutMs(timeout)
   return true
 }

@@ -119,7 +119,7 @@ async function stream(exchange: Exchange, request: EventsRequest): Promise<void>
     })
     return {
       stop: () => followed.stop(),
-      first: followed.begin().then(async () => {
+      first: followed.followNewStores().then(async () => {
         const { events, warning } = await past(exchange, request, lastId)
         followed.skip(events)
         const notices = warning === undefined ? [] : [{ id: undefined, type: 'warning', data: { warning } }]

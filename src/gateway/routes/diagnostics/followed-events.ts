@@ -51,11 +51,6 @@ export class FollowedEvents {
     this.#tick()
   }
 
-  /** Resolves once every reachable store is being followed. */
-  async begin(): Promise<void> {
-    await this.#followNewStores()
-  }
-
   /** Marks events as already sent. */
   skip(events: readonly EventView[]): void {
     for (const { id } of events) this.#seen.add(id)
@@ -70,14 +65,15 @@ export class FollowedEvents {
     this.#unfollow()
   }
 
-  async #followNewStores(): Promise<void> {
+  /** Resolves once every reachable store is being followed. */
+  async followNewStores(): Promise<void> {
     const { storeId, clock } = this.#exchange.services
     const stores = this.#only === undefined ? await targetStores(this.#exchange, undefined) : [this.#only]
     if (this.#isOver) return
     const opened = stores
       .filter((store) => store !== storeId && !this.#request.has(store))
       .map((store) => new Promise<void>((resolve) => void this.#follow(store, resolve)))
-    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.#followNewStores()))
+    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.followNewStores()))
     await Promise.all(opened)
   }
 
