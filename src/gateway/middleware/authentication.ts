@@ -1,7 +1,6 @@
 /** Authenticates a request, checks its role, and audits administrative actions. */
 
 import { rejection } from '../failures.ts'
-import { callerOf } from '../http/caller.ts'
 import type { Exchange } from '../http/exchange.ts'
 import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { GatewayOptions } from '../options.ts'
@@ -9,7 +8,7 @@ import type { ClusterSettings } from '../ports/settings-port.ts'
 import type { Services } from '../services.ts'
 import { type AccessToken, type Grant, type Role, storedNameOf, TokenSet } from './access.ts'
 import { rejectCrossSite, rejectRebinding } from './cors.ts'
-import { AUDIT_PATH_CHARS_MAX, DenialAudit } from './denial-audit.ts'
+import { auditFields, DenialAudit } from './denial-audit.ts'
 import { storedTokensIn, toAccessToken } from './stored-tokens.ts'
 
 const REFRESH_WAIT_MS = 1_000
@@ -131,17 +130,11 @@ export class Authentication {
 
   /** Emits an audit event once the response is sent. */
   #audit(exchange: Exchange, route: RouteDefinition): void {
-    const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
     exchange.whenResponded = (status) =>
       this.#services.events.emit({
         type: 'admin_action',
         ...(route.auditLevel === undefined ? {} : { level: route.auditLevel }),
-        data: {
-          action: route.operationId,
-          path: path.slice(0, AUDIT_PATH_CHARS_MAX),
-          status,
-          ...callerOf(exchange),
-        },
+        data: auditFields(exchange, route, status),
       })
   }
 }

@@ -12,7 +12,7 @@ import type { RouteDefinition } from '../openapi/route-definition.ts'
 const BURST = 10
 const INTERVAL_MS = 1_000
 /** Longer than any real route. Bounds the size of an event. */
-export const AUDIT_PATH_CHARS_MAX = 256
+const AUDIT_PATH_CHARS_MAX = 256
 
 export class DenialAudit {
   readonly #clock: Clock
@@ -39,17 +39,8 @@ export class DenialAudit {
       this.#suppressed++
       return
     }
-    const { path } = exchange.target.kind === 'path' ? exchange.target : { path: route.path }
-    this.#events.emit({
-      type: 'admin_refused',
-      data: {
-        action: route.operationId,
-        path: path.slice(0, AUDIT_PATH_CHARS_MAX),
-        status,
-        ...callerOf(exchange),
-        ...(this.#suppressed === 0 ? {} : { untold: this.#suppressed }),
-      },
-    })
+    const untold = this.#suppressed === 0 ? {} : { untold: this.#suppressed }
+    this.#events.emit({ type: 'admin_refused', data: { ...auditFields(exchange, route, status), ...untold } })
     this.#suppressed = 0
   }
 
@@ -61,4 +52,10 @@ export class DenialAudit {
     this.#credit--
     return true
   }
+}
+
+/** The fields that the events of denied and of completed admin requests share. */
+export function auditFields(exchange: Exchange, route: RouteDefinition, status: number) {
+  const { path } = exchange.target.kind === 'path' ? exchange.target : route
+  return { action: route.operationId, path: path.slice(0, AUDIT_PATH_CHARS_MAX), status, ...callerOf(exchange) }
 }
