@@ -6,8 +6,7 @@ import type { RequestTiming } from '../../protocol/index.ts'
 import type { CallAccount, Detour } from '../../router/index.ts'
 import type { SlowRequestDocument } from '../documents/index.ts'
 import { type JsonKey, jsonKey } from '../encoding/json-bytes.ts'
-import { base64UrlDecode, percentDecode } from '../encoding/percent.ts'
-import type { Target } from './target.ts'
+import { keyOfTarget, type Target } from './target.ts'
 
 /** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
 export type SlowParts = SlowRequestDocument['parts']
@@ -56,7 +55,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
   const { requestId, method, route, startedMs, span, calls } = ended
   const endedMs = startedMs + tookMs
   const call = slowestCall(calls, endedMs)
-  const key = keepsKeys ? keyOf(ended.target) : undefined
+  const key = keepsKeys ? keyOfTarget(ended.target) : undefined
   return {
     requestId,
     ...(span === undefined ? {} : { traceId: span.context.traceId }),
@@ -64,7 +63,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
     route,
     status,
     tookMs: rounded(tookMs),
-    ...(key === undefined ? {} : { key }),
+    ...(key === undefined ? {} : { key: jsonKey(key) }),
     calls: calls.length,
     ...(call?.shard === undefined ? {} : { shard: call.shard }),
     ...(call?.store === undefined ? {} : { servedBy: call.store }),
@@ -102,11 +101,4 @@ export function withoutNothing(parts: SlowParts): SlowParts {
 
 function rounded(ms: number): number {
   return Math.round(ms * 10) / 10
-}
-
-function keyOf(target: Target): JsonKey | undefined {
-  if (target.kind !== 'key') return undefined
-  const { encoding, encodedKey } = target
-  const key = encoding === 'percent' ? percentDecode(encodedKey) : base64UrlDecode(encodedKey)
-  return key === undefined ? undefined : jsonKey(key)
 }

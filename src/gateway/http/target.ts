@@ -2,6 +2,8 @@
  * Splits the raw request target. It does not resolve dot segments, merge slashes or decode, so that keys that look like
  * paths are preserved.
  */
+import type { Key } from '../../../shard-map/index.ts'
+import { base64UrlDecode, percentDecode } from '../encoding/percent.ts'
 
 /** Everything but single keys is routed by Hono; a key has a path of its own that cannot be mistaken for another. */
 export type Target =
@@ -32,6 +34,12 @@ export function parseTarget(url: string): Target {
     return { kind: 'key', encoding: 'base64url', encodedKey: path.slice(KEY64_PREFIX.length), query }
   }
   return { kind: 'path', path, query }
+}
+
+/** Returns undefined if the target has no key, or a malformed one. */
+export function keyOfTarget(target: Target): Key | undefined {
+  if (target.kind !== 'key') return undefined
+  return target.encoding === 'percent' ? percentDecode(target.encodedKey) : base64UrlDecode(target.encodedKey)
 }
 
 function originForm(url: string): string {

@@ -4,8 +4,8 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import type { Key } from '../../../shard-map/index.ts'
-import { bytesToLatin1, type Clock, type KeyRange, latin1ToBytes, prefixEnd } from '../../base/index.ts'
+import { type Key, keyPrefixEnd } from '../../../shard-map/index.ts'
+import type { Clock, KeyRange } from '../../base/index.ts'
 import { rejection } from '../failures.ts'
 import { RateLimit, TokenUsage } from './token-usage.ts'
 
@@ -113,17 +113,13 @@ function isBelow(key: Key, end: Key | undefined): boolean {
 /** Merges adjacent prefixes, so that a range spanning both is covered. */
 function mergedRanges(prefixes: readonly Key[]): KeyRange[] {
   const merged: KeyRange[] = []
-  for (const range of prefixes.map(rangeOfPrefix).sort((a, b) => (a.start < b.start ? -1 : 1))) {
+  for (const prefix of prefixes.toSorted()) {
+    const range = { start: prefix, end: keyPrefixEnd(prefix) }
     const last = merged.at(-1)
     if (last === undefined || (last.end !== undefined && range.start > last.end)) merged.push(range)
     else merged[merged.length - 1] = { start: last.start, end: higherEnd(last.end, range.end) }
   }
   return merged
-}
-
-function rangeOfPrefix(prefix: Key): KeyRange {
-  const end = prefixEnd(latin1ToBytes(prefix))
-  return { start: prefix, end: end === undefined ? undefined : bytesToLatin1(end) }
 }
 
 function higherEnd(a: Key | undefined, b: Key | undefined): Key | undefined {

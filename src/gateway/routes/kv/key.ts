@@ -5,17 +5,17 @@
 
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
-import { extended, LIMITS, unreachable } from '../../../base/index.ts'
+import { extended, LIMITS } from '../../../base/index.ts'
 import type { GetResponse, WriteResponse } from '../../../router/index.ts'
 import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
-import { base64UrlDecode, percentDecode } from '../../encoding/percent.ts'
 import { byteChunks, inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { valueBytes, valueTooLarge } from '../../encoding/values.ts'
 import { conditionFailed, invalidArgument, keyNotFound, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks } from '../../http/large-response.ts'
 import { preferredType } from '../../http/request-headers.ts'
+import { keyOfTarget } from '../../http/target.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvCondition } from '../../ports/router-types.ts'
@@ -290,7 +290,12 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
 function keyOf(exchange: Exchange): Key {
   const { target } = exchange
   if (target.kind !== 'key') throw new Error('a key route without a key')
-  const key = decodeKey(target.encoding, target.encodedKey)
+  const key = keyOfTarget(target)
+  if (key === undefined) {
+    throw target.encoding === 'percent'
+      ? invalidArgument('the key has a malformed percent escape', 'Write a literal % as %25.')
+      : invalidArgument('the key is not valid base64url', 'Use the alphabet A-Z a-z 0-9 - _ of RFC 4648 section 5.')
+  }
   if (key.length === 0) throw invalidArgument('the key is empty', 'A key must be 1 to 4096 bytes. GET /kv lists keys.')
   if (key.length > LIMITS.keyBytesMax) {
     throw rejection('KEY_TOO_LARGE', `the key has ${key.length} bytes; at most ${LIMITS.keyBytesMax} are allowed`)
@@ -298,28 +303,6 @@ function keyOf(exchange: Exchange): Key {
   exchange.grant?.requireKey(key)
   exchange.routingKey = key
   return key
-}
-
-function decodeKey(encoding: 'percent' | 'base64url', encoded: string): Key {
-  switch (encoding) {
-    case 'percent': {
-      const key = percentDecode(encoded)
-      if (key === undefined)
-        throw invalidArgument('the key has a malformed percent escape', 'Write a literal % as %25.')
-      return key
-    }
-    case 'base64url': {
-      const key = base64UrlDecode(encoded)
-      if (key === undefined)
-        throw invalidArgument(
-          'the key is not valid base64url',
-          'Use the alphabet A-Z a-z 0-9 - _ of RFC 4648 section 5.',
-        )
-      return key
-    }
-    default:
-      return unreachable(encoding)
-  }
 }
 
 function writeConditionOf(exchange: Exchange): KvCondition {

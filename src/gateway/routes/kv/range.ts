@@ -3,14 +3,16 @@
  */
 
 import { z } from 'zod'
-import type { Key } from '../../../../shard-map/index.ts'
-import { bytesToLatin1, type KeyRange, LIMITS, latin1ToBytes, prefixEnd } from '../../../base/index.ts'
+import { type Key, keyPrefixEnd } from '../../../../shard-map/index.ts'
+import { type KeyRange, LIMITS } from '../../../base/index.ts'
 import { bytesOfItems, type Consistency, commonSpan, type ErrorValue } from '../../../protocol/index.ts'
 import type { CallOptions, DeleteRangeResponse, ScanRequest, ScanResponse } from '../../../router/index.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
+import type { Fields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
 import { jsonText } from '../../encoding/json-text.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
+import { boundField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
 import { callerOf } from '../../http/caller.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -254,20 +256,20 @@ function listingOf(query: Query): Listing {
 
 /** The intersection of everything the query names. */
 export function rangeOf(query: Query): KeyRange {
-  return rangeBetween(query.bound('prefix') ?? '', query.bound('start') ?? '', query.bound('end'))
+  return rangeBetween(query.bound('prefix'), query.bound('start'), query.bound('end'))
 }
 
-export function rangeBetween(prefix: Key, from: Key, to: Key | undefined): KeyRange {
-  let start = from
+/** Like `rangeOf`, for the fields of a body. */
+export function rangeOfFields(fields: Fields): KeyRange {
+  return rangeBetween(boundField(fields, 'prefix'), boundField(fields, 'start'), boundField(fields, 'end'))
+}
+
+export function rangeBetween(prefix: Key = '', from: Key = '', to?: Key): KeyRange {
   // An empty upper bound would be below every key; as in URLs generally, an empty parameter is one that is not set.
   let end = to || undefined
-  if (prefix > start) start = prefix
-  const afterPrefix = prefixEnd(latin1ToBytes(prefix))
-  if (afterPrefix !== undefined) {
-    const bound = bytesToLatin1(afterPrefix)
-    if (end === undefined || bound < end) end = bound
-  }
-  return { start, end }
+  const afterPrefix = keyPrefixEnd(prefix)
+  if (afterPrefix !== undefined && (end === undefined || afterPrefix < end)) end = afterPrefix
+  return { start: prefix > from ? prefix : from, end }
 }
 
 export function isEmptyRange({ start, end }: KeyRange): boolean {
@@ -281,7 +283,7 @@ function resume({ range, reverse, identity }: Pick<Listing, 'range' | 'reverse' 
   const position = decodeCursor(identity, cursor)
   const isInside = position >= range.start && (range.end === undefined || position <= range.end)
   if (!isInside) throw invalidArgument('the cursor is outside the queried range')
-  return reverse ? { start: range.start, end: position } : { start: position, end: range.end }
+  return remainderFrom(range, position, reverse)
 }
 
 async function sendPage(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
@@ -321,16 +323,16 @@ async function readPage(
 
 /** Streams the range page by page, with backpressure. */
 async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
-  let rest: KeyRange | undefined = range
+  let rest = range
   let left = listing.limit ?? Number.POSITIVE_INFINITY
   try {
-    while (rest !== undefined && left > 0 && !isEmptyRange(rest)) {
+    while (left > 0 && !isEmptyRange(rest)) {
       const request = scanRequest(listing, rest, Math.min(left, LIMITS.scanPageItemsMax))
       const page = await streamPage(exchange, listing, request)
       exchange.memory.pool.shrinkTo(exchange.memory, 0)
-      if (exchange.isHead) break
+      if (exchange.isHead || page.next === undefined) break
       left -= page.count
-      rest = following(rest, page.next, listing.reverse)
+      rest = remainderFrom(rest, page.next, listing.reverse)
     }
     exchange.startStream(LINES_TYPE)
     exchange.endStream()
@@ -339,9 +341,8 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
   }
 }
 
-function following(range: KeyRange, next: Key | undefined, reverse: boolean): KeyRange | undefined {
-  if (next === undefined) return undefined
-  return reverse ? { start: range.start, end: next } : { start: next, end: range.end }
+function remainderFrom(range: KeyRange, position: Key, reverse: boolean): KeyRange {
+  return reverse ? { start: range.start, end: position } : { start: position, end: range.end }
 }
 
 /** The result omits the items, so that they are not retained while the next page waits for memory. */

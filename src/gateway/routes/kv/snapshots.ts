@@ -7,13 +7,12 @@ import { FlotillaError, type KeySpan } from '../../../protocol/index.ts'
 import type { Snapshot } from '../../../router/index.ts'
 import { Fields } from '../../encoding/document.ts'
 import { percentEncode } from '../../encoding/percent.ts'
-import { boundField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { readDocument } from '../../openapi/validated-body.ts'
 import { JSON_TYPE, timeout } from './parameters.ts'
-import { isEmptyRange, rangeBetween } from './range.ts'
+import { isEmptyRange, rangeOfFields } from './range.ts'
 import * as schemas from './schemas.ts'
 
 export function snapshotRoutes(): RouteDefinition[] {
@@ -53,11 +52,7 @@ export const RANGE_FIELDS = ['prefix', 'start', 'end', 'keyEncoding'] as const
 
 /** The range in a body, which must not be empty and which the token must cover. */
 export function permittedRange(exchange: Exchange, fields: Fields): KeySpan {
-  const range = rangeBetween(
-    boundField(fields, 'prefix') ?? '',
-    boundField(fields, 'start') ?? '',
-    boundField(fields, 'end'),
-  )
+  const range = rangeOfFields(fields)
   if (isEmptyRange(range)) throw invalidArgument('start must be less than end')
   exchange.grant?.requireRange(range.start, range.end)
   return range

@@ -12,7 +12,7 @@ import {
   responseTypeOf,
 } from '../../encoding/document.ts'
 import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
-import { boundField, keyField, valueBytes } from '../../encoding/values.ts'
+import { keyField, valueBytes } from '../../encoding/values.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { parseRevisions } from '../../http/request-headers.ts'
@@ -24,7 +24,7 @@ import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
 import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
-import { isEmptyRange, rangeBetween } from './range.ts'
+import { isEmptyRange, rangeOfFields } from './range.ts'
 import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
@@ -169,11 +169,7 @@ function targetOf(condition: Fields['all']): keyof typeof FIELDS_OF | undefined 
 }
 
 function parseRange(fields: Fields): TxnCondition {
-  const { start, end } = rangeBetween(
-    boundField(fields, 'prefix') ?? '',
-    boundField(fields, 'start') ?? '',
-    boundField(fields, 'end'),
-  )
+  const { start, end } = rangeOfFields(fields)
   const holds = fields.all.holds
   if (!Array.isArray(holds)) throw fields.refuse('holds', 'a list of keys with their revisions')
   if (holds.length > LIMITS.transactionFoundMax)

@@ -35,7 +35,7 @@ export function usageRoute(): RouteDefinition {
 async function showUsage(exchange: Exchange): Promise<void> {
   const { query, signal, services } = exchange
   const prefix = query.bound('prefix') ?? ''
-  const { start, end } = rangeBetween(prefix, '', undefined)
+  const { start, end } = rangeBetween(prefix)
   exchange.grant?.requireRange(start, end)
   const identity = JSON.stringify([prefix, 'usage'])
   const cursor = query.text('cursor')
