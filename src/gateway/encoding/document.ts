@@ -1,5 +1,6 @@
 /** Decodes JSON and MessagePack request bodies with bounded memory, and validates their fields. */
 import { isAscii } from 'node:buffer'
+import type { IncomingHttpHeaders } from 'node:http'
 import { decode, encode } from '@msgpack/msgpack'
 import { bytesToLatin1, utf8Decode } from '../../base/index.ts'
 import { invalidArgument } from '../failures.ts'
@@ -32,6 +33,11 @@ export function responseTypeOf(accept: string | undefined, requestType: Document
 export function decodeDocument(body: Uint8Array, type: DocumentType): unknown {
   if (body.length === 0) throw invalidArgument(`the request has no body; a ${type} document is expected`)
   return type === 'json' ? decodeJson(body) : decodeMsgpack(body)
+}
+
+/** Decodes a body that must be an object with only the `known` fields. */
+export function bodyFields(headers: IncomingHttpHeaders, body: Uint8Array, known: readonly string[]): Fields {
+  return new Fields(decodeDocument(body, documentTypeOf(headers['content-type'])), 'the body', known)
 }
 
 export function encodeMsgpack(value: unknown): Uint8Array {

@@ -9,32 +9,31 @@ import type { Fields } from './document.ts'
 import { isAscii } from './json-bytes.ts'
 import { base64Decode } from './percent.ts'
 
-/** Decodes `value` according to `encoding`. */
-export function valueBytes(fields: Fields): Uint8Array {
-  const value = fields.all.value
-  const encoding = fields.all.encoding
-  if (encoding !== undefined && encoding !== 'utf8' && encoding !== 'base64') {
-    throw fields.refuse('encoding', 'utf8 or base64')
-  }
-  if (value instanceof Uint8Array && encoding === undefined) return value
-  if (typeof value !== 'string') throw fields.wrongType('value', 'a string')
-  return textBytes(fields, 'value', value, encoding)
+/** Decodes `value` according to `encoding`. Throws VALUE_TOO_LARGE beyond `bytesMax`. */
+export function valueBytes(fields: Fields, bytesMax = Number.POSITIVE_INFINITY): Uint8Array {
+  const bytes = fieldBytes(fields, 'value', fields.all.value, encodingOf(fields, 'encoding', fields.all.encoding))
+  if (bytes.length > bytesMax) throw rejection('VALUE_TOO_LARGE', `a value must be at most ${bytesMax} bytes`)
+  return bytes
+}
+
+type Encoding = 'utf8' | 'base64' | undefined
+
+function encodingOf(fields: Fields, name: string, encoding: unknown): Encoding {
+  if (encoding === undefined || encoding === 'utf8' || encoding === 'base64') return encoding
+  throw fields.refuse(name, 'utf8 or base64')
 }
 
 /** Converts UTF-8 or base64 text to bytes. Rejects lone surrogates, since replacing them would alter the data. */
-export function textBytes(
-  fields: Fields,
-  name: string,
-  text: string,
-  encoding: 'utf8' | 'base64' | undefined,
-): Uint8Array {
+function fieldBytes(fields: Fields, name: string, field: unknown, encoding: Encoding): Uint8Array {
+  if (field instanceof Uint8Array && encoding === undefined) return field
+  if (typeof field !== 'string') throw fields.wrongType(name, 'a string')
   if (encoding === 'base64') {
-    const bytes = base64Decode(text)
+    const bytes = base64Decode(field)
     if (bytes === undefined) throw fields.refuse(name, 'valid base64')
     return bytes
   }
-  if (/\p{Surrogate}/u.test(text)) throw fields.refuse(name, 'valid Unicode')
-  return utf8Encode(text)
+  if (/\p{Surrogate}/u.test(field)) throw fields.refuse(name, 'valid Unicode')
+  return utf8Encode(field)
 }
 
 /** Decodes `key` according to `keyEncoding`. */
@@ -56,20 +55,7 @@ export function boundField(fields: Fields, name: string): Key | undefined {
 }
 
 function keyBytesField(fields: Fields, name: string, key: unknown): Key {
-  const encoding = fields.all.keyEncoding
-  if (encoding !== undefined && encoding !== 'utf8' && encoding !== 'base64')
-    throw fields.refuse('keyEncoding', 'utf8 or base64')
+  const encoding = encodingOf(fields, 'keyEncoding', fields.all.keyEncoding)
   if (typeof key === 'string' && encoding !== 'base64' && isAscii(key)) return key
-  if (key instanceof Uint8Array && encoding === undefined) return bytesToLatin1(key)
-  if (typeof key === 'string') return bytesToLatin1(textBytes(fields, name, key, encoding))
-  throw fields.wrongType(name, 'a string')
-}
-
-/** Like `keyField`, but optional. */
-export function optionalKeyField(fields: Fields): Key | undefined {
-  return fields.all.key === undefined ? undefined : keyField(fields)
-}
-
-export function valueTooLarge(bytesMax: number): Error {
-  return rejection('VALUE_TOO_LARGE', `a value must be at most ${bytesMax} bytes`)
+  return bytesToLatin1(fieldBytes(fields, name, key, encoding))
 }

@@ -8,7 +8,7 @@ import { unreachable } from '../../../base/index.ts'
 import { FlotillaError, type OperateRequest } from '../../../protocol/index.ts'
 import { pause } from '../../delays.ts'
 import { Fields } from '../../encoding/document.ts'
-import { optionalKeyField } from '../../encoding/values.ts'
+import { keyField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { WAIT_MS_MAX } from '../../limits.ts'
@@ -191,7 +191,7 @@ async function readRequest(exchange: Exchange, kind: HandRequest['kind'], shard:
     }
     case 'split': {
       const { policy, ...at } = await validatedBody(exchange, handRequests[kind])
-      const key = optionalKeyField(new Fields(at, 'the body'))
+      const key = at.key === undefined ? undefined : keyField(new Fields(at, 'the body'))
       if (key === undefined) return policy === undefined ? { kind, shard } : { kind, shard, policy }
       if (policy !== undefined) throw invalidArgument('key and policy cannot be used together')
       return { kind, shard, key }

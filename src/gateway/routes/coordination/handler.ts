@@ -14,8 +14,8 @@ import {
 } from '../../../protocol/coordination/index.ts'
 import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
 import { pause } from '../../delays.ts'
-import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
-import { boundField, keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
+import { bodyFields, type Fields } from '../../encoding/document.ts'
+import { boundField, keyField, valueBytes } from '../../encoding/values.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
@@ -34,11 +34,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
     throw invalidArgument(`/${name} must not have an Idempotency-Key`, 'Use `request` and `sequence` to repeat it.')
   const bytesMax = ARGUMENT_BYTES_MAX + (name === 'queues/push' ? JSON_BYTES_PER_BYTE * limits.valueBytesMax : 0)
   const body = exchange.takeBody(bytesMax) ?? (await exchange.readBody(bytesMax, 'VALUE_TOO_LARGE'))
-  const fields = new Fields(
-    decodeDocument(body, documentTypeOf(exchange.requestHeaders['content-type'])),
-    'the body',
-    known,
-  )
+  const fields = bodyFields(exchange.requestHeaders, body, known)
   const target = targetOf(exchange, name, fields)
   exchange.routingKey = routingKeyOf(name, target)
   const values = argumentsOf(name, fields, limits.valueBytesMax)
@@ -74,8 +70,7 @@ function argumentsOf(name: OperationName, fields: Fields, valueBytesMax: number)
   const values: Record<string, unknown> = {}
   for (const field in OPERATION_FIELDS[name]) values[field] = fields.all[field]
   if (name === 'queues/push') {
-    const value = valueBytes(fields)
-    if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
+    const value = valueBytes(fields, valueBytesMax)
     values.value = Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
   }
   const problem = invalidField(name, values)

@@ -73,10 +73,6 @@ export function names(list: string, revision: number, comparison: 'strong' | 'we
   })
 }
 
-export function entityTag(revision: number): string {
-  return `"${revision}"`
-}
-
 /** The revision that a strong tag names. */
 function revisionOf(tag: string): number | undefined {
   const revision = Number(REVISION_TAG.exec(tag)?.[1] ?? Number.NaN)

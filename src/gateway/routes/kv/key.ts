@@ -6,11 +6,11 @@
 import { z } from 'zod'
 import type { Key } from '../../../../shard-map/index.ts'
 import { extended, LIMITS } from '../../../base/index.ts'
-import type { GetResponse, WriteResponse } from '../../../router/index.ts'
-import { decodeDocument, documentTypeOf, Fields } from '../../encoding/document.ts'
+import type { GetResponse, Served } from '../../../router/index.ts'
+import { bodyFields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem, jsonKey } from '../../encoding/json-bytes.ts'
 import { byteChunks, inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
-import { valueBytes, valueTooLarge } from '../../encoding/values.ts'
+import { valueBytes } from '../../encoding/values.ts'
 import { conditionFailed, invalidArgument, keyNotFound, rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks } from '../../http/large-response.ts'
@@ -19,7 +19,7 @@ import { keyOfTarget } from '../../http/target.ts'
 import { JSON_BYTES_PER_BYTE } from '../../limits.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { KvCondition } from '../../ports/router-types.ts'
-import { entityTag, names, parseConditions, rejectDates } from './conditions.ts'
+import { names, parseConditions, rejectDates } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
 import { consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
 import * as schemas from './schemas.ts'
@@ -89,13 +89,12 @@ export function keyRoutes(): RouteDefinition[] {
 function keyRoutesAt(path: string, suffix: string, description: string): RouteDefinition[] {
   const key: ParameterDefinition = { in: 'path', name: 'key', description, required: true }
   const common = { path, access: 'token', tag: 'data', checksKeys: true } as const
-  const write = { ...common, parameters: [key, ifMatch, ifNoneMatch, idempotencyKey, timeout] }
+  const write = { ...common, parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout] }
   const written = ['ETag', 'Flotilla-Revision', 'Flotilla-Expires-In', ...SERVED_HEADERS]
   const absent: ResponseDefinition = { status: 404, description: 'The key does not exist', headers: SERVED_HEADERS }
   return [
     {
       ...write,
-      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
       method: 'PUT',
       handler: putKey,
       operationId: `putKey${suffix}`,
@@ -105,9 +104,8 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
     },
     {
       ...write,
-      parameters: [key, ttl, keepTtl, ifMatch, ifNoneMatch, idempotencyKey, timeout],
       method: 'POST',
-      handler: postKey,
+      handler: putKey,
       operationId: `postKey${suffix}`,
       summary: 'Store a string under the key',
       body: { description: 'The value as JSON', content: [{ type: JSON_TYPE, schema: schemas.postRequest }] },
@@ -157,11 +155,12 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       ],
     },
     {
-      ...write,
+      ...common,
       method: 'DELETE',
       handler: deleteKey,
       operationId: `deleteKey${suffix}`,
       summary: 'Delete the key',
+      parameters: [key, ifMatch, ifNoneMatch, idempotencyKey, timeout],
       responses: [
         {
           status: 204,
@@ -176,40 +175,42 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
   ]
 }
 
+/** A PUT has the value as its body. A POST sends and receives a document. */
 export async function putKey(exchange: Exchange): Promise<void> {
   const key = keyOf(exchange)
   const condition = writeConditionOf(exchange)
   const idempotencyKey = idempotencyKeyOf(exchange)
   const ttlSeconds = exchange.query.ttl()
+  const isRaw = exchange.method === 'PUT'
   // Storing a partial body would overwrite the whole value (RFC 9110 section 14.5).
-  if (exchange.requestHeaders['content-range'] !== undefined)
+  if (isRaw && exchange.requestHeaders['content-range'] !== undefined)
     throw invalidArgument('partial writes are not supported', 'Send the whole value, without Content-Range.')
   const { valueBytesMax } = exchange.services.limits
-  const value = exchange.takeBody(valueBytesMax) ?? (await exchange.readBody(valueBytesMax, 'VALUE_TOO_LARGE'))
-  const response = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
-  const revision = putRevision(exchange, response)
-  if (revision === undefined) return
-  exchange.revision(revision)
+  const bytesMax = isRaw ? valueBytesMax : valueBytesMax * JSON_BYTES_PER_BYTE + POST_OVERHEAD_BYTES
+  const body = exchange.takeBody(bytesMax) ?? (await exchange.readBody(bytesMax, 'VALUE_TOO_LARGE'))
+  const value = isRaw
+    ? body
+    : valueBytes(bodyFields(exchange.requestHeaders, body, ['value', 'encoding']), valueBytesMax)
+  const keepTtl = exchange.query.keepsTtl()
+  exchange.mayHaveWritten = true
+  // Avoids object spread, which is slow in V8 when fields are added.
+  const { result, served } = await exchange.services.router.put(key, value, condition, {
+    ttlSeconds,
+    keepTtl,
+    idempotencyKey,
+    tokenName: exchange.grant?.name,
+    timeoutMs: exchange.remainingMs,
+    trace: exchange.span?.context,
+    witness: exchange,
+    signal: exchange.interruption,
+  })
+  exchange.servedHeaders(served)
+  if (result.kind === 'condition-failed') return sendConditionFailed(exchange, served, result.revision)
+  if (result.kind !== 'put') throw new Error(`unexpected result for a put: ${result.kind}`)
+  exchange.revision(result.revision)
   ttlHeader(exchange, ttlSeconds)
-  exchange.sendEmpty(204)
-}
-
-export async function postKey(exchange: Exchange): Promise<void> {
-  const key = keyOf(exchange)
-  const condition = writeConditionOf(exchange)
-  const idempotencyKey = idempotencyKeyOf(exchange)
-  const ttlSeconds = exchange.query.ttl()
-  const { valueBytesMax } = exchange.services.limits
-  const body = await exchange.readBody(valueBytesMax * JSON_BYTES_PER_BYTE + POST_OVERHEAD_BYTES, 'VALUE_TOO_LARGE')
-  const type = documentTypeOf(exchange.requestHeaders['content-type'])
-  const value = valueBytes(new Fields(decodeDocument(body, type), 'the body', ['value', 'encoding']))
-  if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
-  const response = await write(exchange, key, value, condition, ttlSeconds, idempotencyKey)
-  const revision = putRevision(exchange, response)
-  if (revision === undefined) return
-  exchange.revision(revision)
-  ttlHeader(exchange, ttlSeconds)
-  exchange.sendJson(200, extended(jsonKey(key), { revision, expiresIn: ttlSeconds }))
+  if (isRaw) exchange.sendEmpty(204)
+  else exchange.sendJson(200, extended(jsonKey(key), { revision: result.revision, expiresIn: ttlSeconds }))
 }
 
 export async function getKey(exchange: Exchange): Promise<void> {
@@ -269,7 +270,7 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
   const condition = writeConditionOf(exchange)
   const idempotencyKey = idempotencyKeyOf(exchange)
   exchange.mayHaveWritten = true
-  const response = await exchange.services.router.delete(key, condition, {
+  const { result, served } = await exchange.services.router.delete(key, condition, {
     idempotencyKey,
     tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
@@ -277,9 +278,8 @@ export async function deleteKey(exchange: Exchange): Promise<void> {
     witness: exchange,
     signal: exchange.interruption,
   })
-  exchange.servedHeaders(response.served)
-  const { result } = response
-  if (result.kind === 'condition-failed') sendConditionFailed(exchange, response, result.revision)
+  exchange.servedHeaders(served)
+  if (result.kind === 'condition-failed') sendConditionFailed(exchange, served, result.revision)
   else if (result.kind === 'delete') {
     exchange.header('Flotilla-Deleted', result.deleted ? '1' : '0')
     exchange.header('Flotilla-Revision', String(result.revision))
@@ -314,40 +314,7 @@ function ttlHeader(exchange: Exchange, seconds: number | undefined): void {
   if (seconds !== undefined) exchange.header('Flotilla-Expires-In', String(seconds))
 }
 
-function write(
-  exchange: Exchange,
-  key: Key,
-  value: Uint8Array,
-  condition: KvCondition,
-  ttlSeconds: number | undefined,
-  idempotencyKey: string | undefined,
-): Promise<WriteResponse> {
-  const keepTtl = exchange.query.keepsTtl()
-  exchange.mayHaveWritten = true
-  // Avoids object spread, which is slow in V8 when fields are added.
-  return exchange.services.router.put(key, value, condition, {
-    ttlSeconds,
-    keepTtl,
-    idempotencyKey,
-    tokenName: exchange.grant?.name,
-    timeoutMs: exchange.remainingMs,
-    trace: exchange.span?.context,
-    witness: exchange,
-    signal: exchange.interruption,
-  })
-}
-
-/** Returns the new revision, or undefined after responding with a failed condition. */
-function putRevision(exchange: Exchange, response: WriteResponse): number | undefined {
-  exchange.servedHeaders(response.served)
-  const { result } = response
-  if (result.kind === 'put') return result.revision
-  if (result.kind !== 'condition-failed') throw new Error(`unexpected result for a put: ${result.kind}`)
-  sendConditionFailed(exchange, response, result.revision)
-  return undefined
-}
-
-function sendConditionFailed(exchange: Exchange, response: WriteResponse, revision: number | undefined): void {
-  if (revision !== undefined) exchange.tag(entityTag(revision))
-  exchange.sendError(conditionFailed(revision, response.served))
+function sendConditionFailed(exchange: Exchange, served: Served, revision: number | undefined): void {
+  if (revision !== undefined) exchange.tag(`"${revision}"`)
+  exchange.sendError(conditionFailed(revision, served))
 }

@@ -6,7 +6,7 @@ import type { Key } from '../../../../shard-map/index.ts'
 import { integerBytes, LIMITS, unreachable } from '../../../base/index.ts'
 import { type DocumentType, Fields } from '../../encoding/document.ts'
 import { jsonValue } from '../../encoding/json-bytes.ts'
-import { keyField, valueBytes, valueTooLarge } from '../../encoding/values.ts'
+import { keyField, valueBytes } from '../../encoding/values.ts'
 import { conditionFailed, invalidArgument, rejection } from '../../failures.ts'
 import { type Problem, problemOf } from '../../http/problem.ts'
 import { type Grant, outOfScope } from '../../middleware/access.ts'
@@ -73,8 +73,7 @@ function parseOperation(fields: Fields, valueBytesMax: number): KvOperation {
       return { kind, key: keyOf(fields, FIELDS_OF.delete, 'a delete'), condition: parseCondition(fields) }
     case 'put': {
       const key = keyOf(fields, FIELDS_OF.put, 'a put')
-      const value = valueBytes(fields)
-      if (value.length > valueBytesMax) throw valueTooLarge(valueBytesMax)
+      const value = valueBytes(fields, valueBytesMax)
       const condition = parseCondition(fields)
       const ttlSeconds = parseTtl(fields)
       if (!fields.asBoolean('keepTtl', fields.all.keepTtl)) return { kind, key, value, condition, ttlSeconds }
