@@ -5,8 +5,6 @@ import { latin1ToBytes } from '../../base/index.ts'
 import type { Item } from '../../protocol/index.ts'
 import { objectPieces, SLICE_BYTES } from './pieces.ts'
 
-const NO_TTL = {}
-
 export interface JsonValue {
   readonly value: string
   readonly encoding: 'utf8' | 'base64'
@@ -60,10 +58,6 @@ export function jsonItem(item: Item, keysOnly: boolean): JsonItem {
 export function itemPieces(item: Item, keysOnly: boolean): Iterable<string> {
   if (keysOnly || item.value.length <= SLICE_BYTES) return [JSON.stringify(jsonItem(item, keysOnly))]
   return objectPieces({ ...jsonItem(item, true), value: item.value })
-}
-
-export function jsonTtl(seconds: number | undefined): { readonly expiresIn?: number } {
-  return seconds === undefined ? NO_TTL : { expiresIn: seconds }
 }
 
 /** ASCII text is identical in UTF-8 and latin-1, so it needs no conversion. */

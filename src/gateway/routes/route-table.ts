@@ -28,14 +28,14 @@ import { openSnapshotRoutes } from './diagnostics/open-snapshots.ts'
 import { processRoutes } from './diagnostics/process.ts'
 import { rpcLogRoutes } from './diagnostics/rpc-log.ts'
 import { slowRoutes } from './diagnostics/slow.ts'
-import { batchRoutes } from './kv/batch.ts'
+import { batchRoute } from './kv/batch.ts'
 import { keyRoutes } from './kv/key.ts'
-import { machineRoutes } from './kv/machines.ts'
+import { machineRoute } from './kv/machines.ts'
 import { rangeRoutes } from './kv/range.ts'
 import { snapshotRoutes } from './kv/snapshots.ts'
-import { transactionRoutes } from './kv/txn.ts'
+import { transactionRoute } from './kv/txn.ts'
 import { usageRoute } from './kv/usage.ts'
-import { watchRoutes } from './kv/watch.ts'
+import { watchRoute } from './kv/watch.ts'
 
 export function routeTable(
   options: GatewayOptions,
@@ -46,9 +46,9 @@ export function routeTable(
   const routes: RouteDefinition[] = [
     ...keyRoutes(),
     ...rangeRoutes(),
-    ...batchRoutes(),
-    ...transactionRoutes(),
-    ...machineRoutes(),
+    batchRoute,
+    transactionRoute,
+    machineRoute,
     ...coordinationRoutes(),
     callsRoute(set, dispatchCall, () => options.readiness().ready),
     ...snapshotRoutes(),
@@ -56,7 +56,7 @@ export function routeTable(
     usageRoute(),
     ...chunkRoutes(),
     ingestRoute,
-    ...watchRoutes(),
+    watchRoute,
     ...clusterRoutes(options),
     ...operatorRoutes(),
     ...storeCompactionRoutes(),

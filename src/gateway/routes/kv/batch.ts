@@ -11,7 +11,6 @@ import {
   MSGPACK_TYPE,
   responseTypeOf,
 } from '../../encoding/document.ts'
-import { jsonTtl } from '../../encoding/json-bytes.ts'
 import { STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -23,42 +22,38 @@ import type { KvOperation, KvOperationResult } from '../../ports/router-types.ts
 import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, type OperationResult, operationsField, resultOf } from './operations.ts'
-import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
+import { attemptId, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
 
-export function batchRoutes(): RouteDefinition[] {
-  return [
+export const batchRoute: RouteDefinition = {
+  method: 'POST',
+  path: '/batch',
+  handler: runBatch,
+  access: 'token',
+  tag: 'data',
+  // The handler requires `write` if the request writes.
+  role: 'read',
+  checksKeys: true,
+  operationId: 'runBatch',
+  summary: 'Run a batch of operations, optionally atomic',
+  parameters: [idempotencyKey, attemptId, timeout],
+  body: {
+    description:
+      'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
+    content: [{ type: JSON_TYPE, schema: schemas.batchRequest }, { type: MSGPACK_TYPE }],
+  },
+  responses: [
     {
-      method: 'POST',
-      path: '/batch',
-      handler: runBatch,
-      access: 'token',
-      tag: 'data',
-      // The handler requires `write` if the request writes.
-      role: 'read',
-      checksKeys: true,
-      operationId: 'runBatch',
-      summary: 'Run a batch of operations, optionally atomic',
-      parameters: [idempotencyKey, attemptId, timeout],
-      body: {
-        description:
-          'At most 1000 operations (50,000 if atomic) and 4 MiB of keys and values; in MessagePack, keys and values are bin or str',
-        content: [{ type: JSON_TYPE, schema: schemas.batchRequest }, { type: MSGPACK_TYPE }],
-      },
-      responses: [
-        {
-          status: 200,
-          description: 'One result for each operation, in order',
-          content: [{ type: JSON_TYPE, schema: schemas.batchAnswer }, { type: MSGPACK_TYPE }],
-        },
-        { status: 409, description: 'Atomic: the batch conflicted repeatedly; nothing was written' },
-        { status: 412, description: 'Atomic: the condition of operation `index` does not hold' },
-        { status: 413, description: 'Too many operations, or too many bytes' },
-        { status: 422, description: 'The idempotency key belongs to another request' },
-      ],
+      status: 200,
+      description: 'One result for each operation, in order',
+      content: [{ type: JSON_TYPE, schema: schemas.batchAnswer }, { type: MSGPACK_TYPE }],
     },
-  ]
+    { status: 409, description: 'Atomic: the batch conflicted repeatedly; nothing was written' },
+    { status: 412, description: 'Atomic: the condition of operation `index` does not hold' },
+    { status: 413, description: 'Too many operations, or too many bytes' },
+    keyReused,
+  ],
 }
 
 export async function runBatch(exchange: Exchange): Promise<void> {
@@ -81,7 +76,7 @@ export async function runBatch(exchange: Exchange): Promise<void> {
     const isLarge = found.reduce((sum, record) => sum + (record?.value.length ?? 0), 0) > STREAMED_FROM_BYTES
     const results = found.map((record) => {
       const result = resultOf(foundResult(record), isLarge ? 'msgpack' : responseType, exchange.requestId)
-      return batch.lifetimes ? extended(result, jsonTtl(record?.expiresInSeconds)) : result
+      return batch.lifetimes ? extended(result, { expiresIn: record?.expiresInSeconds }) : result
     })
     if (isLarge) await streamResults(exchange, responseType, {}, results)
     else sendResults(exchange, responseType, results)
@@ -122,9 +117,7 @@ async function read(
 ): Promise<readonly GetResponse['found'][]> {
   if (operations.some(({ kind }) => kind !== 'get'))
     throw invalidArgument(
-      snapshot === undefined
-        ? 'lifetimes requires a batch that contains only gets'
-        : 'snapshot requires a batch that contains only gets',
+      `${snapshot === undefined ? 'lifetimes' : 'snapshot'} requires a batch that contains only gets`,
     )
   const keys = operations.map(({ key }) => key)
   const options = { timeoutMs, signal, memory }

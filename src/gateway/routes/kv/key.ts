@@ -21,11 +21,10 @@ import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '.
 import type { KvCondition } from '../../ports/router-types.ts'
 import { names, parseConditions, rejectDates } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
-import { consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
+import { consistency, flag, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import * as schemas from './schemas.ts'
 
 const RAW_TYPE = 'application/octet-stream'
-const JSON_TYPE = 'application/json'
 /** Room for names, quotes and blanks around the one value of a POST. */
 const POST_OVERHEAD_BYTES = 4096
 

@@ -12,50 +12,46 @@ import * as schemas from './schemas.ts'
 
 const PATH = /^\/machines\/([\w.-]{1,64})\/(.+)$/
 
-export function machineRoutes(): RouteDefinition[] {
-  return [
+export const machineRoute: RouteDefinition = {
+  method: 'POST',
+  path: '/machines/{name}/{key}',
+  handler: execute,
+  access: 'token',
+  tag: 'data',
+  // The executor checks every key that the machine accesses.
+  checksKeys: true,
+  operationId: 'executeCommand',
+  summary: 'Run a command on an instance of an application state machine',
+  parameters: [
+    { in: 'path', name: 'name', description: 'The name of the machine', required: true },
     {
-      method: 'POST',
-      path: '/machines/{name}/{key}',
-      handler: execute,
-      access: 'token',
-      tag: 'data',
-      // The executor checks every key that the machine accesses.
-      checksKeys: true,
-      operationId: 'executeCommand',
-      summary: 'Run a command on an instance of an application state machine',
-      parameters: [
-        { in: 'path', name: 'name', description: 'The name of the machine', required: true },
-        {
-          in: 'path',
-          name: 'key',
-          description: 'The instance key in percent-encoded UTF-8; slashes need no escaping',
-          required: true,
-        },
-        {
-          in: 'query',
-          name: 'namespace',
-          description: 'A prefix for the instance key and all keys that the machine accesses',
-        },
-        idempotencyKey,
-        timeout,
-      ],
-      body: {
-        description: `The command: any JSON value of up to ${LIMITS.commandBytesMax} bytes`,
-        content: [{ type: JSON_TYPE }],
-      },
-      responses: [
-        {
-          status: 200,
-          description: 'The command was committed',
-          content: [{ type: JSON_TYPE, schema: schemas.commandAnswer }],
-        },
-        { status: 404, description: 'No store has the machine' },
-        { status: 413, description: 'The command, its key or its transaction is too large' },
-        { status: 422, description: 'The machine rejected the command, or the idempotency key belongs to another' },
-      ],
+      in: 'path',
+      name: 'key',
+      description: 'The instance key in percent-encoded UTF-8; slashes need no escaping',
+      required: true,
     },
-  ]
+    {
+      in: 'query',
+      name: 'namespace',
+      description: 'A prefix for the instance key and all keys that the machine accesses',
+    },
+    idempotencyKey,
+    timeout,
+  ],
+  body: {
+    description: `The command: any JSON value of up to ${LIMITS.commandBytesMax} bytes`,
+    content: [{ type: JSON_TYPE }],
+  },
+  responses: [
+    {
+      status: 200,
+      description: 'The command was committed',
+      content: [{ type: JSON_TYPE, schema: schemas.commandAnswer }],
+    },
+    { status: 404, description: 'No store has the machine' },
+    { status: 413, description: 'The command, its key or its transaction is too large' },
+    { status: 422, description: 'The machine rejected the command, or the idempotency key belongs to another' },
+  ],
 }
 
 async function execute(exchange: Exchange): Promise<void> {

@@ -140,7 +140,7 @@ export type OperationResult =
       readonly deleted?: 0 | 1
       readonly found?: boolean
       readonly number?: number
-      readonly expiresIn?: number
+      readonly expiresIn?: number | undefined
     }
   | { readonly ok: false; readonly error: Problem }
 

@@ -23,11 +23,10 @@ import { preferredType } from '../../http/request-headers.ts'
 import type { ParameterDefinition, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { rejectConditions } from './conditions.ts'
 import { idempotencyKeyOf } from './idempotency.ts'
-import { bounds, consistency, flag, idempotencyKey, keyReused, timeout } from './parameters.ts'
+import { bounds, consistency, flag, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import { rejectAmbiguousDelete, warnOfPlus } from './plus-sign.ts'
 import * as schemas from './schemas.ts'
 
-const JSON_TYPE = 'application/json'
 const LINES_TYPE = 'application/x-ndjson'
 
 /** The longest that a request with `partial=true` keeps working before it returns a cursor. */

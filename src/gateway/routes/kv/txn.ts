@@ -23,7 +23,7 @@ import type { ParameterDefinition, RouteDefinition } from '../../openapi/route-d
 import { rejectConditions } from './conditions.ts'
 import { claimAttempt, idempotencyKeyOf } from './idempotency.ts'
 import { authorizeOperations, isWrite, operationsField, resultOf } from './operations.ts'
-import { attemptId, idempotencyKey, JSON_TYPE, timeout } from './parameters.ts'
+import { attemptId, idempotencyKey, JSON_TYPE, keyReused, timeout } from './parameters.ts'
 import { isEmptyRange, rangeOfFields } from './range.ts'
 import { listJson, resultJson, streamResults, valueBytesOf } from './results.ts'
 import * as schemas from './schemas.ts'
@@ -47,38 +47,34 @@ const revisions: ParameterDefinition = {
   schema: z.enum(['true', 'false']),
 }
 
-export function transactionRoutes(): RouteDefinition[] {
-  return [
+export const transactionRoute: RouteDefinition = {
+  method: 'POST',
+  path: '/txn',
+  handler: runTransaction,
+  access: 'token',
+  tag: 'data',
+  // The handler requires `write` if the request writes.
+  role: 'read',
+  checksKeys: true,
+  operationId: 'runTransaction',
+  summary: 'Run an atomic if/then/else transaction',
+  parameters: [idempotencyKey, attemptId, revisions, timeout],
+  body: {
+    description:
+      'At most 1000 key conditions, 100 range conditions, 1000 operations per branch, and 4 MiB of keys and values',
+    content: [{ type: JSON_TYPE, schema: schemas.txnRequest }, { type: MSGPACK_TYPE }],
+  },
+  responses: [
     {
-      method: 'POST',
-      path: '/txn',
-      handler: runTransaction,
-      access: 'token',
-      tag: 'data',
-      // The handler requires `write` if the request writes.
-      role: 'read',
-      checksKeys: true,
-      operationId: 'runTransaction',
-      summary: 'Run an atomic if/then/else transaction',
-      parameters: [idempotencyKey, attemptId, revisions, timeout],
-      body: {
-        description:
-          'At most 1000 key conditions, 100 range conditions, 1000 operations per branch, and 4 MiB of keys and values',
-        content: [{ type: JSON_TYPE, schema: schemas.txnRequest }, { type: MSGPACK_TYPE }],
-      },
-      responses: [
-        {
-          status: 200,
-          description: 'Whether the conditions held, and one result for each operation of `then` or `else`',
-          content: [{ type: JSON_TYPE, schema: schemas.txnAnswer }, { type: MSGPACK_TYPE }],
-        },
-        { status: 409, description: 'The transaction conflicted repeatedly; nothing was written' },
-        { status: 412, description: 'The condition of operation `index` itself does not hold; nothing was written' },
-        { status: 413, description: 'Too many conditions or operations, or too many bytes' },
-        { status: 422, description: 'The idempotency key belongs to another request' },
-      ],
+      status: 200,
+      description: 'Whether the conditions held, and one result for each operation of `then` or `else`',
+      content: [{ type: JSON_TYPE, schema: schemas.txnAnswer }, { type: MSGPACK_TYPE }],
     },
-  ]
+    { status: 409, description: 'The transaction conflicted repeatedly; nothing was written' },
+    { status: 412, description: 'The condition of operation `index` itself does not hold; nothing was written' },
+    { status: 413, description: 'Too many conditions or operations, or too many bytes' },
+    keyReused,
+  ],
 }
 
 export async function runTransaction(exchange: Exchange): Promise<void> {

@@ -24,43 +24,39 @@ const CHUNK_CHARS = 64 * 1024
 const TOKEN_CHARS_MAX = 4 * 1024
 const NO_EVENTS: readonly WatchEvent[] = []
 
-export function watchRoutes(): RouteDefinition[] {
-  return [
+export const watchRoute: RouteDefinition = {
+  method: 'GET',
+  path: '/watch',
+  handler: watchKeys,
+  access: 'token',
+  tag: 'data',
+  checksKeys: true,
+  operationId: 'watchKeys',
+  summary: 'Watch keys for changes, as server-sent events',
+  parameters: [
+    { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
+    ...bounds,
+    { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
     {
-      method: 'GET',
-      path: '/watch',
-      handler: watchKeys,
-      access: 'token',
-      tag: 'data',
-      checksKeys: true,
-      operationId: 'watchKeys',
-      summary: 'Watch keys for changes, as server-sent events',
-      parameters: [
-        { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
-        ...bounds,
-        { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
-        {
-          in: 'query',
-          name: 'initial',
-          description: 'Send the existing keys first, followed by `synced`',
-          schema: flag,
-        },
-        { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
-        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
-        { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
-        timeout,
-      ],
-      responses: [
-        {
-          status: 200,
-          description:
-            'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
-          content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
-        },
-        { status: 410, description: 'The history after `from` is no longer available' },
-      ],
+      in: 'query',
+      name: 'initial',
+      description: 'Send the existing keys first, followed by `synced`',
+      schema: flag,
     },
-  ]
+    { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
+    { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+    { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
+    timeout,
+  ],
+  responses: [
+    {
+      status: 200,
+      description:
+        'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
+      content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
+    },
+    { status: 410, description: 'The history after `from` is no longer available' },
+  ],
 }
 
 export async function watchKeys(exchange: Exchange): Promise<void> {
