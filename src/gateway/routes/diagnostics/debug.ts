@@ -3,73 +3,55 @@
 import { abortSignalOf } from '../../../base/index.ts'
 import { rejection } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
-import type {
-  Handler,
-  ParameterDefinition,
-  ResponseDefinition,
-  RouteDefinition,
-} from '../../openapi/route-definition.ts'
+import type { ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { DebugPort } from '../../ports/debug-port.ts'
 
 export const PROFILE_SECONDS_MAX = 60
-const CPU_SECONDS_DEFAULT = 10
-const HEAP_SECONDS_DEFAULT = 5
+const SECONDS_DEFAULT = { cpu: 10, heap: 5 }
 /** Time allowed for serialising the result. */
 const WRITE_MS_MAX = 30_000
 
-export interface DebugHandlers {
-  readonly cpuProfile: Handler
-  readonly heapProfile: Handler
-  readonly bundle: Handler
-}
-
 const busy: ResponseDefinition = { status: 429, description: 'Another profile or bundle is in progress' }
 
-function profileRoutes(debug: DebugHandlers): RouteDefinition[] {
-  const common = { method: 'GET', tag: 'operating', access: 'local' } as const
-  const seconds: ParameterDefinition = {
-    in: 'query',
-    name: 'seconds',
-    description: `The duration in seconds, 1 to ${PROFILE_SECONDS_MAX}`,
-  }
-  const file = (description: string): ResponseDefinition[] => [
-    { status: 200, description, content: [{ type: 'application/json' }] },
-    { status: 400, description: '`seconds` is out of bounds' },
-    busy,
-  ]
-  return [
-    {
-      ...common,
-      path: '/debug/profile/cpu',
-      handler: debug.cpuProfile,
-      operationId: 'profileCpu',
-      summary: 'Record a CPU profile',
-      parameters: [seconds],
-      responses: file('A .cpuprofile, for the developer tools of a browser'),
-    },
-    {
-      ...common,
-      path: '/debug/profile/heap',
-      handler: debug.heapProfile,
-      operationId: 'profileHeap',
-      summary: 'Record a heap allocation profile',
-      parameters: [seconds],
-      responses: file('A .heapprofile, for the developer tools of a browser'),
-    },
-  ]
-}
+const common = { method: 'GET', tag: 'operating', access: 'local' } as const
 
-export function debugRoutes(options: GatewayOptions): RouteDefinition[] {
-  const common = { method: 'GET', tag: 'operating' } as const
-  const debug = debugHandlers(options.debug)
+export function debugRoutes({ debug }: GatewayOptions): RouteDefinition[] {
+  const runAlone = exclusiveRunner(debug)
+  const profile = (kind: 'cpu' | 'heap', operationId: string, summary: string): RouteDefinition => ({
+    ...common,
+    path: `/debug/profile/${kind}`,
+    handler: (exchange) => {
+      const seconds = exchange.query.count('seconds', PROFILE_SECONDS_MAX) ?? SECONDS_DEFAULT[kind]
+      return runAlone(exchange, 'profile', seconds, async (port) => {
+        const signal = abortSignalOf(exchange.signal)
+        const text = await (kind === 'cpu' ? port.cpuProfile(seconds, signal) : port.heapProfile(seconds, signal))
+        sendFile(exchange, 'application/json', `${kind}profile`, Buffer.from(text))
+      })
+    },
+    operationId,
+    summary,
+    parameters: [{ in: 'query', name: 'seconds', description: `The duration in seconds, 1 to ${PROFILE_SECONDS_MAX}` }],
+    responses: [
+      {
+        status: 200,
+        description: `A .${kind}profile, for the developer tools of a browser`,
+        content: [{ type: 'application/json' }],
+      },
+      { status: 400, description: '`seconds` is out of bounds' },
+      busy,
+    ],
+  })
   return [
-    ...profileRoutes(debug),
+    profile('cpu', 'profileCpu', 'Record a CPU profile'),
+    profile('heap', 'profileHeap', 'Record a heap allocation profile'),
     {
       ...common,
       path: '/debug/bundle',
-      handler: debug.bundle,
-      access: 'local',
+      handler: (exchange) =>
+        runAlone(exchange, 'support bundle', 0, async (port) => {
+          sendFile(exchange, 'application/gzip', 'tar.gz', await port.bundle(abortSignalOf(exchange.signal)))
+        }),
       operationId: 'makeSupportBundle',
       summary: 'Get a support bundle, which excludes secrets, keys and values',
       responses: [{ status: 200, description: 'A .tar.gz', content: [{ type: 'application/gzip' }] }, busy],
@@ -77,15 +59,10 @@ export function debugRoutes(options: GatewayOptions): RouteDefinition[] {
   ]
 }
 
-export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
+/** The returned function calls `make` unless another profile or bundle is in progress. */
+function exclusiveRunner(port: DebugPort | undefined) {
   let busy: string | undefined
-  /** Calls `make` unless another profile or bundle is in progress. */
-  const alone = async (
-    exchange: Exchange,
-    what: string,
-    seconds: number,
-    make: (port: DebugPort) => Promise<void>,
-  ): Promise<void> => {
+  return async (exchange: Exchange, what: string, seconds: number, make: (port: DebugPort) => Promise<void>) => {
     if (port === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process does not expose debug information')
     if (busy !== undefined)
       throw rejection('OVERLOADED', `a ${busy} is already in progress`, 'Retry when it has finished.')
@@ -101,31 +78,6 @@ export function debugHandlers(port: DebugPort | undefined): DebugHandlers {
       busy = undefined
     }
   }
-  return {
-    cpuProfile(exchange) {
-      const seconds = secondsOf(exchange, CPU_SECONDS_DEFAULT)
-      return alone(exchange, 'profile', seconds, async (debug) => {
-        const profile = await debug.cpuProfile(seconds, abortSignalOf(exchange.signal))
-        sendFile(exchange, 'application/json', 'cpuprofile', Buffer.from(profile))
-      })
-    },
-    heapProfile(exchange) {
-      const seconds = secondsOf(exchange, HEAP_SECONDS_DEFAULT)
-      return alone(exchange, 'profile', seconds, async (debug) => {
-        const profile = await debug.heapProfile(seconds, abortSignalOf(exchange.signal))
-        sendFile(exchange, 'application/json', 'heapprofile', Buffer.from(profile))
-      })
-    },
-    bundle(exchange) {
-      return alone(exchange, 'support bundle', 0, async (debug) => {
-        sendFile(exchange, 'application/gzip', 'tar.gz', await debug.bundle(abortSignalOf(exchange.signal)))
-      })
-    },
-  }
-}
-
-function secondsOf(exchange: Exchange, byDefault: number): number {
-  return exchange.query.count('seconds', PROFILE_SECONDS_MAX) ?? byDefault
 }
 
 /** Sends a download named after the store and the time. */
