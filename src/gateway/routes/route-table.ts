@@ -3,6 +3,7 @@
 import { jsonText } from '../encoding/json-text.ts'
 import type { ExchangeSet } from '../http/exchange-set.ts'
 import type { LoadLimiter } from '../middleware/load-limiter.ts'
+import { operating } from '../openapi/admin-definitions.ts'
 import { showDocs } from '../openapi/docs.ts'
 import { openApiDocument } from '../openapi/openapi.ts'
 import type { Handler, RouteDefinition } from '../openapi/route-definition.ts'
@@ -75,14 +76,7 @@ export function routeTable(
     ...consoleRoutes(),
   ]
   routes.push(...routes.filter(({ path }) => path === '/admin/status' || path === '/admin/snapshot').map(shortAlias))
-  let openApi: string | undefined
-  routes.push(
-    documentRoute(() => {
-      openApi ??= jsonText(openApiDocument(routes, options.version))
-      return openApi
-    }),
-    docsRoute,
-  )
+  routes.push(documentRoute(routes, options.version), docsRoute)
   return routes
 }
 
@@ -97,29 +91,26 @@ function shortAlias(route: RouteDefinition): RouteDefinition {
 }
 
 /** The document is built lazily, because it would dominate startup time. It includes this route. */
-function documentRoute(text: () => string): RouteDefinition {
-  const handler: Handler = (exchange) => exchange.sendText(200, 'application/json', text())
-  return {
-    method: 'GET',
+function documentRoute(routes: readonly RouteDefinition[], version: string): RouteDefinition {
+  let text: string | undefined
+  return operating({
     path: '/openapi.json',
-    handler,
-    access: 'token',
+    handler: (exchange) => {
+      text ??= jsonText(openApiDocument(routes, version))
+      exchange.sendText(200, 'application/json', text)
+    },
     role: 'read',
-    tag: 'operating',
     operationId: 'describeRoutes',
     summary: 'Get the OpenAPI document',
     responses: [{ status: 200, description: 'An OpenAPI 3.1 document', content: [{ type: 'application/json' }] }],
-  }
+  })
 }
 
-const docsRoute: RouteDefinition = {
-  method: 'GET',
+const docsRoute = operating({
   path: '/docs',
   handler: showDocs,
-  access: 'token',
   role: 'read',
-  tag: 'operating',
   operationId: 'showDocs',
   summary: 'Browse the API reference',
   responses: [{ status: 200, description: 'A page', content: [{ type: 'text/html; charset=utf-8' }] }],
-}
+})

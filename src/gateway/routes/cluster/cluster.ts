@@ -46,7 +46,7 @@ function storeRoutes(path: string): RouteDefinition[] {
     }),
     operating({
       path: `${path}/{store}`,
-      handler: showStore,
+      handler: (exchange) => sendStore(exchange, 200, exchange.pathParameter('store')),
       operationId: `show${suffix}`,
       summary: 'Get a store',
       parameters: [storeParameter],
@@ -105,12 +105,11 @@ export async function listStores(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, { stores: await viewStores(exchange, view) })
 }
 
-export async function showStore(exchange: Exchange): Promise<void> {
-  const id = exchange.pathParameter('store')
+export async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {
   const view = await viewCluster(exchange)
   const info = view.map.stores.find((store) => store.id === id)
   if (info === undefined) throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
-  exchange.sendJson(200, await viewStore(exchange, view, info))
+  exchange.sendJson(status, await viewStore(exchange, view, info))
 }
 
 const SHARDS_CURSOR = 'shards'

@@ -13,7 +13,7 @@ import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
 import { restoreRoute } from '../bulk/restores.ts'
-import { viewCluster, viewStore } from './cluster-view.ts'
+import { sendStore } from './cluster.ts'
 import { requestFromDriver } from './driver-request.ts'
 import { tryForget, tryPause, tryStoreChange } from './dry-run.ts'
 import * as schemas from './schemas.ts'
@@ -258,11 +258,4 @@ export const patchStore: Handler = async (exchange) => {
 function checkWeight(labels: Readonly<Record<string, string | null>>): void {
   const problem = weightProblem(labels)
   if (problem !== undefined) throw invalidArgument(problem)
-}
-
-async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {
-  const view = await viewCluster(exchange)
-  const info = view.map.stores.find((store) => store.id === id)
-  if (info === undefined) throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
-  exchange.sendJson(status, await viewStore(exchange, view, info))
 }

@@ -6,6 +6,7 @@ import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { printable } from '../../http/served-headers.ts'
+import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
@@ -47,12 +48,9 @@ export const heartbeats: ParameterDefinition = {
 
 export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
-    {
-      method: 'GET',
+    operating({
       path: '/events',
       handler: listEvents(options),
-      access: 'token',
-      tag: 'operating',
       operationId: 'listEvents',
       summary: 'List events, newest first, or follow them as server-sent events',
       parameters: [
@@ -74,7 +72,7 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
           ],
         },
       ],
-    },
+    }),
   ]
 }
 
@@ -98,9 +96,8 @@ export function listEvents({ history: port, hasStore = true }: GatewayOptions): 
     if (warning !== undefined) exchange.header('Flotilla-Warning', warning)
     if (format === 'json') exchange.sendJson(200, list)
     else {
-      missingHeader(exchange, list.missing)
       const rows = list.events.map((event) => COLUMNS.map((column) => csvValue(event, column)))
-      exchange.sendText(200, 'text/csv; charset=utf-8', csvText(COLUMNS, rows))
+      sendCsv(exchange, csvText(COLUMNS, rows), list.missing)
     }
   }
 }
@@ -170,20 +167,24 @@ function hintForTypes(port: EventsPort): string {
 }
 
 /** Lists unreachable stores in a header, since CSV has no field for them. */
-export function missingHeader(exchange: Exchange, missing: readonly MissingStore[]): void {
+export function sendCsv(exchange: Exchange, text: string, missing: readonly MissingStore[]): void {
   if (missing.length > 0)
     exchange.header('Flotilla-Missing-Stores', missing.map(({ store }) => printable(store)).join(', '))
+  exchange.sendText(200, 'text/csv; charset=utf-8', text)
+}
+
+/** For the histories that cannot be streamed. */
+export function wantsCsv(exchange: Exchange): boolean {
+  const format = exchange.query.text('format') ?? 'json'
+  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
+  return format === 'csv'
 }
 
 /** The filters that all histories share. `group`: what the route calls a shard. */
 export function subjectOf(
   exchange: Exchange,
   name: 'group' | 'shard' = 'group',
-): {
-  readonly group?: number
-  readonly peer?: string
-  readonly sinceMs?: number
-} {
+): Pick<EventQuery, 'group' | 'peer' | 'sinceMs'> {
   const { query } = exchange
   const group = query.count(name, 999_999_999)
   const peer = query.text('peer')

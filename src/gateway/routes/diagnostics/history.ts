@@ -8,10 +8,11 @@ import type { HistoryDocument } from '../../documents/index.ts'
 import { type CsvValue, csvText } from '../../encoding/csv.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventView, QueryDiagnostics } from '../../ports/history-port.ts'
-import { missingHeader } from './events.ts'
+import { sendCsv, wantsCsv } from './events.ts'
 import { queryStores } from './fan-out.ts'
 import { marksOf } from './history-marks.ts'
 import * as schemas from './schemas.ts'
@@ -47,12 +48,9 @@ interface StoreHistory {
 
 export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
-    {
-      method: 'GET',
+    operating({
       path: '/admin/history',
       handler: showHistory(options.recall),
-      access: 'token',
-      tag: 'operating',
       operationId: 'showHistory',
       summary: 'Get up to two weeks of metrics and notable events for all stores',
       parameters: [
@@ -79,7 +77,7 @@ export function historyRoutes(options: GatewayOptions): RouteDefinition[] {
           content: [{ type: 'application/json', schema: schemas.history }, { type: 'text/csv; charset=utf-8' }],
         },
       ],
-    },
+    }),
   ]
 }
 
@@ -111,10 +109,8 @@ export function showHistory(recall: QueryDiagnostics | undefined): Handler {
       ),
       missing,
     }
-    if (isCsv) {
-      missingHeader(exchange, missing)
-      exchange.sendText(200, 'text/csv; charset=utf-8', csvOf(history, names))
-    } else exchange.sendJson(200, history)
+    if (isCsv) sendCsv(exchange, csvOf(history, names), missing)
+    else exchange.sendJson(200, history)
   }
 }
 
@@ -125,12 +121,6 @@ function namesOf(exchange: Exchange): readonly FigureName[] {
   const unknown = requested.find((name) => !names.some((known) => known === name))
   if (unknown === undefined) return names
   throw invalidArgument('figures contains an unknown metric', `Known metrics: ${FIGURE_NAMES.join(', ')}.`)
-}
-
-function wantsCsv(exchange: Exchange): boolean {
-  const format = exchange.query.text('format') ?? 'json'
-  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
-  return format === 'csv'
 }
 
 /** Chooses a step that covers the requested period within the requested number of points. */

@@ -7,7 +7,7 @@ import { summarise } from '../../health/evaluate.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { ExchangeSet } from '../../http/exchange-set.ts'
 import type { LoadLimiter } from '../../middleware/load-limiter.ts'
-import { json } from '../../openapi/admin-definitions.ts'
+import { json, operating } from '../../openapi/admin-definitions.ts'
 import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ResponseDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
@@ -17,10 +17,10 @@ import * as schemas from './schemas.ts'
 import { StatusCache } from './status-cache.ts'
 import { tenantFinding, tenantMetrics } from './tenant-view.ts'
 
+const common = { method: 'GET', tag: 'operating' } as const
 const notReady: ResponseDefinition = { status: 503, description: 'Not ready; see `reasons`' }
 
 export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter: LoadLimiter): RouteDefinition[] {
-  const common = { method: 'GET', tag: 'operating' } as const
   return [
     {
       ...common,
@@ -40,37 +40,31 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
       summary: 'Check the readiness of the store or standalone gateway',
       responses: [json(schemas.ready, 'Ready'), notReady],
     },
-    {
-      ...common,
+    operating({
       path: '/health',
       handler: showHealth(options),
-      access: 'token',
       role: 'read',
       operationId: 'showHealth',
       summary: 'Check readiness and cluster health',
       responses: [json(schemas.health, 'Ready; `ok`, `health` and `next` are as in /admin/status'), notReady],
-    },
+    }),
     ...identityRoutes(options),
-    {
-      ...common,
+    operating({
       path: '/metrics',
       handler: showMetrics(options),
-      access: 'token',
       role: 'read',
       operationId: 'showMetrics',
       summary: 'Metrics for Prometheus',
       responses: [{ status: 200, description: 'Metrics', content: [{ type: 'text/plain' }] }],
-    },
-    {
-      ...common,
+    }),
+    operating({
       path: '/stats',
       handler: showStats(options, set, limiter),
-      access: 'token',
       role: 'read',
       operationId: 'showStats',
       summary: 'Get human-readable process statistics',
       responses: [json(anyDocument, 'Figures')],
-    },
+    }),
     {
       ...common,
       path: '/debug/raft/{shard}',
@@ -93,7 +87,6 @@ export function processRoutes(options: GatewayOptions, set: ExchangeSet, limiter
 }
 
 function identityRoutes(options: GatewayOptions): RouteDefinition[] {
-  const common = { method: 'GET', tag: 'operating' } as const
   return [
     {
       ...common,
@@ -104,17 +97,15 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
       summary: 'Get the version',
       responses: [json(schemas.version, 'Name and version')],
     },
-    {
-      ...common,
+    operating({
       path: '/identity',
       handler: showIdentity,
-      access: 'token',
       role: 'read',
       auditLevel: 'debug',
       operationId: 'showIdentity',
       summary: 'Identify the cluster, independently of its name and address',
       responses: [json(schemas.identity, 'Two responses come from the same cluster if they share an incarnation')],
-    },
+    }),
   ]
 }
 

@@ -4,6 +4,7 @@ import { type CsvValue, csvText } from '../../encoding/csv.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
 import { type StreamMessage, streamMessages } from '../../http/event-stream.ts'
 import type { Exchange } from '../../http/exchange.ts'
+import { json, operating } from '../../openapi/admin-definitions.ts'
 import { anyDocument } from '../../openapi/common-schemas.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
@@ -24,12 +25,9 @@ const CALL_PARAMETERS: readonly ParameterDefinition[] = [
 
 export function rpcLogRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
-    {
-      method: 'GET',
+    operating({
       path: '/rpc-log',
       handler: listCalls(options.rpcLog),
-      access: 'token',
-      tag: 'operating',
       operationId: 'listCalls',
       summary: 'The votes, appends and snapshots that this store sent, newest first',
       parameters: [...CALL_PARAMETERS, ...COMMON_PARAMETERS],
@@ -44,20 +42,15 @@ export function rpcLogRoutes(options: GatewayOptions): RouteDefinition[] {
           ],
         },
       ],
-    },
-    {
-      method: 'GET',
+    }),
+    operating({
       path: '/rpc-log/stats',
       handler: showCallStats(options.rpcLog),
-      access: 'token',
-      tag: 'operating',
       operationId: 'showCallStats',
       summary: 'Get RPC counts and latencies by type and receiver',
       parameters: [...CALL_PARAMETERS, ...COMMON_PARAMETERS.slice(0, 3)],
-      responses: [
-        { status: 200, description: 'Figures', content: [{ type: 'application/json', schema: anyDocument }] },
-      ],
-    },
+      responses: [json(anyDocument, 'Figures')],
+    }),
   ]
 }
 

@@ -3,13 +3,12 @@
 import { z } from 'zod'
 import type { SlowRequestDocument } from '../../documents/index.ts'
 import { type CsvValue, csvText } from '../../encoding/csv.ts'
-import { invalidArgument } from '../../failures.ts'
-import type { Exchange } from '../../http/exchange.ts'
 import { whereTimeWent } from '../../http/slow-summary.ts'
+import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { QueryDiagnostics } from '../../ports/history-port.ts'
-import { COMMON_PARAMETERS, historyLimit, missingHeader, subjectOf } from './events.ts'
+import { COMMON_PARAMETERS, historyLimit, sendCsv, subjectOf, wantsCsv } from './events.ts'
 import { queryStores } from './fan-out.ts'
 import { newestFirst } from './merged-lists.ts'
 import * as schemas from './schemas.ts'
@@ -23,12 +22,9 @@ const LAST_COLUMNS = ['key', 'requestId', 'traceId', 'sentence'] as const
 
 export function slowRoutes(options: GatewayOptions): RouteDefinition[] {
   return [
-    {
-      method: 'GET',
+    operating({
       path: '/admin/slow',
       handler: listSlow(options.recall),
-      access: 'token',
-      tag: 'operating',
       operationId: 'listSlow',
       summary:
         'List data requests slower than `observability.slow.after` on all stores, newest first, with a latency breakdown',
@@ -49,7 +45,7 @@ export function slowRoutes(options: GatewayOptions): RouteDefinition[] {
           content: [{ type: 'application/json', schema: schemas.slowRequests }, { type: 'text/csv; charset=utf-8' }],
         },
       ],
-    },
+    }),
   ]
 }
 
@@ -66,17 +62,9 @@ export function listSlow(recall: QueryDiagnostics | undefined): Handler {
     const requests = newestFirst(lists, limit).map(
       (told): SlowRequestDocument => ({ ...told, sentence: whereTimeWent(told) }),
     )
-    if (isCsv) {
-      missingHeader(exchange, missing)
-      exchange.sendText(200, 'text/csv; charset=utf-8', csvOf(requests))
-    } else exchange.sendJson(200, { requests, missing })
+    if (isCsv) sendCsv(exchange, csvOf(requests), missing)
+    else exchange.sendJson(200, { requests, missing })
   }
-}
-
-function wantsCsv(exchange: Exchange): boolean {
-  const format = exchange.query.text('format') ?? 'json'
-  if (format !== 'json' && format !== 'csv') throw invalidArgument('format must be json or csv')
-  return format === 'csv'
 }
 
 function csvOf(requests: readonly SlowRequestDocument[]): string {
