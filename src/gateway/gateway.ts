@@ -3,6 +3,7 @@ import { getRequestListener } from '@hono/node-server'
 import { MemoryBudget, Shares, silentEvents, silentTracer } from '../base/index.ts'
 import { draining } from '../protocol/index.ts'
 import { createApp, type GatewayApp } from './app.ts'
+import { pause } from './delays.ts'
 import { HotRoutes } from './fast-path/hot-routes.ts'
 import { Exchange } from './http/exchange.ts'
 import { ExchangeSet } from './http/exchange-set.ts'
@@ -59,7 +60,6 @@ class RunningGateway implements Gateway {
   readonly #app: GatewayApp
   readonly #authentication: Authentication
   readonly #listener: Listener | undefined
-  readonly #limits: GatewayLimits
   #draining = false
   #closed: Promise<void> | undefined
   host = ''
@@ -67,8 +67,7 @@ class RunningGateway implements Gateway {
   tls: GatewayTls | undefined
 
   constructor(options: GatewayOptions) {
-    this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
-    const limits = this.#limits
+    const limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.tls = options.tls
     this.#services = {
       router: options.router,
@@ -133,8 +132,8 @@ class RunningGateway implements Gateway {
   }
 
   setLimits(limits: Partial<GatewayLimits>): void {
-    Object.assign(this.#limits, limits)
-    if (this.#listener !== undefined) this.#listener.server.keepAliveTimeout = this.#limits.keepAliveMs
+    Object.assign(this.#services.limits, limits)
+    if (this.#listener !== undefined) this.#listener.server.keepAliveTimeout = this.#services.limits.keepAliveMs
   }
 
   setTokens(tokens: readonly AccessToken[]): void {
@@ -177,8 +176,7 @@ class RunningGateway implements Gateway {
 
   async #drainMounted(untilMs: number): Promise<void> {
     const { clock } = this.#services
-    while (this.#set.openOn(undefined).length > 0 && clock.nowMs() < untilMs)
-      await new Promise<void>((resolve) => void clock.after(DRAIN_POLL_MS, resolve))
+    while (this.#set.openOn(undefined).length > 0 && clock.nowMs() < untilMs) await pause(clock, DRAIN_POLL_MS)
     for (const exchange of this.#set.openOn(undefined))
       exchange.sendError(draining(exchange.mayHaveWritten ? 'unknown' : 'none'))
   }

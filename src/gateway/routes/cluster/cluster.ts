@@ -6,6 +6,7 @@ import { z } from 'zod'
 import { type Key, locate, type Shard, type ShardMap } from '../../../../shard-map/index.ts'
 import { LIMITS } from '../../../base/index.ts'
 import type { ShardDescription } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import { jsonKey } from '../../encoding/json-bytes.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
@@ -45,7 +46,7 @@ function storeRoutes(path: string): RouteDefinition[] {
     }),
     operating({
       path: `${path}/{store}`,
-      handler: showStore,
+      handler: (exchange) => sendStore(exchange, 200, exchange.pathParameter('store')),
       operationId: `show${suffix}`,
       summary: 'Get a store',
       parameters: [storeParameter],
@@ -104,12 +105,11 @@ export async function listStores(exchange: Exchange): Promise<void> {
   exchange.sendJson(200, { stores: await viewStores(exchange, view) })
 }
 
-export async function showStore(exchange: Exchange): Promise<void> {
-  const id = exchange.pathParameter('store')
+export async function sendStore(exchange: Exchange, status: number, id: string): Promise<void> {
   const view = await viewCluster(exchange)
   const info = view.map.stores.find((store) => store.id === id)
   if (info === undefined) throw rejection('STORE_NOT_FOUND', 'there is no such store', 'GET /admin/stores lists them.')
-  exchange.sendJson(200, await viewStore(exchange, view, info))
+  exchange.sendJson(status, await viewStore(exchange, view, info))
 }
 
 const SHARDS_CURSOR = 'shards'
@@ -163,7 +163,7 @@ export async function lookupShard(exchange: Exchange): Promise<void> {
     if (exchange.remainingMs <= RETRY_MS || exchange.signal.aborted) {
       throw rejection('NOT_READY', `shard ${shard.id} has changed, and it is not known yet which one holds the key`)
     }
-    await pause(exchange, RETRY_MS)
+    await pause(exchange.services.clock, RETRY_MS)
     shard = locate((await viewCluster(exchange)).map, key) ?? shard
     description = await describeShard(exchange, shard)
   }
@@ -178,12 +178,6 @@ async function describeShard(exchange: Exchange, shard: Shard): Promise<ShardDes
 
 function holds({ start, end }: Shard, key: Key): boolean {
   return start <= key && (end === undefined || key < end)
-}
-
-function pause(exchange: Exchange, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    exchange.services.clock.after(delayMs, resolve)
-  })
 }
 
 /** The shard that the path names. */

@@ -3,7 +3,7 @@
  */
 
 import { type Key, keySuccessor } from '../../../../shard-map/index.ts'
-import { draining, errorValue, FlotillaError } from '../../../protocol/index.ts'
+import { draining, type ErrorValue, errorValue, FlotillaError } from '../../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../../router/index.ts'
 import { jsonKey, jsonValue } from '../../encoding/json-bytes.ts'
 import { objectPieces, SLICE_BYTES } from '../../encoding/pieces.ts'
@@ -24,43 +24,39 @@ const CHUNK_CHARS = 64 * 1024
 const TOKEN_CHARS_MAX = 4 * 1024
 const NO_EVENTS: readonly WatchEvent[] = []
 
-export function watchRoutes(): RouteDefinition[] {
-  return [
+export const watchRoute: RouteDefinition = {
+  method: 'GET',
+  path: '/watch',
+  handler: watchKeys,
+  access: 'token',
+  tag: 'data',
+  checksKeys: true,
+  operationId: 'watchKeys',
+  summary: 'Watch keys for changes, as server-sent events',
+  parameters: [
+    { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
+    ...bounds,
+    { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
     {
-      method: 'GET',
-      path: '/watch',
-      handler: watchKeys,
-      access: 'token',
-      tag: 'data',
-      checksKeys: true,
-      operationId: 'watchKeys',
-      summary: 'Watch keys for changes, as server-sent events',
-      parameters: [
-        { in: 'query', name: 'key', description: 'Only this key, percent-encoded' },
-        ...bounds,
-        { in: 'query', name: 'from', description: 'Resume after the event with this id; the range must be the same' },
-        {
-          in: 'query',
-          name: 'initial',
-          description: 'Send the existing keys first, followed by `synced`',
-          schema: flag,
-        },
-        { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
-        { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
-        { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
-        timeout,
-      ],
-      responses: [
-        {
-          status: 200,
-          description:
-            'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
-          content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
-        },
-        { status: 410, description: 'The history after `from` is no longer available' },
-      ],
+      in: 'query',
+      name: 'initial',
+      description: 'Send the existing keys first, followed by `synced`',
+      schema: flag,
     },
-  ]
+    { in: 'query', name: 'previous', description: 'Include the previous value with each change', schema: flag },
+    { in: 'query', name: 'keys_only', description: 'Omit values', schema: flag },
+    { in: 'header', name: 'Last-Event-ID', description: 'Equivalent to `from`, and takes precedence' },
+    timeout,
+  ],
+  responses: [
+    {
+      status: 200,
+      description:
+        'Events: `put` and `delete` for changes; `progress` once the watch is established and at least every 10 s while idle; `synced`; `restart`; and a final `failed` with a problem document',
+      content: [{ type: 'text/event-stream', schema: schemas.watchEvent }],
+    },
+    { status: 410, description: 'The history after `from` is no longer available' },
+  ],
 }
 
 export async function watchKeys(exchange: Exchange): Promise<void> {
@@ -86,12 +82,11 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     // An error before the first event gets a normal error response. No variable here may retain those events.
     await watch.next().then((first) => {
       if (first === undefined) throw rejection('DRAINING', 'the gateway is stopping')
-      exchange.startStream(200, STREAM_TYPE)
+      exchange.startStream(STREAM_TYPE)
       return exchange.isHead ? exchange.endStream() : stream(exchange, watch, first, keysOnly)
     })
   } catch (error) {
-    if (exchange.phase !== 'streaming') throw error
-    await endWithError(exchange, error)
+    await exchange.failStream(error, failedEvent)
   } finally {
     drains.delete(close)
     shares.watches.add(tokenName, -1)
@@ -251,13 +246,7 @@ function dataOf({ key = '', revision, value, previous, expired }: WatchEvent, ke
 }
 
 /** Clients that ignore the `failed` event reconnect and get the same error as a normal response. */
-async function endWithError(exchange: Exchange, error: unknown): Promise<void> {
-  if (exchange.isAbandoned) {
-    exchange.abandon()
-    return
-  }
-  const value = error instanceof FlotillaError ? error : exchange.reportBug(error)
-  const known = value.code === 'ABORTED' ? errorValue('UNAVAILABLE', value.message) : value
-  await exchange.write(`event: failed\ndata: ${JSON.stringify(problemOf(known, exchange.requestId))}\n\n`)
-  exchange.endStream()
+function failedEvent(error: ErrorValue, requestId: string): string {
+  const known = error.code === 'ABORTED' ? errorValue('UNAVAILABLE', error.message) : error
+  return `event: failed\ndata: ${JSON.stringify(problemOf(known, requestId))}\n\n`
 }
