@@ -30,7 +30,7 @@ import {
 } from './connection-adapter.ts'
 import { hasRetryAfter, PROBLEM_CONTENT_TYPE, problemOf, RETRY_AFTER_SECONDS } from './problem.ts'
 import { EMPTY_QUERY, Query } from './query.ts'
-import { isSaneRequestId, parseTimeoutMs } from './request-headers.ts'
+import { SANE_REQUEST_ID } from './request-headers.ts'
 import { beginRequestSpan, endRequestSpan, type RequestSpan } from './request-span.ts'
 import { addServedHeaders, printable } from './served-headers.ts'
 import { slowRequestOf } from './slow-request.ts'
@@ -124,7 +124,7 @@ export class Exchange implements BodySink, CallWitness {
     this.deadlineMs = this.startedMs + services.limits.requestTimeoutMs
     const { headers } = adapter
     const ownId = headers['request-id']
-    this.requestId = typeof ownId === 'string' && isSaneRequestId(ownId) ? ownId : services.nextRequestId()
+    this.requestId = typeof ownId === 'string' && SANE_REQUEST_ID.test(ownId) ? ownId : services.nextRequestId()
     this.#headers = ['Request-Id', this.requestId]
     if (adapter.call === undefined) this.#headers.push('Flotilla-Request', requestLabel(this.method, this.path))
     this.#isBodyExpected =
@@ -133,12 +133,6 @@ export class Exchange implements BodySink, CallWitness {
     if (traceparent !== undefined || services.tracer.isOn)
       this.span = beginRequestSpan(services, traceparent, this.#headers)
     owner.add(this)
-  }
-
-  /** Applies the caller's timeout header. Throws INVALID_ARGUMENT if it is malformed. */
-  takeTimeout(): void {
-    const timeout = this.adapter.headers['flotilla-timeout-ms']
-    if (timeout !== undefined) this.deadlineMs = this.startedMs + parseTimeoutMs(String(timeout))
   }
 
   get isHead(): boolean {
@@ -388,21 +382,17 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, JSON_CONTENT_TYPE, `${json}\n`)
   }
 
-  /**
-   * Ends the request with an error. What is not a FlotillaError is a bug: it is logged, and the client learns only its
-   * request id.
-   */
+  /** Ends the request with an error. */
   fail(error: unknown): void {
-    if (this.phase === 'done') return
-    if (error instanceof FlotillaError) {
-      this.sendError(error)
-      return
-    }
-    this.sendError(this.reportBug(error))
+    if (this.phase !== 'done') this.sendError(this.#toClientError(error))
   }
 
-  /** Logs an unexpected error and returns a value that is safe to send. A failed assertion also stops the process. */
-  reportBug(error: unknown): ErrorValue {
+  /**
+   * Anything but a FlotillaError is a bug: it is logged, and the client learns only its request id. A failed assertion
+   * also stops the process.
+   */
+  #toClientError(error: unknown): ErrorValue {
+    if (error instanceof FlotillaError) return error
     this.services.logger.log('error', 'a request failed unexpectedly', {
       requestId: this.requestId,
       route: this.route,
@@ -434,19 +424,19 @@ export class Exchange implements BodySink, CallWitness {
     this.sendText(status, PROBLEM_CONTENT_TYPE, jsonText(problemOf(error, this.requestId, extensions)))
   }
 
-  /** Starts a streaming response. Continue with `write` and `endStream`. */
-  startStream(status: number, contentType: string): void {
+  /** Starts a streaming response with status 200. Continue with `write` and `endStream`. */
+  startStream(contentType: string): void {
     this.#isTimed = false
-    this.#startStream(status, contentType, true)
+    this.#startStream(contentType, true)
   }
 
   /** Like `startStream`, for an ordinary response that is too large to encode at once. */
   startLargeResponse(contentType: string): void {
     this.#isTimed ||= this.limiter !== undefined
-    this.#startStream(200, contentType, false)
+    this.#startStream(contentType, false)
   }
 
-  #startStream(status: number, contentType: string, isLive: boolean): void {
+  #startStream(contentType: string, isLive: boolean): void {
     if (this.phase === 'done' || this.phase === 'streaming') return
     this.phase = 'streaming'
     this.#owner.streams(this)
@@ -456,7 +446,7 @@ export class Exchange implements BodySink, CallWitness {
     this.#contentHeaders(contentType, undefined, NOT_STORED)
     // By default, nginx holds a response back until its buffer is full.
     if (isLive) this.#headers.push('X-Accel-Buffering', 'no')
-    this.#stream = this.adapter.stream(status, this.#headers, this.services.isDraining())
+    this.#stream = this.adapter.stream(this.#headers, this.services.isDraining())
   }
 
   /** Resolves when the client has room for more. Rejects with CLOSED when it is gone, or does not read for too long. */
@@ -481,9 +471,16 @@ export class Exchange implements BodySink, CallWitness {
 
   endStream(): void {
     if (this.phase !== 'streaming') return
-    const stream = present(this.#stream, 'the stream')
-    stream.end()
-    this.#done(stream.status)
+    present(this.#stream, 'the stream').end()
+    this.#done(200)
+  }
+
+  /** Ends a stream with the error as its last message. Before the stream starts, rethrows for a normal response. */
+  async failStream(error: unknown, format: (error: ErrorValue, requestId: string) => string): Promise<void> {
+    if (this.phase !== 'streaming') throw error
+    if (this.isAbandoned) return this.abandon()
+    await this.write(format(this.#toClientError(error), this.requestId))
+    this.endStream()
   }
 
   // Called by the set's sweep.
@@ -502,11 +499,6 @@ export class Exchange implements BodySink, CallWitness {
     this.adapter.abandon?.()
     this.#stream?.abort()
     this.#wanted?.reject(clientGone())
-  }
-
-  /** Closes the connection of a completed exchange whose body is still incomplete. */
-  destroyIfUnread(): void {
-    if (this.hasUnreadBody) this.adapter.socket?.destroy()
   }
 
   /** The client has announced a body and not sent all of it. */

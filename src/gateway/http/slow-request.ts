@@ -4,31 +4,12 @@
  */
 import type { RequestTiming } from '../../protocol/index.ts'
 import type { CallAccount, Detour } from '../../router/index.ts'
+import type { SlowRequestDocument } from '../documents/index.ts'
 import { type JsonKey, jsonKey } from '../encoding/json-bytes.ts'
-import { base64UrlDecode, percentDecode } from '../encoding/percent.ts'
-import type { Target } from './target.ts'
+import { keyOfTarget, type Target } from './target.ts'
 
 /** Consecutive phases in milliseconds. An absent phase took no time or is unknown. */
-export interface SlowParts {
-  /** Receiving the request. */
-  readonly receiveMs?: number
-  /** Finding a store that can serve it. */
-  readonly seekMs?: number
-  /** The round trip to that store, including event loop delays. */
-  readonly travelMs?: number
-  /** Writes: queueing for the leader's log. */
-  readonly waitMs?: number
-  /** Writes: appending to the leader's log. */
-  readonly logMs?: number
-  /** Writes: replicating to a quorum. */
-  readonly replicateMs?: number
-  /** The sum of the previous three, if the leader does not report them separately. */
-  readonly commitMs?: number
-  /** Reads: confirming that the result is linearizable. */
-  readonly confirmMs?: number
-  /** Applying a write, or reading the data. */
-  readonly applyMs?: number
-}
+export type SlowParts = SlowRequestDocument['parts']
 
 export interface SlowRequest {
   readonly requestId: string
@@ -73,8 +54,8 @@ export interface EndedRequest {
 export function slowRequestOf(ended: EndedRequest, status: number, tookMs: number, keepsKeys: boolean): SlowRequest {
   const { requestId, method, route, startedMs, span, calls } = ended
   const endedMs = startedMs + tookMs
-  const call = longest(calls, endedMs)
-  const key = keepsKeys ? keyOf(ended.target) : undefined
+  const call = slowestCall(calls, endedMs)
+  const key = keepsKeys ? keyOfTarget(ended.target) : undefined
   return {
     requestId,
     ...(span === undefined ? {} : { traceId: span.context.traceId }),
@@ -82,7 +63,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
     route,
     status,
     tookMs: rounded(tookMs),
-    ...(key === undefined ? {} : { key }),
+    ...(key === undefined ? {} : { key: jsonKey(key) }),
     calls: calls.length,
     ...(call?.shard === undefined ? {} : { shard: call.shard }),
     ...(call?.store === undefined ? {} : { servedBy: call.store }),
@@ -93,11 +74,11 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
 }
 
 /** A call without a response counts as lasting until `endedMs`. */
-function longest(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
-  const length = ({ startedMs, sentMs, timing }: CallAccount): number =>
+function slowestCall(calls: readonly CallAccount[], endedMs: number): CallAccount | undefined {
+  const durationMs = ({ startedMs, sentMs, timing }: CallAccount): number =>
     timing === undefined ? endedMs - startedMs : sentMs - startedMs + timing.raftMs + timing.applyMs
   return calls.reduce<CallAccount | undefined>(
-    (found, call) => (found === undefined || length(call) > length(found) ? call : found),
+    (found, call) => (found === undefined || durationMs(call) > durationMs(found) ? call : found),
     undefined,
   )
 }
@@ -120,11 +101,4 @@ export function withoutNothing(parts: SlowParts): SlowParts {
 
 function rounded(ms: number): number {
   return Math.round(ms * 10) / 10
-}
-
-function keyOf(target: Target): JsonKey | undefined {
-  if (target.kind !== 'key') return undefined
-  const { encoding, encodedKey } = target
-  const key = encoding === 'percent' ? percentDecode(encodedKey) : base64UrlDecode(encodedKey)
-  return key === undefined ? undefined : jsonKey(key)
 }

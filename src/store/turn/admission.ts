@@ -20,7 +20,7 @@ import { isCleanup, transactionStepOf } from '../../machine/index.ts'
 import type { ErrorValue, Request } from '../../protocol/index.ts'
 import type { DataKey } from '../../storage/index.ts'
 import { type AdmissionObserver, type Call, respondWithError, type Usage } from '../replica/call.ts'
-import { closing, deadlinePassed, deferredForMemory } from '../replica/errors.ts'
+import { deadlinePassed, deferredForMemory, draining } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ApplyReads } from './apply-reads.ts'
 import type { FetchedValues } from './fetcher.ts'
@@ -40,6 +40,7 @@ class ShardQueue {
   readonly decisions: Lane = new Map()
   readonly largeReads: Lane = new Map()
   readonly largeCommands: Lane = new Map()
+  readonly largeCommandsWithReads: Lane = new Map()
   readonly waitingCost = new Shares()
   readonly unproposed: Usage = { amount: 0, endsAtProposal: true }
 }
@@ -162,7 +163,7 @@ export class Admission implements AdmissionObserver {
   }
 
   close(): void {
-    for (const write of this.#waiting) respondWithError(this.#remove(write), closing('none'))
+    for (const write of this.#waiting) respondWithError(this.#remove(write), draining('none'))
   }
 
   #tryCharge({ call, replica, shard, command, storedBytes }: Write, nowMs: number): boolean {
@@ -269,7 +270,8 @@ function tenantOf({ request }: Call): string | undefined {
 function laneOf({ shard, command, storedBytes }: Write): Lane | undefined {
   if (!isBulk(storedBytes) && !isBulk(command.length)) return undefined
   if (isDecision(command)) return shard.decisions
-  return isBulk(storedBytes) ? shard.largeReads : shard.largeCommands
+  if (!isBulk(command.length)) return shard.largeReads
+  return isBulk(storedBytes) ? shard.largeCommandsWithReads : shard.largeCommands
 }
 
 function charge(call: Call, usage: Usage, amount: number): void {

@@ -6,8 +6,9 @@
 import type { HandRequest } from '../../../../shard-map/index.ts'
 import { unreachable } from '../../../base/index.ts'
 import { FlotillaError, type OperateRequest } from '../../../protocol/index.ts'
+import { pause } from '../../delays.ts'
 import { Fields } from '../../encoding/document.ts'
-import { optionalKeyField } from '../../encoding/values.ts'
+import { keyField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { WAIT_MS_MAX } from '../../limits.ts'
@@ -190,7 +191,7 @@ async function readRequest(exchange: Exchange, kind: HandRequest['kind'], shard:
     }
     case 'split': {
       const { policy, ...at } = await validatedBody(exchange, handRequests[kind])
-      const key = optionalKeyField(new Fields(at, 'the body'))
+      const key = at.key === undefined ? undefined : keyField(new Fields(at, 'the body'))
       if (key === undefined) return policy === undefined ? { kind, shard } : { kind, shard, policy }
       if (policy !== undefined) throw invalidArgument('key and policy cannot be used together')
       return { kind, shard, key }
@@ -292,9 +293,7 @@ async function startAndRespond(
   const untilMs = clock.nowMs() + waitMs
   const mayWait = (): boolean => clock.nowMs() < untilMs && !exchange.signal.aborted && !exchange.services.isDraining()
   while (operator.state === 'running' && mayWait()) {
-    await new Promise<void>((resolve) => {
-      clock.after(Math.min(POLL_MS, untilMs - clock.nowMs()), resolve)
-    })
+    await pause(clock, Math.min(POLL_MS, untilMs - clock.nowMs()))
     operator = await newest(exchange, id, operator)
   }
   exchange.sendJson(operator.state === 'running' ? 202 : 200, operator)

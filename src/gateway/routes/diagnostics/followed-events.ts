@@ -3,6 +3,7 @@
  * are buffered briefly to sort them by time. A store that reconnects replays what was missed.
  */
 import type { Timer } from '../../../base/index.ts'
+import { pause } from '../../delays.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
 import { type MissingStore, targetStores } from './fan-out.ts'
@@ -50,11 +51,6 @@ export class FollowedEvents {
     this.#tick()
   }
 
-  /** Resolves once every reachable store is being followed. */
-  async begin(): Promise<void> {
-    await this.#followNewStores()
-  }
-
   /** Marks events as already sent. */
   skip(events: readonly EventView[]): void {
     for (const { id } of events) this.#seen.add(id)
@@ -69,14 +65,15 @@ export class FollowedEvents {
     this.#unfollow()
   }
 
-  async #followNewStores(): Promise<void> {
+  /** Resolves once every reachable store is being followed. */
+  async followNewStores(): Promise<void> {
     const { storeId, clock } = this.#exchange.services
     const stores = this.#only === undefined ? await targetStores(this.#exchange, undefined) : [this.#only]
     if (this.#isOver) return
     const opened = stores
       .filter((store) => store !== storeId && !this.#request.has(store))
       .map((store) => new Promise<void>((resolve) => void this.#follow(store, resolve)))
-    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.#followNewStores()))
+    if (this.#only === undefined) clock.after(STORES_EVERY_MS, () => void (this.#isOver || this.followNewStores()))
     await Promise.all(opened)
   }
 
@@ -103,7 +100,7 @@ export class FollowedEvents {
         isNew = false
         settled()
         // Pausing batches a burst into a few responses.
-        await this.#pause(HOLD_MS)
+        await pause(clock, HOLD_MS)
       } catch (error) {
         // Retry after any error. Other stores are unaffected.
         if (!isMissing && !this.#isOver)
@@ -113,13 +110,9 @@ export class FollowedEvents {
         feed = nextRequestId()
         sinceMs = receivedMs
         settled()
-        await this.#pause(AGAIN_MS)
+        await pause(clock, AGAIN_MS)
       }
     }
-  }
-
-  #pause(forMs: number): Promise<void> {
-    return new Promise((resolve) => void this.#exchange.services.clock.after(forMs, resolve))
   }
 
   #take(events: readonly EventView[]): void {
