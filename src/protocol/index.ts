@@ -65,7 +65,6 @@ export type { CommittedParticipant, LockResolver } from './kv/lock-resolver.ts'
 export { isRenewal } from './kv/renewal.ts'
 export type { PrefixUsage, UsageReply, UsageRequest } from './kv/usage.ts'
 export type { PinnedReply, RequestedShard, ViewChunkReply, ViewRequest } from './kv/view-requests.ts'
-export { decodeMembership, encodeMembership } from './replication/membership-codec.ts'
 export { decodeRaftMessage, encodeRaftMessage, type GroupMessage } from './replication/raft-codec.ts'
 export { decodeSnapshotItem, encodeSnapshotItem, type SnapshotItem } from './replication/snapshot-codec.ts'
 export {

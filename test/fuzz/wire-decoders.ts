@@ -8,7 +8,6 @@ import { ProtocolParser } from '../../src/broker/parser.ts'
 import {
   decodeAnnouncement,
   decodeChanges,
-  decodeMembership,
   decodeRaftMessage,
   decodeReply,
   decodeRequest,
@@ -17,7 +16,6 @@ import {
   decodeTraceNote,
   encodeAnnouncement,
   encodeChange,
-  encodeMembership,
   encodeRaftMessage,
   encodeReply,
   encodeRequest,
@@ -40,6 +38,7 @@ import {
   life,
   membership,
   message,
+  snapshotMessage,
   supportItem,
 } from '../protocol/arbitraries.ts'
 import { bytesOf, type Decoder, textOf } from './decoder.ts'
@@ -266,13 +265,10 @@ export const WIRE_DECODERS: readonly Decoder[] = [
       'src/protocol/replication/membership-codec.ts#readMembership',
     ],
     decode: (bytes) => decodeRaftMessage(bytes).ok,
-    seeds: samples(message, (value) => encodeRaftMessage(7, value)),
-  },
-  {
-    name: 'membership',
-    covers: ['src/protocol/replication/membership-codec.ts#decodeMembership'],
-    decode: (bytes) => decodeMembership(bytes).ok,
-    seeds: samples(membership, encodeMembership),
+    seeds: [
+      ...samples(message, (value) => encodeRaftMessage(7, value)),
+      ...samples(membership, (value) => encodeRaftMessage(7, snapshotMessage(value))),
+    ],
   },
   {
     name: 'membership change',

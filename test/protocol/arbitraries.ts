@@ -697,3 +697,7 @@ export const supportItem: fc.Arbitrary<SupportItem> = fc.oneof(
   fc.record({ kind: fc.constant('fortified' as const), supportEpoch: u48, groups: watchedGroups }),
   fc.record({ kind: fc.constant('frames' as const), framesPerMessage: fc.nat(255) }),
 )
+
+export function snapshotMessage(state: MembershipState): Message {
+  return { type: 'InstallSnapshot', from: 2, to: 3, term: 4, snapshot: { index: 5, term: 4, membership: state } }
+}

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decodeMembership, decodeRaftMessage, encodeMembership, encodeRaftMessage } from '../../src/protocol/index.ts'
+import { decodeRaftMessage, encodeRaftMessage } from '../../src/protocol/index.ts'
 import type { Entry, Message } from '../../src/raft/index.ts'
 import { scaled } from '../support/scale.ts'
-import { membership, message, u48 } from './arbitraries.ts'
+import { membership, message, snapshotMessage, u48 } from './arbitraries.ts'
 import { hex, plain } from './plain.ts'
 
 test('every message round-trips, also from the middle of a frame', () => {
@@ -141,12 +141,13 @@ test('newer formats and types are refused by name', () => {
 test('memberships round-trip, and unsorted lists are rejected', () => {
   fc.assert(
     fc.property(membership, (original) => {
-      const decoded = decodeMembership(encodeMembership(original))
+      const decoded = decodeRaftMessage(encodeRaftMessage(7, snapshotMessage(original)))
       assert.ok(decoded.ok)
-      assert.deepEqual(plain(decoded.value), plain(original))
+      assert.deepEqual(plain(decoded.value.message), plain(snapshotMessage(original)))
     }),
   )
   const twice = { voters: [2, 2], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  assert.equal(decodeMembership(encodeMembership(twice)).ok, false)
-  assert.equal(decodeMembership(Uint8Array.of(0, 0xff, 0xff)).ok, false)
+  assert.equal(decodeRaftMessage(encodeRaftMessage(7, snapshotMessage(twice))).ok, false)
+  const beforeMembership = encodeRaftMessage(7, snapshotMessage(twice)).subarray(0, 38)
+  assert.equal(decodeRaftMessage(Uint8Array.of(...beforeMembership, 0, 0xff, 0xff)).ok, false)
 })

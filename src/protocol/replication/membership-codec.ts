@@ -1,13 +1,12 @@
 /**
- * Encodes a group's membership, for InstallSnapshot messages and state records.
+ * Encodes a group's membership, for InstallSnapshot messages.
  *
  *   1  autoLeave
  *   2  number of voters, each 6; the same for outgoing voters, learners, next learners
  */
 import { assert } from '../../base/index.ts'
-import { ByteReader, ByteWriter } from '../../machine/index.ts'
+import type { ByteReader, ByteWriter } from '../../machine/index.ts'
 import type { MembershipState } from '../../raft/index.ts'
-import { type Decoded, decoded, undecodable } from '../encoding/decoded.ts'
 
 /** Bounds allocation for a corrupt count. No real group has this many replicas. */
 const REPLICAS_MAX = 1024
@@ -33,18 +32,6 @@ export function readMembership(reader: ByteReader): MembershipState {
   const learners = readReplicas(reader)
   const learnersNext = readReplicas(reader)
   return { voters, votersOutgoing, learners, learnersNext, autoLeave }
-}
-
-export function encodeMembership(membership: MembershipState): Uint8Array {
-  const writer = new ByteWriter(membershipBytes(membership))
-  writeMembership(writer, membership)
-  return writer.finish()
-}
-
-export function decodeMembership(bytes: Uint8Array): Decoded<MembershipState> {
-  const reader = new ByteReader(bytes)
-  const membership = readMembership(reader)
-  return reader.isComplete ? decoded(membership) : undecodable(`malformed membership of ${bytes.length} bytes`)
 }
 
 function writeReplicas(writer: ByteWriter, replicas: readonly number[]): void {
