@@ -42,7 +42,6 @@ import {
 } from './cluster/heartbeat-codec.ts'
 import { operateResponseToPlain, readOperateResponse } from './cluster/operate-codec.ts'
 import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
-import { readKey } from './cluster/shard-request-codec.ts'
 import { compactionToPlain, readCompaction } from './cluster/store-compaction.ts'
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
@@ -345,7 +344,7 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
     case 'usage':
       return readUsageReply(fields)
     case 'middle':
-      return { kind, key: fields.optional(() => readKey(fields)) }
+      return { kind, key: fields.optional(() => fields.key()) }
     case 'describe':
       return readDescription(fields)
     case 'describe-replica':

@@ -150,7 +150,6 @@ function brokerOperations(bytes: Uint8Array, step: number): string[] {
 const IN_REQUESTS = [
   'src/protocol/request-extensions.ts#readExtensions',
   'src/protocol/cluster/shard-request-codec.ts#readShardRequest',
-  'src/protocol/cluster/shard-request-codec.ts#readKey',
   'src/protocol/cluster/heartbeat-codec.ts#readHeartbeat',
   'src/protocol/cluster/heartbeat-codec.ts#readConfig',
   'src/protocol/encoding/field-reader.ts#FieldReader',
@@ -161,7 +160,6 @@ const IN_REQUESTS = [
   'src/protocol/kv/lock-codec.ts#readLocksRequest',
   'src/protocol/kv/usage-codec.ts#readUsageRequest',
   'src/protocol/cluster/recovery-codec.ts#readRecoveryStep',
-  'src/protocol/cluster/shard-request-codec.ts#readBound',
   'src/protocol/kv/view-codec.ts#readViewRequest',
 ]
 const IN_REPLIES = [

@@ -30,7 +30,6 @@ import { DISK_STATES } from '../../base/index.ts'
 import { type ClusterConfig, readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { FormatsResponse, StoreFormats, StoreHeartbeat, StoreHeartbeatResponse, StoreTime } from './reports.ts'
-import { readKey } from './shard-request-codec.ts'
 
 export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] {
   return [
@@ -129,9 +128,9 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
           bytes: led.measure(),
           keys: led.measure(),
           load: { readsPerSecond: led.measure(), writesPerSecond: led.measure() },
-          samples: optionalList(led, 2, (sample) => ({ key: readKey(sample), hits: sample.count() })),
+          samples: optionalList(led, 2, (sample) => ({ key: sample.key(), hits: sample.count() })),
           hotKeys: optionalList(led, 3, (hot) => ({
-            key: readKey(hot),
+            key: hot.key(),
             readsPerSecond: hot.measure(),
             writesPerSecond: hot.measure(),
           })),

@@ -30,7 +30,6 @@ import { readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { errorToPlain, readError } from '../errors/error-codec.ts'
 import type { OperateRequest, OperateResponse } from './operate.ts'
-import { readKey } from './shard-request-codec.ts'
 
 /** Append only: a request type is encoded as its index. */
 const REQUEST_KINDS = [
@@ -218,7 +217,7 @@ function readManual(fields: FieldReader): HandRequest {
     case 'transfer-leader':
       return { kind, shard, store: fields.text() }
     case 'split': {
-      const key = fields.optional(() => readKey(fields))
+      const key = fields.optional(() => fields.key())
       const policy = fields.optional(() => fields.choice(POLICIES))
       return { kind, shard, ...(key === undefined ? {} : { key }), ...(policy === undefined ? {} : { policy }) }
     }

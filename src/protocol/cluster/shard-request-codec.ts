@@ -11,8 +11,8 @@
  *   commit-merge                    source
  *   fence-merge                     source id
  */
-import { type Epoch, type Key, shardFromPlain, shardToPlain } from '../../../shard-map/index.ts'
-import { LIMITS, unreachable } from '../../base/index.ts'
+import { type Epoch, shardFromPlain, shardToPlain } from '../../../shard-map/index.ts'
+import { unreachable } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { MembershipStep, ShardCut, ShardRequest } from '../requests.ts'
 
@@ -109,22 +109,5 @@ function readStep(fields: FieldReader): MembershipStep {
 }
 
 function readCut(fields: FieldReader): ShardCut {
-  return { key: readKey(fields), shard: fields.count(), replicas: fields.flat(1, (ids) => ids.count()) }
-}
-
-/** Accepts an empty key, which the request handler rejects. */
-export function readKey(fields: FieldReader): Key {
-  return readText(fields, LIMITS.keyBytesMax)
-}
-
-/** A bound may be the successor of the longest key. */
-export function readBound(fields: FieldReader): Key {
-  return readText(fields, LIMITS.keyBytesMax + 1)
-}
-
-function readText(fields: FieldReader, bytesMax: number): Key {
-  const key = fields.text()
-  if (key.length > bytesMax) fields.fail()
-  for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) > 0xff) fields.fail()
-  return fields.failed ? '' : key
+  return { key: fields.key(), shard: fields.count(), replicas: fields.flat(1, (ids) => ids.count()) }
 }

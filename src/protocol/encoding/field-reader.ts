@@ -2,7 +2,9 @@
  * A validating reader for the fields of an untrusted MessagePack array. An invalid field sets `failed` and yields an
  * empty value, so a decoder needs only one check at its end. Frequent messages use `ByteReader` instead.
  */
-import { isUnreadable, type Unreadable } from '../../../shard-map/index.ts'
+
+import { isUnreadable, type Key, type Unreadable } from '../../../shard-map/index.ts'
+import { type KeyRange, LIMITS } from '../../base/index.ts'
 
 export class FieldReader {
   readonly #fields: readonly unknown[]
@@ -62,6 +64,23 @@ export class FieldReader {
     if (typeof value === 'string') return value
     this.#failed = true
     return ''
+  }
+
+  /** Reads a Latin-1 string. It may be empty, which the request handler rejects. */
+  key(bytesMax: number = LIMITS.keyBytesMax): Key {
+    const key = this.text()
+    if (key.length > bytesMax || /[\u0100-\uffff]/.test(key)) this.#failed = true
+    return this.#failed ? '' : key
+  }
+
+  /** A bound may be the successor of the longest key. */
+  bound(): Key {
+    return this.key(LIMITS.keyBytesMax + 1)
+  }
+
+  /** Reads two fields: a start, and an end or null. */
+  span(): KeyRange {
+    return { start: this.bound(), end: this.optional(() => this.bound()) }
   }
 
   /** Reads a field that may be null or missing. */

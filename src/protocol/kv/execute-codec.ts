@@ -105,8 +105,8 @@ function readIdempotency(fields: FieldReader): ExecuteRequest['once'] {
 }
 
 function readLatin1(fields: FieldReader, lengthMax: number): string {
-  const text = fields.text()
-  if (text.length < 1 || text.length > lengthMax || /[\u0100-\uffff]/.test(text)) fields.fail()
+  const text = fields.key(lengthMax)
+  if (text === '') fields.fail()
   return text
 }
 

@@ -7,7 +7,6 @@
  *   locks request     [shard, range epoch]
  *   locks reply       [[lock, ...]]
  */
-import { LIMITS } from '../../base/index.ts'
 import {
   ATTEMPT_ID_CHARS,
   type LockConflict,
@@ -26,9 +25,9 @@ export function lockToPlain({ key, holder }: LockConflict): readonly unknown[] {
 }
 
 export function readLock(fields: FieldReader): LockConflict {
-  const key = readBound(fields)
+  const key = fields.bound()
   const id = readAttemptId(fields)
-  const home = readBound(fields)
+  const home = fields.bound()
   return {
     key,
     holder: { id, home, deadlineMs: upTo(TIMESTAMP_MAX, fields), part: upTo(PART_MAX, fields), number: fields.count() },
@@ -44,7 +43,7 @@ export function readDecisionRequest(fields: FieldReader): DecisionRequest {
     kind: 'decision',
     shard: fields.count(),
     rangeEpoch: fields.count(),
-    primaryKey: readBound(fields),
+    primaryKey: fields.bound(),
     id: readAttemptId(fields),
   }
 }
@@ -72,24 +71,13 @@ export function readDecision(fields: FieldReader): Reply {
 }
 
 function readParticipant(fields: FieldReader): PreparedParticipant {
-  const part = upTo(PART_MAX, fields)
-  const number = fields.count()
-  const start = readBound(fields)
-  return { part, number, span: { start, end: fields.optional(() => readBound(fields)) } }
+  return { part: upTo(PART_MAX, fields), number: fields.count(), span: fields.span() }
 }
 
 function readAttemptId(fields: FieldReader): string {
-  const id = readBound(fields)
+  const id = fields.bound()
   if (id.length !== ATTEMPT_ID_CHARS) fields.fail()
   return id
-}
-
-/** Reads a range bound, which may be the successor of the longest key. */
-function readBound(fields: FieldReader): string {
-  const key = fields.text()
-  if (key.length > LIMITS.keyBytesMax + 1) fields.fail()
-  for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) > 0xff) fields.fail()
-  return key
 }
 
 function upTo(max: number, fields: FieldReader): number {

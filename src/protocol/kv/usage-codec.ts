@@ -5,7 +5,6 @@
  *   reply    [[prefix, keys, bytes, is estimate, ...], next or null]
  */
 
-import { readBound } from '../cluster/shard-request-codec.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { UsageReply, UsageRequest } from './usage.ts'
 
@@ -18,9 +17,8 @@ export function readUsageRequest(fields: FieldReader): UsageRequest {
     kind: 'usage',
     shard: fields.count(),
     rangeEpoch: fields.count(),
-    prefix: readBound(fields),
-    start: readBound(fields),
-    end: fields.optional(() => readBound(fields)),
+    prefix: fields.bound(),
+    ...fields.span(),
   }
 }
 
@@ -30,10 +28,10 @@ export function usageReplyToPlain({ prefixes, next }: UsageReply): readonly unkn
 
 export function readUsageReply(fields: FieldReader): UsageReply {
   const prefixes = fields.flat(4, (row) => ({
-    prefix: readBound(row),
+    prefix: row.bound(),
     keys: row.count(),
     bytes: row.count(),
     isEstimate: row.flag(),
   }))
-  return { kind: 'usage', prefixes, next: fields.optional(() => readBound(fields)) }
+  return { kind: 'usage', prefixes, next: fields.optional(() => fields.bound()) }
 }

@@ -16,9 +16,7 @@
  */
 import { LIMITS } from '../../base/index.ts'
 import type { ByteReader, ByteWriter } from '../../machine/index.ts'
-import { readBound, readKey } from '../cluster/shard-request-codec.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
-import type { KeySpan } from '../watch/positions.ts'
 import { readTokenName } from './execute-codec.ts'
 import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './item-codec.ts'
 import {
@@ -76,31 +74,31 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
       return {
         kind,
         shards: readRequestedShards(fields),
-        ...readSpan(fields),
+        ...fields.span(),
         restMs: fields.count(),
         ...(fields.optional(() => fields.flag()) ? { isBackup: true } : {}),
         ...readTokenName(fields),
       }
     case 'revisions':
-      return { kind, shards: readRequestedShards(fields), ...readSpan(fields), isLinearizable: fields.flag() }
+      return { kind, shards: readRequestedShards(fields), ...fields.span(), isLinearizable: fields.flag() }
     case 'view':
       return { kind, view: fields.count(), step: fields.choice(VIEW_STEPS) }
     case 'export-view':
       return {
         kind,
         view: fields.count(),
-        ...readSpan(fields),
+        ...fields.span(),
         encoding: fields.choice(CHUNK_ENCODINGS),
         isPaced: fields.flag(),
       }
     case 'read-view': {
       const view = fields.count()
-      const keys = fields.flat(1, readKey)
+      const keys = fields.flat(1, (list) => list.key())
       return keys.length > LIMITS.batchOpsMax ? undefined : { kind, view, keys }
     }
     case 'scan-view': {
       const view = fields.count()
-      const span = readSpan(fields)
+      const span = fields.span()
       const [reverse, keysOnly, itemsMax, bytesMax] = [fields.flag(), fields.flag(), fields.count(), fields.count()]
       // With a zero limit the scan would make no progress.
       if (itemsMax < 1 || bytesMax < 1) return undefined
@@ -111,10 +109,6 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
 
 function readRequestedShards(fields: FieldReader) {
   return fields.flat(2, (pair) => ({ shard: pair.count(), rangeEpoch: pair.count() }))
-}
-
-function readSpan(fields: FieldReader): KeySpan {
-  return { start: readBound(fields), end: fields.optional(() => readBound(fields)) }
 }
 
 export function pinnedToPlain({ view, revision, spans, cut }: PinnedReply): readonly unknown[] {
@@ -128,11 +122,11 @@ export function readPinned(fields: FieldReader): PinnedReply {
     kind: 'pinned',
     view: fields.count(),
     revision: fields.count(),
-    spans: fields.flat(2, readSpan),
+    spans: fields.flat(2, (pair) => pair.span()),
   } as const
   const clusterMs = fields.optional(() => fields.count())
   if (clusterMs === undefined) return reply
-  const shards = fields.flat(2, (pair) => ({ start: readBound(pair), revision: pair.count() }))
+  const shards = fields.flat(2, (pair) => ({ start: pair.bound(), revision: pair.count() }))
   return { ...reply, cut: { clusterMs, shards } }
 }
 

@@ -10,11 +10,10 @@
  */
 import { LIMITS } from '../../base/index.ts'
 import type { ByteReader, ByteWriter } from '../../machine/index.ts'
-import { readBound } from '../cluster/shard-request-codec.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { itemsBytes, readItems, writeItems } from '../kv/item-codec.ts'
 import type { ChangesReply, ChangesRequest, ListReply, ListRequest } from '../requests.ts'
-import type { KeySpan, Position } from './positions.ts'
+import type { Position } from './positions.ts'
 
 /** A bound may be the successor of the longest key. */
 const BOUND_BYTES_MAX = LIMITS.keyBytesMax + 1
@@ -43,8 +42,8 @@ export function readChangesRequest(fields: FieldReader): ChangesRequest {
     withPrevious: fields.flag(),
     bytesMax: fields.count(),
     waitMs: fields.count(),
-    after: fields.flat(2, (pair): Position => ({ start: readBound(pair), revision: pair.count() - 1 })),
-    spans: fields.flat(2, (pair): KeySpan => ({ start: readBound(pair), end: pair.optional(() => readBound(pair)) })),
+    after: fields.flat(2, (pair): Position => ({ start: pair.bound(), revision: pair.count() - 1 })),
+    spans: fields.flat(2, (pair) => pair.span()),
     ...(fields.optional(() => fields.flag()) ? { withExpiry: true } : {}),
   }
 }
@@ -58,8 +57,7 @@ export function readListRequest(fields: FieldReader): ListRequest | undefined {
     kind: 'list',
     shard: fields.count(),
     rangeEpoch: fields.count(),
-    start: readBound(fields),
-    end: fields.optional(() => readBound(fields)),
+    ...fields.span(),
     itemsMax: fields.count(),
     bytesMax: fields.count(),
   }
