@@ -46,7 +46,7 @@ import { compactionToPlain, readCompaction } from './cluster/store-compaction.ts
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
-import { errorToPlain, readError, readShards } from './errors/error-codec.ts'
+import { errorToPlain, readError } from './errors/error-codec.ts'
 import { outcomeToPlain, readOutcome } from './kv/execute-codec.ts'
 import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './kv/item-codec.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from './kv/kv-result-codec.ts'
@@ -262,7 +262,7 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
       if (!unpacked.ok) return undecodable(`reply ${kind}: ${unpacked.reason}`)
       const fields = new FieldReader(unpacked.value)
       const reply = readCold(kind, fields)
-      if (!fields.failed && reply !== undefined) return decoded(reply)
+      if (!fields.failed) return decoded(reply)
       return undecodable(
         `the ${kind} reply has ${fields.foreign ? 'a variant from a newer release' : 'invalid fields'}`,
       )
@@ -319,7 +319,7 @@ function readFound(reader: ByteReader): Found | undefined {
 
 type ColdKind = Exclude<Reply['kind'], 'write' | 'get' | 'scan' | 'changes' | 'list' | 'view-items' | 'view-chunk'>
 
-function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
+function readCold(kind: ColdKind, fields: FieldReader): Reply {
   switch (kind) {
     case 'error':
       return { kind, error: readError(fields) }
@@ -338,7 +338,7 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
       return { kind, map, leaders: readLeaders(fields) }
     }
     case 'shards':
-      return { kind, shards: readShards(fields, fields.any()) }
+      return { kind, shards: fields.flat(1, (list) => list.shard()) }
     case 'merged':
       return { kind, into: fields.count() }
     case 'usage':

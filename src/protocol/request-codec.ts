@@ -303,7 +303,7 @@ function decodeFields(reader: ByteReader, code: number): Decoded<Request> {
       if (!unpacked.ok) return undecodable(`${kind}: ${unpacked.reason}`)
       const fields = new FieldReader(unpacked.value)
       const request = readCold(kind, fields)
-      if (!fields.failed && request !== undefined) return decoded(request)
+      if (!fields.failed) return decoded(request)
       return fields.foreign
         ? unsupported(`this variant of ${kind}`)
         : undecodable(`the ${kind} request has invalid fields`)
@@ -368,7 +368,7 @@ function readConsistency(reader: ByteReader): Consistency {
   return reader.flag() ? 'stale' : 'linearizable'
 }
 
-function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fields: FieldReader): Request | undefined {
+function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fields: FieldReader): Request {
   switch (kind) {
     case 'map': {
       const since = fields.count()
@@ -395,21 +395,15 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readShardRequest(kind, fields)
     case 'transfer-leader':
       return { kind, shard: fields.count(), store: fields.text() }
-    case 'store-heartbeat': {
-      const heartbeat = readHeartbeat(fields)
-      return heartbeat === undefined ? undefined : { kind, heartbeat }
-    }
+    case 'store-heartbeat':
+      return { kind, heartbeat: readHeartbeat(fields) }
     case 'placement-status':
       return { kind, ...fields.optional(() => ({ cachedMap: fields.text() })) }
-    case 'allocate-ids': {
-      const count = fields.count()
+    case 'allocate-ids':
       // An unbounded count in the log would exhaust the id space on all replicas at once.
-      return count > LIMITS.idsPerRequestMax ? undefined : { kind, count }
-    }
-    case 'operate': {
-      const request = readOperate(fields)
-      return request === undefined ? undefined : { kind, request }
-    }
+      return { kind, count: fields.count(0, LIMITS.idsPerRequestMax) }
+    case 'operate':
+      return { kind, request: readOperate(fields) }
     case 'learn-settings':
       return { kind, config: readConfig(fields) }
     case 'upkeep':
@@ -426,10 +420,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readListRequest(fields)
     case 'recall':
       return { kind, what: fields.choice(DIAGNOSTICS_TOPICS), query: fields.any() ?? null }
-    case 'recover': {
-      const step = readRecoveryStep(fields)
-      return step === undefined ? undefined : { kind, step }
-    }
+    case 'recover':
+      return { kind, step: readRecoveryStep(fields) }
     case 'execute':
       return readExecute(fields)
     case 'decision':

@@ -164,7 +164,7 @@ const IN_REQUESTS = [
 ]
 const IN_REPLIES = [
   'src/protocol/errors/error-codec.ts#readError',
-  'src/protocol/errors/error-codec.ts#readShards',
+  'src/protocol/cluster/heartbeat-codec.ts#readSettingList',
   'src/protocol/kv/kv-result-codec.ts#readKvResult',
   'src/protocol/cluster/operate-codec.ts#readOperateResponse',
   'src/protocol/cluster/heartbeat-codec.ts#readHeartbeatResponse',

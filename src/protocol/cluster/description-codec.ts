@@ -15,18 +15,11 @@
  *                      replication factor or null]
  *   store status      [store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null]
  */
-import {
-  mapFromPlain,
-  mapToPlain,
-  shardFromPlain,
-  shardToPlain,
-  storeFromPlain,
-  storeToPlain,
-} from '../../../shard-map/index.ts'
+import { mapFromPlain, mapToPlain, shardToPlain, storeToPlain } from '../../../shard-map/index.ts'
 import { DISK_STATES, type DiskStats } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { Reply } from '../requests.ts'
-import { defined, leadersToPlain, readLeaders } from './heartbeat-codec.ts'
+import { leadersToPlain, readLeaders } from './heartbeat-codec.ts'
 import type {
   Condition,
   FollowedShard,
@@ -94,13 +87,13 @@ function shardDescriptionToPlain(description: ShardDescription): readonly unknow
   ]
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readDescription(fields: FieldReader): (Reply & { kind: 'describe' }) | undefined {
+/** On invalid input, fails the reader. */
+export function readDescription(fields: FieldReader): Reply & { kind: 'describe' } {
   const store = fields.nested(readStoreDescription)
-  const shards = defined(fields.list(readShardDescription))
+  const shards = fields.list(readShardDescription)
   const followed = fields.optional(() => fields.list(readFollowedShard)) ?? []
   const terms = fields.optional(() => ({ terms: fields.list((led) => ({ shard: led.count(), term: led.count() })) }))
-  return store === undefined ? undefined : { kind: 'describe', store, shards, followed, ...terms }
+  return { kind: 'describe', store, shards, followed, ...terms }
 }
 
 function readFollowedShard(fields: FieldReader): FollowedShard {
@@ -111,11 +104,9 @@ function readFollowedShard(fields: FieldReader): FollowedShard {
   return { shard, term, commitIndex, appliedIndex, size, leaderlessMs: fields.measure() }
 }
 
-function readStoreDescription(fields: FieldReader): StoreDescription | undefined {
-  const info = fields.model(storeFromPlain)
-  if (info === undefined) return undefined
+function readStoreDescription(fields: FieldReader): StoreDescription {
   return {
-    info,
+    info: fields.store(),
     replicas: fields.count(),
     leaders: fields.count(),
     bytes: fields.measure(),
@@ -133,11 +124,9 @@ function readCondition(fields: FieldReader): Condition {
   return { code: fields.text(), detail: fields.text(), shards: fields.flat(1, (ids) => ids.count()) }
 }
 
-function readShardDescription(fields: FieldReader): ShardDescription | undefined {
-  const shard = fields.model(shardFromPlain)
-  if (shard === undefined) return undefined
+function readShardDescription(fields: FieldReader): ShardDescription {
   return {
-    shard,
+    shard: fields.shard(),
     leader: fields.optional(() => fields.text()),
     term: fields.count(),
     commitIndex: fields.count(),
@@ -153,7 +142,7 @@ function readShardDescription(fields: FieldReader): ShardDescription | undefined
     bytes: fields.measure(),
     keys: fields.measure(),
     load: fields.nested(readLoad),
-    merging: fields.optional(() => fields.model(shardFromPlain)),
+    merging: fields.optional(() => fields.shard()),
     absorbed: fields.optional(() => fields.flat(1, (ids) => ids.count())) ?? [],
     isSized: fields.optional(() => fields.flag()) ?? true,
   }

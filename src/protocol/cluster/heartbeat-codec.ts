@@ -18,14 +18,7 @@
  */
 
 import type { StoreId } from '../../../shard-map/index.ts'
-import {
-  mapFromPlain,
-  mapToPlain,
-  shardFromPlain,
-  shardToPlain,
-  storeFromPlain,
-  storeToPlain,
-} from '../../../shard-map/index.ts'
+import { mapFromPlain, mapToPlain, shardToPlain, storeToPlain } from '../../../shard-map/index.ts'
 import { DISK_STATES } from '../../base/index.ts'
 import { type ClusterConfig, readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
@@ -106,42 +99,34 @@ function readFormats(fields: FieldReader): StoreFormats {
   return { reads: fields.count(), marked: fields.count(), wanted: fields.optional(() => fields.count()) }
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readHeartbeat(fields: FieldReader): StoreHeartbeat | undefined {
-  const info = fields.model(storeFromPlain)
-  if (info === undefined) return undefined
+/** On invalid input, fails the reader. */
+export function readHeartbeat(fields: FieldReader): StoreHeartbeat {
   return {
-    info,
+    info: fields.store(),
     sequence: fields.count(),
     full: fields.flag(),
     mapVersion: fields.count(),
     replicas: fields.count(),
     bytes: fields.measure(),
     uptimeSeconds: fields.measure(),
-    led: defined(
-      fields.list((led) => {
-        const shard = led.model(shardFromPlain)
-        if (shard === undefined) return undefined
-        return {
-          shard,
-          term: led.count(),
-          bytes: led.measure(),
-          keys: led.measure(),
-          load: { readsPerSecond: led.measure(), writesPerSecond: led.measure() },
-          samples: optionalList(led, 2, (sample) => ({ key: sample.key(), hits: sample.count() })),
-          hotKeys: optionalList(led, 3, (hot) => ({
-            key: hot.key(),
-            readsPerSecond: hot.measure(),
-            writesPerSecond: hot.measure(),
-          })),
-          silent: optionalList(led, 2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
-          behind: optionalList(led, 1, (behind) => behind.text()),
-          mergingInto: led.optional(() => led.count()),
-          isTentative: led.optional(() => led.flag()),
-          isSequential: led.optional(() => led.flag()),
-        }
-      }),
-    ),
+    led: fields.list((led) => ({
+      shard: led.shard(),
+      term: led.count(),
+      bytes: led.measure(),
+      keys: led.measure(),
+      load: { readsPerSecond: led.measure(), writesPerSecond: led.measure() },
+      samples: optionalList(led, 2, (sample) => ({ key: sample.key(), hits: sample.count() })),
+      hotKeys: optionalList(led, 3, (hot) => ({
+        key: hot.key(),
+        readsPerSecond: hot.measure(),
+        writesPerSecond: hot.measure(),
+      })),
+      silent: optionalList(led, 2, (silent) => ({ store: silent.text(), silentMs: silent.measure() })),
+      behind: optionalList(led, 1, (behind) => behind.text()),
+      mergingInto: led.optional(() => led.count()),
+      isTentative: led.optional(() => led.flag()),
+      isSequential: led.optional(() => led.flag()),
+    })),
     noLongerLed: fields.flat(1, (ids) => ids.count()),
     snapshots: fields.optional(() => fields.count()) ?? 0,
     capacityBytes: fields.optional(() => fields.measure()) ?? 0,
@@ -195,11 +180,14 @@ export function configToPlain({ version, settings }: ClusterConfig): readonly un
 
 /** Reads cluster settings, failing the reader on invalid input. */
 export function readConfig(fields: FieldReader): ClusterConfig {
-  const version = fields.count()
+  return { version: fields.count(), settings: new Map(readSettingList(fields)) }
+}
+
+export function readSettingList(fields: FieldReader, countMax = Number.POSITIVE_INFINITY) {
   const plain = fields.any()
-  const settings = Array.isArray(plain) ? readSettings(plain) : undefined
+  const settings = Array.isArray(plain) && plain.length <= countMax ? readSettings(plain) : undefined
   if (settings === undefined) fields.fail()
-  return { version, settings: new Map(settings) }
+  return settings ?? []
 }
 
 export function leadersToPlain(leaders: Readonly<Record<number, StoreId>>): readonly unknown[] {
@@ -210,9 +198,4 @@ export function leadersToPlain(leaders: Readonly<Record<number, StoreId>>): read
 
 export function readLeaders(fields: FieldReader): Record<number, StoreId> {
   return Object.fromEntries(fields.flat(2, (pair) => [pair.count(), pair.text()] as const))
-}
-
-/** Removes items that failed to decode. The reader has already recorded the failure. */
-export function defined<T>(items: readonly (T | undefined)[]): T[] {
-  return items.filter((item) => item !== undefined)
 }

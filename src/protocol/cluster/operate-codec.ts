@@ -24,11 +24,12 @@
  *
  * Other requests have no fields. The response is [true, body] or [false, error].
  */
+
 import { type HandRequest, SCHEDULERS } from '../../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../../base/index.ts'
-import { readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { errorToPlain, readError } from '../errors/error-codec.ts'
+import { readSettingList } from './heartbeat-codec.ts'
 import type { OperateRequest, OperateResponse } from './operate.ts'
 
 /** Append only: a request type is encoded as its index. */
@@ -116,8 +117,8 @@ export function operateToPlain(request: OperateRequest): readonly unknown[] {
   }
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readOperate(fields: FieldReader): OperateRequest | undefined {
+/** On invalid input, fails the reader. */
+export function readOperate(fields: FieldReader): OperateRequest {
   const what = fields.choice(REQUEST_KINDS)
   switch (what) {
     case 'start': {
@@ -166,12 +167,9 @@ export function readOperate(fields: FieldReader): OperateRequest | undefined {
     case 'pause-scheduler':
       return { what, scheduler: fields.choice(SCHEDULERS), seconds: fields.optional(() => fields.count()) }
     case 'configure': {
-      const plain = fields.any()
-      const settings =
-        Array.isArray(plain) && plain.length <= LIMITS.settingsPerChangeMax ? readSettings(plain) : undefined
+      const settings = readSettingList(fields, LIMITS.settingsPerChangeMax)
       const expectedVersion = fields.optional(() => fields.count())
       const by = fields.optional(() => fields.text())
-      if (settings === undefined) return undefined
       return {
         what,
         settings,

@@ -16,7 +16,7 @@
  *   replica    [shard, replica, term, last index, last term, commit index, applied index, revision,
  *               leader or null, leaderless ms, merge target or null, lacks state]
  */
-import { shardFromPlain, shardToPlain, storeFromPlain, storeToPlain } from '../../../shard-map/index.ts'
+import { shardToPlain, storeToPlain } from '../../../shard-map/index.ts'
 import { unreachable } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { configToPlain, readConfig } from './heartbeat-codec.ts'
@@ -57,8 +57,8 @@ export function recoveryStepToPlain(step: RecoveryStep): readonly unknown[] {
   }
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined {
+/** On invalid input, fails the reader. */
+export function readRecoveryStep(fields: FieldReader): RecoveryStep {
   const kind = fields.choice(STEPS)
   switch (kind) {
     case 'inventory':
@@ -78,17 +78,13 @@ export function readRecoveryStep(fields: FieldReader): RecoveryStep | undefined 
         lastTerm: fields.count(),
       }
     case 'force-configuration': {
-      const shard = fields.model(shardFromPlain)
+      const shard = fields.shard()
       const replica = fields.count()
       const where = { term: fields.count(), index: fields.count(), lastIndex: fields.count(), lastTerm: fields.count() }
-      return shard && { kind, shard, replica, ...where }
+      return { kind, shard, replica, ...where }
     }
-    case 'bootstrap': {
-      const shard = fields.model(shardFromPlain)
-      const replica = fields.count()
-      const machine = fields.any()
-      return shard && machine instanceof Uint8Array ? { kind, shard, replica, machine } : undefined
-    }
+    case 'bootstrap':
+      return { kind, shard: fields.shard(), replica: fields.count(), machine: fields.bytes() }
     case 'report':
       return { kind, report: fields.text() }
     default:
@@ -119,13 +115,10 @@ export function inventoryToPlain(inventory: StoreInventory): readonly unknown[] 
   ]
 }
 
-/** A placeholder after a decoding failure, in which case the whole inventory is discarded. */
-const NO_STORE = { id: '', address: '', labels: {}, incarnation: '', version: '', state: 'registered' } as const
-
 export function readInventory(fields: FieldReader): StoreInventory {
   return {
     store: fields.text(),
-    info: fields.model(storeFromPlain) ?? NO_STORE,
+    info: fields.store(),
     known: fields.flat(2, readStore),
     fencedIncarnations: fields.flat(1, (incarnation) => incarnation.text()),
     replicas: fields.list(readReplica),
@@ -154,11 +147,9 @@ function replicaToPlain(replica: InventoryEntry): readonly unknown[] {
   ]
 }
 
-const NO_SHARD = { id: 0, start: '', end: '', epoch: { membership: 0, range: 0 }, replicas: [] } as const
-
 function readReplica(fields: FieldReader): InventoryEntry {
   return {
-    shard: fields.model(shardFromPlain) ?? NO_SHARD,
+    shard: fields.shard(),
     replica: fields.count(),
     term: fields.count(),
     lastIndex: fields.count(),
@@ -168,7 +159,7 @@ function readReplica(fields: FieldReader): InventoryEntry {
     revision: fields.count(),
     leader: fields.optional(() => fields.text()),
     leaderlessMs: fields.measure(),
-    merging: fields.optional(() => fields.model(shardFromPlain)),
+    merging: fields.optional(() => fields.shard()),
     lacksState: fields.flag(),
   }
 }

@@ -11,7 +11,7 @@
  *   commit-merge                    source
  *   fence-merge                     source id
  */
-import { type Epoch, shardFromPlain, shardToPlain } from '../../../shard-map/index.ts'
+import { type Epoch, shardToPlain } from '../../../shard-map/index.ts'
 import { unreachable } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { MembershipStep, ShardCut, ShardRequest } from '../requests.ts'
@@ -59,8 +59,8 @@ function stepToPlain(step: MembershipStep): readonly unknown[] {
   }
 }
 
-/** On invalid input, returns undefined or fails the reader. */
-export function readShardRequest(kind: ShardRequest['kind'], fields: FieldReader): ShardRequest | undefined {
+/** On invalid input, fails the reader. */
+export function readShardRequest(kind: ShardRequest['kind'], fields: FieldReader): ShardRequest {
   const shard = fields.count()
   const epoch: Epoch = { membership: fields.count(), range: fields.count() }
   switch (kind) {
@@ -69,14 +69,10 @@ export function readShardRequest(kind: ShardRequest['kind'], fields: FieldReader
     case 'split':
       return { kind, shard, epoch, cuts: fields.list(readCut) }
     case 'prepare-merge':
-    case 'rollback-merge': {
-      const target = fields.model(shardFromPlain)
-      return target === undefined ? undefined : { kind, shard, epoch, target }
-    }
-    case 'commit-merge': {
-      const source = fields.model(shardFromPlain)
-      return source === undefined ? undefined : { kind, shard, epoch, source }
-    }
+    case 'rollback-merge':
+      return { kind, shard, epoch, target: fields.shard() }
+    case 'commit-merge':
+      return { kind, shard, epoch, source: fields.shard() }
     case 'fence-merge':
       return { kind, shard, epoch, source: fields.count() }
     default:

@@ -3,8 +3,20 @@
  * empty value, so a decoder needs only one check at its end. Frequent messages use `ByteReader` instead.
  */
 
-import { isUnreadable, type Key, type Unreadable } from '../../../shard-map/index.ts'
-import { type KeyRange, LIMITS } from '../../base/index.ts'
+import {
+  isUnreadable,
+  type Key,
+  type Shard,
+  type StoreInfo,
+  shardFromPlain,
+  storeFromPlain,
+  type Unreadable,
+} from '../../../shard-map/index.ts'
+import { EMPTY_BYTES, isCount, type KeyRange, LIMITS } from '../../base/index.ts'
+
+/** Placeholders after a failure, in which case the whole message is discarded. */
+const NO_SHARD: Shard = { id: 0, start: '', end: '', epoch: { membership: 0, range: 0 }, replicas: [] }
+const NO_STORE: StoreInfo = { id: '', address: '', labels: {}, incarnation: '', version: '', state: 'registered' }
 
 export class FieldReader {
   readonly #fields: readonly unknown[]
@@ -36,10 +48,10 @@ export class FieldReader {
     return this.#fields[this.#next++]
   }
 
-  /** Reads a non-negative integer. */
-  count(): number {
+  /** Reads a non-negative integer within the inclusive limits. */
+  count(min = 0, max = Number.MAX_SAFE_INTEGER): number {
     const value = this.any()
-    if (Number.isSafeInteger(value) && (value as number) >= 0) return value as number
+    if (isCount(value) && value >= min && value <= max) return value
     this.#failed = true
     return 0
   }
@@ -64,6 +76,21 @@ export class FieldReader {
     if (typeof value === 'string') return value
     this.#failed = true
     return ''
+  }
+
+  bytes(): Uint8Array {
+    const value = this.any()
+    if (value instanceof Uint8Array) return value
+    this.#failed = true
+    return EMPTY_BYTES
+  }
+
+  shard(): Shard {
+    return this.model(shardFromPlain) ?? NO_SHARD
+  }
+
+  store(): StoreInfo {
+    return this.model(storeFromPlain) ?? NO_STORE
   }
 
   /** Reads a Latin-1 string. It may be empty, which the request handler rejects. */
@@ -103,19 +130,15 @@ export class FieldReader {
 
   /** Reads an array of arrays. A failure in an item fails this reader. */
   list<T>(read: (item: FieldReader) => T): T[] {
-    const value = this.any()
-    const items: T[] = []
-    if (!Array.isArray(value)) {
-      this.#failed = true
-      return items
-    }
-    for (const plain of value) items.push(this.#within(new FieldReader(plain), read))
-    return items
+    return this.flat(1, (items) => items.nested(read))
   }
 
   /** Reads one nested array. */
   nested<T>(read: (fields: FieldReader) => T): T {
-    return this.#within(new FieldReader(this.any()), read)
+    const fields = new FieldReader(this.any())
+    const value = read(fields)
+    this.#take(fields)
+    return value
   }
 
   /** Reads a flat array in which each item takes `width` fields. */
@@ -127,7 +150,7 @@ export class FieldReader {
       return items
     }
     const fields = new FieldReader(value)
-    for (let i = 0; i < value.length; i += width) items.push(read(fields))
+    for (let i = 0; i < value.length && !fields.failed; i += width) items.push(read(fields))
     this.#take(fields)
     return items
   }
@@ -138,12 +161,6 @@ export class FieldReader {
     if (!isUnreadable(value)) return value
     this.#failed = true
     return undefined
-  }
-
-  #within<T>(fields: FieldReader, read: (fields: FieldReader) => T): T {
-    const value = read(fields)
-    this.#take(fields)
-    return value
   }
 
   #take(fields: FieldReader): void {

@@ -6,8 +6,9 @@
  * Absent fields are null, except `revision`: there, false is an absent field and null an absent key. An unknown code
  * decodes as UNAVAILABLE with the sender's `outcome` and `retryable`. An unknown reason is dropped.
  */
-import { type Shard, shardFromPlain, shardToPlain } from '../../../shard-map/index.ts'
-import { defined } from '../cluster/heartbeat-codec.ts'
+
+import { shardToPlain } from '../../../shard-map/index.ts'
+import { isCount } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import { lockToPlain, readLock } from '../kv/lock-codec.ts'
 import { isErrorCode } from './error-table.ts'
@@ -50,7 +51,7 @@ export function readError(fields: FieldReader): ErrorValue {
   const hint = fields.optional(() => fields.text())
   const revision = readRevision(fields)
   const index = fields.optional(() => fields.count())
-  const shards = fields.optional(() => fields.any())
+  const shards = fields.optional(() => fields.flat(1, (list) => list.shard()))
   const lock = fields.optional(() => fields.nested(readLock))
   const reasonText = fields.optional(() => fields.text())
   const reason = ERROR_REASONS.find((each) => each === reasonText)
@@ -66,7 +67,7 @@ export function readError(fields: FieldReader): ErrorValue {
     ...(hint === undefined ? {} : { hint }),
     ...(revision === undefined ? {} : { revision }),
     ...(index === undefined ? {} : { index }),
-    ...(shards === undefined ? {} : { shards: readShards(fields, shards) }),
+    ...(shards === undefined ? {} : { shards }),
     ...(lock === undefined ? {} : { lock }),
     ...(reason === undefined ? {} : { reason }),
     ...(bytes === undefined ? {} : { bytes }),
@@ -76,23 +77,7 @@ export function readError(fields: FieldReader): ErrorValue {
 function readRevision(fields: FieldReader): number | null | undefined {
   const value = fields.any()
   if (value === false) return undefined
-  if (value === null || (Number.isSafeInteger(value) && (value as number) >= 0)) return value as number | null
+  if (value === null || isCount(value)) return value
   fields.fail()
   return undefined
-}
-
-/** Decodes shard descriptors from a field that the caller has already consumed. */
-export function readShards(fields: FieldReader, plain: unknown): readonly Shard[] {
-  if (!Array.isArray(plain)) {
-    fields.fail()
-    return []
-  }
-  return defined(
-    plain.map((item) => {
-      const shard = shardFromPlain(item)
-      if (!('unreadable' in shard)) return shard
-      fields.fail()
-      return undefined
-    }),
-  )
 }

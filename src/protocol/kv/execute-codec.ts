@@ -99,9 +99,7 @@ export function readTokenName(fields: FieldReader): { readonly tokenName: string
 
 function readIdempotency(fields: FieldReader): ExecuteRequest['once'] {
   const key = readLatin1(fields, LIMITS.idempotencyKeyCharsMax)
-  const once = { key, fingerprint: fields.count(), askedMs: fields.count() }
-  if (once.fingerprint === 0 || once.askedMs >= 2 ** 48) fields.fail()
-  return once
+  return { key, fingerprint: fields.count(1), askedMs: fields.count(0, 2 ** 48 - 1) }
 }
 
 function readLatin1(fields: FieldReader, lengthMax: number): string {

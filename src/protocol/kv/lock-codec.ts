@@ -30,7 +30,13 @@ export function readLock(fields: FieldReader): LockConflict {
   const home = fields.bound()
   return {
     key,
-    holder: { id, home, deadlineMs: upTo(TIMESTAMP_MAX, fields), part: upTo(PART_MAX, fields), number: fields.count() },
+    holder: {
+      id,
+      home,
+      deadlineMs: fields.count(0, TIMESTAMP_MAX),
+      part: fields.count(0, PART_MAX),
+      number: fields.count(),
+    },
   }
 }
 
@@ -71,17 +77,11 @@ export function readDecision(fields: FieldReader): Reply {
 }
 
 function readParticipant(fields: FieldReader): PreparedParticipant {
-  return { part: upTo(PART_MAX, fields), number: fields.count(), span: fields.span() }
+  return { part: fields.count(0, PART_MAX), number: fields.count(), span: fields.span() }
 }
 
 function readAttemptId(fields: FieldReader): string {
   const id = fields.bound()
   if (id.length !== ATTEMPT_ID_CHARS) fields.fail()
   return id
-}
-
-function upTo(max: number, fields: FieldReader): number {
-  const count = fields.count()
-  if (count > max) fields.fail()
-  return count
 }

@@ -66,7 +66,7 @@ function shardsToPlain({ shards }: ViewRequest & { kind: 'drain' | 'pin' | 'revi
   return shards.flatMap(({ shard, rangeEpoch }) => [shard, rangeEpoch])
 }
 
-export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader): ViewRequest | undefined {
+export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader): ViewRequest {
   switch (kind) {
     case 'drain':
       return { kind, shards: readRequestedShards(fields) }
@@ -94,14 +94,15 @@ export function readViewRequest(kind: ViewRequest['kind'], fields: FieldReader):
     case 'read-view': {
       const view = fields.count()
       const keys = fields.flat(1, (list) => list.key())
-      return keys.length > LIMITS.batchOpsMax ? undefined : { kind, view, keys }
+      if (keys.length > LIMITS.batchOpsMax) fields.fail()
+      return { kind, view, keys }
     }
     case 'scan-view': {
       const view = fields.count()
       const span = fields.span()
       const [reverse, keysOnly, itemsMax, bytesMax] = [fields.flag(), fields.flag(), fields.count(), fields.count()]
       // With a zero limit the scan would make no progress.
-      if (itemsMax < 1 || bytesMax < 1) return undefined
+      if (itemsMax < 1 || bytesMax < 1) fields.fail()
       return { kind, view, ...span, reverse, keysOnly, itemsMax, bytesMax }
     }
   }

@@ -52,17 +52,16 @@ export function listToPlain({ shard, rangeEpoch, start, end, itemsMax, bytesMax 
   return [shard, rangeEpoch, start, end ?? null, itemsMax, bytesMax]
 }
 
-export function readListRequest(fields: FieldReader): ListRequest | undefined {
-  const request: ListRequest = {
+export function readListRequest(fields: FieldReader): ListRequest {
+  return {
     kind: 'list',
     shard: fields.count(),
     rangeEpoch: fields.count(),
     ...fields.span(),
-    itemsMax: fields.count(),
-    bytesMax: fields.count(),
+    // With a zero limit the scan would make no progress.
+    itemsMax: fields.count(1),
+    bytesMax: fields.count(1),
   }
-  // With a zero limit the scan would make no progress.
-  return request.itemsMax < 1 || request.bytesMax < 1 ? undefined : request
 }
 
 export function changesReplyBytes({ sections }: ChangesReply): number {
