@@ -6,7 +6,7 @@
  *   [store, incarnation, session, directory generation, has data, host, directory, pid, start time in Unix ms]
  */
 import type { StoreId } from '../../../shard-map/index.ts'
-import { ByteReader, ByteWriter, pack, unpack } from '../../machine/index.ts'
+import { ByteWriter, pack } from '../../machine/index.ts'
 import { FieldReader } from '../encoding/field-reader.ts'
 
 /** Identifies a process in diagnostics. */
@@ -43,11 +43,8 @@ export function encodeAnnouncement(instance: StoreInstance): Uint8Array {
 
 /** Returns undefined for invalid input or an unknown format. */
 export function decodeAnnouncement(bytes: Uint8Array): StoreInstance | undefined {
-  const reader = new ByteReader(bytes)
-  if (reader.u8() !== FORMAT) return undefined
-  const unpacked = unpack(reader.rest())
-  if (!unpacked.ok) return undefined
-  const fields = new FieldReader(unpacked.value)
+  if (bytes[0] !== FORMAT) return undefined
+  const fields = FieldReader.unpack(bytes.subarray(1))
   const instance = readInstance(fields)
   return fields.failed ? undefined : instance
 }

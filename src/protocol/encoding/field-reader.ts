@@ -13,6 +13,7 @@ import {
   type Unreadable,
 } from '../../../shard-map/index.ts'
 import { EMPTY_BYTES, isCount, type KeyRange, LIMITS } from '../../base/index.ts'
+import { unpack } from '../../machine/index.ts'
 
 /** Placeholders after a failure, in which case the whole message is discarded. */
 const NO_SHARD: Shard = { id: 0, start: '', end: '', epoch: { membership: 0, range: 0 }, replicas: [] }
@@ -28,6 +29,12 @@ export class FieldReader {
   constructor(plain: unknown) {
     this.#fields = Array.isArray(plain) ? plain : []
     if (!Array.isArray(plain)) this.#failed = true
+  }
+
+  /** The reader has failed unless the bytes are one MessagePack array. */
+  static unpack(bytes: Uint8Array): FieldReader {
+    const unpacked = unpack(bytes)
+    return new FieldReader(unpacked.ok ? unpacked.value : undefined)
   }
 
   get failed(): boolean {

@@ -11,7 +11,7 @@
  */
 import type { Key, ShardId } from '../../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../../base/index.ts'
-import { type KvIdempotency, pack, unpack } from '../../machine/index.ts'
+import { type KvIdempotency, pack } from '../../machine/index.ts'
 import { FieldReader } from '../encoding/field-reader.ts'
 import { isErrorCode } from '../errors/error-table.ts'
 import type { ErrorCode } from '../errors/errors.ts'
@@ -160,8 +160,7 @@ export function encodeOutcome(outcome: CommandOutcome, canonical?: number): Uint
 export function decodeOutcome(
   bytes: Uint8Array,
 ): { outcome: CommandOutcome; canonical: number | undefined } | undefined {
-  const unpacked = unpack(bytes)
-  const fields = new FieldReader(unpacked.ok ? unpacked.value : undefined)
+  const fields = FieldReader.unpack(bytes)
   const outcome = readOutcome(fields)
   const canonical = fields.optional(() => fields.count())
   return fields.failed ? undefined : { outcome, canonical }

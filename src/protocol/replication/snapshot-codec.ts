@@ -1,4 +1,5 @@
-import { pack, unpack } from '../../machine/index.ts'
+import { pack } from '../../machine/index.ts'
+import { FieldReader } from '../encoding/field-reader.ts'
 
 /**
  * Encodes the items of a Raft snapshot transfer on the bulk lane, as MessagePack arrays.
@@ -47,42 +48,38 @@ export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
 /** Older releases send no flag. */
 const OLDER_BUSY_REASONS = ['this store is already receiving 2 snapshots', '2 snapshots are arriving here already']
 
-const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
-
 /** Returns undefined for invalid input. */
 export function decodeSnapshotItem(bytes: Uint8Array): SnapshotItem | undefined {
-  const unpacked = unpack(bytes)
-  if (!unpacked.ok) return undefined
-  const fields = unpacked.value
-  if (!Array.isArray(fields) || !isCount(fields[1])) return undefined
-  const transfer = fields[1]
-  switch (fields[0]) {
-    case 1: {
-      const [, , group, from, to, term, index, indexTerm, state] = fields as unknown[]
-      if (![group, from, to, term, index, indexTerm].every(isCount) || !(state instanceof Uint8Array)) return undefined
+  const fields = FieldReader.unpack(bytes)
+  const item = readItem(fields)
+  return fields.failed ? undefined : item
+}
+
+function readItem(fields: FieldReader): SnapshotItem | undefined {
+  const code = fields.count()
+  const transfer = fields.count()
+  switch (code) {
+    case 1:
       return {
         kind: 'begin',
         transfer,
-        group: group as number,
-        from: from as number,
-        to: to as number,
-        term: term as number,
-        index: index as number,
-        indexTerm: indexTerm as number,
-        state,
+        group: fields.count(),
+        from: fields.count(),
+        to: fields.count(),
+        term: fields.count(),
+        index: fields.count(),
+        indexTerm: fields.count(),
+        state: fields.bytes(),
       }
-    }
     case 2:
-      if (!isCount(fields[2]) || !(fields[3] instanceof Uint8Array)) return undefined
-      return { kind: 'chunk', transfer, sequence: fields[2], bytes: fields[3] }
+      return { kind: 'chunk', transfer, sequence: fields.count(), bytes: fields.bytes() }
     case 3:
-      return isCount(fields[2]) ? { kind: 'end', transfer, chunks: fields[2] } : undefined
+      return { kind: 'end', transfer, chunks: fields.count() }
     case 4:
-      return isCount(fields[2]) ? { kind: 'acknowledged', transfer, sequence: fields[2] } : undefined
+      return { kind: 'acknowledged', transfer, sequence: fields.count() }
     case 5: {
-      const reason: unknown = fields[2]
-      if (typeof reason !== 'string') return undefined
-      const isBusy = fields[3] === true || OLDER_BUSY_REASONS.includes(reason)
+      const reason = fields.text()
+      const isBusy = fields.any() === true || OLDER_BUSY_REASONS.includes(reason)
       return isBusy ? { kind: 'aborted', transfer, reason, isBusy } : { kind: 'aborted', transfer, reason }
     }
     default:
