@@ -232,7 +232,7 @@ function fixed(kind: Reply['kind'], bytes: number): ByteWriter {
 
 function cold(kind: Reply['kind'], fields: readonly unknown[]): Uint8Array {
   const packed = pack(fields)
-  return new ByteWriter(2 + packed.length).u8(FORMAT).u8(CODES[kind]).bytes(packed).finish()
+  return fixed(kind, packed.length).bytes(packed).finish()
 }
 
 /** Values are views of the input. */
@@ -246,17 +246,16 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   switch (kind) {
     case 'write':
     case 'get':
-    case 'scan': {
-      const reply = readHot(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
-    }
+    case 'scan':
+      return complete(reader, readHot(kind, reader))
     case 'changes':
+      return complete(reader, readChangesReply(reader))
     case 'list':
+      return complete(reader, readListReply(reader))
     case 'view-chunk':
-    case 'view-items': {
-      const reply = readFixed(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
-    }
+      return complete(reader, readViewChunk(reader))
+    case 'view-items':
+      return complete(reader, readViewItems(reader))
     default: {
       const unpacked = unpack(reader.rest())
       if (!unpacked.ok) return undecodable(`reply ${kind}: ${unpacked.reason}`)
@@ -270,10 +269,8 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   }
 }
 
-function readFixed(kind: 'changes' | 'list' | 'view-items' | 'view-chunk', reader: ByteReader): Reply {
-  if (kind === 'view-chunk') return readViewChunk(reader)
-  if (kind === 'changes') return readChangesReply(reader)
-  return kind === 'list' ? readListReply(reader) : readViewItems(reader)
+function complete(reader: ByteReader, reply: Reply): Decoded<Reply> {
+  return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${reply.kind}`)
 }
 
 function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {

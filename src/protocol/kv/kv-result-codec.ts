@@ -49,13 +49,13 @@ export function kvResultBytes(result: KvResult): number {
     case 'delete-range':
       return 6
     case 'stale-epoch':
+    case 'key-reused':
+    case 'locks-full':
       return 1
     case 'malformed':
       return 3 + Math.min(result.reason.length, REASON_CHARS_MAX)
     case 'range-deleted':
       return 1 + rangeResultBytes(result)
-    case 'key-reused':
-      return 1
     case 'late':
       return 9
     case 'conflict':
@@ -69,8 +69,6 @@ export function kvResultBytes(result: KvResult): number {
     case 'busy':
     case 'locked':
       return 3 + result.key.length + holderBytes(result.holder)
-    case 'locks-full':
-      return 1
     default:
       return unreachable(result)
   }
@@ -115,25 +113,6 @@ export function writeKvResult(writer: ByteWriter, result: KvResult): void {
     case 'conflict':
       writer.u8(8).u16(result.index)
       return
-    case 'prepared':
-    case 'decided':
-    case 'finished':
-    case 'busy':
-    case 'locked':
-    case 'locks-full':
-      writePartResult(writer, result)
-      return
-    default:
-      unreachable(result)
-  }
-}
-
-type PartResult = KvResult & {
-  readonly kind: 'prepared' | 'decided' | 'finished' | 'busy' | 'locked' | 'locks-full'
-}
-
-function writePartResult(writer: ByteWriter, result: PartResult): void {
-  switch (result.kind) {
     case 'prepared':
       writeWireResults(writer.u8(9).u53(result.number), result.results)
       return
