@@ -26,6 +26,7 @@ import type { UsageReply, UsageRequest } from './kv/usage.ts'
 import type {
   AdmitIngestRequest,
   PinnedReply,
+  RequestedShard,
   ViewChunkReply,
   ViewItemsReply,
   ViewRequest,
@@ -114,10 +115,8 @@ export type WithTtls = boolean | undefined
  * are changes, or after `waitMs`. An empty reply is confirmed with the leader after the request arrived.
  * WATCH_COMPACTED applies only to this replica; another may still have the history.
  */
-export interface ChangesRequest {
+export interface ChangesRequest extends RequestedShard {
   readonly kind: 'changes'
-  readonly shard: ShardId
-  readonly rangeEpoch: number
   /** Identifies a sequence of polls. A new request with the same id supersedes the pending one. */
   readonly feed: number
   /** Whether to include previous values. */
@@ -134,31 +133,23 @@ export interface ChangesRequest {
 }
 
 /** A linearizable page of a watch's initial scan. The reply has the shard revision that the page reflects. */
-export interface ListRequest {
+export interface ListRequest extends RequestedShard, KeySpan {
   readonly kind: 'list'
-  readonly shard: ShardId
-  readonly rangeEpoch: number
-  readonly start: Key
-  readonly end: Key | undefined
   readonly itemsMax: number
   readonly bytesMax: number
 }
 
 /** A linearizable lookup of a transaction record in its primary shard. */
-export interface DecisionRequest {
+export interface DecisionRequest extends RequestedShard {
   readonly kind: 'decision'
-  readonly shard: ShardId
-  readonly rangeEpoch: number
   readonly primaryKey: Key
   /** The attempt id. */
   readonly id: string
 }
 
 /** A linearizable listing of a shard's locks. */
-export interface LocksRequest {
+export interface LocksRequest extends RequestedShard {
   readonly kind: 'locks'
-  readonly shard: ShardId
-  readonly rangeEpoch: number
 }
 
 export type Request =
