@@ -1,7 +1,7 @@
 /** The client over a router, which sends requests directly to the stores. Used in-process and over NATS. */
 
 import type { Key, ShardId } from '../../shard-map/index.ts'
-import { integerBytes, LIMITS, present, type TraceContext } from '../base/index.ts'
+import { extended, integerBytes, LIMITS, present } from '../base/index.ts'
 import type { KvOperation, KvOperationResult } from '../machine/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Found, MachineCommand } from '../protocol/index.ts'
@@ -13,6 +13,7 @@ import type {
   ScanResponse,
   TxnRequest,
   WatchRequest,
+  WriteCallOptions,
 } from '../router/index.ts'
 import type { SendAdmin } from './admin/index.ts'
 import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from './backend.ts'
@@ -65,9 +66,9 @@ class RouterBackend implements Backend {
   }
 
   async getMany(keys: readonly Key[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {
-    const { limits, consistency } = call
-    const found = await this.#traced('getMany', call, (trace) =>
-      this.#router.getMany(keys, { ...limits, ...trace, consistency }),
+    const { consistency } = call
+    const found = await this.#traced('getMany', call, (options) =>
+      this.#router.getMany(keys, extended(options, { consistency })),
     )
     return found.map(copyValue)
   }
@@ -76,18 +77,16 @@ class RouterBackend implements Backend {
     { key, value, condition, ttlSeconds, keepTtl }: Operation<'put'>,
     call: CallContext,
   ): Promise<{ revision: number }> {
-    const { limits, idempotencyKey } = call
-    const { result, served } = await this.#traced('put', call, (trace) =>
-      this.#router.put(key, value, condition, { ...limits, ...trace, idempotencyKey, ttlSeconds, keepTtl }),
+    const { result, served } = await this.#traced('put', call, (options) =>
+      this.#router.put(key, value, condition, extended(options, { ttlSeconds, keepTtl })),
     )
     if (result.kind === 'put') return { revision: result.revision }
     throw preconditionFailed(result, served.shard)
   }
 
   async increment(operation: Operation<'increment'>, call: CallContext): Promise<number> {
-    const { limits, idempotencyKey } = call
-    const [response] = await this.#traced('increment', call, (trace) =>
-      this.#router.batch([operation], { ...limits, ...trace, idempotencyKey, atomic: false }),
+    const [response] = await this.#traced('increment', call, (options) =>
+      this.#router.batch([operation], extended(options, { atomic: false })),
     )
     if (response?.ok === false) throw new FlotillaError(response.error)
     return present(
@@ -97,28 +96,26 @@ class RouterBackend implements Backend {
   }
 
   async touch({ key, ttlSeconds, condition }: Operation<'touch'>, call: CallContext): Promise<boolean> {
-    const { limits, idempotencyKey } = call
-    const { result, served } = await this.#traced('touch', call, (trace) =>
-      this.#router.touch(key, ttlSeconds, condition, { ...limits, ...trace, idempotencyKey }),
+    const { result, served } = await this.#traced('touch', call, (options) =>
+      this.#router.touch(key, ttlSeconds, condition, options),
     )
     if (result.kind === 'touch') return result.found
     throw preconditionFailed(result, served.shard)
   }
 
   async delete({ key, condition }: Operation<'delete'>, call: CallContext): Promise<boolean> {
-    const { limits, idempotencyKey } = call
-    const { result, served } = await this.#traced('del', call, (trace) =>
-      this.#router.delete(key, condition, { ...limits, ...trace, idempotencyKey }),
+    const { result, served } = await this.#traced('del', call, (options) =>
+      this.#router.delete(key, condition, options),
     )
     if (result.kind === 'delete') return result.deleted
     throw preconditionFailed(result, served.shard)
   }
 
   count({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
-    const { limits, consistency } = call
-    return this.#traced('count', call, async (trace) => {
+    const { consistency } = call
+    return this.#traced('count', call, async (options) => {
       for (let total = 0, from = start; ; ) {
-        const { count, next } = await this.#router.count({ start: from, end, consistency }, { ...limits, ...trace })
+        const { count, next } = await this.#router.count({ start: from, end, consistency }, options)
         total += count
         if (next === undefined) return total
         from = next
@@ -127,51 +124,38 @@ class RouterBackend implements Backend {
   }
 
   async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
-    const { limits, idempotencyKey } = call
-    const { deleted } = await this.#traced('deleteRange', call, (trace) =>
-      this.#router.deleteRange(start, end, { ...limits, ...trace, idempotencyKey, shouldContinue: () => true }),
+    const { deleted } = await this.#traced('deleteRange', call, (options) =>
+      this.#router.deleteRange(start, end, extended(options, { shouldContinue: () => true })),
     )
     return deleted
   }
 
   async batch(operations: readonly KvOperation[], atomic: boolean, call: CallContext): Promise<BatchResult[]> {
-    const { limits, idempotencyKey } = call
-    const responses = await this.#traced('batch', call, (trace) =>
-      this.#router.batch(operations, { ...limits, ...trace, idempotencyKey, atomic }),
+    const responses = await this.#traced('batch', call, (options) =>
+      this.#router.batch(operations, extended(options, { atomic })),
     )
     return responses.map(fromResponse)
   }
 
   async txn(request: TxnRequest, revisions: boolean | undefined, call: CallContext): Promise<TxnResult> {
-    const { limits, idempotencyKey } = call
-    const { succeeded, results } = await this.#traced('txn', call, (trace) =>
-      this.#router.txn(request, { ...limits, ...trace, idempotencyKey, revisions }),
+    const { succeeded, results } = await this.#traced('txn', call, (options) =>
+      this.#router.txn(request, extended(options, { revisions })),
     )
     return { succeeded, results: results.map(fromResult) }
   }
 
   async execute(command: MachineCommand, call: CallContext): Promise<unknown> {
-    const { limits, idempotencyKey } = call
-    return JSON.parse(
-      await this.#traced('execute', call, (trace) =>
-        this.#router.execute(command, { ...limits, ...trace, idempotencyKey }),
-      ),
-    )
+    return JSON.parse(await this.#traced('execute', call, (options) => this.#router.execute(command, options)))
   }
 
   coordinate(...[name, target, fields, call]: Parameters<Backend['coordinate']>): Promise<object> {
-    const { limits, idempotencyKey } = call
-    return this.#traced(name, call, (trace) =>
-      this.#router.coordinate(name, target, fields, { ...limits, ...trace, idempotencyKey }),
-    )
+    return this.#traced(name, call, (options) => this.#router.coordinate(name, target, fields, options))
   }
 
   scan(range: ScanRange, call: CallContext): AsyncIterable<EntryOf[]> {
-    const { limits, consistency } = call
+    const { consistency } = call
     return pages(range, consistency === 'stale', (page) =>
-      this.#traced('scan', call, (trace) =>
-        this.#router.scan({ ...page, consistency, withTtls: true }, { ...limits, ...trace }),
-      ),
+      this.#traced('scan', call, (options) => this.#router.scan({ ...page, consistency, withTtls: true }, options)),
     )
   }
 
@@ -193,18 +177,18 @@ class RouterBackend implements Backend {
   }
 
   #read(key: Key, call: CallContext, withTtls: boolean): Promise<GetResponse> {
-    const { limits, consistency } = call
-    return this.#traced('get', call, (trace) => this.#router.get(key, { ...limits, ...trace, consistency, withTtls }))
+    const { consistency } = call
+    return this.#traced('get', call, (options) => this.#router.get(key, extended(options, { consistency, withTtls })))
   }
 
   #traced<T>(
     operation: string,
-    { traceparent }: CallContext,
-    run: (trace: { readonly trace?: TraceContext | undefined }) => Promise<T>,
+    { limits, idempotencyKey, traceparent }: CallContext,
+    run: (options: WriteCallOptions) => Promise<T>,
   ): Promise<T> {
     const tracing = this.#tracing
-    if (tracing === undefined || !tracing.tracer.isOn) return run({})
-    return tracedCall(tracing, operation, traceparent, (trace) => run({ trace }))
+    if (tracing === undefined || !tracing.tracer.isOn) return run(extended(limits, { idempotencyKey }))
+    return tracedCall(tracing, operation, traceparent, (trace) => run(extended(limits, { idempotencyKey, trace })))
   }
 }
 
