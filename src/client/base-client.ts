@@ -23,7 +23,7 @@ import { Locks } from './locking/locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
 import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
-import { type ClientWorld, Transactions } from './transactions.ts'
+import { type ClientWorld, transact } from './transactions.ts'
 import { supportsIdempotencyKey, toTxn } from './txn.ts'
 import type {
   BatchOperation,
@@ -78,7 +78,6 @@ export class BaseClient implements Client {
   readonly #backend: Backend
   readonly #world: ClientWorld | undefined
   #locks: Locks | undefined
-  readonly #transactions: Transactions | undefined
   readonly #newKey: (() => string) | undefined
   readonly #identifiesAttempts: boolean
   #closing: Promise<void> | undefined
@@ -88,7 +87,6 @@ export class BaseClient implements Client {
     this.#newKey = newKey
     this.#identifiesAttempts = identifiesAttempts
     this.#world = world
-    this.#transactions = world && new Transactions(this, world)
   }
 
   async get(key: Bytes, options: ReadOptions = {}): Promise<OwnedBytes | undefined> {
@@ -159,7 +157,7 @@ export class BaseClient implements Client {
 
   async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
     this.#checkOpen()
-    return await present(this.#transactions, 'the transaction runner of this client').run(run, options)
+    return await transact(this, present(this.#world, 'the clock of this client'), run, options)
   }
 
   scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {

@@ -3,7 +3,7 @@
  * and writes are buffered. The commit is one `txn` that validates the read set; on a conflict the function is retried
  * with backoff.
  */
-import { type Clock, LIMITS, type Random } from '../base/index.ts'
+import { LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalidArgument, transient } from './arguments.ts'
 import { leaseOf } from './internals.ts'
@@ -25,89 +25,82 @@ const OLD_CALL_PAUSE_MS_MAX = 4
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
 
-export class Transactions {
-  readonly #client: Pick<Client, 'batch' | 'scan' | 'txn'>
-  readonly #clock: Clock
-  readonly #awaited: Pick<Clock, 'after'>
-  readonly #random: Random
+type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
 
-  constructor(client: Pick<Client, 'batch' | 'scan' | 'txn'>, { clock, awaited, random }: ClientWorld) {
-    this.#client = client
-    this.#clock = clock
-    this.#awaited = awaited
-    this.#random = random
+/** See `Client.transact`. */
+export async function transact<T>(
+  client: TxClient,
+  { clock, awaited, random }: ClientWorld,
+  run: (tx: Tx) => Promise<T>,
+  options: TransactOptions,
+): Promise<T> {
+  if (typeof run !== 'function') throw invalidArgument('the first argument of transact must be a function')
+  toCallOptions('transact', options)
+  const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
+  const deadlineMs = clock.nowMs() + timeout
+  const left = (): RequestOptions => ({ ...request, timeout: toTimeout(deadlineMs - clock.nowMs()) })
+  for (let attempt = 1; ; attempt++) {
+    const leftBeforeMs = deadlineMs - clock.nowMs()
+    const result = await runAttempt(client, run, left, ifHolding)
+    if (result !== CONFLICT) return result
+    const leftMs = deadlineMs - clock.nowMs()
+    const boundMs = timeout - leftMs < OLD_CALL_MS ? PAUSE_MS_MAX : OLD_CALL_PAUSE_MS_MAX
+    const pauseMs = 1 + random.below(Math.min(boundMs, 2 ** attempt))
+    // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
+    const reserveMs = Math.min(2 * (leftBeforeMs - leftMs), timeout / 20)
+    if (attempt === attempts || pauseMs + reserveMs >= leftMs) throw conflictError(attempt)
+    await new Promise<void>((resolve) => void awaited.after(pauseMs, resolve))
+    throwIfAborted(options.signal)
   }
+}
 
-  /** See `Client.transact`. */
-  async run<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions): Promise<T> {
-    if (typeof run !== 'function') throw invalidArgument('the first argument of transact must be a function')
-    toCallOptions('transact', options)
-    const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
-    const deadlineMs = this.#clock.nowMs() + timeout
-    const left = (): RequestOptions => ({ ...request, timeout: this.#left(deadlineMs) })
-    for (let attempt = 1; ; attempt++) {
-      const leftBeforeMs = deadlineMs - this.#clock.nowMs()
-      const result = await this.#attempt(run, left, ifHolding)
-      if (result !== CONFLICT) return result
-      const leftMs = deadlineMs - this.#clock.nowMs()
-      const boundMs = timeout - leftMs < OLD_CALL_MS ? PAUSE_MS_MAX : OLD_CALL_PAUSE_MS_MAX
-      const pauseMs = 1 + this.#random.below(Math.min(boundMs, 2 ** attempt))
-      // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
-      const reserveMs = Math.min(2 * (leftBeforeMs - leftMs), timeout / 20)
-      if (attempt === attempts || pauseMs + reserveMs >= leftMs) throw conflictError(attempt)
-      await new Promise<void>((resolve) => void this.#awaited.after(pauseMs, resolve))
-      throwIfAborted(options.signal)
-    }
-  }
-
-  async #attempt<T>(
-    run: (tx: Tx) => Promise<T>,
-    options: () => RequestOptions,
-    lock: Lock | undefined,
-  ): Promise<T | typeof CONFLICT> {
-    const tx = new Attempt(this.#client, options)
-    const send = async (request: TxnRequest): Promise<boolean> => {
-      try {
-        return (await this.#client.txn(request, { ...options(), revisions: false })).succeeded
-      } catch (error) {
-        // The router gave up waiting for the locks of other transactions.
-        if (error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.outcome === 'none')
-          return false
-        throw error
-      }
-    }
-    // If the reads cannot be validated, the error that prompted the check is reported.
-    const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
-    let response: T
+async function runAttempt<T>(
+  client: TxClient,
+  run: (tx: Tx) => Promise<T>,
+  options: () => RequestOptions,
+  lock: Lock | undefined,
+): Promise<T | typeof CONFLICT> {
+  const tx = new Attempt(client, options)
+  const send = async (request: TxnRequest): Promise<boolean> => {
     try {
-      if (lock !== undefined) await tx.requireLease(leaseOf(lock))
-      response = await run(tx)
-      for (const work of tx.deferred) await work
+      return (await client.txn(request, { ...options(), revisions: false })).succeeded
     } catch (error) {
-      tx.end()
-      // An error caused by an inconsistent view is discarded, and the function is retried.
-      if (tx.hasFailed || !tx.needsValidation || (await wasConsistent())) throw error
-      return CONFLICT
-    }
-    tx.end()
-    try {
-      if (tx.needsCommit && !(await send(tx.toRequest()))) return CONFLICT
-      for (const notify of tx.afterCommit) notify()
-      return response
-    } catch (error) {
-      // An increment may have failed only because its delta was computed from an inconsistent view.
-      const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
-      if (isFailedIncrement && !(await wasConsistent())) return CONFLICT
+      // The router gave up waiting for the locks of other transactions.
+      if (error instanceof FlotillaError && error.code === 'TRANSACTION_CONFLICT' && error.outcome === 'none')
+        return false
       throw error
     }
   }
-
-  #left(deadlineMs: number): number {
-    const leftMs = deadlineMs - this.#clock.nowMs()
-    if (leftMs > 0) return Math.max(1, leftMs)
-    const message = 'the transaction timed out; nothing was written'
-    throw transient('TIMEOUT', message, 'increase the timeout, or make the transaction smaller')
+  // If the reads cannot be validated, the error that prompted the check is reported.
+  const wasConsistent = (): Promise<boolean> => send({ ...tx.toRequest(), then: [] }).catch(() => true)
+  let response: T
+  try {
+    if (lock !== undefined) await tx.requireLease(leaseOf(lock))
+    response = await run(tx)
+    for (const work of tx.deferred) await work
+  } catch (error) {
+    tx.end()
+    // An error caused by an inconsistent view is discarded, and the function is retried.
+    if (tx.hasFailed || !tx.needsValidation || (await wasConsistent())) throw error
+    return CONFLICT
   }
+  tx.end()
+  try {
+    if (tx.needsCommit && !(await send(tx.toRequest()))) return CONFLICT
+    for (const notify of tx.afterCommit) notify()
+    return response
+  } catch (error) {
+    // An increment may have failed only because its delta was computed from an inconsistent view.
+    const isFailedIncrement = error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED'
+    if (isFailedIncrement && !(await wasConsistent())) return CONFLICT
+    throw error
+  }
+}
+
+function toTimeout(leftMs: number): number {
+  if (leftMs > 0) return Math.max(1, leftMs)
+  const message = 'the transaction timed out; nothing was written'
+  throw transient('TIMEOUT', message, 'increase the timeout, or make the transaction smaller')
 }
 
 function conflictError(attempts: number): FlotillaError {

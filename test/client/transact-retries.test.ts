@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, TransactOptions, Tx } from '../../src/client/index.ts'
-import { Transactions } from '../../src/client/transactions.ts'
+import { transact } from '../../src/client/transactions.ts'
 import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
 import { newClientWorld } from '../../src/server/system.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
@@ -24,9 +24,9 @@ function scripted(verdict: (commit: number) => boolean | FlotillaError, commitMs
       return { succeeded: result, results: [] }
     },
   } as unknown as Client
-  const transactions = new Transactions(client, newClientWorld())
+  const world = newClientWorld()
   const write = async (tx: Tx): Promise<void> => tx.put('a', '1')
-  return { state, transact: (options: TransactOptions = {}, run = write) => transactions.run(run, options) }
+  return { state, transact: (options: TransactOptions = {}, run = write) => transact(client, world, run, options) }
 }
 
 function virtual(name: string, body: () => Promise<void>): void {
