@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.ts'
+import { isCount, LIMITS } from '../base/index.ts'
 import { invalidArgument, transient } from './arguments.ts'
 import type { RequestOptions } from './types.ts'
 
@@ -38,7 +38,6 @@ interface Rule {
 
 const isBoolean = (value: unknown): boolean => typeof value === 'boolean'
 const isBytes = (value: unknown): boolean => typeof value === 'string' || value instanceof Uint8Array
-const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
 
 const FLAG = { is: 'true or false', accepts: isBoolean }
 const BOUND: Rule = {
@@ -53,7 +52,7 @@ const CONDITIONS = {
 }
 const TTL = {
   is: `an integer number of seconds from 1 to ${LIMITS.ttlSecondsMax}`,
-  accepts: (value: unknown): boolean => isCount(value) && value !== 0 && (value as number) <= LIMITS.ttlSecondsMax,
+  accepts: (value: unknown): boolean => isCount(value) && value !== 0 && value <= LIMITS.ttlSecondsMax,
 }
 
 const OPTIONS: Readonly<Record<string, Rule>> = {

@@ -76,7 +76,6 @@ export class WatchIterator implements AsyncIterableIterator<WatchEvent> {
         })
       }
       if (this.#taken === this.#events.length) {
-        this.#taken = 0
         const events = this.#watch.poll()
         if (events === undefined) {
           this.#end()

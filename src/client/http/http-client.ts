@@ -347,13 +347,7 @@ export class HttpBackend implements Backend {
     const [{ start, end, from, initial, previous }, { limits }] = begin()
     const { timeoutMs = LIMITS.requestTimeoutMsDefault, signal } = limits
     const path = `/watch?${rangeQuery(start, end)}${initial ? '&initial=true' : ''}${previous ? '&previous=true' : ''}`
-    yield* watchOverHttp(this.#transport, {
-      path,
-      from,
-      timeoutMs,
-      signal,
-      startAttempts: this.#transport.endpoints.length,
-    })
+    yield* watchOverHttp(this.#transport, { path, from, timeoutMs, signal })
   }
 
   async close(): Promise<void> {

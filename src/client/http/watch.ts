@@ -4,7 +4,7 @@ import { FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import { clientClosed } from '../arguments.ts'
 import { throwIfAborted } from '../options.ts'
 import type { WatchEvent } from '../types.ts'
-import { bytesOf } from './documents.ts'
+import { bytesOf, type JsonItem } from './documents.ts'
 import { problemError, responseError, transportError } from './requests.ts'
 import {
   backoffMs,
@@ -22,8 +22,6 @@ interface HttpWatch {
   /** Limits the wait for each connection's response, and for a gateway to admit a new watch. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** How many streams may end before the first event. */
-  readonly startAttempts: number
 }
 
 const FIRST_RETRY_MS = 200
@@ -65,7 +63,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
     }
     // The transport has already tried every gateway if it could not open a stream.
     const wasOpen = !(failure instanceof NoResponseError || failure instanceof StreamRejectedError)
-    const mayRetry = hasStarted ? attempts < ATTEMPTS_MAX : wasOpen && attempts < watch.startAttempts
+    const mayRetry = hasStarted ? attempts < ATTEMPTS_MAX : wasOpen && attempts < transport.endpoints.length
     // Once the address has worked, a response that is not Flotilla's is a proxy's error page, whatever its status.
     const isTransient = error.retryable || (hasStarted && !wasOpen && error.code === 'UNAVAILABLE')
     if (!isTransient || !mayRetry) throw error
@@ -86,12 +84,7 @@ function watchError(cause: unknown): FlotillaError {
   return new FlotillaError({ code: 'UNAVAILABLE', message, outcome: 'none', retryable: true }, { cause })
 }
 
-interface JsonChange {
-  readonly key?: string
-  readonly keyEncoding?: string
-  readonly value?: string
-  readonly encoding?: string
-  readonly revision?: number
+interface JsonChange extends Partial<JsonItem> {
   readonly previous?: { readonly value: string; readonly encoding: string }
   readonly expired?: true
 }

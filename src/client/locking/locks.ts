@@ -1,16 +1,15 @@
 /** Acquires a client's locks, and renews them and its job leases. A lock is a key with a TTL; its revision is the token. */
-import { type Clock, SuspendAwareClock, type Timer } from '../../base/index.ts'
+
+import { SuspendAwareClock, type Timer } from '../../base/index.ts'
 import { invalidArgument, toKey } from '../arguments.ts'
 import { toCallOptions } from '../options.ts'
 import type { Bytes, Client, Lock, LockOptions } from '../types.ts'
+import type { CleanUpTimers } from './clean-up.ts'
 import { ClientSideLocks } from './fallback/client-side-locks.ts'
 import { HeldLock } from './held-lock.ts'
 import { LeaderOperations, type SendOperation } from './leader-operations.ts'
 
-export interface LocksOptions {
-  readonly clock: Clock
-  /** Timers that keep the process alive while a caller waits. */
-  readonly awaited: Pick<Clock, 'after'>
+export interface LocksOptions extends CleanUpTimers {
   /** A unique name for this client. */
   readonly name: string
 }

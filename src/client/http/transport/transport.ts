@@ -363,7 +363,6 @@ export class HttpTransport {
   ): Promise<Result | FailedAttempt> {
     if (request.signal?.aborted === true) return { endpoint, reason: 'aborted', isTimeout: false, maybeSent: false }
     const { method, path } = request
-    const signal = controller
     const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
     const headers: Record<string, string> = Object.assign({}, this.#headers, request.headers)
     headers['flotilla-timeout-ms'] ??= String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX))
@@ -372,19 +371,19 @@ export class HttpTransport {
     const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
     const unsubscribe = onAbort(request.signal, () => controller.abort('aborted'))
     try {
-      const response = await this.wire.request({ endpoint, method, path, headers, body, signal })
+      const response = await this.wire.request({ endpoint, method, path, headers, body, signal: controller })
       // A proxy may map the readiness route to another health check.
       if (path !== PROBE.path) rejectMisdirected(endpoint, request, response)
       return await consume(endpoint, response)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      const reason = signal.aborted ? String(signal.reason) : error.message
+      const reason = controller.aborted ? String(controller.reason) : error.message
       // Closes the connection of a malformed response.
       controller.abort(reason)
       return {
         endpoint,
         reason,
-        isTimeout: signal.reason === 'timed out',
+        isTimeout: controller.reason === 'timed out',
         // A failure to connect may concern the runtime's second attempt.
         maybeSent: error.maybeSent || (this.wire.repeatsRequests && !isHandshakeFailure(error.message)),
         cause: error.cause,
