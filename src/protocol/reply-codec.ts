@@ -42,12 +42,11 @@ import {
 } from './cluster/heartbeat-codec.ts'
 import { operateResponseToPlain, readOperateResponse } from './cluster/operate-codec.ts'
 import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
-import { readKey } from './cluster/shard-request-codec.ts'
 import { compactionToPlain, readCompaction } from './cluster/store-compaction.ts'
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
 import { FieldReader } from './encoding/field-reader.ts'
-import { errorToPlain, readError, readShards } from './errors/error-codec.ts'
+import { errorToPlain, readError } from './errors/error-codec.ts'
 import { outcomeToPlain, readOutcome } from './kv/execute-codec.ts'
 import { itemsBytes, readItems, readTtls, TTL_BYTES, writeItems, writeTtls } from './kv/item-codec.ts'
 import { kvResultBytes, readKvResult, writeKvResult } from './kv/kv-result-codec.ts'
@@ -233,7 +232,7 @@ function fixed(kind: Reply['kind'], bytes: number): ByteWriter {
 
 function cold(kind: Reply['kind'], fields: readonly unknown[]): Uint8Array {
   const packed = pack(fields)
-  return new ByteWriter(2 + packed.length).u8(FORMAT).u8(CODES[kind]).bytes(packed).finish()
+  return fixed(kind, packed.length).bytes(packed).finish()
 }
 
 /** Values are views of the input. */
@@ -247,23 +246,22 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   switch (kind) {
     case 'write':
     case 'get':
-    case 'scan': {
-      const reply = readHot(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
-    }
+    case 'scan':
+      return complete(reader, readHot(kind, reader))
     case 'changes':
+      return complete(reader, readChangesReply(reader))
     case 'list':
+      return complete(reader, readListReply(reader))
     case 'view-chunk':
-    case 'view-items': {
-      const reply = readFixed(kind, reader)
-      return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${kind}`)
-    }
+      return complete(reader, readViewChunk(reader))
+    case 'view-items':
+      return complete(reader, readViewItems(reader))
     default: {
       const unpacked = unpack(reader.rest())
       if (!unpacked.ok) return undecodable(`reply ${kind}: ${unpacked.reason}`)
       const fields = new FieldReader(unpacked.value)
       const reply = readCold(kind, fields)
-      if (!fields.failed && reply !== undefined) return decoded(reply)
+      if (!fields.failed) return decoded(reply)
       return undecodable(
         `the ${kind} reply has ${fields.foreign ? 'a variant from a newer release' : 'invalid fields'}`,
       )
@@ -271,10 +269,8 @@ export function decodeReply(bytes: Uint8Array): Decoded<Reply> {
   }
 }
 
-function readFixed(kind: 'changes' | 'list' | 'view-items' | 'view-chunk', reader: ByteReader): Reply {
-  if (kind === 'view-chunk') return readViewChunk(reader)
-  if (kind === 'changes') return readChangesReply(reader)
-  return kind === 'list' ? readListReply(reader) : readViewItems(reader)
+function complete(reader: ByteReader, reply: Reply): Decoded<Reply> {
+  return reader.isComplete ? decoded(reply) : undecodable(`malformed reply to ${reply.kind}`)
 }
 
 function readHot(kind: 'write' | 'get' | 'scan', reader: ByteReader): Reply {
@@ -320,7 +316,7 @@ function readFound(reader: ByteReader): Found | undefined {
 
 type ColdKind = Exclude<Reply['kind'], 'write' | 'get' | 'scan' | 'changes' | 'list' | 'view-items' | 'view-chunk'>
 
-function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
+function readCold(kind: ColdKind, fields: FieldReader): Reply {
   switch (kind) {
     case 'error':
       return { kind, error: readError(fields) }
@@ -339,13 +335,13 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply | undefined {
       return { kind, map, leaders: readLeaders(fields) }
     }
     case 'shards':
-      return { kind, shards: readShards(fields, fields.any()) }
+      return { kind, shards: fields.flat(1, (list) => list.shard()) }
     case 'merged':
       return { kind, into: fields.count() }
     case 'usage':
       return readUsageReply(fields)
     case 'middle':
-      return { kind, key: fields.optional(() => readKey(fields)) }
+      return { kind, key: fields.optional(() => fields.key()) }
     case 'describe':
       return readDescription(fields)
     case 'describe-replica':

@@ -8,7 +8,6 @@ import { ProtocolParser } from '../../src/broker/parser.ts'
 import {
   decodeAnnouncement,
   decodeChanges,
-  decodeMembership,
   decodeRaftMessage,
   decodeReply,
   decodeRequest,
@@ -17,7 +16,6 @@ import {
   decodeTraceNote,
   encodeAnnouncement,
   encodeChange,
-  encodeMembership,
   encodeRaftMessage,
   encodeReply,
   encodeRequest,
@@ -40,6 +38,7 @@ import {
   life,
   membership,
   message,
+  snapshotMessage,
   supportItem,
 } from '../protocol/arbitraries.ts'
 import { bytesOf, type Decoder, textOf } from './decoder.ts'
@@ -151,7 +150,6 @@ function brokerOperations(bytes: Uint8Array, step: number): string[] {
 const IN_REQUESTS = [
   'src/protocol/request-extensions.ts#readExtensions',
   'src/protocol/cluster/shard-request-codec.ts#readShardRequest',
-  'src/protocol/cluster/shard-request-codec.ts#readKey',
   'src/protocol/cluster/heartbeat-codec.ts#readHeartbeat',
   'src/protocol/cluster/heartbeat-codec.ts#readConfig',
   'src/protocol/encoding/field-reader.ts#FieldReader',
@@ -162,12 +160,11 @@ const IN_REQUESTS = [
   'src/protocol/kv/lock-codec.ts#readLocksRequest',
   'src/protocol/kv/usage-codec.ts#readUsageRequest',
   'src/protocol/cluster/recovery-codec.ts#readRecoveryStep',
-  'src/protocol/cluster/shard-request-codec.ts#readBound',
   'src/protocol/kv/view-codec.ts#readViewRequest',
 ]
 const IN_REPLIES = [
   'src/protocol/errors/error-codec.ts#readError',
-  'src/protocol/errors/error-codec.ts#readShards',
+  'src/protocol/cluster/heartbeat-codec.ts#readSettingList',
   'src/protocol/kv/kv-result-codec.ts#readKvResult',
   'src/protocol/cluster/operate-codec.ts#readOperateResponse',
   'src/protocol/cluster/heartbeat-codec.ts#readHeartbeatResponse',
@@ -266,13 +263,10 @@ export const WIRE_DECODERS: readonly Decoder[] = [
       'src/protocol/replication/membership-codec.ts#readMembership',
     ],
     decode: (bytes) => decodeRaftMessage(bytes).ok,
-    seeds: samples(message, (value) => encodeRaftMessage(7, value)),
-  },
-  {
-    name: 'membership',
-    covers: ['src/protocol/replication/membership-codec.ts#decodeMembership'],
-    decode: (bytes) => decodeMembership(bytes).ok,
-    seeds: samples(membership, encodeMembership),
+    seeds: [
+      ...samples(message, (value) => encodeRaftMessage(7, value)),
+      ...samples(membership, (value) => encodeRaftMessage(7, snapshotMessage(value))),
+    ],
   },
   {
     name: 'membership change',

@@ -11,7 +11,7 @@
  */
 import type { Key, ShardId } from '../../../shard-map/index.ts'
 import { LIMITS, unreachable } from '../../base/index.ts'
-import { type KvIdempotency, pack, unpack } from '../../machine/index.ts'
+import { type KvIdempotency, pack } from '../../machine/index.ts'
 import { FieldReader } from '../encoding/field-reader.ts'
 import { isErrorCode } from '../errors/error-table.ts'
 import type { ErrorCode } from '../errors/errors.ts'
@@ -99,14 +99,12 @@ export function readTokenName(fields: FieldReader): { readonly tokenName: string
 
 function readIdempotency(fields: FieldReader): ExecuteRequest['once'] {
   const key = readLatin1(fields, LIMITS.idempotencyKeyCharsMax)
-  const once = { key, fingerprint: fields.count(), askedMs: fields.count() }
-  if (once.fingerprint === 0 || once.askedMs >= 2 ** 48) fields.fail()
-  return once
+  return { key, fingerprint: fields.count(1), askedMs: fields.count(0, 2 ** 48 - 1) }
 }
 
 function readLatin1(fields: FieldReader, lengthMax: number): string {
-  const text = fields.text()
-  if (text.length < 1 || text.length > lengthMax || /[\u0100-\uffff]/.test(text)) fields.fail()
+  const text = fields.key(lengthMax)
+  if (text === '') fields.fail()
   return text
 }
 
@@ -162,8 +160,7 @@ export function encodeOutcome(outcome: CommandOutcome, canonical?: number): Uint
 export function decodeOutcome(
   bytes: Uint8Array,
 ): { outcome: CommandOutcome; canonical: number | undefined } | undefined {
-  const unpacked = unpack(bytes)
-  const fields = new FieldReader(unpacked.ok ? unpacked.value : undefined)
+  const fields = FieldReader.unpack(bytes)
   const outcome = readOutcome(fields)
   const canonical = fields.optional(() => fields.count())
   return fields.failed ? undefined : { outcome, canonical }
