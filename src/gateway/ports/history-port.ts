@@ -1,13 +1,26 @@
 /** Access to the event history and the RPC log, provided by the composition root. */
 import type { LogLevel } from '../../base/index.ts'
 import type { DiagnosticsTopic } from '../../protocol/index.ts'
-import type { CallDocument, EventDocument } from '../documents/index.ts'
 
 /** Runs a history query locally, in the same form as for remote stores. Returns undefined if unsupported. */
 export type QueryDiagnostics = (what: DiagnosticsTopic, query: unknown) => Promise<unknown>
 
 /** The JSON form of an event. */
-export type EventView = EventDocument
+export interface EventView {
+  readonly id: string
+  /** ISO 8601. */
+  readonly ts: string
+  readonly level: LogLevel
+  readonly type: string
+  readonly store: string
+  readonly group?: number
+  readonly term?: number
+  readonly index?: number
+  readonly peer?: string
+  readonly traceId?: string
+  /** Empty if the event has no details. */
+  readonly data: Readonly<Record<string, unknown>>
+}
 
 export interface EventQuery {
   readonly types?: readonly string[]
@@ -28,7 +41,21 @@ export interface EventsPort {
 }
 
 /** An RPC to another store and its outcome. */
-export type CallView = CallDocument
+export interface CallView {
+  readonly id: string
+  /** ISO 8601. */
+  readonly ts: string
+  readonly from: string
+  readonly to: string
+  readonly type: string
+  readonly group: number
+  readonly term: number
+  readonly entries: number
+  readonly bytes: number
+  readonly latencyMs: number | null
+  readonly heartbeat: boolean
+  readonly error: string | null
+}
 
 export interface CallQuery {
   readonly types?: readonly string[]
