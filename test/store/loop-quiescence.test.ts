@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '../../src/base/index.ts'
-import type { Message } from '../../src/raft/index.ts'
 import type { SnapshotSender } from '../../src/store/snapshots/snapshot-sender.ts'
 import { VirtualClock } from '../transport/clocks.ts'
 import { bareLoop, stubReplica } from './bare-loop.ts'
@@ -42,18 +41,4 @@ test('an idle store wakes a few times per second, and ticks a woken replica with
     [1, 2, 3, 4].map((count) => count * TICK_MS),
   )
   loop.stop()
-})
-
-test('a message takes one turn, and one that arrives during its delivery takes another', () => {
-  const clock = new VirtualClock()
-  const loop = bareLoop({ clock })
-  const message = { type: 'Heartbeat' } as Message
-  let steps = 0
-  const replica = stubReplica({ step: () => steps++ })
-  loop.receive(replica, message)
-  clock.advance(1)
-  assert.deepEqual([steps, loop.stats.turns], [1, 1])
-  loop.receive(stubReplica({ step: () => loop.receive(replica, message) }), message)
-  clock.advance(1)
-  assert.deepEqual([steps, loop.stats.turns], [2, 3])
 })

@@ -319,6 +319,7 @@ export class Loop {
   }
 
   #turn(): void {
+    this.#scheduled = false
     this.#lateTimer?.cancel()
     this.#lateTimer = undefined
     if (this.#stopped) return
@@ -327,9 +328,6 @@ export class Loop {
     this.#nowMs = this.#clock.nowMs()
     this.#drain()
     if (this.#ticker.isDue) this.#tick()
-    // Reset only now, so that the replicas woken above do not cause another, empty turn.
-    this.#scheduled = false
-    if (this.#messages.length > 0) this.#schedule()
     const dirty = this.#dirty
     this.#dirty = []
     for (const replica of dirty) {
