@@ -124,6 +124,25 @@ test('the renewal of a large value does not wait for the window of large command
   assert.equal(admitted.indexOf(renewal), WINDOW_WRITES)
 })
 
+test('a write that needs both windows is not starved by writes that keep one of them full', () => {
+  const { admitted, write, advance, answer } = setUp()
+  const shard = leader()
+  const puts = new Set<Call | undefined>()
+  const put = () => puts.add(write(Object.assign(shard, leader()), LARGE))
+  const read = (fields = {}) => write(Object.assign(shard, leader('k')), fields)
+  for (let i = 0; i < 7; i++) put()
+  for (let i = 0; i < 12; i++) read()
+  advance(1)
+  const both = read({ ...LARGE, tokenName: 'light' })
+  for (let i = 0; i < 30; i++) {
+    answer(i)
+    if (puts.has(admitted[i])) put()
+    else read()
+    advance(1)
+  }
+  assert(admitted.includes(both))
+})
+
 test('expiry and intent resolution pass full windows', () => {
   const { admitted, write, writeMany } = setUp()
   const shard = leader()

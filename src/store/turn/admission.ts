@@ -38,9 +38,10 @@ type Lane = Map<string | undefined, Set<Write>>
 /** The lanes wait for different limits, so that only the next write of each must be examined. */
 class ShardQueue {
   readonly decisions: Lane = new Map()
+  /** Renewals of large values. The next large read may also be waiting for the window of large commands. */
+  readonly renewals: Lane = new Map()
   readonly largeReads: Lane = new Map()
   readonly largeCommands: Lane = new Map()
-  readonly largeCommandsWithReads: Lane = new Map()
   readonly waitingCost = new Shares()
   readonly unproposed: Usage = { amount: 0, endsAtProposal: true }
 }
@@ -267,11 +268,11 @@ function tenantOf({ request }: Call): string | undefined {
   return request.kind === 'write' ? request.tokenName : undefined
 }
 
-function laneOf({ shard, command, storedBytes }: Write): Lane | undefined {
+function laneOf({ call, shard, command, storedBytes }: Write): Lane | undefined {
   if (!isBulk(storedBytes) && !isBulk(command.length)) return undefined
   if (isDecision(command)) return shard.decisions
-  if (!isBulk(command.length)) return shard.largeReads
-  return isBulk(storedBytes) ? shard.largeCommandsWithReads : shard.largeCommands
+  if (classOf(call, command.length) === 'control') return shard.renewals
+  return isBulk(storedBytes) ? shard.largeReads : shard.largeCommands
 }
 
 function charge(call: Call, usage: Usage, amount: number): void {
