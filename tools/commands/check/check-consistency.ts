@@ -1,6 +1,6 @@
 /**
- * `flotilla check consistency`: compares the data of all stores, page by page. A store serves stale reads from its own
- * replica if it has one, so when every store has a replica of every shard, this compares all replicas.
+ * `flotilla check consistency`: compares the data of the stores that hold replicas, page by page. A store serves stale
+ * reads from its own replica if it has one, so this compares all replicas.
  */
 
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'

@@ -21,7 +21,7 @@ export function addCheck(parent: Command, registry: Registry): void {
     .action((_flags: object, command: Command) => runCheck(registry, command, 'ranges', checkRanges))
   check
     .command('consistency')
-    .description('read all keys from every store and compare values and revisions')
+    .description('compare keys, values and revisions on all stores with replicas')
     .option('--prefix <text>', 'check only keys with this prefix', '')
     .addHelpText(
       'after',

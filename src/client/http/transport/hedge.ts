@@ -5,7 +5,8 @@ import type { Timers } from './timers.ts'
 /**
  * Starts an attempt at each endpoint in turn, after `delayMs` or as soon as an earlier one fails. Resolves with the
  * results in order of completion, once one is accepted (it is then the last) or all have failed. Attempts that are
- * still pending are aborted through their controllers. `endpoints` must not be empty.
+ * still pending are aborted through their controllers. `endpoints` must not be empty. `firstDelayMs` replaces the
+ * delay after the first attempt.
  */
 export function hedge<Result>(
   timers: Timers,
