@@ -85,24 +85,6 @@ test('a repair at the repair rate names that setting, but only on a store that s
   )
 })
 
-test('a small completed copy does not hide that a large running one is at the bandwidth limit', () => {
-  const model = modelCluster(
-    stores(4, (i) => (i === 2 ? { liveness: 'down' } : {})),
-    [{ on: 's1 s2 s3' }],
-  )
-  const plan = planned(model, 'repair')[0] ?? assert.fail()
-  model.index.begin(plan)
-  const copyOf = (bytesToSend: number, fields: Partial<OperatorRecord>) =>
-    ({ plan: { ...plan, bytesToSend }, createdMs: 0, ...fields }) as OperatorRecord
-  const tracker = new Movements()
-  tracker.onFinished(copyOf(MiB, { state: 'finished', endedMs: 2_000 }), EMPTY_MAP)
-  const running = new Map([[2, copyOf(30 * MiB, { state: 'running' })]])
-  const inputs = { map: EMPTY_MAP, running, index: model.index, paused: new Set<SchedulerName>() }
-  const rates = { repairBytesPerSecond: MiB, snapshotBytesPerSecond: MiB }
-  const limitAt = (wallMs: number) => tracker.describe({ kind: 'repair' }, { ...inputs, ...rates, wallMs }).limit?.code
-  assert.deepEqual([limitAt(20_000), limitAt(100_000)], ['bandwidth', 'copying'])
-})
-
 test('the rate holds between slow copies, falls when they stall, follows a change and ends after a pause', () => {
   const rate = new CopyRate()
   rate.record(1000, 0, 100_000)

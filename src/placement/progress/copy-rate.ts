@@ -17,8 +17,6 @@ interface Bucket {
 }
 
 export interface Rate {
-  /** The size of the copies that were measured. */
-  readonly bytes: number
   readonly bytesPerSecond: number
   readonly replicasPerSecond: number
 }
@@ -47,8 +45,8 @@ export class CopyRate {
     if (first === undefined || busySinceMs - this.#lastEndMs > PAUSE_MS_MAX) return undefined
     // The rate falls only once the next copy is overdue.
     const seconds = Math.max(1, (Math.max(this.#lastEndMs, nowMs - this.#lastDurationMs) - first.fromMs) / 1000)
-    const total = (amount: 'bytes' | 'replicas'): number => this.#buckets.reduce((sum, each) => sum + each[amount], 0)
-    const bytes = total('bytes')
-    return { bytes, bytesPerSecond: bytes / seconds, replicasPerSecond: total('replicas') / seconds }
+    const perSecond = (amount: 'bytes' | 'replicas'): number =>
+      this.#buckets.reduce((sum, bucket) => sum + bucket[amount], 0) / seconds
+    return { bytesPerSecond: perSecond('bytes'), replicasPerSecond: perSecond('replicas') }
   }
 }

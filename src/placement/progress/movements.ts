@@ -130,12 +130,11 @@ export class Movements {
     const rate = this.#histories.get(key)?.rate.at(wallMs, busySinceMs)
     const replicasLeft = backlog.replicas + copies.length
     const bytesLeft = backlog.bytes + copyingBytes
-    // The rate omits the progress of running copies, so it is far too low while they hold most of the bytes.
-    const isMeasured = rate !== undefined && !isSmall(rate) && 2 * rate.bytes >= copyingBytes
-    const copySeconds = isMeasured ? copyingBytes / rate.bytesPerSecond : (wallMs - busySinceMs) / 1000
+    const copySeconds =
+      rate === undefined || isSmall(rate) ? (wallMs - busySinceMs) / 1000 : copyingBytes / rate.bytesPerSecond
     const stall = unreachableLimit(copies, index)
     const flows = flowsOf(copies, copySeconds, index)
-    const floor = subject.kind === 'rebalance' || !isMeasured ? null : repairRateLimit(flows, inputs)
+    const floor = subject.kind === 'rebalance' || rate === undefined ? null : repairRateLimit(flows, inputs)
     const isPredictable = rate !== undefined && stall === null && backlog.obstacle === undefined
     return {
       ...subject,
