@@ -253,10 +253,10 @@ export interface DataStore {
    */
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
   /**
-   * The number of keys in `part` of a range, or undefined unless `scanSize` has counted this version of the range. It
-   * reads a few MiB at each end of the part.
+   * Corrects the sampled number of keys in `part` of a range with the last count of `scanSize`. The result is exact if
+   * that count is of this version. It reads a few MiB at each end of the part.
    */
-  countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined>
+  correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Omit<RangeSize, 'isSettled'>): Promise<number>
   /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */
   reclaim(context: SpaceContext): void
   /** Compacts the whole engine. Resolves with a reason if garbage may be left. */

@@ -121,15 +121,24 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
 
     // Each iterator reads about 1 MiB.
     const iterate = t.mock.method(TombstoneDetector.prototype, 'iterate')
-    assert.equal(await store.countedKeys(SHARD, 1, { start: 't/m/100150/100010', end: 't/z/100300' }), 15_589)
+    const sample = { keys: 7, bytes: 7 }
+    assert.equal(await store.correctedKeys(SHARD, 1, { start: 't/m/100150/100010', end: 't/z/100300' }, sample), 15_589)
     assert.ok(iterate.mock.callCount() <= 12, `${iterate.mock.callCount()} iterators`)
-    assert.equal(await store.countedKeys({ ...SHARD, end: 't/z' }, 1, SHARD), undefined, 'after a split')
+    assert.equal(await store.correctedKeys({ ...SHARD, end: 't/z' }, 1, SHARD, sample), 7, 'after a split')
+    assert.equal(await store.correctedKeys(SHARD, 2, SHARD, sample), 7, 'after a large deletion')
 
-    await apply(
-      store,
-      small.map(([key]) => [key, undefined]),
-    )
-    assertNear(await usageOf(store, 2, 't/m/'), { keys: 450 })
+    const keysAt = async (version: number) => ({
+      shard: (await store.scanSize(SHARD, version, 8_000)).keys,
+      prefix: (await usageOf(store, version, 't/m/')).keys,
+    })
+    await apply(store, [['t/q', random(1)]])
+    assertNear(await keysAt(2), { shard: 16_851, prefix: 15_450 })
+
+    // The next count is used although the version changes at each of its steps.
+    const deletions = small.slice(5_000).map(([key]): Write => [key, undefined])
+    await apply(store, deletions)
+    for (let version = 3; version < 130; version++) await store.scanSize(SHARD, version, 8_000)
+    assertNear(await keysAt(130), { shard: 6_851, prefix: 5_450 })
   })
 
   for (const [name, layout] of Object.entries(LAYOUTS)) {

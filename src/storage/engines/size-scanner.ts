@@ -15,6 +15,10 @@ const COUNTED_BYTES_MAX = 64 * 1024 * 1024
 /** The distance between checkpoints, which grows with their keys so that they take little memory. */
 const CHECKPOINT_BYTES = 4 * 1024 * 1024
 const CHECKPOINT_BYTES_PER_KEY_BYTE = 8 * 1024
+/** Covers that distance for the longest keys. */
+const CHECKPOINT_READS_MAX = 40
+/** An outdated count is still used while its bytes are within this share of a sample's. */
+const CHANGED_SHARE_MAX = 0.15
 /** The checksum, sequence number and lengths that a table stores with each record. */
 const RECORD_OVERHEAD_BYTES = 16
 /** The least recently used ranges are evicted beyond this count. */
@@ -89,18 +93,22 @@ export class SizeScanner {
     return version !== undefined && pass?.end === end && pass?.last?.asOf === version
   }
 
-  /** See `DataStore.countedKeys`. */
-  async countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined> {
-    const count = this.#passes.get(range.start)?.last
-    if (count === undefined || !this.isCounted(range, version)) return undefined
-    const keysBelow = async (end: DataKey | undefined): Promise<number> => {
-      if (end === undefined || end === range.end) return count.keys
+  /** See `DataStore.correctedKeys`. */
+  async correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Count): Promise<number> {
+    const pass = this.#passes.get(range.start)
+    const count = pass?.end === range.end ? pass?.last : undefined
+    if (count === undefined) return sample.keys
+    const countBelow = async (end: DataKey | undefined): Promise<Count> => {
+      if (end === undefined || end === range.end) return count
       const position = { ...(count.checkpoints.findLast(({ next }) => next <= end) ?? begin(range, version)) }
-      for (let isThrough = position.next >= end; !isThrough; ) isThrough = await this.#walk(position, end)
-      return position.keys
+      // The limit matters only if the range has grown since the count.
+      for (let read = 0; read < CHECKPOINT_READS_MAX && position.next < end; read++)
+        if (await this.#walk(position, end)) break
+      return position
     }
-    // A write may be flushed between the two reads.
-    return Math.max(0, (await keysBelow(part.end)) - (await keysBelow(part.start)))
+    const [low, high] = [await countBelow(part.start), await countBelow(part.end)]
+    const counted = { keys: Math.max(0, high.keys - low.keys), bytes: high.bytes - low.bytes }
+    return count.asOf === version ? counted.keys : combinedKeys(counted, sample)
   }
 
   /** Estimates how much of the range's `engineBytes` is garbage. Data that no pass has reached counts as live. */
@@ -130,7 +138,7 @@ export class SizeScanner {
     const pass = this.#passOf(range, asOf)
     const before = { next: pass.next, bytes: storedBytes(pass) }
     const isThrough = await this.#walk(pass, range.end, itemsMax)
-    if (asOf !== undefined && asOf === pass.asOf) addCheckpoint(pass)
+    addCheckpoint(pass)
     const part = { start: range.start, end: isThrough ? range.end : pass.next }
     const engineBytes = await this.#kv.approximateBytes(engineRange(part))
     const slice = engineRange({ start: before.next, end: part.end })
@@ -194,6 +202,15 @@ export class SizeScanner {
       await iterator.close()
     }
   }
+}
+
+/**
+ * Combines an outdated count with a sample. The sample measures bytes well, but can miss many small records between large
+ * ones. If such records are deleted, the result is too high until the next count.
+ */
+export function combinedKeys(count: Count, sample: Count): number {
+  const isSimilar = Math.abs(count.bytes - sample.bytes) <= CHANGED_SHARE_MAX * count.bytes
+  return isSimilar ? Math.max(count.keys, sample.keys) : sample.keys
 }
 
 function addCheckpoint({ next, bytes, keys, checkpoints }: Pass): void {

@@ -29,7 +29,7 @@ import {
 import { CompactionBudget, type Overlap } from '../engines/compaction-budget.ts'
 import { engineError } from '../engines/engine-error.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
-import { SizeScanner } from '../engines/size-scanner.ts'
+import { type Count, SizeScanner } from '../engines/size-scanner.ts'
 import { SpaceReclaimer } from '../engines/space-reclaimer.ts'
 import { TombstoneDetector } from '../engines/tombstone-detector.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
@@ -374,8 +374,8 @@ export class OverlayDataStore implements DataStore {
     return this.#sizer.measure(range, version, itemsMax)
   }
 
-  countedKeys(range: KeyRange, version: number, part: KeyRange): Promise<number | undefined> {
-    return this.#scanner.countedKeys(range, version, part)
+  correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Count): Promise<number> {
+    return this.#scanner.correctedKeys(range, version, part, sample)
   }
 
   reclaim(context: SpaceContext): void {

@@ -1,7 +1,7 @@
 /** Combines the incremental count, the key sample and the engine's estimate into the best known size of a range. */
 import type { KeyRange, RangeSize } from '../data-store.ts'
 import type { RangeCompactor } from '../engines/range-compactor.ts'
-import type { SizeScanner } from '../engines/size-scanner.ts'
+import { combinedKeys, type SizeScanner } from '../engines/size-scanner.ts'
 import type { KvStore } from '../kv-store.ts'
 import type { KeyCounts } from '../sampling/key-counts.ts'
 import type { Overlay } from './overlay.ts'
@@ -41,12 +41,13 @@ export class RangeSizer {
     if (scan.isWhole && !scan.isLarge) {
       // A count takes minutes, so it may predate most of a load or a deletion that a sample has seen.
       if (sampled !== undefined && (sampled.isCurrent || sampled.scan > scan.startScan + 1))
-        return { bytes: sampled.bytes, keys: sampled.keys, isSettled }
+        return { bytes: sampled.bytes, keys: combinedKeys(scan.count, sampled), isSettled }
       return { bytes: Math.round(scan.count.bytes + pending.bytes), keys: countedKeys, isSettled }
     }
     const size = await estimateSize(kv, overlay, range)
     if (scan.isLarge) {
-      const sampledKeys = sampled && Math.round(sampled.keys * sampled.growth)
+      const sampledKeys =
+        sampled && combinedKeys(scan.count, { bytes: sampled.bytes, keys: Math.round(sampled.keys * sampled.growth) })
       return { bytes: size.bytes, keys: isCounted ? countedKeys : (sampledKeys ?? size.keys), isSettled }
     }
     const bytes = Math.max(size.bytes, Math.round(scan.count.bytes + pending.bytes))

@@ -66,8 +66,7 @@ export async function measureUsage(
     const childEnd = lowerEnd(keyPrefixEnd(first.prefix), limit)
     const unread = { start: next, end: childEnd }
     const rest = await sampleRange(data, unread, sizeOf)
-    const countedKeys = rest.isEstimate ? await data.countedKeys(shard, changedIndex, unread) : undefined
-    first.keys += countedKeys ?? rest.keys
+    first.keys += rest.isEstimate ? await data.correctedKeys(shard, changedIndex, unread, rest) : rest.keys
     first.bytes += rest.bytes
     first.isEstimate = rest.isEstimate
     next = childEnd
