@@ -34,6 +34,9 @@ const ATTEMPT_MS = 2_000
 const DETOURS_MAX = 8
 const NONE: readonly Detour[] = []
 
+/** The fields of a write request that the call sets from its options. */
+type AdmissionFields = { -readonly [Field in 'usesReserve' | 'isControl' | 'tokenName']?: CallOptions[Field] }
+
 export interface CallTarget {
   /** The target shard in the current view, or undefined if no map is known. */
   shard(): Shard | undefined
@@ -138,8 +141,12 @@ export class RoutedCall implements CallAccount {
       return
     }
     const { trace, usesReserve, isControl, tokenName } = this.#options
-    if (request.kind === 'write' && (usesReserve || isControl || tokenName !== undefined))
-      Object.assign(request, { usesReserve, isControl: isControl ?? request.isControl, tokenName })
+    if (request.kind === 'write' && (usesReserve || isControl || tokenName !== undefined)) {
+      const write: AdmissionFields = request
+      write.usesReserve = usesReserve
+      write.isControl = isControl ?? request.isControl
+      write.tokenName = tokenName
+    }
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
