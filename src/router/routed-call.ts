@@ -11,7 +11,6 @@ import {
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import { Backpressure, tryReserveReply } from './backpressure.ts'
-import type { ClusterView } from './cluster-view.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
 import { isFromOlderStore, namingOlderStore } from './older-store.ts'
 import type { RoutingContext } from './routing-context.ts'
@@ -74,7 +73,8 @@ export class RoutedCall implements CallAccount {
   /** The leader hint from the last rejection. */
   #leaderHint: StoreId | undefined
   #over = false
-  #sentMs = 0
+  /** The router time at which the last attempt was sent. */
+  sentMs = 0
   #attemptMs = ATTEMPT_MS
   shard: ShardId | undefined = undefined
   store: StoreId | undefined = undefined
@@ -102,11 +102,6 @@ export class RoutedCall implements CallAccount {
     options.witness?.sent(this)
   }
 
-  /** The router time at which the last attempt was sent. */
-  get sentMs(): number {
-    return this.#sentMs
-  }
-
   get isRead(): boolean {
     return this.#target.isRead
   }
@@ -123,7 +118,7 @@ export class RoutedCall implements CallAccount {
 
   #attempt(): void {
     if (this.#over) return
-    const { clock, view, channel } = this.#context
+    const { clock, channel } = this.#context
     const nowMs = clock.nowMs()
     const remainingMs = this.#deadlineMs - nowMs
     if (remainingMs <= 0) {
@@ -150,10 +145,10 @@ export class RoutedCall implements CallAccount {
     const store = this.#choose(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
-      this.#onReply(unserved, shard, store, view)
+      this.#onReply(unserved, shard, store)
       return
     }
-    this.#sentMs = nowMs
+    this.sentMs = nowMs
     const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
     if (this.#context.probes.mustWait(store, isIdempotent, nowMs)) {
       this.#probe(shard, store, remainingMs)
@@ -164,12 +159,9 @@ export class RoutedCall implements CallAccount {
     this.shard = shard.id
     this.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
-    if (trace === undefined)
-      channel.request(store, request, timeoutMs, (reply) => this.#admit(reply, shard, store, view))
-    else
-      requestTraced(this.#context, { store, request, timeoutMs, trace, attempt: this.#attempts }, (reply) =>
-        this.#admit(reply, shard, store, view),
-      )
+    const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
+    if (trace === undefined) channel.request(store, request, timeoutMs, done)
+    else requestTraced(this.#context, { store, request, timeoutMs, trace, attempt: this.#attempts }, done)
   }
 
   /** A failed probe counts as an attempt that was not sent. */
@@ -179,7 +171,7 @@ export class RoutedCall implements CallAccount {
       else if (failure === 'closed') this.#failClosed('none')
       else {
         this.#attempts++
-        this.#onReply('not-sent', shard, store, this.#context.view)
+        this.#onReply('not-sent', shard, store)
       }
     })
   }
@@ -211,13 +203,13 @@ export class RoutedCall implements CallAccount {
   }
 
   /** Handles the reply if there is memory for the request, and otherwise retries once there is. */
-  #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
+  #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId): void {
     if (this.#over) return
     if (this.#backpressure === undefined && !tryReserveReply(reply, this.#options.memory))
       this.#backpressure = new Backpressure(this.#context, this.#options.memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
     if (!(admitted instanceof Promise)) {
-      this.#onReply(admitted, shard, store, view)
+      this.#onReply(admitted, shard, store)
       return
     }
     // A reply that arrives too late would waste the memory and bandwidth that the request has waited for.
@@ -228,7 +220,7 @@ export class RoutedCall implements CallAccount {
     void admitted.then((mayRetry) => (mayRetry ? this.#later() : this.#fail(error)))
   }
 
-  #onReply(reply: Reply | RequestFailure, shard: Shard, store: StoreId, view: ClusterView): void {
+  #onReply(reply: Reply | RequestFailure, shard: Shard, store: StoreId): void {
     if (this.#over) return
     if (typeof reply === 'string' || reply.kind === 'error') this.#recordAttempt(store, reply)
     if (typeof reply === 'string') {
@@ -253,20 +245,20 @@ export class RoutedCall implements CallAccount {
         return
       }
       // After a local follower read, take the leader from that replica.
-      const { channel } = this.#context
+      const { view, channel } = this.#context
       const leader = store === channel.localId ? (channel.leaderTarget(shard.id) ?? store) : store
       view.learnLeader(shard.id, leader)
       this.#done(reply, shard, leader)
       return
     }
     const { unserved } = this.#target
-    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#onReply(unserved, shard, store, view)
+    if (unserved !== undefined && isFromOlderStore(reply.error)) this.#onReply(unserved, shard, store)
     else this.#onRejection(reply.error, shard, store)
   }
 
   #recordAttempt(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {
     const reason = typeof reply === 'string' ? reply : reply.error.code
-    const detour = { store, reason, tookMs: this.#context.clock.nowMs() - this.#sentMs }
+    const detour = { store, reason, tookMs: this.#context.clock.nowMs() - this.sentMs }
     this.detours = [...this.detours.slice(1 - DETOURS_MAX), detour]
   }
 
@@ -319,7 +311,7 @@ export class RoutedCall implements CallAccount {
 
   /** Doubles a timeout that has expired, or a slow shard would miss every attempt while the retries add to its load. */
   #extendAttempts(): void {
-    if (this.#context.clock.nowMs() - this.#sentMs >= this.#attemptMs) this.#attemptMs *= 2
+    if (this.#context.clock.nowMs() - this.sentMs >= this.#attemptMs) this.#attemptMs *= 2
   }
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
