@@ -363,11 +363,7 @@ export class RoutedCall implements CallAccount {
         return
       case 'NOT_READY':
       case 'DRAINING':
-        if (error.outcome === 'unknown' && !this.#target.isRead) {
-          this.#fail(error)
-          return
-        }
-        if (this.#stopsWaitingForFormat(error)) {
+        if ((error.outcome === 'unknown' && !this.#target.isRead) || this.#stopsWaitingForFormat(error)) {
           this.#fail(error)
           return
         }

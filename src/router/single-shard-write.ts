@@ -73,11 +73,10 @@ export function atomicResults(
   { result, shard }: Pick<WholeResponse, 'result' | 'shard'>,
   retry: IdempotentRetry | undefined,
 ): readonly KvOperationResult[] {
-  const isRefusal = result.kind === 'aborted' || result.kind === 'conflict'
+  if (result.kind !== 'aborted' && result.kind !== 'conflict') return resultsOf(result)
   // An earlier attempt with an unknown outcome may itself have caused this failure.
-  if (isRefusal && retry?.lost !== undefined) throw new FlotillaError(retry.lost)
-  if (result.kind === 'aborted' || result.kind === 'conflict') throw rejectionOf(result, shard)
-  return resultsOf(result)
+  if (retry?.lost !== undefined) throw new FlotillaError(retry.lost)
+  throw rejectionOf(result, shard)
 }
 
 /** Refreshes the cached descriptor of the key's shard from its leader. */

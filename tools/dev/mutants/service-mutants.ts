@@ -283,8 +283,8 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     id: 'repeat a write that a leaving store may have done',
     area: 'router',
     file: 'src/router/routed-call.ts',
-    before: "if (error.outcome === 'unknown' && !this.#target.isRead) {",
-    after: "if (error.outcome === 'applied' && !this.#target.isRead) {",
+    before: "(error.outcome === 'unknown' && !this.#target.isRead)",
+    after: "(error.outcome === 'applied' && !this.#target.isRead)",
     breaks: 'a write happens at most once',
   },
   {
