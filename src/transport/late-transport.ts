@@ -3,25 +3,11 @@
  * `connecting` and rejects all traffic until it receives the real transport, then delegates to it.
  */
 import { assert } from '../base/index.ts'
-import type { Lane, PeerAddress, RequestFailure, Transport, TransportHandlers, TransportStats } from './transport.ts'
+import { Counters } from './counters.ts'
+import type { RequestDone } from './pending-requests.ts'
+import type { Lane, PeerAddress, Transport, TransportHandlers, TransportStats } from './transport.ts'
 
-const NOTHING_YET: TransportStats = {
-  framesSent: 0,
-  framesReceived: 0,
-  bytesSent: 0,
-  bytesReceived: 0,
-  itemsDropped: 0,
-  repliesDropped: 0,
-  repliesLate: 0,
-  reconnects: 0,
-  malformedFrames: 0,
-  staleFrames: 0,
-  gaps: 0,
-  fragmentsDropped: 0,
-  creditStalls: 0,
-  requestsPending: 0,
-  peers: 0,
-}
+const EMPTY_STATS: TransportStats = { ...new Counters(), fragmentsDropped: 0, requestsPending: 0, peers: 0 }
 
 export class LateTransport implements Transport {
   readonly address: PeerAddress
@@ -62,12 +48,7 @@ export class LateTransport implements Transport {
     return this.#real?.send(to, lane, item) ?? false
   }
 
-  request(
-    to: PeerAddress,
-    body: Uint8Array,
-    timeoutMs: number,
-    done: (response: Uint8Array | RequestFailure) => void,
-  ): void {
+  request(to: PeerAddress, body: Uint8Array, timeoutMs: number, done: RequestDone): void {
     if (this.#real !== undefined) this.#real.request(to, body, timeoutMs, done)
     else this.#soon(() => done(this.#isClosed ? 'closed' : 'not-sent'))
   }
@@ -101,7 +82,7 @@ export class LateTransport implements Transport {
   }
 
   stats(): TransportStats {
-    return this.#real?.stats() ?? NOTHING_YET
+    return this.#real?.stats() ?? EMPTY_STATS
   }
 
   async close(): Promise<void> {
