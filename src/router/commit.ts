@@ -59,7 +59,7 @@ function commitInOneShard(context: RoutingContext, primaryKey: Key, work: Commit
       return { results: atomicResults({ result: reply.result, shard }, undefined) }
     },
     (error: unknown) => {
-      if (!isSpread(error)) throw error
+      if (!isCrossShardError(error)) throw error
       return commitInSeveralShards(context, primaryKey, work, deadlineMs)
     },
   )
@@ -119,12 +119,12 @@ export async function unlessCrossShard<Result>(response: Promise<Result>): Promi
   try {
     return await response
   } catch (error) {
-    if (isSpread(error)) return undefined
+    if (isCrossShardError(error)) return undefined
     throw error
   }
 }
 
-function isSpread(error: unknown): boolean {
+function isCrossShardError(error: unknown): boolean {
   return error instanceof FlotillaError && error.code === 'CROSS_SHARD'
 }
 

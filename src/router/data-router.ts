@@ -70,7 +70,7 @@ import {
 } from './write-shapes.ts'
 
 /** The write positions of a single-operation request. */
-const ONLY = [0]
+const SINGLE_POSITION = [0]
 
 /**
  * The router's data operations. An operation on one key becomes one request to one shard; batches, scans and range
@@ -404,7 +404,7 @@ export class DataRouter implements StoreRouter {
     return new Promise((resolve, reject) => {
       const target: CallTarget = {
         shard: () => this.#context.view.locate(operation.key),
-        request: (shard) => writeRequest(shard, operations, false, retry?.envelope(ONLY)),
+        request: (shard) => writeRequest(shard, operations, false, retry?.envelope(SINGLE_POSITION)),
         isRead: false,
         anyReplica: false,
         retry,

@@ -30,7 +30,7 @@ export class MapRefresher {
   readonly #waiting = new Set<() => void>()
   #isFetching = false
   #storeRotation = 0
-  #lastMs = Number.NEGATIVE_INFINITY
+  #refreshedMs = Number.NEGATIVE_INFINITY
   #sentMs = Number.NEGATIVE_INFINITY
   #failures = 0
   #discoverAtMs = Number.NEGATIVE_INFINITY
@@ -46,7 +46,7 @@ export class MapRefresher {
 
   /** Whether a fetch has just succeeded. */
   get isFresh(): boolean {
-    return !this.#view.isEmpty && this.#clock.nowMs() - this.#lastMs < FRESH_MS
+    return !this.#view.isEmpty && this.#clock.nowMs() - this.#refreshedMs < FRESH_MS
   }
 
   /**
@@ -72,14 +72,14 @@ export class MapRefresher {
     this.#isFetching = true
     this.#sentMs = this.#clock.nowMs()
     const request = { kind: 'map', since: this.#view.map.version } as const
-    this.#channel.request(this.#target(), request, ATTEMPT_TIMEOUT_MS, (reply) => {
+    this.#channel.request(this.#chooseStore(), request, ATTEMPT_TIMEOUT_MS, (reply) => {
       this.#isFetching = false
       if (typeof reply !== 'string' && reply.kind === 'map') {
         this.#failures = 0
         if (reply.map !== undefined || this.#waiting.size > 0) {
           // A background fetch follows a failed request, and must not restore the leader that has just failed.
           this.#view.learn(reply.map, this.#waiting.size > 0 || this.#view.isEmpty ? reply.leaders : {})
-          this.#lastMs = this.#clock.nowMs()
+          this.#refreshedMs = this.#clock.nowMs()
         }
       } else if (reply !== 'closed') {
         if (++this.#failures >= FAILURES_MAX) void this.#discoverStores()
@@ -135,7 +135,7 @@ export class MapRefresher {
     })
   }
 
-  #target(): StoreId {
+  #chooseStore(): StoreId {
     // The local store follows the map through its heartbeats, so it needs no discovery.
     const preferred = this.#failures > 0 ? (this.#channel.localId ?? this.#discovered) : undefined
     this.#discovered = undefined

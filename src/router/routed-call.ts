@@ -66,13 +66,13 @@ export class RoutedCall implements CallAccount {
   #backpressure: Backpressure | undefined
   readonly startedMs: number
   /** The rotation offset, which spreads stale reads over all replicas. */
-  readonly #turn: number
+  readonly #replicaRotation: number
   #attempts = 0
   #leaderlessSinceMs: number | undefined
   #lastError: ErrorValue | undefined
   /** The leader hint from the last rejection. */
   #leaderHint: StoreId | undefined
-  #over = false
+  #isSettled = false
   /** The router time at which the last attempt was sent. */
   sentMs = 0
   #attemptMs = ATTEMPT_MS
@@ -92,7 +92,7 @@ export class RoutedCall implements CallAccount {
     this.#target = target
     this.#done = done
     this.#failed = failed
-    this.#turn = context.stats.calls++
+    this.#replicaRotation = context.stats.calls++
     this.startedMs = context.clock.nowMs()
     this.#deadlineMs =
       this.startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
@@ -117,7 +117,7 @@ export class RoutedCall implements CallAccount {
   }
 
   #attempt(): void {
-    if (this.#over) return
+    if (this.#isSettled) return
     const { clock, channel } = this.#context
     const nowMs = clock.nowMs()
     const remainingMs = this.#deadlineMs - nowMs
@@ -127,7 +127,7 @@ export class RoutedCall implements CallAccount {
     }
     const shard = this.#target.shard()
     if (shard === undefined) {
-      this.#refresh()
+      this.#retryAfterRefresh()
       return
     }
     const request = this.#target.request(shard)
@@ -142,7 +142,7 @@ export class RoutedCall implements CallAccount {
       write.isControl = isControl ?? request.isControl
       write.tokenName = tokenName
     }
-    const store = this.#choose(shard, request)
+    const store = this.#chooseStore(shard, request)
     const { unserved } = this.#target
     if (unserved !== undefined && store === this.#target.store && channel.isAbsent(store)) {
       this.#onReply(unserved, shard, store)
@@ -176,14 +176,14 @@ export class RoutedCall implements CallAccount {
     })
   }
 
-  #choose(shard: Shard, request: Request): StoreId {
+  #chooseStore(shard: Shard, request: Request): StoreId {
     const { view, channel } = this.#context
     if (this.#target.store !== undefined) return this.#target.store
     if (this.#target.anyReplica) {
       const stores = view.storesOf(shard)
       if (this.#attempts === 0 && channel.localId !== undefined && stores.includes(channel.localId))
         return channel.localId
-      return this.#pickStore(stores, this.#turn + this.#attempts)
+      return this.#pickStore(stores, this.#replicaRotation + this.#attempts)
     }
     const hint = this.#leaderHint
     this.#leaderHint = undefined
@@ -204,7 +204,7 @@ export class RoutedCall implements CallAccount {
 
   /** Handles the reply if there is memory for the request, and otherwise retries once there is. */
   #admit(reply: Reply | RequestFailure, shard: Shard, store: StoreId): void {
-    if (this.#over) return
+    if (this.#isSettled) return
     if (this.#backpressure === undefined && !tryReserveReply(reply, this.#options.memory))
       this.#backpressure = new Backpressure(this.#context, this.#options.memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
@@ -217,11 +217,11 @@ export class RoutedCall implements CallAccount {
     const error = memoryExhausted()
     this.#lastError = error
     this.#recordAttempt(store, { kind: 'error', error })
-    void admitted.then((mayRetry) => (mayRetry ? this.#later() : this.#fail(error)))
+    void admitted.then((mayRetry) => (mayRetry ? this.#retryAfterBackoff() : this.#fail(error)))
   }
 
   #onReply(reply: Reply | RequestFailure, shard: Shard, store: StoreId): void {
-    if (this.#over) return
+    if (this.#isSettled) return
     if (typeof reply === 'string' || reply.kind === 'error') this.#recordAttempt(store, reply)
     if (typeof reply === 'string') {
       this.#onFailure(reply, shard, store)
@@ -230,14 +230,14 @@ export class RoutedCall implements CallAccount {
     if (reply.kind !== 'error') {
       if (reply.kind === 'write' && reply.result.kind === 'stale-epoch') {
         // The range changed between routing and applying, so the command had no effect. Fetch the new map.
-        this.#refresh()
+        this.#retryAfterRefresh()
         return
       }
       if (reply.kind === 'write' && reply.result.kind === 'late' && this.#target.retry !== undefined) {
-        this.#tooLate(reply.result.clockMs, shard)
+        this.#onLateResult(reply.result.clockMs, shard)
         return
       }
-      this.#over = true
+      this.#isSettled = true
       if ('timing' in reply) this.timing = reply.timing
       this.#signal?.removeEventListener('abort', this.#abort)
       if (this.#target.anyReplica || this.#target.store !== undefined) {
@@ -271,7 +271,7 @@ export class RoutedCall implements CallAccount {
     }
     if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
     if (failure === 'no-answer' && !this.#target.isRead) {
-      this.#lost({
+      this.#onUnknownOutcome({
         code: 'TIMEOUT',
         message: `store ${store} did not respond to the write; it may have been applied`,
         outcome: 'unknown',
@@ -290,7 +290,7 @@ export class RoutedCall implements CallAccount {
       shard: shard.id,
       hint: 'see `flotilla status`',
     }
-    this.#retry()
+    this.#retryUnlessLeaderless()
   }
 
   #failClosed(outcome: 'none' | 'unknown'): void {
@@ -298,7 +298,7 @@ export class RoutedCall implements CallAccount {
   }
 
   /** Handles an unknown outcome. An idempotent write is retried; any other fails. */
-  #lost(error: ErrorValue): void {
+  #onUnknownOutcome(error: ErrorValue): void {
     const { retry } = this.#target
     if (retry === undefined) {
       this.#fail(error)
@@ -306,7 +306,7 @@ export class RoutedCall implements CallAccount {
     }
     retry.lose(error)
     this.#extendAttempts()
-    this.#later()
+    this.#retryAfterBackoff()
   }
 
   /** Doubles a timeout that has expired, or a slow shard would miss every attempt while the retries add to its load. */
@@ -315,10 +315,10 @@ export class RoutedCall implements CallAccount {
   }
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
-  #tooLate(clusterMs: number, shard: Shard): void {
+  #onLateResult(clusterMs: number, shard: Shard): void {
     if (this.#target.retry?.corrected(clusterMs) === true) {
       if (this.#attempts < 3) this.#attempt()
-      else this.#later()
+      else this.#retryAfterBackoff()
       return
     }
     const message = `the write is too old for shard ${shard.id} to deduplicate it`
@@ -329,7 +329,7 @@ export class RoutedCall implements CallAccount {
     const { view, clock } = this.#context
     if (error.outcome === 'unknown' && this.#target.retry !== undefined) {
       if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
-      this.#lost(error)
+      this.#onUnknownOutcome(error)
       return
     }
     this.#lastError = error
@@ -342,12 +342,12 @@ export class RoutedCall implements CallAccount {
           this.#leaderlessSinceMs = undefined
           // After an election two stores can briefly redirect to each other, so limit the immediate retries.
           if (this.#attempts < 3) this.#attempt()
-          else this.#later()
+          else this.#retryAfterBackoff()
           return
         }
         view.learnLeader(shard.id, undefined)
         this.#leaderlessSinceMs ??= clock.nowMs()
-        this.#retry()
+        this.#retryUnlessLeaderless()
         return
       }
       case 'STALE_EPOCH':
@@ -373,17 +373,17 @@ export class RoutedCall implements CallAccount {
           // outcome.
           view.learnLeader(shard.id, error.leader)
           this.#leaderlessSinceMs = undefined
-          this.#later()
+          this.#retryAfterBackoff()
           return
         }
         if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
         this.#leaderlessSinceMs ??= clock.nowMs()
-        this.#retry()
+        this.#retryUnlessLeaderless()
         return
       case 'TIMEOUT':
         // Only this attempt timed out at the store, for example during a disk stall. The call may have time left.
         this.#extendAttempts()
-        if (error.outcome === 'none' || this.#target.isRead) this.#later()
+        if (error.outcome === 'none' || this.#target.isRead) this.#retryAfterBackoff()
         else this.#fail(error)
         return
       default:
@@ -398,29 +398,29 @@ export class RoutedCall implements CallAccount {
     return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.startedMs + this.#deadlineMs) / 2
   }
 
-  #retry(): void {
+  #retryUnlessLeaderless(): void {
     const { clock } = this.#context
     if (this.#leaderlessSinceMs !== undefined && clock.nowMs() - this.#leaderlessSinceMs > LEADERLESS_WAIT_MS) {
-      this.#abandon()
+      this.#failWithoutLeader()
       return
     }
-    this.#later()
+    this.#retryAfterBackoff()
   }
 
   /** Retries after a range change, refreshing the map unless the rejection has already updated the view. */
   #reroute(tried: Shard): void {
     const now = this.#target.shard()
-    if (now !== undefined && (now.id !== tried.id || now.epoch.range !== tried.epoch.range)) this.#later()
-    else this.#refresh()
+    if (now !== undefined && (now.id !== tried.id || now.epoch.range !== tried.epoch.range)) this.#retryAfterBackoff()
+    else this.#retryAfterRefresh()
   }
 
   /** Retries after the next map refresh, or without it if the deadline is near. */
-  #refresh(): void {
+  #retryAfterRefresh(): void {
     const { clock, refresher } = this.#context
-    refresher.refresh(this.#deadlineMs - clock.nowMs(), () => this.#later())
+    refresher.refresh(this.#deadlineMs - clock.nowMs(), () => this.#retryAfterBackoff())
   }
 
-  #later(): void {
+  #retryAfterBackoff(): void {
     const { clock } = this.#context
     const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.#attempts, 5))
     if (clock.nowMs() + delayMs >= this.#deadlineMs) {
@@ -433,7 +433,7 @@ export class RoutedCall implements CallAccount {
   #timeOut(): void {
     const error = this.#lastError
     if (error !== undefined && (error.code === 'NOT_LEADER' || error.code === 'NO_LEADER')) {
-      this.#abandon()
+      this.#failWithoutLeader()
       return
     }
     // Do not expose internal routing errors to the caller.
@@ -451,7 +451,7 @@ export class RoutedCall implements CallAccount {
     )
   }
 
-  #abandon(): void {
+  #failWithoutLeader(): void {
     const shard = this.#target.shard()?.id
     const name = shard === PLACEMENT_SHARD ? `the placement driver (shard ${shard})` : `shard ${shard}`
     this.#fail({
@@ -468,15 +468,15 @@ export class RoutedCall implements CallAccount {
   }
 
   #fail(error: ErrorValue | FlotillaError): void {
-    if (this.#over) return
+    if (this.#isSettled) return
     // An earlier attempt may still be applied, so its unknown outcome takes precedence. STALE_EPOCH passes through,
     // because the caller partitions the request again and keeps that state.
     const lost = error.outcome === 'none' && error.code !== 'STALE_EPOCH' ? this.#target.retry?.lost : undefined
     if (lost !== undefined && error.retryable && this.#deadlineMs - this.#context.clock.nowMs() > BACKOFF_MS_MAX) {
-      this.#later()
+      this.#retryAfterBackoff()
       return
     }
-    this.#over = true
+    this.#isSettled = true
     this.#backpressure?.close()
     this.#context.stats.failures++
     this.#signal?.removeEventListener('abort', this.#abort)

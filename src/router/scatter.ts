@@ -40,8 +40,8 @@ export function scatter<Item, Result>(context: RoutingContext, work: Scatter<Ite
   const deadlineMs = deadlineOf(context, work.options)
   const job = { context, work, deadlineMs, results }
   const whole = { positions: work.items.map((_, position) => position), retry: work.retry }
-  if (!context.view.isEmpty) return sendParts(job, cut(job, whole), work.options)
-  return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, cut(job, whole)))
+  if (!context.view.isEmpty) return sendParts(job, partitionByShard(job, whole), work.options)
+  return context.refresher.whenKnown(work.options.timeoutMs).then(() => sendParts(job, partitionByShard(job, whole)))
 }
 
 /** Other writes to the shard wait while a piece is applied. */
@@ -59,7 +59,7 @@ interface Job<Item, Result> {
 }
 
 /** Partitions the items by the current map. */
-function cut<Item, Result>(job: Job<Item, Result>, { positions, retry }: Part): readonly Part[] {
+function partitionByShard<Item, Result>(job: Job<Item, Result>, { positions, retry }: Part): readonly Part[] {
   if (isInOneShard(job, positions)) return [{ positions, retry: retry?.part() }]
   const { context, work } = job
   const byShard = new Map<number, number[]>()
@@ -98,7 +98,7 @@ function sendParts<Item, Result>(
     for (const part of parts) {
       const onReply = (reply: Reply | FlotillaError): void => {
         try {
-          const rest = take(job, part, reply)
+          const rest = handleReply(job, part, reply)
           if (rest === undefined) onDone()
           else rest.then(onDone, reject)
         } catch (error) {
@@ -111,7 +111,7 @@ function sendParts<Item, Result>(
 }
 
 /** Stores a part's results, or resends its items and returns a promise for that. */
-function take<Item, Result>(
+function handleReply<Item, Result>(
   job: Job<Item, Result>,
   part: Part,
   reply: Reply | FlotillaError,
@@ -119,7 +119,7 @@ function take<Item, Result>(
   const { work, results } = job
   const { positions } = part
   if (reply instanceof FlotillaError) {
-    if (reply.code === 'STALE_EPOCH') return sendParts(job, cut(job, part))
+    if (reply.code === 'STALE_EPOCH') return sendParts(job, partitionByShard(job, part))
     const canRepeat =
       work.isRead || reply.outcome === 'none' || (reply.outcome === 'unknown' && part.retry !== undefined)
     if (reply.code === 'BATCH_TOO_LARGE' && canRepeat && positions.length > 1) return sendSlices(job, part, reply.bytes)
@@ -178,7 +178,7 @@ class PartTarget<Item, Result> implements CallTarget {
 
   request(shard: Shard): Request | FlotillaError {
     const { work } = this.#job
-    for (const item of this.#items) if (!contains(shard, work.keyOf(item))) return cutDifferently(shard)
+    for (const item of this.#items) if (!contains(shard, work.keyOf(item))) return rangeChanged(shard)
     return work.request(shard, this.#items, this.#part)
   }
 }
@@ -198,7 +198,7 @@ function resultsOf<Item, Result>(
 }
 
 /** The error for a part that no longer fits in one shard. It was not sent. */
-function cutDifferently(shard: Shard): FlotillaError {
+function rangeChanged(shard: Shard): FlotillaError {
   return new FlotillaError({
     code: 'STALE_EPOCH',
     message: `shard ${shard.id} has changed its range`,

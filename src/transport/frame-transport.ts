@@ -84,7 +84,7 @@ export class FrameTransport implements Transport {
   /** When the connection for requests last opened. */
   #openedMs = 0
   /** Rejected requests, whose callbacks run after `request` has returned. */
-  #refused: { readonly done: RequestDone; readonly failure: RequestFailure }[] = []
+  #rejected: { readonly done: RequestDone; readonly failure: RequestFailure }[] = []
 
   /**
    * `wires` has one entry per channel, in the order of CHANNELS. Throws TransportError `BAD_ID`, or `BAD_OPTIONS` for
@@ -176,9 +176,9 @@ export class FrameTransport implements Transport {
       return
     }
     const waitMs = Math.max(1, Math.min(LIMITS.requestTimeoutMsMax, Math.ceil(timeoutMs)))
-    const canLeave = this.#sender.isOpen(REQUEST) && this.#sender.hasRoom(stream, body)
+    const canSend = this.#sender.isOpen(REQUEST) && this.#sender.hasRoom(stream, body)
     const nowMs = this.#clock.nowMs()
-    const id = canLeave ? this.#pending.open(nowMs, waitMs, done) : undefined
+    const id = canSend ? this.#pending.open(nowMs, waitMs, done) : undefined
     if (id === undefined) {
       this.#reject(done, 'not-sent')
       return
@@ -247,8 +247,8 @@ export class FrameTransport implements Transport {
     return this.#closing
   }
 
-  async #close(inOrder: boolean): Promise<void> {
-    if (inOrder) {
+  async #close(isGraceful: boolean): Promise<void> {
+    if (isGraceful) {
       this.#sender.flush()
       this.#sendGoodbyes()
     }
@@ -314,12 +314,12 @@ export class FrameTransport implements Transport {
   }
 
   #reject(done: RequestDone, failure: RequestFailure): void {
-    this.#refused.push({ done, failure })
-    if (this.#refused.length > 1) return
+    this.#rejected.push({ done, failure })
+    if (this.#rejected.length > 1) return
     this.#clock.soon(() => {
-      const refused = this.#refused
-      this.#refused = []
-      for (const each of refused) each.done(each.failure)
+      const rejected = this.#rejected
+      this.#rejected = []
+      for (const each of rejected) each.done(each.failure)
     })
   }
 
@@ -378,19 +378,19 @@ export class FrameTransport implements Transport {
     this.#deadlineTimer = this.#clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), () => {
       const isLate = this.#clock.nowMs() > dueMs + TRANSPORT_LIMITS.timerSlotMs
       // After a stall, read the sockets first: the responses may have arrived.
-      if (isLate) this.#clock.soon(() => this.#endDue())
-      else this.#endDue()
+      if (isLate) this.#clock.soon(() => this.#expireDueRequests())
+      else this.#expireDueRequests()
     })
   }
 
-  #endDue(): void {
+  #expireDueRequests(): void {
     if (this.#state === 'closed') return
     const nowMs = this.#clock.nowMs()
     this.#pending.advance(nowMs)
     if (nowMs >= this.#nextSilenceCheckMs) {
       // Reset first, because a failed request's callback may send new requests.
       this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
-      const idleMs = this.#endSilent(nowMs)
+      const idleMs = this.#expireSilentStreams(nowMs)
       this.#nextSilenceCheckMs = Math.min(this.#nextSilenceCheckMs, nowMs + idleMs)
     }
     this.#deadlineTimer = undefined
@@ -402,7 +402,7 @@ export class FrameTransport implements Transport {
    * Fails the requests to unresponsive peers, so that callers do not wait for a long deadline. Returns the delay until
    * the next check.
    */
-  #endSilent(nowMs: number): number {
+  #expireSilentStreams(nowMs: number): number {
     // Silence says nothing about peers while the local connection is down.
     if (!this.#sender.isOpen(REQUEST)) return TRANSPORT_LIMITS.silenceCheckMs
     let isIdle = true

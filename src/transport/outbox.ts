@@ -51,7 +51,7 @@ export class Outbox {
   #lastTaken = 0
   /** The frame of the latest small message. Small messages keep their order among each other. */
   #lastSmall = 0
-  #cutItems = 0
+  #fragmentedItems = 0
 
   constructor(channel: Channel, identity: OutboxIdentity) {
     this.channel = channel
@@ -119,7 +119,7 @@ export class Outbox {
   #appendFragments(kind: MessageKind, id: number, timeoutMs: number, body: Uint8Array, capacity: number): number {
     let number = 0
     // Fragmented items need an id. Without it, losing the end of one and the start of the next could join the remains.
-    const messageId = kind === ITEM ? ++this.#cutItems : id
+    const messageId = kind === ITEM ? ++this.#fragmentedItems : id
     for (let offset = 0; offset < body.length; offset += capacity) {
       const chunk = body.subarray(offset, offset + capacity)
       const frame = this.#frameFor(ENTRY_BYTES + chunk.length, capacity + HEADER_BYTES + ENTRY_BYTES)

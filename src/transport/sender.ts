@@ -214,11 +214,11 @@ export class Sender {
     if (first.bytes + second.bytes > bytesMax) return
     raft.outbox.take(first)
     requests.outbox.take(second)
-    this.#head(raft, first.values, raft.pay(first))
-    this.#head(requests, second.values, requests.pay(second))
+    this.#fillHeader(raft, first.values, raft.pay(first))
+    this.#fillHeader(requests, second.values, requests.pay(second))
     const bytes = this.#writer.writeBoth(first.values, second.values)
-    if (this.#leave(raft, bytes)) this.#counters.framesSent++
-    else for (const frame of [first, second]) this.#lose(frame)
+    if (this.#publishBytes(raft, bytes)) this.#counters.framesSent++
+    else for (const frame of [first, second]) this.#dropUnpublished(frame)
     raft.outbox.recycle(first)
     requests.outbox.recycle(second)
   }
@@ -264,12 +264,12 @@ export class Sender {
 
   #send(stream: Stream, frame: OutgoingFrame): void {
     stream.outbox.take(frame)
-    if (!this.#publish(stream, frame.values, stream.pay(frame))) this.#lose(frame)
+    if (!this.#publish(stream, frame.values, stream.pay(frame))) this.#dropUnpublished(frame)
     stream.outbox.recycle(frame)
   }
 
   /** Handles a failed publish: the connection just closed, or the broker's payload limit shrank. */
-  #lose(frame: OutgoingFrame): void {
+  #dropUnpublished(frame: OutgoingFrame): void {
     const failed: number[] = []
     filterFrame(frame, (kind, id) => this.#keeps(kind, id, false, false, failed))
     for (const id of failed) this.#pending.settle(id, 'not-sent')
@@ -285,18 +285,18 @@ export class Sender {
   }
 
   #publish(stream: Stream, values: unknown[], sent: number): boolean {
-    this.#head(stream, values, sent)
-    return this.#leave(stream, this.#writer.write(values))
+    this.#fillHeader(stream, values, sent)
+    return this.#publishBytes(stream, this.#writer.write(values))
   }
 
   /** Fills in the per-stream header fields. */
-  #head(stream: Stream, values: unknown[], sent: number): void {
+  #fillHeader(stream: Stream, values: unknown[], sent: number): void {
     values[4] = stream.peer.session
     values[5] = sent
     values[6] = stream.nextGrant(this.#peers.windowBytes(stream.channel))
   }
 
-  #leave(stream: Stream, bytes: Uint8Array): boolean {
+  #publishBytes(stream: Stream, bytes: Uint8Array): boolean {
     if (!this.#wire(stream.channel).publish(stream.subject, bytes)) return false
     this.#counters.framesSent++
     this.#counters.bytesSent += bytes.length
