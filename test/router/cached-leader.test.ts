@@ -4,11 +4,13 @@ import { test } from 'node:test'
 import type { ShardMap } from '../../shard-map/index.ts'
 import { answer, makeRouter, twoShards } from './answering.ts'
 
-const CURRENT = { ...twoShards(), version: 2 }
-const LEADERS = Object.fromEntries(CURRENT.shards.map(({ id }) => [id, 's1']))
-const OUTDATED_STORES = {
-  'the leader': [],
-  "the leader's incarnation": CURRENT.stores.map((store) => ({ ...store, incarnation: '' })),
+const INITIAL = twoShards()
+const LEADER = { id: 's2', address: '', labels: {}, incarnation: 'y', version: '1', state: 'up' } as const
+const CURRENT = { ...INITIAL, version: 2, stores: [...INITIAL.stores, LEADER] }
+const LEADERS = Object.fromEntries(CURRENT.shards.map(({ id }) => [id, LEADER.id]))
+const OUTDATED_STORES: Record<string, ShardMap['stores']> = {
+  'the leader': INITIAL.stores,
+  "the leader's incarnation": [...INITIAL.stores, { ...LEADER, incarnation: '', state: 'registered' }],
 }
 
 /** A router that cached `map` a second ago. The stores return `served.map` from then on. */
@@ -27,7 +29,7 @@ async function routerWith(map: ShardMap, leaders = LEADERS) {
 
 for (const [missing, stores] of Object.entries(OUTDATED_STORES)) {
   test(`a map without ${missing} is refreshed at a limited rate until it is complete`, async () => {
-    const { router, clock, served } = await routerWith({ ...CURRENT, version: 1, stores })
+    const { router, clock, served } = await routerWith({ ...INITIAL, stores })
     for (let lookup = 0; lookup < 10; lookup++) {
       assert.equal(router.cachedLeader('k'), undefined)
       clock.advance(5)
@@ -38,7 +40,7 @@ for (const [missing, stores] of Object.entries(OUTDATED_STORES)) {
     clock.advance(1_000)
     assert.equal(router.cachedLeader('k'), undefined)
     clock.advance(1_000)
-    assert.deepEqual(router.cachedLeader('k')?.leader, CURRENT.stores[0])
+    assert.deepEqual(router.cachedLeader('k')?.leader, LEADER)
     assert.equal(served.fetches, 2)
   })
 }
