@@ -254,7 +254,7 @@ export interface DataStore {
   scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
   /**
    * Corrects the sampled number of keys in `part` of a range with the last count of `scanSize`. The result is exact if
-   * that count is of this version. It reads a few MiB at each end of the part.
+   * that count is of this version. It usually reads a few MiB at each end of the part.
    */
   correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Omit<RangeSize, 'isSettled'>): Promise<number>
   /** Compacts ranges in the background if the engine has too much garbage. Call it about once per second. */

@@ -98,15 +98,16 @@ export class SizeScanner {
     const pass = this.#passes.get(range.start)
     const count = pass?.end === range.end ? pass?.last : undefined
     if (count === undefined) return sample.keys
-    const countBelow = async (end: DataKey | undefined): Promise<Count> => {
+    const countBelow = async (end: DataKey | undefined): Promise<Count | undefined> => {
       if (end === undefined || end === range.end) return count
       const position = { ...(count.checkpoints.findLast(({ next }) => next <= end) ?? begin(range, version)) }
-      // The limit matters only if the range has grown since the count.
-      for (let read = 0; read < CHECKPOINT_READS_MAX && position.next < end; read++)
-        if (await this.#walk(position, end)) break
-      return position
+      for (let read = 0; read < CHECKPOINT_READS_MAX; read++)
+        if (position.next >= end || (await this.#walk(position, end))) return position
+      // The range has grown since the count.
+      return undefined
     }
     const [low, high] = [await countBelow(part.start), await countBelow(part.end)]
+    if (low === undefined || high === undefined) return sample.keys
     const counted = { keys: Math.max(0, high.keys - low.keys), bytes: high.bytes - low.bytes }
     return count.asOf === version ? counted.keys : combinedKeys(counted, sample)
   }
