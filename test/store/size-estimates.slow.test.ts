@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { fnv1a } from '../../src/base/index.ts'
+import { fnv1a, LIMITS } from '../../src/base/index.ts'
 import { encodeRecord } from '../../src/machine/kv/record.ts'
 import { TombstoneDetector } from '../../src/storage/engines/tombstone-detector.ts'
 import type { DataStore } from '../../src/storage/index.ts'
@@ -139,6 +139,18 @@ for (const engine of engines.filter(({ missing, name }) => missing === undefined
     await apply(store, deletions)
     for (let version = 3; version < 130; version++) await store.scanSize(SHARD, version, 8_000)
     assertNear(await keysAt(130), { shard: 6_851, prefix: 5_450 })
+  })
+
+  test(`a partial count is exact with the longest keys, and a grown range uses its sample (${engine.name})`, async (t) => {
+    const longKeys = (prefix: string, count: number): Write[] =>
+      run(prefix, count, () => random(20_000)).map(([key, value]) => [key.padEnd(LIMITS.keyBytesMax, 'k'), value])
+    const store = await load(t, engine, longKeys('m/', 2_000))
+    for (let scans = 0; !(await store.scanSize(SHARD, 1, 8_000)).isSettled; scans++) assert.ok(scans < 130)
+    const keysBelow = (end: string) => store.correctedKeys(SHARD, 1, { start: SHARD.start, end }, { keys: 7, bytes: 7 })
+    for (const keys of [1, 700, 1_350, 1_999]) assert.equal(await keysBelow(`t/m/${100_000 + keys}`), keys)
+
+    await apply(store, longKeys('a/', 2_500))
+    assert.equal(await keysBelow('t/b'), 7)
   })
 
   for (const [name, layout] of Object.entries(LAYOUTS)) {
