@@ -110,14 +110,14 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     }
     const snapshot = this.#snapshot
     if (snapshot === undefined) return client
-    this.#keep(snapshot)
+    this.#scheduleTouch(snapshot)
     return snapshot
   }
 
-  #keep(snapshot: Snapshot): void {
+  #scheduleTouch(snapshot: Snapshot): void {
     this.#touching = systemClock.after(TOUCH_MS, () => {
       void touch(snapshot)
-      this.#keep(snapshot)
+      this.#scheduleTouch(snapshot)
     })
   }
 

@@ -47,7 +47,7 @@ class Growth {
   }
 
   check(): Verdict | undefined {
-    const ambiguous = this.#findAuthors()
+    const ambiguous = this.#indexAppends()
     if (ambiguous !== undefined) return undecided(ambiguous)
     for (const [index, { outcome }] of this.#history.entries()) if (outcome === 'committed') this.#committed.add(index)
     // A read can prove that another transaction committed, which extends this iteration.
@@ -59,7 +59,7 @@ class Growth {
     return this.#findHalves()
   }
 
-  #findAuthors(): string | undefined {
+  #indexAppends(): string | undefined {
     const keys = new Set<string>()
     for (const [index, { steps }] of this.#history.entries()) {
       for (const step of steps) {
