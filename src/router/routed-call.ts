@@ -238,7 +238,8 @@ export class RoutedCall implements CallAccount {
         return
       }
       this.#isSettled = true
-      if ('timing' in reply) this.timing = reply.timing
+      // The executor reports no timing, so its whole round trip counts as the commit.
+      this.timing = 'timing' in reply ? reply.timing : { raftMs: this.#context.clock.nowMs() - this.sentMs, applyMs: 0 }
       this.#signal?.removeEventListener('abort', this.#abort)
       if (this.#target.anyReplica || this.#target.store !== undefined) {
         this.#done(reply, shard, store)

@@ -190,3 +190,27 @@ testCluster('samples a burst of slow requests and counts the rest', async (membe
   assert.equal(requests.length + untold, 61)
   assert.ok(requests.length < 61)
 })
+
+testCluster('attributes slow transactions, locks and queue operations to the store', async (members) => {
+  const [member] = members as [Member]
+  const post = async (route: string, body: object): Promise<void> => {
+    const request = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
+    const response = await member.gateway.fetch(new Request(`http://localhost${route}`, request))
+    assert.equal(response.status, 200, await response.text())
+  }
+  // The first operation waits until the new cluster has raised its format.
+  await post('/queues/push', { queue: 'first', value: 'x' })
+  const bodies = {
+    '/txn': { then: [{ op: 'put', key: 'a', value: 'x' }] },
+    '/locks/acquire': { key: 'lock', ttl: 10 },
+    '/queues/push': { queue: 'jobs', value: 'x' },
+  }
+  for (const { log } of members) log.delayMs = 300
+  for (const [route, body] of Object.entries(bodies)) {
+    await post(route, body)
+    const [slow] = (await askSlow(member, '?limit=1')).requests
+    assert.equal(slow?.route, route)
+    assert.match(slow.sentence, route === '/txn' ? /log write on store/ : /commit in shard/)
+  }
+  await Promise.all(members.map(close))
+})

@@ -1,4 +1,5 @@
 /** Runs a lock or queue request. For a caller that does not repeat its own polls, the gateway does that. */
+
 import type { Key } from '../../../../shard-map/index.ts'
 import { LIMITS } from '../../../base/index.ts'
 import {
@@ -13,6 +14,7 @@ import {
   type WaitingName,
 } from '../../../protocol/coordination/index.ts'
 import { draining, FlotillaError, invalidField, OPERATION_FIELDS } from '../../../protocol/index.ts'
+import type { CallOptions } from '../../../router/index.ts'
 import { pause } from '../../delays.ts'
 import { bodyFields, type Fields } from '../../encoding/document.ts'
 import { boundField, keyField, valueBytes } from '../../encoding/values.ts'
@@ -45,6 +47,7 @@ export async function runOperation(exchange: Exchange, name: OperationName, know
         idempotencyKey,
         timeoutMs: exchange.remainingMs,
         trace: exchange.span?.context,
+        witness: exchange,
         signal: exchange.interruption,
         tokenName: exchange.grant?.name,
       })
@@ -114,18 +117,18 @@ async function wait(
   }
   try {
     if (values.request === undefined) return await pollForCaller(exchange, name, target, values, timeoutMs)
-    return await router.coordinate(name, target, values, {
-      timeoutMs,
-      signal,
-      tokenName,
-      trace: exchange.span?.context,
-    })
+    return await router.coordinate(name, target, values, pollOptions(exchange, timeoutMs))
   } catch (error) {
     // Any grant is being undone, so the caller can try another gateway.
     throw signal.aborted && isDraining() ? new FlotillaError(draining()) : error
   } finally {
     if (waits.delete(exchange)) shares.waits.add(tokenName, -1)
   }
+}
+
+function pollOptions(exchange: Exchange, timeoutMs: number): CallOptions {
+  const { signal, grant, span } = exchange
+  return { timeoutMs, signal, tokenName: grant?.name, trace: span?.context, witness: exchange }
 }
 
 async function pollForCaller(
@@ -136,7 +139,6 @@ async function pollForCaller(
   timeoutMs: number,
 ): Promise<object> {
   const { router, clock, random } = exchange.services
-  const { signal, startedMs } = exchange
   const request = Array.from({ length: 3 }, () => random.below(2 ** 32).toString(36)).join('-')
   try {
     const { result, leaseStartMs } = await longPoll({
@@ -145,15 +147,10 @@ async function pollForCaller(
       nowMs: () => clock.nowMs(),
       pause: (delayMs) => pause(clock, delayMs),
       send: (poll, limitMs) =>
-        router.coordinate(
-          name,
-          target,
-          { ...values, ...poll, request },
-          { timeoutMs: limitMs, signal, tokenName: exchange.grant?.name, trace: exchange.span?.context },
-        ),
+        router.coordinate(name, target, { ...values, ...poll, request }, pollOptions(exchange, limitMs)),
     })
     if (exchange.isAbandoned) throw rejection('CLOSED', 'the client closed the connection')
-    return { ...result, waited: Math.floor(leaseStartMs - startedMs) }
+    return { ...result, waited: Math.floor(leaseStartMs - exchange.startedMs) }
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'PRECONDITION_FAILED')) {
       // If this fails too, the grant expires.

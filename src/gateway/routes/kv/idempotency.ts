@@ -26,7 +26,7 @@ export async function claimAttempt(exchange: Exchange, id: string, key: string):
   const { router, random } = exchange.services
   const unusedKey = `${key.slice(0, LIMITS.keyBytesMax - id.length - 1)}\0${id}`
   const { remainingMs: timeoutMs, span, grant } = exchange
-  const options = { idempotencyKey: id, timeoutMs, trace: span?.context, tokenName: grant?.name }
+  const options = { idempotencyKey: id, timeoutMs, trace: span?.context, witness: exchange, tokenName: grant?.name }
   try {
     const { result } = await router.touch(
       unusedKey,

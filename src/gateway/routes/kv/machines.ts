@@ -77,6 +77,7 @@ async function execute(exchange: Exchange): Promise<void> {
       idempotencyKey: once,
       timeoutMs: exchange.remainingMs,
       trace: exchange.span?.context,
+      witness: exchange,
       signal: exchange.interruption,
       tokenName: exchange.grant?.name,
     },

@@ -157,7 +157,7 @@ async function countKeys(exchange: Exchange): Promise<void> {
   let next: Key | undefined = resume({ range, reverse: false, identity }, query).start
   let count = 0
   do {
-    const options = { timeoutMs: exchange.remainingMs, trace: exchange.span?.context, signal }
+    const options = { timeoutMs: exchange.remainingMs, trace: exchange.span?.context, witness: exchange, signal }
     const page = await exchange.services.router.count({ start: next, end: range.end, consistency }, options)
     count += page.count
     next = page.next

@@ -99,6 +99,7 @@ export async function runTransaction(exchange: Exchange): Promise<void> {
     tokenName: exchange.grant?.name,
     timeoutMs: exchange.remainingMs,
     trace: exchange.span?.context,
+    witness: exchange,
     signal: exchange.signal,
     memory: exchange.memory,
   })
