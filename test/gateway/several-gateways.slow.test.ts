@@ -186,6 +186,25 @@ testInVirtualTime('an idempotent write leaves an unresponsive gateway, but waits
   assert.deepEqual(asked.splice(0), ['one', 'two'])
 })
 
+testInVirtualTime('a put without an idempotency key waits for a briefly stalled gateway at any size', async () => {
+  for (const bytes of [1, 1024 * 1024]) {
+    const writes: string[] = []
+    let stall: Promise<void> | undefined
+    const wire = scriptedWire(async (url, init) => {
+      const isWrite = init.method === 'PUT'
+      if (isWrite) {
+        writes.push(new URL(url).host)
+        stall ??= new Promise((resolve) => setTimeout(resolve, 8_000))
+      }
+      if (url.startsWith('http://one/')) await Promise.race([stall, never(init)])
+      return new Response(null, { status: isWrite ? 204 : 200, headers: { 'flotilla-revision': '7' } })
+    })
+    const client = new HttpClient(['http://one', 'http://two'], { wire })
+    assert.deepEqual(await client.put('k', new Uint8Array(bytes), { timeout: 30_000 }), { revision: 7 })
+    assert.deepEqual(writes, ['one'])
+  }
+})
+
 testInVirtualTime('if no gateway responds, the outcome is none and the error names them all', async () => {
   const client = new HttpClient(['http://one', 'http://two'], { wire: scriptedWire((_, init) => never(init)) })
   const failure = { code: 'TIMEOUT', outcome: 'none', retryable: true }

@@ -14,7 +14,7 @@ import {
   verdictOf,
 } from '../transport/index.ts'
 import { Batcher, type Fallback } from './batcher.ts'
-import type { CallRequest } from './pending-call.ts'
+import { type CallRequest, isRetriedWrite } from './pending-call.ts'
 
 /** After this time the route is tried again, because the gateways may have been upgraded. */
 const UNBATCHED_MS = 30_000
@@ -115,8 +115,7 @@ export class CallSender {
     // Older gateways ignore the attempt id, and do not allow it in a CORS preflight.
     const { 'flotilla-attempt-id': _, ...portable } = call.headers ?? {}
     const headers = this.#transport.wire.isBrowser ? portable : call.headers
-    const abandonIf: HttpRequest['abandonIf'] =
-      portable['idempotency-key'] === undefined ? ['not-ready'] : ['not-ready', 'unresponsive']
+    const abandonIf: HttpRequest['abandonIf'] = isRetriedWrite(call) ? ['not-ready', 'unresponsive'] : ['not-ready']
     return sendWithBackoff(this.#timers, this.#transport.closed, { ...call, headers, abandonIf }, (request) =>
       call.isRenewal || call.isPoll ? this.#transport.sendNow(request) : this.#transport.send(request),
     )
@@ -128,7 +127,7 @@ function isLarge({ path, body }: CallRequest): boolean {
 }
 
 function withIdempotencyKey(request: CallRequest): CallRequest {
-  return { ...request, headers: { 'idempotency-key': randomName(), ...request.headers } }
+  return { ...request, hasImplicitKey: true, headers: { 'idempotency-key': randomName(), ...request.headers } }
 }
 
 function asBatch(request: CallRequest): CallRequest {

@@ -8,6 +8,8 @@ export interface CallRequest extends HttpRequest {
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined
+  /** The sender added the idempotency key because of proxies, so no caller retries an unknown outcome. */
+  readonly hasImplicitKey?: boolean | undefined
   /** The number of earlier attempts with an unknown outcome. */
   readonly lostAttempts?: number | undefined
 }
@@ -20,6 +22,10 @@ export interface CallRequest extends HttpRequest {
 export type LaneName = 'renewal' | 'release' | 'poll' | 'read' | 'keyed' | 'write' | 'bulk' | 'stalled'
 
 const LARGE_BYTES = 64 * 1024
+
+export function isRetriedWrite({ headers, hasImplicitKey }: CallRequest): boolean {
+  return headers?.['idempotency-key'] !== undefined && !hasImplicitKey
+}
 
 export class PendingCall {
   readonly request: CallRequest
@@ -44,8 +50,7 @@ export class PendingCall {
     this.request = request
     this.deadlineMs = nowMs + request.timeoutMs
     this.bytes = request.path.length + (request.body?.length ?? 0)
-    this.isRepeatable =
-      !request.isWrite || request.isPoll === true || request.headers?.['idempotency-key'] !== undefined
+    this.isRepeatable = !request.isWrite || request.isPoll === true || isRetriedWrite(request)
     this.interruptions = request.lostAttempts ?? 0
     this.resolve = resolve
     this.reject = reject
