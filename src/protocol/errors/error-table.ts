@@ -235,7 +235,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     5,
     'retry',
     'Overloaded',
-    'A queue or concurrency limit is full. The request was not started.',
+    'A queue or concurrency limit is full. The request had no effect, unless the outcome is `unknown`.',
     'Reduce concurrency and retry with backoff; `flotilla hot write` shows where the load is.',
   ),
   HEADERS_TOO_LARGE: meaning(
