@@ -80,6 +80,10 @@ test('concurrent creations all succeed, tokens expire, and no page shows a hash'
 test('an invalid field of a new token is rejected with its rule', async (t) => {
   const { send } = await start(t)
   for (const [field, value, rule] of [
+    ['rate', 1.5, /whole number of operations per second/],
+    ['expiresIn', '90d', /seconds from 1 to 1000000000/],
+    ['expiresIn', -1, /seconds from 1 to 1000000000/],
+    ['expiresIn', 1e18, /seconds from 1 to 1000000000/],
     ['name', '-a', /starting with a letter or digit/],
     ['role', 'root', /"read" or "write" or "admin"/],
     ['prefixes', [''], /1 to 4096 bytes/],

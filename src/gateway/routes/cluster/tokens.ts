@@ -35,8 +35,17 @@ const creation = z.strictObject({
     .min(1, 'omitted, or not empty')
     .max(100)
     .optional(),
-  rate: z.int().min(1).optional().describe('Operations per second on each gateway.'),
-  expiresIn: z.int().min(1).max(LIMITS.ttlSecondsMax).optional().describe('Seconds.'),
+  rate: z
+    .int('a whole number of operations per second, at least 1')
+    .min(1)
+    .optional()
+    .describe('Operations per second on each gateway.'),
+  expiresIn: z
+    .int(`a whole number of seconds from 1 to ${LIMITS.ttlSecondsMax}`)
+    .min(1)
+    .max(LIMITS.ttlSecondsMax)
+    .optional()
+    .describe('Seconds.'),
 })
 const token = z.object({
   name: z.string(),
