@@ -46,6 +46,17 @@ test('the phases sum to the total and describe the slowest shard call', () => {
   assert.deepEqual([inVain.parts, inVain.detours[0]?.tookMs], [{ receiveMs: 10, seekMs: 490 }, 480])
 })
 
+test('neither sequential calls nor unrecorded work are attributed to the client or the network', () => {
+  const pages = Array.from({ length: 10 }, (_, i) => {
+    const startedMs = 1_002 + 49 * i
+    return { ...CALL, startedMs, sentMs: startedMs, isRead: true, timing: { raftMs: 0, applyMs: i === 6 ? 46 : 40 } }
+  })
+  const { parts } = kept(pages)
+  assert.deepEqual(parts, { receiveMs: 2, travelMs: 3, applyMs: 46 })
+  assert.match(whereTimeWent({ tookMs: 500, calls: 10, parts, detours: [] }), /^10 shard requests took 500 ms/)
+  assert.match(whereTimeWent({ tookMs: 500, calls: 0, parts: kept([]).parts, detours: [] }), /no breakdown/)
+})
+
 test('keys are recorded only if enabled, in the usual JSON encoding', () => {
   assert.equal(kept([CALL]).key, undefined)
   assert.deepEqual(kept([CALL], true).key, { key: 'Yf8=', keyEncoding: 'base64' })

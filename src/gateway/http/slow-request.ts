@@ -67,7 +67,7 @@ export function slowRequestOf(ended: EndedRequest, status: number, tookMs: numbe
     calls: calls.length,
     ...(call?.shard === undefined ? {} : { shard: call.shard }),
     ...(call?.store === undefined ? {} : { servedBy: call.store }),
-    parts: withoutNothing(call === undefined ? { receiveMs: tookMs } : partsOf(call, startedMs, endedMs)),
+    parts: withoutNothing(call === undefined ? { receiveMs: tookMs } : partsOf(call, calls, startedMs, endedMs)),
     detours: (call?.detours ?? []).map((detour) => ({ ...detour, tookMs: rounded(detour.tookMs) })),
     ...(call?.timing === undefined || call.isRead ? {} : { written: call.timing }),
   }
@@ -83,11 +83,14 @@ function slowestCall(calls: readonly CallAccount[], endedMs: number): CallAccoun
   )
 }
 
-function partsOf({ startedMs, sentMs, timing, isRead }: CallAccount, fromMs: number, endedMs: number): SlowParts {
-  const receiveMs = startedMs - fromMs
+/** The time of the calls before and after `call` belongs to no phase. */
+function partsOf(call: CallAccount, calls: readonly CallAccount[], fromMs: number, endedMs: number): SlowParts {
+  const { startedMs, sentMs, timing, isRead } = call
+  const receiveMs = (calls[0] ?? call).startedMs - fromMs
   if (timing === undefined) return { receiveMs, seekMs: endedMs - startedMs }
   const { raftMs, applyMs } = timing
-  const travelMs = endedMs - sentMs - raftMs - applyMs
+  const servedMs = sentMs + raftMs + applyMs
+  const travelMs = (calls.find((next) => next !== call && next.startedMs >= servedMs)?.startedMs ?? endedMs) - servedMs
   const proof = isRead ? { confirmMs: raftMs } : { commitMs: raftMs }
   return { receiveMs, seekMs: sentMs - startedMs, travelMs, ...proof, applyMs }
 }

@@ -7,6 +7,7 @@ type SlowFacts = Pick<SlowRequestDocument, 'tookMs' | 'shard' | 'servedBy' | 'ca
 
 export function whereTimeWent(facts: SlowFacts): string {
   const { parts, tookMs, calls } = facts
+  if (calls === 0) return `${seconds(tookMs)}: receiving the request, or work that has no breakdown.`
   const [name, ms] = Object.entries(parts).reduce<readonly [string, number]>(
     (longest, part) => (part[1] > longest[1] ? part : longest),
     ['', 0],

@@ -60,6 +60,6 @@ async function ingest(exchange: Exchange): Promise<void> {
   countOperations(exchange, puts.length)
   exchange.mayHaveWritten = true
   const { remainingMs: timeoutMs, signal, services } = exchange
-  await services.router.ingest(puts, { timeoutMs, signal, tokenName: exchange.grant?.name })
+  await services.router.ingest(puts, { timeoutMs, signal, witness: exchange, tokenName: exchange.grant?.name })
   exchange.sendJson(200, { keys: puts.length })
 }
