@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import { transform } from 'esbuild'
 import { AREA_TESTS, MUTANTS, type Mutant, placesOf, plant } from '../../tools/dev/mutants/index.ts'
 import { ROOT } from '../support/places.ts'
 
@@ -25,10 +26,12 @@ test('every area has enough mutants, and their ids are unique', () => {
 })
 
 for (const mutant of MUTANTS) {
-  test(`mutant: ${mutant.id}`, () => {
+  test(`mutant: ${mutant.id}`, async () => {
     const source = sourceOf(mutant)
     assert.equal(placesOf(mutant, source), 1, `its text occurs ${placesOf(mutant, source)} times in ${mutant.file}`)
     assert.notEqual(plant(mutant, source), source)
+    // Rejects a replacement that uses a private member which no longer exists.
+    await transform(plant(mutant, source), { loader: 'ts' })
     assert(mutant.breaks.length > 10, 'it says what it breaks')
   })
 }

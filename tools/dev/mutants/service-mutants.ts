@@ -88,7 +88,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     file: 'src/store/turn/loop.ts',
     before:
       '        this.#stopped = true\n        this.#ticker.stop()\n        this.#hooks.logFailed(error)\n        return',
-    after: "        this.#logger.log('error', error.message, {})",
+    after: "        this.#options.logger.log('error', error.message, {})",
     breaks: 'a store whose log failed acknowledges nothing and stops',
   },
   {
