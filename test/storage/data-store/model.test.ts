@@ -8,6 +8,7 @@ import fc from 'fast-check'
 import { METADATA_INTENT, metadataRowOf } from '../../../src/base/index.ts'
 import { belongsTo, metadataRowsOf, USER_KEYS_END } from '../../../src/storage/data-keys.ts'
 import { type DataStore, MemoryDisk, openDataStore, type ScanOptions } from '../../../src/storage/index.ts'
+import { Overlay } from '../../../src/storage/overlay/overlay.ts'
 import { OverlayKeys } from '../../../src/storage/overlay/overlay-keys.ts'
 import { scaled } from '../../support/scale.ts'
 import { testClock } from './clock.ts'
@@ -321,4 +322,16 @@ test('an intent that is frozen but not yet flushed stays deleted', async () => {
   await Promise.all(steps.map((kind) => pair.apply({ kind, key, size: 1 })))
   await pair.commit()
   assert.deepEqual(await pair.store.getMany([key]), [undefined])
+})
+
+test('the tombstone of a frozen intent is kept before the flush has reached that intent', () => {
+  const [key = ''] = STAGED_ROWS
+  const overlay = new Overlay(() => true)
+  overlay.put(1, key, bytes('first'))
+  overlay.setState(1, bytes('state'))
+  overlay.freeze()
+  overlay.put(1, key, bytes('second'))
+  overlay.delete(1, key)
+  overlay.setState(1, bytes('state'))
+  assert.equal(overlay.pending(key), null)
 })
