@@ -2,6 +2,7 @@
  * Takes new connections before Node's HTTP server does. That server makes two streams, a timer and a dozen events for
  * each request, which costs more than a read of a key. Requests on this path become the same exchanges, with the same
  * admission and handlers; whatever is not ordinary goes to Node (`fast-connection.ts`).
+ * With Node's parser instead, unbatched gets reach 0.81 times the rate and puts 0.84 (`bench run`, two cores, Node 20).
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
