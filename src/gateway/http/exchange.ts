@@ -156,6 +156,8 @@ export class Exchange implements BodySink, CallWitness {
 
   /** Called by the router for each shard call. */
   sent(call: CallAccount): void {
+    // A wait is not timed, and may poll for an hour.
+    if (this.#waitBeganMs !== undefined) return
     if (this.#call === undefined) this.#call = call
     else if (this.#moreCalls === undefined) this.#moreCalls = [call]
     else if (this.#moreCalls.length < CALLS_MAX) this.#moreCalls.push(call)
