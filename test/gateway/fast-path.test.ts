@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { Agent, createServer, get } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
@@ -84,6 +85,9 @@ const ORDINARY = [
   request('POST /kv/a', '{"value":"v"}'),
   request('POST /batch', '{"ops":[{"op":"get","key":"a"}]}'),
   request('POST /txn', '{"then":[{"op":"put","key":"a","value":"w"}]}'),
+  request('GET /kv?prefix=a&limit=1'),
+  request('GET /kv?start=a+b&count=true'),
+  request('GET /kv?prefix=%zz'),
   request('GET /kv/%zz'),
   request('GET /kv/large'),
   request('DELETE /kv/a'),
@@ -124,6 +128,27 @@ for (const isTls of [false, true]) {
     }
   })
 }
+
+test('a streamed scan stays on the fast path, and its connection serves the next request', async (t) => {
+  const atNode = countAtNode(t)
+  const [h] = await open(t)
+  const keys = Array.from({ length: 2_500 }, (_, i) => `k${1_000 + i}`)
+  for (const key of keys) h.router.records.set(key, { value: Buffer.alloc(500, key), revision: 1 })
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  t.after(() => agent.destroy())
+  const options = { host: '127.0.0.1', port: h.gateway.port, agent, headers: { accept: 'application/x-ndjson' } }
+  for (const [i, prefix] of ['k', 'absent', 'k12'].entries()) {
+    const scan = get({ ...options, path: `/kv?prefix=${prefix}` })
+    const [response] = await once(scan, 'response')
+    const lines = (await textOf(response)).split('\n').slice(0, -1)
+    assert.deepEqual(
+      lines.map((line) => JSON.parse(line).value),
+      keys.filter((key) => key.startsWith(prefix)).map((key) => key.repeat(100)),
+    )
+    assert.equal(scan.reusedSocket, i > 0)
+  }
+  assert.equal(atNode(), 0)
+})
 
 test('a request is served once wherever it is split', async (t) => {
   const [h] = await open(t)

@@ -17,7 +17,7 @@ export function isHotRoute(method: string | undefined, url: string): boolean {
 
 export function isDataRoute(method: string | undefined, url: string): boolean {
   if (url.startsWith('/kv/') || url.startsWith('/kv64/')) return KEY_METHODS.includes(method)
-  if (method !== 'POST') return false
+  if (method !== 'POST') return url.startsWith('/kv?') && (method === 'GET' || method === 'DELETE')
   if (url === '/batch' || url === '/txn' || /^\/machines\/[^/?]+\//.test(url)) return true
   return url.startsWith('/') && isOperationName(url.slice(1))
 }
@@ -37,7 +37,7 @@ export class HotRoutes {
     this.#postRoutes = new Map(routes.filter(({ method }) => method === 'POST').map((route) => [route.path, route]))
   }
 
-  /** The request must satisfy `isHotRoute`, or read or delete a range. */
+  /** The request must satisfy `isHotRoute`. */
   run(exchange: Exchange): void {
     try {
       for (const step of this.#middleware.beforeRouting) if (!step(exchange)) return

@@ -15,7 +15,7 @@ const HEAD_BYTES_MAX = 2 * 1024
 
 /** Only requests that satisfy `isHotRoute`, and only RFC 3986 characters. */
 const REQUEST_LINE =
-  /(?:(?:(?:GET|PUT|POST|DELETE|HEAD) \/kv(?:64)?|POST \/machines\/[\w.-]+)\/[\w\-.~%!$&'()*+,;=:@/?]*|POST \/(?:batch|txn|calls)) HTTP\/1\.1\r\n/y
+  /(?:(?:(?:GET|PUT|POST|DELETE|HEAD) \/kv(?:64)?\/|GET \/kv\?|POST \/machines\/[\w.-]+\/)[\w\-.~%!$&'()*+,;=:@/?]*|POST \/(?:batch|txn|calls)) HTTP\/1\.1\r\n/y
 const VERSION_CHARS = ' HTTP/1.1\r\n'.length
 const FIELD = /^([A-Za-z][A-Za-z0-9-]*): ([!-~](?:[ -~]*[!-~])?)$/
 const LENGTH = /^(?:0|[1-9][0-9]{0,8})$/

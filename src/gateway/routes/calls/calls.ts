@@ -114,7 +114,7 @@ function unmetRequirement(call: unknown): string | undefined {
   const [method, path, timeoutMs, headers, body, flags] = call
   // A range has two bounds and a cursor, each with up to three characters per byte.
   const isPath = typeof path === 'string' && path.length <= 2 * LIMITS.httpHeadBytesMax && PATH.test(path)
-  if (!isPath || !(isDataRoute(method, path) || (path.startsWith('/kv?') && (method === 'GET' || method === 'DELETE'))))
+  if (!isPath || !isDataRoute(method, path))
     return 'have the method and the percent-encoded path of a key, range, batch, transaction, machine, lock or queue route'
   if (!isDuration(timeoutMs, 1)) return `have a timeout from 1 to ${LIMITS.requestTimeoutMsMax} milliseconds`
   if (headers !== null && !areCallHeaders(headers)) return `have only these text headers: ${CALL_HEADERS.join(', ')}`
