@@ -473,13 +473,14 @@ export class DataRouter implements StoreRouter {
 
   #served(call: RoutedCall, reply: Reply, shard: Shard, leader: StoreId | undefined): Served {
     if (reply.kind !== 'write' && reply.kind !== 'get') assert(false, `${reply.kind} has no timing`)
+    const { raftMs, applyMs } = reply.timing
     return {
       shard: shard.id,
       epoch: reply.epoch,
       leader: leader ?? this.#context.view.leaderOf(shard.id),
-      routeMs: Math.max(0, this.#context.clock.nowMs() - call.startedMs - reply.timing.raftMs - reply.timing.applyMs),
-      raftMs: reply.timing.raftMs,
-      applyMs: reply.timing.applyMs,
+      routeMs: Math.max(0, this.#context.clock.nowMs() - call.account.startedMs - raftMs - applyMs),
+      raftMs,
+      applyMs,
     }
   }
 }

@@ -1,4 +1,4 @@
-import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../shard-map/index.ts'
+import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../shard-map/index.ts'
 import { type CancelSignal, LIMITS } from '../base/index.ts'
 import {
   type ErrorValue,
@@ -7,7 +7,6 @@ import {
   memoryExhausted,
   type Reply,
   type Request,
-  type RequestTiming,
 } from '../protocol/index.ts'
 import type { RequestFailure } from '../transport/index.ts'
 import { Backpressure, tryReserveReply } from './backpressure.ts'
@@ -55,7 +54,7 @@ export interface CallTarget {
   readonly hasFallback?: boolean
 }
 
-export class RoutedCall implements CallAccount {
+export class RoutedCall {
   readonly #context: RoutingContext
   readonly #target: CallTarget
   readonly #done: (response: Reply, shard: Shard, store: StoreId) => void
@@ -64,7 +63,8 @@ export class RoutedCall implements CallAccount {
   readonly #signal: CancelSignal | undefined
   readonly #options: CallOptions
   #backpressure: Backpressure | undefined
-  readonly startedMs: number
+  /** Separate from the call, so that a witness retains neither the request nor its reply. */
+  readonly account: { -readonly [Field in keyof CallAccount]: CallAccount[Field] }
   /** The rotation offset, which spreads stale reads over all replicas. */
   readonly #replicaRotation: number
   #attempts = 0
@@ -73,13 +73,7 @@ export class RoutedCall implements CallAccount {
   /** The leader hint from the last rejection. */
   #leaderHint: StoreId | undefined
   #isSettled = false
-  /** The router time at which the last attempt was sent. */
-  sentMs = 0
   #attemptMs = ATTEMPT_MS
-  shard: ShardId | undefined = undefined
-  store: StoreId | undefined = undefined
-  timing: RequestTiming | undefined = undefined
-  detours: readonly Detour[] = NONE
 
   constructor(
     context: RoutingContext,
@@ -93,17 +87,15 @@ export class RoutedCall implements CallAccount {
     this.#done = done
     this.#failed = failed
     this.#replicaRotation = context.stats.calls++
-    this.startedMs = context.clock.nowMs()
+    const startedMs = context.clock.nowMs()
+    const { isRead } = target
+    this.account = { startedMs, sentMs: 0, shard: undefined, store: undefined, isRead, detours: NONE }
     this.#deadlineMs =
-      this.startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
+      startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
     this.#signal = options.signal
     this.#options = options
     if (options.signal !== undefined) options.signal.addEventListener('abort', this.#abort)
-    options.witness?.sent(this)
-  }
-
-  get isRead(): boolean {
-    return this.#target.isRead
+    options.witness?.sent(this.account)
   }
 
   start(): void {
@@ -148,7 +140,7 @@ export class RoutedCall implements CallAccount {
       this.#onReply(unserved, shard, store)
       return
     }
-    this.sentMs = nowMs
+    this.account.sentMs = nowMs
     const isIdempotent = this.#target.isRead || this.#target.retry !== undefined
     if (this.#context.probes.mustWait(store, isIdempotent, nowMs)) {
       this.#probe(shard, store, remainingMs)
@@ -156,8 +148,8 @@ export class RoutedCall implements CallAccount {
     }
     this.#attempts++
     this.#context.stats.attempts++
-    this.shard = shard.id
-    this.store = store
+    this.account.shard = shard.id
+    this.account.store = store
     const timeoutMs = isIdempotent ? Math.min(remainingMs, this.#attemptMs) : remainingMs
     const done = (reply: Reply | RequestFailure): void => this.#admit(reply, shard, store)
     if (trace === undefined) channel.request(store, request, timeoutMs, done)
@@ -239,7 +231,8 @@ export class RoutedCall implements CallAccount {
       }
       this.#isSettled = true
       // The executor reports no timing, so its whole round trip counts as the commit.
-      this.timing = 'timing' in reply ? reply.timing : { raftMs: this.#context.clock.nowMs() - this.sentMs, applyMs: 0 }
+      this.account.timing =
+        'timing' in reply ? reply.timing : { raftMs: this.#context.clock.nowMs() - this.account.sentMs, applyMs: 0 }
       this.#signal?.removeEventListener('abort', this.#abort)
       if (this.#target.anyReplica || this.#target.store !== undefined) {
         this.#done(reply, shard, store)
@@ -259,8 +252,8 @@ export class RoutedCall implements CallAccount {
 
   #recordAttempt(store: StoreId, reply: RequestFailure | (Reply & { kind: 'error' })): void {
     const reason = typeof reply === 'string' ? reply : reply.error.code
-    const detour = { store, reason, tookMs: this.#context.clock.nowMs() - this.sentMs }
-    this.detours = [...this.detours.slice(1 - DETOURS_MAX), detour]
+    const detour = { store, reason, tookMs: this.#context.clock.nowMs() - this.account.sentMs }
+    this.account.detours = [...this.account.detours.slice(1 - DETOURS_MAX), detour]
   }
 
   #onFailure(failure: RequestFailure, shard: Shard, store: StoreId): void {
@@ -312,7 +305,7 @@ export class RoutedCall implements CallAccount {
 
   /** Doubles a timeout that has expired, or a slow shard would miss every attempt while the retries add to its load. */
   #extendAttempts(): void {
-    if (this.#context.clock.nowMs() - this.sentMs >= this.#attemptMs) this.#attemptMs *= 2
+    if (this.#context.clock.nowMs() - this.account.sentMs >= this.#attemptMs) this.#attemptMs *= 2
   }
 
   /** Handles a `late` result: either the router's time estimate was wrong, or the write was delayed for minutes. */
@@ -396,7 +389,7 @@ export class RoutedCall implements CallAccount {
   #stopsWaitingForFormat({ reason }: ErrorValue): boolean {
     if (reason !== 'format-pending') return reason === 'upgrade-required'
     if (this.#target.hasFallback === true) return true
-    return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.startedMs + this.#deadlineMs) / 2
+    return this.#context.clock.nowMs() + BACKOFF_MS_MAX >= (this.account.startedMs + this.#deadlineMs) / 2
   }
 
   #retryUnlessLeaderless(): void {

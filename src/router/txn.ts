@@ -39,8 +39,7 @@ export async function runTxn(
   let direct = directCommit(request)
   if (options.idempotencyKey !== undefined && (direct === undefined || hasElse)) throw notIdempotentError()
   for (let attempt = 1; ; attempt++) {
-    // A witness would retain the values that every failed attempt has read.
-    const left = attempt === 1 ? options : { ...until(context, options, deadlineMs), witness: undefined }
+    const left = attempt === 1 ? options : until(context, options, deadlineMs)
     try {
       if (direct !== undefined) {
         const response = await commitDirectly(router, direct, left)

@@ -70,7 +70,7 @@ export interface CallAccount {
   readonly store: StoreId | undefined
   readonly isRead: boolean
   /** The timing from a successful reply. */
-  readonly timing: RequestTiming | undefined
+  readonly timing?: RequestTiming | undefined
   /** The most recent failed attempts, oldest first. */
   readonly detours: readonly Detour[]
 }
