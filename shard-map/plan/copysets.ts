@@ -32,7 +32,7 @@ export function groupIntoCopysets(index: PlacementIndex): readonly Copyset[] {
     if ((seed.peers?.size ?? 0) > PEERS_MAX) continue
     const set = [seed]
     for (const peer of peersAmong(index, seed, free, PEERS_MAX).sort(byId)) {
-      const fits = set.every((member) => areClose(member, peer)) && sharingOf([...set, peer]) <= sharingMax
+      const fits = set.every((member) => shareManyShards(member, peer)) && sharingOf([...set, peer]) <= sharingMax
       if (fits && set.length < replicas) set.push(peer)
     }
     if (set.length === replicas) keep(set)
@@ -73,7 +73,7 @@ function peersAmong(
   return found
 }
 
-function areClose(a: IndexedStore, b: IndexedStore): boolean {
+function shareManyShards(a: IndexedStore, b: IndexedStore): boolean {
   return shared(a, b) > SHARED_MIN * Math.max(a.planned.replicas, b.planned.replicas)
 }
 

@@ -103,7 +103,7 @@ export async function runMigration(
       throw withResumeHint(error)
     })
     isUnfinished = !isStable
-    return resultOf(source, transfer, ownership, isStable)
+    return migrationResult(source, transfer, ownership, isStable)
   } finally {
     await ledger.close(isUnfinished)
   }
@@ -203,7 +203,7 @@ function withResumeHint(error: unknown): unknown {
   return new CliError(error.exitCode, error.code, error.message, [...error.next, next], error.hint)
 }
 
-function resultOf(
+function migrationResult(
   source: Source,
   { oversized }: Transfer,
   ownership: KeyOwnership,
