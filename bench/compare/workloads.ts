@@ -125,9 +125,9 @@ export const RATIO_RULES: readonly RatioRule[] = [
   { workload: 'http-put', metric: 'throughput', peer: 'etcd-json' },
   { workload: 'http-get', metric: 'throughput', peer: 'etcd-json' },
   { workload: 'client-put', metric: 'throughput', peer: 'etcd', goal: atLeast(5) },
-  { workload: 'client-get', metric: 'throughput', peer: 'etcd', goal: atLeast(8) },
+  { workload: 'client-get', metric: 'throughput', peer: 'etcd', goal: atLeast(10) },
   { workload: 'client-put-1', metric: 'throughput', peer: 'etcd', goal: atLeast(1) },
-  { workload: 'client-get-1', metric: 'throughput', peer: 'etcd', goal: atLeast(1.5) },
+  { workload: 'client-get-1', metric: 'throughput', peer: 'etcd', goal: atLeast(1.8) },
   { workload: 'cold-put', metric: 'throughput', peer: 'etcd', goal: atLeast(2) },
   { workload: 'cold-get', metric: 'throughput', peer: 'etcd', goal: atLeast(2.5) },
   ...WORKLOADS.flatMap(({ name, transaction }): RatioRule[] => {

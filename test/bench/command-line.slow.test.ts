@@ -237,7 +237,7 @@ test('the ordinary clients put, get and scan correctly, and are compared with th
   const { ratios } = JSON.parse(readFileSync(file, 'utf8'))
   assert.deepEqual(
     ratios.map(({ rule }: { rule: RatioRule }) => `${rule.workload} ${rule.goal?.value ?? '-'}`),
-    ['client-put 5', 'client-get 8', 'client-put-1 1', 'client-get-1 1.5', 'client-ycsb-e -'],
+    ['client-put 5', 'client-get 10', 'client-put-1 1', 'client-get-1 1.8', 'client-ycsb-e -'],
   )
 })
 
