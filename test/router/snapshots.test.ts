@@ -31,6 +31,14 @@ test('an older store is reported before any write barrier is set', async () => {
   assert.deepEqual(asked, ['pin'])
 })
 
+test('the id of a closed snapshot is reported as lost, as by any other router', async () => {
+  const { router, clock } = makeRouter((request) => (request.kind === 'pin' ? PINNED : DONE))
+  const snapshot = await answer(clock, router.snapshot(ALL))
+  assert.equal(await router.findSnapshot(snapshot.id), snapshot)
+  await snapshot.close()
+  await assert.rejects(router.findSnapshot(snapshot.id), { code: 'SNAPSHOT_LOST', outcome: 'none' })
+})
+
 test('if a barrier fails, the views are closed and the snapshot is tried five times', async () => {
   const asked: string[] = []
   const rests: number[] = []

@@ -39,7 +39,7 @@ function reasonOf(part: keyof SlowParts, { shard, servedBy, detours }: SlowFacts
     case 'commitMs':
       return `commit in ${its} (its leader, ${store}, reports no breakdown)`
     case 'confirmMs':
-      return `read confirmation on ${store} (slow followers or pending writes in ${its})`
+      return `read confirmation on ${store} (slow followers, pending writes or transaction locks in ${its})`
     case 'applyMs':
       return `reading or applying data of ${its} on ${store} (slow disk or apply backlog)`
     default:
@@ -51,7 +51,7 @@ const REASONS: Readonly<Record<string, string>> = {
   'no-answer': 'did not respond',
   'not-sent': 'was unreachable',
   NOT_LEADER: 'was not the leader',
-  NOT_READY: 'was not ready',
+  NOT_READY: 'was not ready or found a transaction lock',
   DRAINING: 'was stopping',
 }
 

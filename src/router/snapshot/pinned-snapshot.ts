@@ -174,8 +174,12 @@ export class PinnedSnapshot implements Snapshot {
     return { ...reply, next: reply.more ? `${reply.last}\0` : rangeEnd === end ? undefined : rangeEnd }
   }
 
+  get isClosed(): boolean {
+    return this.#lost?.code === 'CLOSED'
+  }
+
   async close(): Promise<void> {
-    if (this.#lost?.code === 'CLOSED') return
+    if (this.isClosed) return
     this.#lost = new FlotillaError(errorValue('CLOSED', 'the snapshot is closed', { retryable: false }))
     closeParts(this.#context, this.#parts)
   }

@@ -29,6 +29,7 @@ export class Snapshots {
 
   async find(id: string, options: CallOptions): Promise<Snapshot> {
     const known = this.#known.get(id)
+    if (known?.isClosed) throw new FlotillaError(errorValue('SNAPSHOT_LOST', 'the snapshot was closed'))
     if (known !== undefined) return this.#touch(known)
     const views = decodeSnapshotId(id)
     if (views === undefined) throw new FlotillaError(errorValue('INVALID_ARGUMENT', 'the snapshot id is invalid'))

@@ -92,7 +92,7 @@ export function rangeRoutes(): RouteDefinition[] {
         snapshotLost,
         {
           status: 200,
-          description: 'A page or a stream of lines; a failed stream ends with an error line',
+          description: 'A page or a stream of lines; a failed stream ends with an error line or is broken off',
           headers: ['Flotilla-Staleness-Ms', 'Flotilla-Warning'],
           content: [
             { type: JSON_TYPE, schema: z.union([schemas.page, schemas.countAnswer]) },
