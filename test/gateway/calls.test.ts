@@ -47,6 +47,13 @@ test('each call is authorised and counted as its own route', async (t) => {
   assert.deepEqual(h.router.calls, ['get'])
 })
 
+test('a call can delete a range', async (t) => {
+  const h = await startHarness(t)
+  for (const key of ['a1', 'a2', 'b']) await h.ask(`/kv/${key}`, { method: 'PUT', body: 'v' })
+  const response = await h.ask('/calls', post({ calls: [['DELETE', '/kv?prefix=a', 5000, null, null, 0]] }))
+  assert.deepEqual([statusesOf(response), [...h.router.records.keys()]], [[[0, 200]], ['b']])
+})
+
 test('results arrive as they complete, and only repeatable calls are interrupted', async (t) => {
   const h = await startHarness(t)
   stall(h, 'get')

@@ -1,6 +1,8 @@
 /** Pages, streams and deletes of key ranges. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { scaled } from '../support/scale.ts'
 import { FakeRouter, failure } from './fake-router.ts'
@@ -213,20 +215,43 @@ test('a stream that fails ends with an error line; one that fails before it bega
   assert.doesNotMatch(broken.text, /a bug/)
 })
 
-test('a stream applies backpressure and ends on disconnect', async (t) => {
-  const h = await startHarness(t)
-  for (let i = 0; i < 3000; i++)
-    h.router.records.set(`k${String(i).padStart(4, '0')}`, { value: Buffer.alloc(20_000), revision: i })
-  const socket = await h.connect()
-  socket.write('GET /kv HTTP/1.1\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n')
-  await new Promise((resolve) => socket.once('readable', resolve))
-  await new Promise((resolve) => setTimeout(resolve, 300))
-  assert.ok(h.router.calls.length < 3, 'the whole range was read although nobody took it')
-  assert.equal(h.gateway.inflight, 1)
-  socket.destroy()
-  while (h.gateway.inflight > 0) await new Promise((resolve) => setTimeout(resolve, 10))
-  assert.ok(h.router.calls.length < 3)
-})
+// A bare path goes to Hono, and an underscore in a header name to Node's parser.
+for (const [path, head] of [
+  ['Hono', 'GET /kv HTTP/1.1'],
+  ['the fast path', 'GET /kv?prefix=k HTTP/1.1'],
+  ["Node's parser", 'GET /kv?prefix=k HTTP/1.1\r\nX_a: 1'],
+]) {
+  const request = `${head}\r\nHost: x\r\nAccept: application/x-ndjson\r\n\r\n`
+
+  test(`through ${path}, a stream applies backpressure and ends on disconnect`, async (t) => {
+    const h = await startHarness(t)
+    for (let i = 0; i < 3000; i++)
+      h.router.records.set(`k${String(i).padStart(4, '0')}`, { value: Buffer.alloc(20_000, 'v'), revision: i })
+    const socket = await h.connect()
+    socket.write(request)
+    await once(socket, 'readable')
+    // A stream writes 64 KiB per turn, so these turns would suffice for the whole range.
+    for (let turn = 0; turn < 3_000; turn++) await nextTurn()
+    assert.ok(h.router.calls.length < 3, 'the whole range was read although nobody took it')
+    assert.equal(h.gateway.inflight, 1)
+    socket.destroy()
+    while (h.gateway.inflight > 0) await new Promise((resolve) => setTimeout(resolve, 10))
+    assert.ok(h.router.calls.length < 3)
+  })
+
+  test(`through ${path}, a stream sends its head before its first line`, async (t) => {
+    const h = await startHarness(t)
+    const socket = await h.connect()
+    t.after(() => socket.destroy())
+    const received = once(socket, 'data', { signal: AbortSignal.timeout(30_000) })
+    h.router.scan = async ({ start }) => {
+      if (start === 'k5') await received
+      return { items: [], next: start === 'k5' ? undefined : 'k5', stalenessMs: 0 }
+    }
+    socket.write(request)
+    assert.match(String(await received), /^HTTP\/1\.1 200 /)
+  })
+}
 
 test('DELETE /kv removes an explicit range', async (t) => {
   const h = await startHarness(t)

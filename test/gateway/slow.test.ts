@@ -1,6 +1,8 @@
 /** Slow request recording, latency breakdowns and summaries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { encodeBlock } from '../../src/chunks/binary-block.ts'
+import type { Exchange } from '../../src/gateway/http/exchange.ts'
 import { slowRequestOf } from '../../src/gateway/http/slow-request.ts'
 import { whereTimeWent } from '../../src/gateway/http/slow-summary.ts'
 import { parseTarget } from '../../src/gateway/http/target.ts'
@@ -103,6 +105,25 @@ test('records only data requests at or above the threshold', async (t) => {
     taken.map(({ method, route, status }) => [method, route, status]),
     [['GET', '/kv/{key}', 200]],
   )
+})
+
+test('the shard requests of locks and ingests are recorded, but not the polls of a wait', async (t) => {
+  const h = await startHarness(t)
+  const recorded: number[] = []
+  const send = async (...parameters: unknown[]): Promise<object> => {
+    const { witness } = parameters.at(-1) as { witness: Exchange }
+    witness.sent(CALL)
+    recorded.push(witness.calls.length)
+    return {}
+  }
+  Object.assign(h.router, { coordinate: send, ingest: send })
+  for (const wait of [0, 1_000]) {
+    const body = JSON.stringify({ key: 'a', ttl: 5, request: 'r', sequence: 1, wait })
+    const response = await h.ask('/locks/acquire', { method: 'POST', body })
+    assert.equal(response.status, 200, response.text)
+  }
+  await h.ask('/ingest', { method: 'POST', body: encodeBlock(new Uint8Array(0), false) })
+  assert.deepEqual(recorded, [1, 0, 1])
 })
 
 test('merges results from other stores in order and validates filters', async (t) => {

@@ -85,6 +85,7 @@ export class NodeAdapter implements ConnectionAdapter {
     if (isLast) headers.push('Connection', 'close')
     if (this.#builder !== undefined) return this.#builder.stream(headers)
     const outgoing = this.#outgoing.writeHead(200, headers)
+    outgoing.flushHeaders()
     return new DirectStream(outgoing, { write: (chunk) => outgoing.write(chunk), end: () => outgoing.end() })
   }
 

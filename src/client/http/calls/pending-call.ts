@@ -1,4 +1,5 @@
 /** The state of one call, from when it is queued until it has a response. */
+import { LIMITS } from '../../../base/index.ts'
 import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/index.ts'
 
 export interface CallRequest extends HttpRequest {
@@ -21,7 +22,7 @@ export interface CallRequest extends HttpRequest {
  */
 export type LaneName = 'renewal' | 'release' | 'poll' | 'read' | 'keyed' | 'write' | 'bulk' | 'stalled'
 
-const LARGE_BYTES = 64 * 1024
+const LARGE_BYTES = 4 * LIMITS.smallRequestBytes
 
 export function isRetriedWrite({ headers, hasImplicitKey }: CallRequest): boolean {
   return headers?.['idempotency-key'] !== undefined && !hasImplicitKey
