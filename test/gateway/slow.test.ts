@@ -85,6 +85,8 @@ test('each phase has a summary that names where the time went', () => {
     whereTimeWent({ ...facts, detours, parts: { seekMs: 900 } }),
     /^900 ms of 1\.2 s: .* \(s3 did not respond, s3 was not the leader, s3 returned OVERLOADED\)\.$/,
   )
+  const conflict = [{ store: 's3', reason: 'NOT_READY', tookMs: 9 }]
+  assert.match(whereTimeWent({ ...facts, detours: conflict, parts: { seekMs: 900 } }), /s3 .* transaction lock/)
   assert.match(whereTimeWent({ ...facts, calls: 40, parts: { commitMs: 30 } }), /40 shard requests/)
 })
 

@@ -57,7 +57,7 @@ const cursor: ParameterDefinition = {
 }
 const snapshotLost: ResponseDefinition = {
   status: 410,
-  description: 'The snapshot has expired: a store restarted, or it was idle for a minute',
+  description: 'The snapshot was closed or idle for a minute, or a store restarted',
 }
 
 export function rangeRoutes(): RouteDefinition[] {
