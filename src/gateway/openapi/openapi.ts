@@ -49,11 +49,11 @@ class SchemaCollection {
       $schema?: string
       id?: string
     }
-    for (const [name, definition] of Object.entries($defs)) this.schemas[name] = cleaned(definition)
+    for (const [name, definition] of Object.entries($defs)) this.schemas[name] = toOpenApiSchema(definition)
     const name = schema.meta()?.id
-    if (name === undefined) return cleaned(json)
+    if (name === undefined) return toOpenApiSchema(json)
     // A named schema is in `$defs` if it is referenced, and otherwise inline.
-    const own = name in $defs ? (this.schemas[name] as Json) : cleaned(json)
+    const own = name in $defs ? (this.schemas[name] as Json) : toOpenApiSchema(json)
     if (!byReference) return own
     this.schemas[name] = own
     return { $ref: `#/components/schemas/${name}` }
@@ -61,7 +61,7 @@ class SchemaCollection {
 }
 
 /** Rewrites references to `components` and drops `id`, which is not an OpenAPI keyword. */
-function cleaned(json: Json): Json {
+function toOpenApiSchema(json: Json): Json {
   return JSON.parse(JSON.stringify(json).replaceAll('"#/$defs/', '"#/components/schemas/'), (key, value: unknown) =>
     key === 'id' && typeof value === 'string' ? undefined : value,
   ) as Json
