@@ -182,8 +182,11 @@ export interface DataStore {
   getMany(keys: readonly DataKey[], bounds?: ReadBounds): Promise<(Uint8Array | undefined)[]>
   /** Returns one page, consistent at the time of the call, in ascending order (descending with `reverse`). */
   scan(options: ScanOptions): Promise<ScanPage>
-  /** Pins a range of user keys. The view retains its unflushed writes in memory, so flush first. */
-  pin(range: KeyRange): PinnedData
+  /**
+   * Pins a range of user keys with their metadata rows. If `spans` of it are given, only those may be read. The view
+   * retains its unflushed writes in memory, so flush first. Its reads fail if the disk cannot retain overwritten values.
+   */
+  pin(range: KeyRange, spans?: readonly KeyRange[]): PinnedData
   /**
    * Takes ownership of `value`, which the caller must not modify. A small slice of a large buffer is copied. Only one
    * group at a time may write a key. A record with an expiry time also gets its expiry index entry.

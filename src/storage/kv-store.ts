@@ -37,7 +37,7 @@ export interface EngineIterator {
   close(): Promise<void>
 }
 
-/** A point-in-time view. It prevents the engine from reclaiming old versions. */
+/** A point-in-time view. The values that are overwritten or deleted meanwhile stay on disk until it is closed. */
 export interface EngineSnapshot {
   /** Must not be called while an iterator is open, because one engine has only a single cursor. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
@@ -45,6 +45,9 @@ export interface EngineSnapshot {
   iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator
   close(): Promise<void>
 }
+
+/** A view for a few consecutive reads. Writes may wait until it is closed, which must happen exactly once. */
+export type BriefSnapshot = Omit<EngineSnapshot, 'iterate'>
 
 /** Buffers writes until `write` or `discard`, either of which releases the batch. */
 export interface EngineBatch {
@@ -67,7 +70,12 @@ export interface KvStore {
   readonly getSync: ((key: EngineKey) => Uint8Array | undefined) | undefined
   /** Iterates over a snapshot taken by this call. An iterator retains files, so long reads use `readPages`. */
   iterate(range: EngineRange, options: IterateOptions): EngineIterator
-  snapshot(): EngineSnapshot
+  /**
+   * Only keys within `ranges` may be read. On LevelDB's main thread, the keys of a batch whose `write` is pending may
+   * show either value, which can change between reads.
+   */
+  snapshot(ranges: readonly EngineRange[]): EngineSnapshot
+  briefSnapshot(): BriefSnapshot
   batch(): EngineBatch
   /** Estimates the bytes on disk in a range, excluding the memtable. */
   approximateBytes(range: EngineRange): Promise<number>

@@ -89,9 +89,14 @@ export function engineRange(range: KeyRange): EngineRange {
   return { start: engineKey(range.start), end: range.end === undefined ? USER_END : engineKey(range.end) }
 }
 
+/** Returns the engine ranges with the records and metadata rows of these user keys. */
+export function replicatedRangesOf(range: KeyRange): readonly EngineRange[] {
+  return [range, metadataRowsOf(range)].map(engineRange)
+}
+
 /** Returns the engine ranges with rows of these user keys. The last is the expiry index of all keys. */
 export function rangesOf(range: KeyRange): readonly EngineRange[] {
-  return [range, metadataRowsOf(range), EXPIRY_INDEX].map(engineRange)
+  return [...replicatedRangesOf(range), engineRange(EXPIRY_INDEX)]
 }
 
 /**

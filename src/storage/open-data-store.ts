@@ -79,6 +79,8 @@ interface EngineLocation {
   readonly isEmpty: () => Promise<boolean>
   /** Opens the raw adapter, without checksums, for recovery. */
   readonly open: () => Promise<KvStore>
+  /** Returns the opened engine, if it is LevelDB. */
+  readonly level?: () => LevelKvStore
   /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
   readonly planQuarantine: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
   /** See `EngineFiles`. Absent in memory, where creation is atomic. */
@@ -108,6 +110,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
   return new OverlayDataStore({
     ...recovered,
     damaged: [...recovered.damaged, ...known.map((group) => ({ group, reason: DAMAGED_BEFORE })), ...lost],
+    level: location.level?.(),
     scrubber: location.scrubber,
     corruption: location.corruption,
     staging: location.staging,
@@ -164,15 +167,21 @@ function locationOf(options: DataStoreOptions): EngineLocation {
       const files = new EngineFiles(engine.directory, database.directory)
       const { corruption } = files
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
+      let opened: LevelKvStore | undefined
+      const level = (): LevelKvStore => present(opened, 'the engine that was opened')
       const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
-        new WorkerRunner({ level: database, allowsUnchecksummed }, files.snapshots)
+        new WorkerRunner(level(), { level: database, allowsUnchecksummed }, files.snapshots)
       return {
         corruption,
         scrubber,
         staging: new FileStaging(files.snapshots),
         measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
         isEmpty: async () => !(await hasEngine(database.directory)),
-        open: () => files.open(() => LevelKvStore.open(database, scrubber.verifier)),
+        open: async () => {
+          opened = await files.open(() => LevelKvStore.open(database, scrubber.verifier))
+          return opened
+        },
+        level,
         planQuarantine: () => files.planQuarantine(),
         discardInterruptedCreation: () => files.discardInterruptedCreation(),
         runnerOn,

@@ -9,6 +9,7 @@ import type { DataKey, KeyRange, SpaceContext } from '../data-store.ts'
 import type { EngineKey, EngineRange, KvStore } from '../kv-store.ts'
 import { DATA_RANGE, engineRange, STATE_RANGE } from '../layout.ts'
 import type { CompactionBudget, Overlap, SizedRange } from './compaction-budget.ts'
+import type { LevelKvStore } from './level/index.ts'
 import { liveSlices, type RawReader, type Slice } from './live-slices.ts'
 import type { RangeCompactor } from './range-compactor.ts'
 import { SharedRange } from './shared-range.ts'
@@ -53,6 +54,8 @@ interface Part extends EngineRange {
 
 export interface SpaceReclaimerOptions {
   readonly kv: KvStore & RawReader
+  /** The same engine, if it is LevelDB. */
+  readonly level?: Pick<LevelKvStore, 'undoLog'> | undefined
   readonly clock: Clock
   readonly scanner: SizeScanner
   readonly compactor: RangeCompactor
@@ -132,7 +135,9 @@ export class SpaceReclaimer {
 
   /** Starts a survey and its compactions, if they are due. */
   reclaim(context: SpaceContext): Promise<void> | undefined {
-    const { clock, measureOverlap } = this.#options
+    const { clock, measureOverlap, level } = this.#options
+    // Snapshots may use the first half of the reserve. The rest is needed to free space.
+    if (level !== undefined) level.undoLog.freeBytesMin = (context.disk()?.reserveBytes ?? 0) / 2
     if (measureOverlap === undefined || this.#stopped) return undefined
     if (this.#round !== undefined || clock.nowMs() < this.#nextRoundMs) return undefined
     return this.#exclusively(context, () => this.#reclaim(context))
@@ -199,7 +204,8 @@ export class SpaceReclaimer {
       if (missingBytes === 0) await this.#recordCompacted(run, isPinned)
     }
     if (missingMax > 0) return `compaction needs another ${Math.ceil(missingMax / MiB)} MiB of free disk space`
-    return isPinned ? 'an open snapshot, a backup or a replica move may have retained deleted data' : undefined
+    const isRetained = isPinned || this.#options.level?.undoLog.hasSnapshots === true
+    return isRetained ? 'an open snapshot, a backup or a replica move may have retained deleted data' : undefined
   }
 
   #smallestStep(run: Run): Slice {

@@ -4,6 +4,7 @@
  */
 import { DataStoreError } from '../data-store.ts'
 import type {
+  BriefSnapshot,
   EngineBatch,
   EngineEntry,
   EngineIterator,
@@ -46,11 +47,18 @@ export class ChecksummedKvStore implements KvStore {
     return this.#kv.iterate(range, options)
   }
 
-  snapshot(): EngineSnapshot {
-    const snapshot = this.#kv.snapshot()
+  snapshot(ranges: readonly EngineRange[]): EngineSnapshot {
+    const snapshot = this.#kv.snapshot(ranges)
+    return { ...this.#verified(snapshot), iterate: (range, options) => this.#opened(snapshot.iterate(range, options)) }
+  }
+
+  briefSnapshot(): BriefSnapshot {
+    return this.#verified(this.#kv.briefSnapshot())
+  }
+
+  #verified(snapshot: BriefSnapshot): BriefSnapshot {
     return {
       getMany: async (keys) => this.#openAll(keys, await snapshot.getMany(keys)),
-      iterate: (range, options) => this.#opened(snapshot.iterate(range, options)),
       close: () => snapshot.close(),
     }
   }

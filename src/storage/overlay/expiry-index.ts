@@ -49,7 +49,7 @@ export class ExpiryIndex {
     this.#candidates = candidates
     try {
       const keys = entries.map((entry) => engineKey(readExpiryRowKey(entry).key))
-      const records = await getInSlices(this.#kv.snapshot(), keys, READ_BOUNDS)
+      const records = await getInSlices(this.#kv.briefSnapshot(), keys, READ_BOUNDS)
       const checked = entries.slice(0, records.length)
       const stale = checked.filter((entry, i) => candidates.has(entry) && isStale(entry, records[i]))
       if (stale.length > 0) {

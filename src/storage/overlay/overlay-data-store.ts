@@ -28,6 +28,7 @@ import {
 } from '../data-store.ts'
 import { CompactionBudget, type Overlap } from '../engines/compaction-budget.ts'
 import { engineError } from '../engines/engine-error.ts'
+import type { LevelKvStore } from '../engines/level/index.ts'
 import { RangeCompactor } from '../engines/range-compactor.ts'
 import { type Count, SizeScanner } from '../engines/size-scanner.ts'
 import { SpaceReclaimer } from '../engines/space-reclaimer.ts'
@@ -35,7 +36,7 @@ import { TombstoneDetector } from '../engines/tombstone-detector.ts'
 import type { ChecksummedKvStore } from '../integrity/checksummed-kv-store.ts'
 import { Losses } from '../integrity/losses.ts'
 import type { Scrubber } from '../integrity/scrubber.ts'
-import { engineKey, engineRange, METADATA_RANGE } from '../layout.ts'
+import { engineKey, engineRange, METADATA_RANGE, replicatedRangesOf } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { KeyCounts } from '../sampling/key-counts.ts'
 import { type Pause, SnapshotReceiver, type Staging } from '../snapshot/index.ts'
@@ -56,6 +57,8 @@ import { encodeStates, StoredGroups, type StoredGroupsParts } from './stored-gro
 export interface OverlayDataStoreParts extends StoredGroupsParts {
   /** The engine, with checksum verification. */
   readonly kv: ChecksummedKvStore
+  /** The same engine, if it is LevelDB. */
+  readonly level: LevelKvStore | undefined
   readonly scrubber: Scrubber
   readonly staging: Staging
   /** The first unused staging file number. */
@@ -171,7 +174,9 @@ export class OverlayDataStore implements DataStore {
     // A range that is being installed or destroyed changes without a flush.
     const isSteady = this.#busy.size === 0
     const keys = missing.map(engineKey)
-    const read = await (bounds === undefined ? this.#kv.getMany(keys) : getInSlices(this.#kv.snapshot(), keys, bounds))
+    const read = await (bounds === undefined
+      ? this.#kv.getMany(keys)
+      : getInSlices(this.#kv.briefSnapshot(), keys, bounds))
     // The keys that were not read must not appear to be absent.
     if (read.length < keys.length) values.length = positions[read.length] as number
     for (let i = 0; i < read.length; i++) {
@@ -193,15 +198,20 @@ export class OverlayDataStore implements DataStore {
     )
   }
 
-  pin(range: KeyRange): PinnedData {
+  pin(range: KeyRange, spans: readonly KeyRange[] = [range]): PinnedData {
     const slice = this.#overlay.copy(range)
-    const untrack = this.#compactor.trackSnapshot()
-    const view: PinnedView = new PinnedView(this.#kv.snapshot(), slice, () => {
+    const untrack = this.#trackSnapshot()
+    const view: PinnedView = new PinnedView(this.#kv.snapshot(spans.flatMap(replicatedRangesOf)), slice, () => {
       this.#views.delete(view)
       untrack()
     })
     this.#views.add(view)
     return view
+  }
+
+  /** Compactions need not wait for a snapshot of LevelDB, which keeps its old values outside the engine. */
+  #trackSnapshot(): () => void {
+    return this.#parts.level === undefined ? this.#compactor.trackSnapshot() : () => {}
   }
 
   put(group: GroupId, key: DataKey, value: Uint8Array): void {
@@ -399,11 +409,9 @@ export class OverlayDataStore implements DataStore {
 
   exportSnapshot(group: GroupId, range: KeyRange): SnapshotExport {
     this.#rejectBusy(group)
-    const ready = this.flush().then(() =>
-      this.#parts.scrubber.verify?.([range, metadataRowsOf(range)].map(engineRange)),
-    )
+    const ready = this.flush().then(() => this.#parts.scrubber.verify?.(replicatedRangesOf(range)))
     const source = this.#parts.runner.startExport(group, range, ready)
-    const untrack = this.#compactor.trackSnapshot()
+    const untrack = this.#trackSnapshot()
     return {
       state: source.state,
       next: () => source.next(),

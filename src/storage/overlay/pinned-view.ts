@@ -1,6 +1,6 @@
 /**
  * A point-in-time view: an engine snapshot and a copy of the overlay, taken in the same turn. Later writes and replica
- * moves do not affect it. The engine retains old versions until it is closed.
+ * moves do not affect it. The copy includes a running flush, so it does not matter whether the snapshot sees that.
  */
 import { type DataKey, DataStoreError, type PinnedData, type ScanOptions, type ScanPage } from '../data-store.ts'
 import type { EngineSnapshot } from '../kv-store.ts'

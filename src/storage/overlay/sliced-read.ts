@@ -1,13 +1,13 @@
 /** Reads many keys in bounded memory. The size of a value is unknown until it is read, so they are read in slices. */
 import type { ReadBounds } from '../data-store.ts'
-import type { EngineKey, EngineSnapshot } from '../kv-store.ts'
+import type { BriefSnapshot, EngineKey } from '../kv-store.ts'
 
 /** A short first slice wastes little if the values turn out to be large. */
 const FIRST_SLICE_KEYS = 10
 
 /** Returns the leading values, up to the slice that exceeds `bytesMax`. Closes the snapshot. */
 export async function getInSlices(
-  snapshot: EngineSnapshot,
+  snapshot: BriefSnapshot,
   keys: readonly EngineKey[],
   { bytesMax, sliceKeys }: ReadBounds,
 ): Promise<(Uint8Array | undefined)[]> {

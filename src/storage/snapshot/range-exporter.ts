@@ -4,7 +4,7 @@ import { metadataRowsOf } from '../data-keys.ts'
 import { DataStoreError, type KeyRange } from '../data-store.ts'
 import { readPages } from '../engines/read-pages.ts'
 import type { EngineEntry, EngineSnapshot, KvStore } from '../kv-store.ts'
-import { engineRange, stateKey } from '../layout.ts'
+import { engineRange, replicatedRangesOf, stateKey } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import {
   BLOCK_BYTES_MAX,
@@ -57,10 +57,11 @@ export class RangeExporter {
 
   /** Takes the engine snapshot. Rejects with NO_STATE when the group has no state record. */
   static async open(kv: KvStore, source: ExportSource): Promise<RangeExporter> {
-    const snapshot = kv.snapshot()
+    const key = stateKey(source.group)
+    const snapshot = kv.snapshot([{ start: key, end: `${key}\0` }, ...replicatedRangesOf(source.range)])
     const exporter = new RangeExporter(snapshot, source)
     try {
-      exporter.#state = (await snapshot.getMany([stateKey(source.group)]))[0]
+      exporter.#state = (await snapshot.getMany([key]))[0]
       if (exporter.#state === undefined) {
         throw new DataStoreError('NO_STATE', `group ${source.group} has no state record to export`)
       }

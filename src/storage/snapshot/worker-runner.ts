@@ -4,6 +4,7 @@
  */
 import type { ChunkEncoding, EncodedChunk } from '../../chunks/index.ts'
 import type { KeyRange, SnapshotExport } from '../data-store.ts'
+import type { LevelKvStore } from '../engines/level/index.ts'
 import type { InstallMarker } from '../layout.ts'
 import type { GroupId } from '../log-store.ts'
 import { InstallRate } from './install-rate.ts'
@@ -15,18 +16,21 @@ import {
   type ExportTask,
   type InstallTask,
   linksAfter,
+  type TaskOutcome,
   type WorkerDatabase,
 } from './worker-protocol.ts'
 import { WorkerTasks } from './worker-tasks.ts'
 
 export class WorkerRunner implements SnapshotRunner {
+  readonly #engine: LevelKvStore
   readonly #database: WorkerDatabase
   readonly #stagingDirectory: string
   readonly #exports = new Set<WorkerExport>()
   readonly #tasks = new WorkerTasks()
   readonly #installRate = new InstallRate()
 
-  constructor(database: WorkerDatabase, stagingDirectory: string) {
+  constructor(engine: LevelKvStore, database: WorkerDatabase, stagingDirectory: string) {
+    this.#engine = engine
     this.#database = database
     this.#stagingDirectory = stagingDirectory
   }
@@ -34,7 +38,7 @@ export class WorkerRunner implements SnapshotRunner {
   startExport(group: GroupId, range: KeyRange, ready: Promise<void>): SnapshotExport {
     const run = new WorkerExport(group, range, ready, ({ port }) => {
       const task: ExportTask = { database: this.#database, group, range, port }
-      return this.#tasks.run('exportRange', task, [port])
+      return this.#run('exportRange', task, [port])
     })
     this.#exports.add(run)
     this.#tasks.track(run.released.finally(() => this.#exports.delete(run)))
@@ -50,12 +54,28 @@ export class WorkerRunner implements SnapshotRunner {
       marker,
       rate: this.#installRate.memory,
     }
-    return linksAfter(await this.#installRate.share(() => this.#tasks.run('installSnapshot', task, [])))
+    return linksAfter(await this.#installRate.share(() => this.#run('installSnapshot', task)))
   }
 
   async destroy(group: GroupId, links: readonly number[], destruction: Destruction): Promise<readonly number[]> {
     const task: DestroyTask = { database: this.#database, group, links, destruction }
-    return linksAfter(await this.#tasks.run('destroyGroup', task, []))
+    return linksAfter(await this.#run('destroyGroup', task))
+  }
+
+  /** Runs a task whose database handle is linked to the main thread's. */
+  async #run(
+    name: string,
+    task: ExportTask | InstallTask | DestroyTask,
+    ports: readonly object[] = [],
+  ): Promise<TaskOutcome> {
+    const server = this.#engine.serveWorker()
+    const { link } = server
+    const database = { ...task.database, level: { ...task.database.level, link } }
+    try {
+      return await this.#tasks.run(name, { ...task, database }, [...ports, link.port])
+    } finally {
+      server.close()
+    }
   }
 
   encode(records: Uint8Array, encoding: ChunkEncoding): Promise<EncodedChunk> {

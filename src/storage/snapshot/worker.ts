@@ -100,7 +100,7 @@ async function attempt(
   run: (kv: ChecksummedKvStore) => Promise<readonly number[]>,
 ): Promise<TaskOutcome> {
   try {
-    const kv = new ChecksummedKvStore(await LevelKvStore.open({ ...level, isBackground: true }), allowsUnchecksummed)
+    const kv = new ChecksummedKvStore(await LevelKvStore.open(level), allowsUnchecksummed)
     try {
       return { ok: true, links: await run(kv) }
     } finally {

@@ -250,7 +250,7 @@ export class PinnedViews {
     const view: View = {
       // Random, so that ids are not reused after a restart.
       id: random.below(2 ** 22) * 2 ** 31 + random.below(2 ** 31),
-      data: data.pin({ start, end }),
+      data: data.pin({ start, end }, revisions.spans),
       ...revisions,
       marks: replicas.map(markOf),
       takenMs: nowMs,

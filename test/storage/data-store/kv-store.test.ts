@@ -142,7 +142,7 @@ for (const engine of engines) {
       const kv = await open(t)
       await write(kv, { a: '1', b: '1', c: '1' })
       const iterator = kv.iterate(ALL, FORWARD)
-      const snapshot = kv.snapshot()
+      const snapshot = kv.snapshot([ALL])
       const reading = kv.getMany(['a', 'b'])
       const writing = write(kv, { a: '2', b: null, d: '2' })
       assert.deepEqual((await reading).map(text), ['1', '1'])

@@ -96,7 +96,7 @@ test('closing waits for concurrent writes, and an interrupted scan fails instead
   const directory = temporaryDirectory()
   const kv = await openRocksKvStore(directory, undefined)
   await put(kv, KEYS.slice(50))
-  const iterator = kv.snapshot().iterate(ALL, FORWARD)
+  const iterator = kv.snapshot([ALL]).iterate(ALL, FORWARD)
   await iterator.next(1)
   await Promise.all([...KEYS.slice(0, 50).map((key) => put(kv, [key])), kv.settle(), kv.close()])
   await assert.rejects(iterator.next(1), withCode('IO_ERROR'))

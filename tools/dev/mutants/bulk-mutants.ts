@@ -190,7 +190,7 @@ export const BULK_MUTANTS: readonly Mutant[] = [
     id: 'write batches regardless of the compaction backlog',
     area: 'data store',
     file: 'src/storage/engines/level/level-kv-store.ts',
-    before: 'await this.#throttle.admit(this.#bytes)',
+    before: 'await throttle.admit(bytes)',
     after: '',
     breaks: 'a bulk load does not stop all writes',
   },

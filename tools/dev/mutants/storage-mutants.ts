@@ -5,7 +5,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'trust point reads of unverified tables',
     area: 'data store',
-    file: 'src/storage/engines/level/level-kv-store.ts',
+    file: 'src/storage/engines/level/level-reads.ts',
     before: 'if (check !== undefined) await',
     after: 'if (check !== undefined && keys.length < 0) await',
     breaks: 'a corrupt table never hides a key or exposes its older version',
@@ -13,7 +13,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     id: 'trust scans of unverified tables',
     area: 'data store',
-    file: 'src/storage/engines/level/level-kv-store.ts',
+    file: 'src/storage/engines/level/level-reads.ts',
     before: 'this.#check([this.#position.advance(page)])',
     after: 'this.#check([])',
     breaks: 'a scan never omits a key because of corruption',
@@ -345,8 +345,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'do not sync engine writes',
     area: 'data store',
     file: 'src/storage/engines/level/level-kv-store.ts',
-    before: 'await this.#batch._write({ sync: true })',
-    after: 'await this.#batch._write({ sync: false })',
+    before: 'batch._write({ sync: isTemporary !== true })',
+    after: 'batch._write({ sync: isTemporary === true })',
     breaks: 'a flush is durable when it says so',
   },
   {

@@ -1,19 +1,18 @@
 /**
  * The `KvStore` adapter for LevelDB. It uses `multithreading`, so that worker threads share the native handle.
  *
- * Keys are passed as strings and values as Buffers. Batches use abstract-level's implementation hooks (`_put`, `_del`,
- * `_write`), because the public methods build and validate options per record: 4.3 us instead of 0.3 us per put. The
- * conformance suite covers this path.
+ * The bundled LevelDB 1.20 returns outdated values once a compaction has split the versions of a key across two tables,
+ * which it can do while a snapshot is registered. The adapter therefore never lets a compaction see one. Short reads are
+ * ordered against writes by `write-gate.ts`, and long snapshots use `undo/undo-log.ts` instead of LevelDB's own.
  */
 
-import type { AbstractSnapshot } from 'abstract-level'
-import type { ClassicLevel, Iterator } from 'classic-level'
-import { extended } from '../../../base/index.ts'
-import { DataStoreError } from '../../data-store.ts'
+import { promises as fs } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { assert, extended } from '../../../base/index.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
 import type {
+  BriefSnapshot,
   EngineBatch,
-  EngineEntry,
   EngineIterator,
   EngineKey,
   EngineRange,
@@ -22,9 +21,15 @@ import type {
   KvStore,
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
-import { ScanPosition } from '../scan-position.ts'
+import { type Coordinator, LocalCoordinator } from './coordinator.ts'
+import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
+import { type Level, LevelReads } from './level-reads.ts'
 import { loadClassicLevel } from './load-binding.ts'
-import type { ReadCheck, ReadVerifier } from './read-verifier.ts'
+import type { ReadVerifier } from './read-verifier.ts'
+import { UndoLog } from './undo/undo-log.ts'
+import { undoSnapshot } from './undo/undo-snapshot.ts'
+import { LinkServer, RemoteCoordinator, type WorkerLink } from './worker-link.ts'
+import { logNumbers } from './write-ahead-log.ts'
 import { WriteThrottle } from './write-throttle.ts'
 
 /**
@@ -37,12 +42,11 @@ const BLOCK_BYTES = 32 * 1024
  * Each open table holds up to 100 KB of index. LevelDB limits its own file descriptors to a fifth of the process limit.
  */
 const OPEN_TABLES_MAX = 5_000
-/** The memory that a memtable needs for each entry, besides its key and value. */
-const ENTRY_BYTES = 32
 /** Several installations write at once, and must leave room in level 0 for the flushes that requests wait for. */
 const BACKGROUND_FACTOR = 8
 
-type Level = ClassicLevel<string, Uint8Array>
+/** An undo file's index has a few dozen bytes per key. */
+const UNDO_INDEX = { cacheBytes: 1024 * 1024, tableBytes: 1024 * 1024, isTemporary: true }
 
 export interface LevelOptions {
   readonly directory: string
@@ -51,8 +55,10 @@ export interface LevelOptions {
   /** The memtable size; up to two may exist. Larger values reduce compactions. */
   readonly writeBufferBytes: number
   readonly tableBytes?: number
-  /** Whether this handle's writes yield to the others while compaction is behind. */
-  readonly isBackground?: boolean
+  /** Required in a worker, whose writes also yield to the others while compaction is behind. */
+  readonly link?: WorkerLink
+  /** Whether writes skip the sync, because no later process reads the database. */
+  readonly isTemporary?: boolean
 }
 
 /** A range that never contains keys. */
@@ -61,7 +67,9 @@ const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 export class LevelKvStore implements KvStore {
   readonly #level: Level
   readonly #verifier: ReadVerifier | undefined
-  readonly #throttle: WriteThrottle
+  readonly #coordinator: Coordinator
+  readonly #reads: LevelReads
+  readonly #batchOwner: BatchOwner
   /** An empty batch for the next caller; LevelDB closes it with the database. */
   #spare: BatchHooks | undefined
   readonly getSync: (key: EngineKey) => Uint8Array | undefined
@@ -70,16 +78,35 @@ export class LevelKvStore implements KvStore {
     this.#verifier = verifier
     this.#level = level
     const countTables = (): number => Number(level.getProperty('leveldb.num-files-at-level0'))
-    this.#throttle = new WriteThrottle(
-      countTables,
-      options.writeBufferBytes / (options.isBackground === true ? BACKGROUND_FACTOR : 1),
-    )
+    const { link, writeBufferBytes, isTemporary } = options
+    const throttle = new WriteThrottle(countTables, writeBufferBytes / (link === undefined ? 1 : BACKGROUND_FACTOR))
+    this.#coordinator =
+      link === undefined ? new LocalCoordinator(this.#createUndoLog(options)) : new RemoteCoordinator(link)
+    this.#reads = new LevelReads(level, this.#coordinator)
+    this.#batchOwner = {
+      write: async (batch, keys, bytes) => {
+        await throttle.admit(bytes)
+        await this.#coordinator.write(keys, () => batch._write({ sync: isTemporary !== true }))
+      },
+      release: (batch) => this.#reuse(batch),
+    }
     this.getSync = (key) => level.getSync(key)
+  }
+
+  #createUndoLog(options: LevelOptions): UndoLog {
+    const writeBufferBytes = options.writeBufferBytes / 2
+    return new UndoLog({
+      directory: undoDirectory(options),
+      getMany: (keys) => this.getMany(keys),
+      openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
+    })
   }
 
   /** Creates the directory where needed. Rejects with STORE_LOCKED when another process has it open. */
   static async open(options: LevelOptions, verifier?: ReadVerifier): Promise<LevelKvStore> {
     const Database = await loadClassicLevel()
+    // Before the engine opens, which needs free space.
+    if (options.link === undefined) await fs.rm(undoDirectory(options), { recursive: true, force: true })
     const level: Level = new Database(options.directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'buffer',
@@ -101,22 +128,47 @@ export class LevelKvStore implements KvStore {
     return new LevelKvStore(level, options, verifier)
   }
 
+  /** Returns the link for one worker task. Close it when the task has ended. */
+  serveWorker(): LinkServer {
+    return new LinkServer(this.#local)
+  }
+
+  get undoLog(): UndoLog {
+    return this.#local.undoLog
+  }
+
+  get #local(): LocalCoordinator {
+    assert(this.#coordinator instanceof LocalCoordinator, 'the handle belongs to the main thread')
+    return this.#coordinator
+  }
+
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
-    return verified(this.#level.getMany(keys as EngineKey[]), keys, this.#verifier?.begin())
+    return this.#reads.getMany(keys, this.#verifier?.begin())
   }
 
   iterate(range: EngineRange, options: IterateOptions): EngineIterator {
-    return new LevelIterator(this.#level, range, options, this.#verifier?.begin())
+    return this.#reads.iterate(range, options, this.#verifier?.begin())
   }
 
-  snapshot(): EngineSnapshot {
-    return new LevelSnapshot(this.#level, this.#verifier?.begin())
+  briefSnapshot(): BriefSnapshot {
+    return this.#reads.briefSnapshot(this.#verifier?.begin())
+  }
+
+  snapshot(ranges: readonly EngineRange[]): EngineSnapshot {
+    const check = this.#verifier?.begin()
+    return undoSnapshot(
+      {
+        getMany: (keys) => this.#reads.getMany(keys, check),
+        iterate: (range, options) => this.#reads.iterate(range, extended(options, { keysOnly: false }), check),
+      },
+      this.#coordinator.retain(ranges),
+    )
   }
 
   batch(): EngineBatch {
     const native = this.#spare ?? openBatch(this.#level)
     this.#spare = undefined
-    return new LevelBatch(native, this.#throttle, (used) => this.#reuse(used))
+    return new LevelBatch(native, this.#batchOwner)
   }
 
   /**
@@ -139,186 +191,39 @@ export class LevelKvStore implements KvStore {
     }
   }
 
-  async compact(range: EngineRange): Promise<void> {
-    try {
-      await this.#level.compactRange(range.start, range.end)
-    } catch (error) {
-      throw engineError(error, 'compact a range')
-    }
+  compact(range: EngineRange): Promise<void> {
+    return this.#compact(range, 'compact a range')
   }
 
   /** Flushes the memtable. LevelDB does that before any compaction, even of an empty range. */
-  async settle(): Promise<void> {
+  settle(): Promise<void> {
+    return this.#compact(NO_KEYS, 'write a table')
+  }
+
+  /** Holds the write gate until the compaction has rotated the memtable, which shows as a new write-ahead log. */
+  async #compact({ start, end }: EngineRange, action: string): Promise<void> {
+    const newestLog = async (): Promise<number> => (await logNumbers(this.#level.location)).at(-1) ?? 0
+    let compaction: Promise<void> | undefined
     try {
-      await this.#level.compactRange(NO_KEYS.start, NO_KEYS.end)
+      await this.#coordinator.write([], async () => {
+        const before = await newestLog()
+        compaction = this.#level.compactRange(start, end)
+        const ended = compaction.then(() => true)
+        for (let delayMs = 1; !(await Promise.race([ended, sleep(delayMs, false)])); delayMs++)
+          if ((await newestLog()) > before) return
+      })
+      await compaction
     } catch (error) {
-      throw engineError(error, 'write a table')
+      throw engineError(error, action)
     }
   }
 
   async close(): Promise<void> {
-    await this.#level.close()
+    await this.#coordinator.close()
+    await this.#reads.close()
   }
 }
 
-async function verified<T>(read: Promise<T>, keys: readonly EngineKey[], check: ReadCheck | undefined): Promise<T> {
-  try {
-    const values = await read
-    if (check !== undefined) await check(keys.map((key) => ({ start: key, end: `${key}\0` })))
-    return values
-  } catch (error) {
-    throw engineError(error, 'read')
-  }
-}
-
-interface IteratorHooks {
-  _nextv(itemsMax: number): Promise<unknown>
-}
-
-class LevelIterator implements EngineIterator {
-  readonly #iterator: Iterator<Level, string, Uint8Array>
-  readonly #stop = new AbortController()
-  readonly #position: ScanPosition
-  readonly #check: ReadCheck | undefined
-
-  constructor(
-    level: Level,
-    range: EngineRange,
-    options: IterateOptions,
-    check: ReadCheck | undefined,
-    snapshot?: AbstractSnapshot,
-  ) {
-    this.#position = new ScanPosition(range, options.reverse)
-    this.#check = check
-    // Without an explicit snapshot, the iterator takes one synchronously.
-    this.#iterator = level.iterator<string, Uint8Array>({
-      gte: range.start,
-      lt: range.end,
-      reverse: options.reverse,
-      values: !options.keysOnly,
-      highWaterMarkBytes: options.pageBytes,
-      snapshot,
-      signal: this.#stop.signal,
-    })
-  }
-
-  async next(itemsMax: number): Promise<EngineEntry[]> {
-    const page = await this.#read(itemsMax)
-    if (this.#check !== undefined) await this.#check([this.#position.advance(page)])
-    return page
-  }
-
-  async #read(itemsMax: number): Promise<EngineEntry[]> {
-    try {
-      return await this.#iterator.nextv(itemsMax)
-    } catch (error) {
-      throw engineError(error, 'iterate')
-    }
-  }
-
-  /**
-   * LevelDB skips unreadable blocks, and the binding reports them only when an iterator ends. Seeking to the end would
-   * walk over all tombstones at the end of the engine. An aborted iterator ends in place, but only the hook reads it.
-   */
-  async verify(): Promise<void> {
-    // Without a reason, `abort` captures a stack trace.
-    this.#stop.abort('verify')
-    try {
-      await (this.#iterator as unknown as IteratorHooks)._nextv(1)
-    } catch (error) {
-      if (!(error instanceof Error && 'code' in error && error.code === 'LEVEL_ABORTED'))
-        throw engineError(error, 'iterate')
-    }
-  }
-
-  async close(): Promise<void> {
-    await this.#iterator.close()
-  }
-}
-
-class LevelSnapshot implements EngineSnapshot {
-  readonly #level: Level
-  readonly #snapshot: AbstractSnapshot
-  readonly #check: ReadCheck | undefined
-
-  constructor(level: Level, check: ReadCheck | undefined) {
-    this.#check = check
-    this.#level = level
-    this.#snapshot = level.snapshot()
-  }
-
-  getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]> {
-    return verified(this.#level.getMany(keys as EngineKey[], { snapshot: this.#snapshot }), keys, this.#check)
-  }
-
-  iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator {
-    return new LevelIterator(this.#level, range, extended(options, { keysOnly: false }), this.#check, this.#snapshot)
-  }
-
-  async close(): Promise<void> {
-    await this.#snapshot.close()
-  }
-}
-
-/** The hooks of abstract-level's chained batch that its type declarations leave out. */
-interface BatchHooks {
-  _put(key: string, value: Uint8Array): void
-  _del(key: string): void
-  _clear(): void
-  _write(options: { sync: boolean }): Promise<void>
-  close(): Promise<void>
-}
-
-class LevelBatch implements EngineBatch {
-  readonly #batch: BatchHooks
-  readonly #done: (batch: BatchHooks) => Promise<void>
-  readonly #throttle: WriteThrottle
-  #bytes = 0
-
-  constructor(batch: BatchHooks, throttle: WriteThrottle, done: (batch: BatchHooks) => Promise<void>) {
-    this.#batch = batch
-    this.#throttle = throttle
-    this.#done = done
-  }
-
-  put(key: EngineKey, value: Uint8Array): void {
-    this.#batch._put(key, value)
-    this.#bytes += ENTRY_BYTES + key.length + value.length
-  }
-
-  delete(key: EngineKey): void {
-    this.#batch._del(key)
-    this.#bytes += ENTRY_BYTES + key.length
-  }
-
-  async write(): Promise<void> {
-    try {
-      await this.#throttle.admit(this.#bytes)
-      await this.#batch._write({ sync: true })
-    } catch (error) {
-      throw engineError(error, 'write')
-    } finally {
-      await this.#done(this.#batch)
-    }
-  }
-
-  async discard(): Promise<void> {
-    await this.#done(this.#batch)
-  }
-}
-
-function openBatch(level: Level): BatchHooks {
-  const batch: unknown = level.batch()
-  if (!hasHooks(batch)) {
-    throw new DataStoreError('ENGINE_UNAVAILABLE', 'this classic-level lacks the batch hooks; install version 3')
-  }
-  return batch
-}
-
-function hasHooks(batch: unknown): batch is BatchHooks {
-  return (
-    typeof batch === 'object' &&
-    batch !== null &&
-    ['_put', '_del', '_clear', '_write', 'close'].every((hook) => typeof Reflect.get(batch, hook) === 'function')
-  )
+function undoDirectory({ directory }: LevelOptions): string {
+  return `${directory}.undo`
 }

@@ -9,6 +9,7 @@ import { DataStoreError } from '../../data-store.ts'
 import type { EngineRange } from '../../kv-store.ts'
 import { Lanes } from '../lanes.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
+import { partitionPoint } from './partition-point.ts'
 import { checkTable, type Defect, URGENT_STEP_BYTES } from './table-check.ts'
 import type { IndexEntry, TableIndex } from './table-index.ts'
 import type { TableLinks } from './table-links.ts'
@@ -187,15 +188,4 @@ function uncheckedBlocks({ checked, isCompacted }: Unverified, index: TableIndex
 function affects(defect: Defect, { start, end }: Span): boolean {
   if (defect.kind !== 'block') return true
   return start.compare(defect.upTo) <= 0 && (defect.after === undefined || end.compare(defect.after) > 0)
-}
-
-/** Binary search for the number of leading items that satisfy `isBefore`. */
-function partitionPoint<T>(items: readonly T[], isBefore: (item: T) => boolean): number {
-  let low = 0
-  for (let high = items.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if (isBefore(items[middle] as T)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -37,6 +37,10 @@ export class MemoryKvStore implements KvStore {
     return new MemoryIterator(this.#table(), range, options)
   }
 
+  briefSnapshot(): EngineSnapshot {
+    return this.snapshot()
+  }
+
   snapshot(): EngineSnapshot {
     const table = this.#table()
     return {

@@ -57,6 +57,10 @@ class LegacyKvStore implements KvStore {
     return new RocksCursor(iterator, range, options.pageBytes)
   }
 
+  briefSnapshot(): EngineSnapshot {
+    return this.snapshot()
+  }
+
   snapshot(): EngineSnapshot {
     return new RocksSnapshot(this.#database)
   }

@@ -56,6 +56,10 @@ export class RocksKvStore implements KvStore {
     return this.#iterate(this.#database, range, options)
   }
 
+  briefSnapshot(): EngineSnapshot {
+    return this.snapshot()
+  }
+
   snapshot(): EngineSnapshot {
     const snapshot = this.#database.snapshot()
     return {

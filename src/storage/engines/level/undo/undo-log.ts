@@ -1,0 +1,91 @@
+/**
+ * Copy-on-write snapshots for LevelDB, whose own must not outlast a write (see `write-gate.ts`).
+ *
+ * A snapshot registers its key ranges. Before a batch first overwrites one of their keys, the undo log saves the current
+ * value, its *pre-image*. The snapshot reads the live engine and substitutes the pre-images (`undo-snapshot.ts`). It thus
+ * retains one version of each overwritten key on disk, and no tables or memtables, as an open iterator would.
+ *
+ * Snapshots share their pre-images within a segment, whose space is freed when its last snapshot closes. New snapshots
+ * start another segment once the current one holds garbage, so that overlapping snapshots cannot keep it forever.
+ */
+import path from 'node:path'
+import { setImmediate as yieldToLoop } from 'node:timers/promises'
+import { DataStoreError } from '../../../data-store.ts'
+import type { EngineKey, EngineRange } from '../../../kv-store.ts'
+import type { PreImages } from './pre-images.ts'
+import { type SegmentOptions, UndoSegment } from './undo-segment.ts'
+
+/** Each saves its own copy of a value. With three, two can alternate beside one that a backup holds. */
+const SEGMENTS_MAX = 3
+const GARBAGE_BYTES_MAX = 4 * 1024 * 1024
+/** Sorting this many keys blocks the event loop for about a millisecond. */
+const SLICE_KEYS = 4_096
+
+export class UndoLog {
+  /** Snapshots are lost rather than leave less disk space than this. */
+  freeBytesMin = 0
+  readonly #options: Omit<SegmentOptions, 'freeBytesMin'>
+  /** Oldest first. */
+  readonly #segments = new Set<UndoSegment>()
+  readonly #deletions = new Set<Promise<void>>()
+  readonly #closed = new DataStoreError('CLOSED', 'the snapshot is closed')
+  #lastSnapshot = 0
+
+  constructor(options: Omit<SegmentOptions, 'freeBytesMin'>) {
+    this.#options = options
+  }
+
+  get hasSnapshots(): boolean {
+    return this.#segments.size > 0
+  }
+
+  retain(ranges: readonly EngineRange[]): PreImages {
+    const snapshot = ++this.#lastSnapshot
+    const segment = this.#segmentFor(snapshot)
+    segment.add(snapshot, ranges)
+    return {
+      started: Promise.resolve(),
+      get: async (keys) => (await segment.read((file) => file.get(snapshot, keys))) ?? keys.map(() => undefined),
+      scan: async (range, reverse) =>
+        (await segment.read((file) => file.scan(snapshot, range, reverse))) ?? { entries: [], lastKey: undefined },
+      release: () => {
+        if (segment.remove(snapshot)) this.#destroy(segment, this.#closed)
+      },
+    }
+  }
+
+  /** Saves the pre-images of keys that are about to be written. No other write may run until theirs has completed. */
+  async save(keys: readonly EngineKey[]): Promise<void> {
+    for (let from = 0; from < keys.length && this.hasSnapshots; from += SLICE_KEYS) {
+      if (from > 0) await yieldToLoop()
+      const sorted = keys.slice(from, from + SLICE_KEYS).sort()
+      for (const segment of [...this.#segments]) {
+        await segment.save(sorted).catch((error: unknown) => {
+          if (!(error instanceof DataStoreError)) throw error
+          this.#destroy(segment, error)
+        })
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const segment of this.#segments) this.#destroy(segment, this.#closed)
+    await Promise.all(this.#deletions)
+  }
+
+  #segmentFor(snapshot: number): UndoSegment {
+    const newest = [...this.#segments].at(-1)
+    if (newest !== undefined && (newest.garbageBytes < GARBAGE_BYTES_MAX || this.#segments.size === SEGMENTS_MAX))
+      return newest
+    const directory = path.join(this.#options.directory, String(snapshot))
+    const segment = new UndoSegment({ ...this.#options, directory, freeBytesMin: () => this.freeBytesMin })
+    this.#segments.add(segment)
+    return segment
+  }
+
+  #destroy(segment: UndoSegment, reason: DataStoreError): void {
+    if (!this.#segments.delete(segment)) return
+    const deletion = segment.destroy(reason).finally(() => this.#deletions.delete(deletion))
+    this.#deletions.add(deletion)
+  }
+}

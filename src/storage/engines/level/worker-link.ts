@@ -1,0 +1,153 @@
+/**
+ * Connects the LevelDB handle of one worker task to the coordinator on the main thread. The port closes when the task
+ * ends or its thread dies, which releases the task's turn at the write gate and its snapshot.
+ */
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { assert, present } from '../../../base/index.ts'
+import { DataStoreError, type DataStoreErrorCode } from '../../data-store.ts'
+import type { EngineKey, EngineRange } from '../../kv-store.ts'
+import { engineError } from '../engine-error.ts'
+import type { Coordinator, LocalCoordinator } from './coordinator.ts'
+import type { PreImages } from './undo/pre-images.ts'
+
+/** The worker's end. Its port must be transferred. */
+export interface WorkerLink {
+  readonly port: MessagePort
+  /** See `WriteGate.workerReads`. */
+  readonly reads: Int32Array
+}
+
+type Request =
+  /** The response grants the turn, which lasts until `written`. */
+  | { readonly kind: 'write'; readonly keys: readonly EngineKey[] }
+  | { readonly kind: 'retain'; readonly ranges: readonly EngineRange[] }
+  | { readonly kind: 'get'; readonly keys: readonly EngineKey[] }
+  | { readonly kind: 'scan'; readonly range: EngineRange; readonly reverse: boolean }
+
+type Notice = { readonly kind: 'written' } | { readonly kind: 'release' }
+
+type Response = { readonly result: unknown } | { readonly code: DataStoreErrorCode; readonly message: string }
+
+/** The main thread's end. */
+export class LinkServer {
+  readonly link: WorkerLink
+  readonly #coordinator: LocalCoordinator
+  readonly #port: MessagePort
+  #preImages: PreImages | undefined
+  #endTurn: (() => void) | undefined
+  #isClosed = false
+
+  constructor(coordinator: LocalCoordinator) {
+    const { port1, port2 } = new MessageChannel()
+    this.link = { port: port2, reads: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) }
+    this.#coordinator = coordinator
+    this.#port = port1
+    coordinator.gate.workerReads.add(this.link.reads)
+    port1.on('message', (message: Request | Notice) => this.#receive(message))
+    port1.on('close', () => this.close())
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#port.close()
+    this.#coordinator.gate.workerReads.delete(this.link.reads)
+    this.#endTurn?.()
+    this.#preImages?.release()
+  }
+
+  #receive(message: Request | Notice): void {
+    if (message.kind === 'written') this.#endTurn?.()
+    else if (message.kind === 'release') this.#preImages?.release()
+    else
+      this.#serve(message).then(
+        (result) => this.#port.postMessage({ result } satisfies Response),
+        (error: unknown) => {
+          const { code, message: text } = engineError(error, 'serve a snapshot worker')
+          this.#port.postMessage({ code, message: text } satisfies Response)
+        },
+      )
+  }
+
+  async #serve(request: Request): Promise<unknown> {
+    switch (request.kind) {
+      case 'write':
+        return await this.#grantTurn(request.keys)
+      case 'retain':
+        // A worker has no overlay to hide a running write, so its snapshot starts between two writes.
+        return await this.#coordinator.gate.run(async () => {
+          assert(this.#preImages === undefined, 'a worker task takes one snapshot')
+          if (!this.#isClosed) this.#preImages = this.#coordinator.retain(request.ranges)
+        })
+      case 'get':
+        return await present(this.#preImages, 'the snapshot of the worker').get(request.keys)
+      case 'scan':
+        return await present(this.#preImages, 'the snapshot of the worker').scan(request.range, request.reverse)
+    }
+  }
+
+  #grantTurn(keys: readonly EngineKey[]): Promise<void> {
+    return new Promise((grant, reject) => {
+      const turn = (): Promise<void> =>
+        new Promise((end) => {
+          this.#endTurn = end
+          if (this.#isClosed) end()
+          grant()
+        })
+      this.#coordinator.write(keys, turn).catch(reject)
+    })
+  }
+}
+
+/** The coordinator as seen from a worker task, which sends one request at a time. */
+export class RemoteCoordinator implements Coordinator {
+  readonly #link: WorkerLink
+  #onResponse: ((response: Response) => void) | undefined
+
+  constructor(link: WorkerLink) {
+    this.#link = link
+    link.port.on('message', (response: Response) => this.#onResponse?.(response))
+  }
+
+  beginRead(): () => void {
+    Atomics.add(this.#link.reads, 0, 1)
+    return () => Atomics.sub(this.#link.reads, 0, 1)
+  }
+
+  async write(keys: readonly EngineKey[], write: () => Promise<void>): Promise<void> {
+    await this.#call({ kind: 'write', keys })
+    try {
+      await write()
+    } finally {
+      this.#notify({ kind: 'written' })
+    }
+  }
+
+  retain(ranges: readonly EngineRange[]): PreImages {
+    return {
+      started: this.#call({ kind: 'retain', ranges }),
+      get: (keys) => this.#call({ kind: 'get', keys }),
+      scan: (range, reverse) => this.#call({ kind: 'scan', range, reverse }),
+      release: () => this.#notify({ kind: 'release' }),
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#link.port.close()
+  }
+
+  #notify(notice: Notice): void {
+    this.#link.port.postMessage(notice)
+  }
+
+  #call<Result>(request: Request): Promise<Result> {
+    assert(this.#onResponse === undefined, 'a worker task sends one request at a time')
+    return new Promise((resolve, reject) => {
+      this.#onResponse = (response) => {
+        this.#onResponse = undefined
+        if ('code' in response) reject(new DataStoreError(response.code, response.message))
+        else resolve(response.result as Result)
+      }
+      this.#link.port.postMessage(request)
+    })
+  }
+}
