@@ -138,6 +138,11 @@ export const EVENT_CATALOGUE = {
     reason: 'text?',
   }),
   snapshot_installed: row('snapshot', 'info', 'A local replica installed a Raft snapshot.'),
+  replica_rebuilt: row(
+    'snapshot',
+    'warn',
+    'A consistency repair replaced the data of a local replica with that of `peer`.',
+  ),
   snapshot_failed: row('snapshot', 'warn', 'A Raft snapshot transfer failed.', { reason: 'text?', chunks: 'number?' }),
   snapshot_deferred: row('snapshot', 'debug', 'A Raft snapshot waits for a free slot on the receiving store.'),
   snapshot_ignored: row('snapshot', 'debug', 'A replica ignored a Raft snapshot that it does not need.'),

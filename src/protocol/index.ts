@@ -4,6 +4,13 @@ export { DIAGNOSTICS_TOPICS, type DiagnosticsTopic } from './cluster/diagnostics
 export { isKeptRangeSetting, type KeptRange, keptRangeChange, keptRangesIn } from './cluster/kept-ranges.ts'
 export { MapCache } from './cluster/map-cache.ts'
 export type { OperateRequest, OperateResponse } from './cluster/operate.ts'
+export {
+  REBUILD_REVISION_GAP,
+  type RebuildProgress,
+  type RebuildReply,
+  type RebuildRequest,
+  type RebuildStep,
+} from './cluster/rebuild.ts'
 export type { FencedStore, InventoryEntry, RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 export type {
   Condition,

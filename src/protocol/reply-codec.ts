@@ -41,6 +41,7 @@ import {
   readLeaders,
 } from './cluster/heartbeat-codec.ts'
 import { operateResponseToPlain, readOperateResponse } from './cluster/operate-codec.ts'
+import { readRebuildReply, rebuildReplyToPlain } from './cluster/rebuild.ts'
 import { inventoryToPlain, readInventory } from './cluster/recovery-codec.ts'
 import { compactionToPlain, readCompaction } from './cluster/store-compaction.ts'
 import { instanceToPlain, readInstance } from './cluster/store-instance.ts'
@@ -104,6 +105,7 @@ const KINDS = [
   'execute',
   'usage',
   'compact-store',
+  'rebuild',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -173,6 +175,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return cold(reply.kind, compactionToPlain(reply))
     case 'recall':
       return cold(reply.kind, [reply.document])
+    case 'rebuild':
+      return cold(reply.kind, rebuildReplyToPlain(reply))
     case 'identity':
       return cold(reply.kind, [reply.instance === undefined ? null : instanceToPlain(reply.instance)])
     case 'survey':
@@ -358,6 +362,8 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply {
       return readCompaction(fields)
     case 'recall':
       return { kind, document: fields.any() ?? null }
+    case 'rebuild':
+      return readRebuildReply(fields)
     case 'identity':
       return { kind, instance: fields.optional(() => fields.nested(readInstance)) }
     case 'survey':

@@ -30,6 +30,7 @@ import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
 import { DIAGNOSTICS_TOPICS } from './cluster/diagnostics-topics.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './cluster/heartbeat-codec.ts'
 import { operateToPlain, readOperate } from './cluster/operate-codec.ts'
+import { readRebuildRequest, rebuildRequestToPlain } from './cluster/rebuild.ts'
 import { readRecoveryStep, recoveryStepToPlain } from './cluster/recovery-codec.ts'
 import { readShardRequest, shardRequestToPlain } from './cluster/shard-request-codec.ts'
 import { type Decoded, decoded, undecodable } from './encoding/decoded.ts'
@@ -87,6 +88,7 @@ const KINDS = [
   'revisions',
   'usage',
   'compact-store',
+  'rebuild',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -145,6 +147,13 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
       return encodeGet(request, voucher)
     case 'scan':
       return encodeScan(request, voucher)
+    default:
+      return encodeCold(request)
+  }
+}
+
+function encodeCold(request: Exclude<Request, { kind: 'write' | 'get' | 'scan' }>): Uint8Array {
+  switch (request.kind) {
     case 'map':
       // Older stores ignore the flag and respond from their cache.
       return cold(
@@ -204,6 +213,8 @@ export function encodeVouched(request: Request, vouched: Voucher | undefined): U
       return cold(request.kind, [request.shard, request.rangeEpoch])
     case 'compact-store':
       return cold(request.kind, [request.starts])
+    case 'rebuild':
+      return cold(request.kind, rebuildRequestToPlain(request))
     case 'admit-ingest':
       return cold(request.kind, [request.bytes, request.shard ?? null])
     default:
@@ -432,6 +443,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return { kind, starts: fields.flag() }
     case 'usage':
       return readUsageRequest(fields)
+    case 'rebuild':
+      return readRebuildRequest(fields)
     case 'admit-ingest':
       return readAdmitIngest(fields)
     default:

@@ -7,6 +7,7 @@ import type { DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
 import type { DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
 import type { OperateRequest, OperateResponse } from './cluster/operate.ts'
+import type { RebuildReply, RebuildRequest } from './cluster/rebuild.ts'
 import type { RecoveryStep, StoreInventory } from './cluster/recovery.ts'
 import type {
   FollowedShard,
@@ -260,6 +261,7 @@ export type Request =
   /** A diagnostics query in JSON. Older stores reject it. */
   | { readonly kind: 'recall'; readonly what: DiagnosticsTopic; readonly query: unknown }
   | ExecuteRequest
+  | RebuildRequest
   /** A step of unsafe recovery. Older stores reject it. */
   | { readonly kind: 'recover'; readonly step: RecoveryStep }
 
@@ -352,6 +354,7 @@ export type Reply =
   | { readonly kind: 'merged'; readonly into: ShardId }
   /** `key` is undefined if the shard has no suitable split key. */
   | { readonly kind: 'middle'; readonly key: Key | undefined }
+  | RebuildReply
   | UsageReply
   | CompactStoreReply
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatResponse }

@@ -15,17 +15,19 @@ import {
   mapTagOf,
   type OperateRequest,
   type PlacementStatus,
+  type RebuildProgress,
   type Reply,
   type Request,
   type ShardDescription,
   type StoreDescription,
 } from '../protocol/index.ts'
 import { isFromOlderStore, namingOlderStore } from './older-store.ts'
+import { RebuildCoordinator } from './rebuild.ts'
 import { Recovery } from './recovery/recovery.ts'
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
 import { RoutedCall } from './routed-call.ts'
 import type { RoutingContext } from './routing-context.ts'
-import type { AdminRouter, CallOptions, ShardLeadership } from './types.ts'
+import type { AdminRouter, CallOptions, RebuildOrder, ShardLeadership } from './types.ts'
 
 /** Cluster-wide admin queries and commands, sent to shard leaders and to the placement driver. */
 const DESCRIBE_TIMEOUT_MS = 2_000
@@ -38,11 +40,13 @@ const ABSENT_WAIT_MS = 250
 
 export class ClusterAdmin implements AdminRouter {
   readonly #context: RoutingContext
+  readonly #rebuilds: RebuildCoordinator
   /** The map of the last placement status. The routing cache cannot replace it, because patches keep its version. */
   #statusMap = EMPTY_MAP
 
   constructor(context: RoutingContext) {
     this.#context = context
+    this.#rebuilds = new RebuildCoordinator(context, this, (store, request) => this.#queryUpgraded(store, request))
   }
 
   /**
@@ -171,11 +175,7 @@ export class ClusterAdmin implements AdminRouter {
   }
 
   async compactStore(store: StoreId, starts: boolean, options: CallOptions = {}): Promise<CompactStoreReply> {
-    const reply = await this.#query(store, { kind: 'compact-store', starts }, options.timeoutMs).catch(
-      (error: FlotillaError) => {
-        throw isFromOlderStore(error) ? new FlotillaError(namingOlderStore(error, store)) : error
-      },
-    )
+    const reply = await this.#queryUpgraded(store, { kind: 'compact-store', starts }, options.timeoutMs)
     assert(reply.kind === 'compact-store', `unexpected reply ${reply.kind} to compact-store`)
     return reply
   }
@@ -225,6 +225,14 @@ export class ClusterAdmin implements AdminRouter {
     })
     assert(reply.kind === 'done', `unexpected reply ${reply.kind} to transfer-leader`)
     this.#context.view.learnLeader(shard, store)
+  }
+
+  rebuild(order: RebuildOrder, options: CallOptions = {}): Promise<RebuildProgress | undefined> {
+    return this.#rebuilds.start(order, options)
+  }
+
+  rebuildProgress(shard: ShardId, keep: StoreId, options: CallOptions = {}): Promise<RebuildProgress | undefined> {
+    return this.#rebuilds.progress(shard, keep, options)
   }
 
   inspectLosses(lost: readonly StoreId[]): Promise<RecoveryView> {
@@ -278,6 +286,13 @@ export class ClusterAdmin implements AdminRouter {
 
   #whenKnown({ timeoutMs }: CallOptions): Promise<void> {
     return this.#context.refresher.whenKnown(timeoutMs)
+  }
+
+  /** Sends a request that older releases do not know. */
+  #queryUpgraded(store: StoreId, request: Request, timeoutMs?: number): Promise<Reply> {
+    return this.#query(store, request, timeoutMs).catch((error: FlotillaError) => {
+      throw isFromOlderStore(error) ? new FlotillaError(namingOlderStore(error, store)) : error
+    })
   }
 
   #query(store: StoreId, request: Request, timeoutMs = DESCRIBE_TIMEOUT_MS): Promise<Reply> {

@@ -1,18 +1,24 @@
 import type { Key } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
 import { encodeKvCommand } from '../machine/index.ts'
+import type { KeySpan } from '../protocol/index.ts'
 import { deadlineOf, route, until } from './route.ts'
 import type { RoutingContext } from './routing-context.ts'
 import type { CallOptions } from './types.ts'
 
 /**
- * Raises the revision counter of every shard to at least `revision`. It walks the key space, so concurrent splits are
- * safe: a child either inherits the raised counter or is visited later.
+ * Raises the revision counter of every shard in `span` to at least `revision`. It walks the key space, so concurrent
+ * splits are safe: a child either inherits the raised counter or is visited later.
  */
-export async function raiseRevisions(context: RoutingContext, revision: number, options: CallOptions): Promise<void> {
+export async function raiseRevisions(
+  context: RoutingContext,
+  revision: number,
+  options: CallOptions,
+  span: KeySpan = { start: '', end: undefined },
+): Promise<void> {
   const deadlineMs = deadlineOf(context, options)
   await context.refresher.whenKnown(options.timeoutMs)
-  for (let from: Key | undefined = ''; from !== undefined; ) {
+  for (let from: Key | undefined = span.start; from !== undefined && (span.end === undefined || from < span.end); ) {
     const start: Key = from
     const { reply, shard } = await route(
       context,

@@ -23,6 +23,7 @@ import type {
   MachineCommand,
   OperateRequest,
   PlacementStatus,
+  RebuildProgress,
   RequestTiming,
   ShardDescription,
   StoreDescription,
@@ -220,6 +221,9 @@ export interface AdminRouter {
   queryDiagnostics(store: StoreId, topic: DiagnosticsTopic, query: unknown, options?: CallOptions): Promise<unknown>
   /** Sends an admin request to the placement driver and resolves with its response body. */
   operate(request: OperateRequest, options?: CallOptions): Promise<unknown>
+  /** Starts to rebuild a diverged replica, and resolves with the latest rebuild from the kept one. Idempotent. */
+  rebuild(order: RebuildOrder, options?: CallOptions): Promise<RebuildProgress | undefined>
+  rebuildProgress(shard: ShardId, keep: StoreId, options?: CallOptions): Promise<RebuildProgress | undefined>
   /** Resolves once `store` is the leader. */
   transferLeader(shard: ShardId, store: StoreId, options?: CallOptions): Promise<void>
   /** Builds a recovery plan from the reachable stores. Needs neither a shard map nor a placement driver. */
@@ -428,4 +432,14 @@ export interface ChangesPage {
   readonly position: string
   /** In order for each key. */
   readonly changes: readonly Change[]
+}
+
+export interface RebuildOrder {
+  readonly shard: ShardId
+  readonly keep: StoreId
+  /** The store whose replica is overwritten. Without it, the kept replica only becomes the leader. */
+  readonly target?: StoreId | undefined
+  /** The epoch at which the replicas were compared. The order is rejected at any other. */
+  readonly epoch?: Shard['epoch'] | undefined
+  readonly dryRun?: boolean | undefined
 }

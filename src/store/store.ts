@@ -13,6 +13,7 @@ import { wrongDirectoryMessage } from './replica/errors.ts'
 import type { Replica } from './replica/replica.ts'
 import { ReplicaTable } from './replica/replica-table.ts'
 import { emitMemberChanges } from './replica/shard-membership.ts'
+import { RebuildRequests } from './requests/rebuild-requests.ts'
 import type { CommandExecutor, PlacementHandler, RequestContext } from './requests/request-context.ts'
 import { RequestHandler } from './requests/request-handler.ts'
 import { BulkService } from './snapshots/bulk-service.ts'
@@ -124,14 +125,7 @@ export class Store implements RequestContext {
       this.budgets.out,
       options.random.below(2 ** 31),
     )
-    this.#receiver = new SnapshotReceiver({
-      ...options,
-      table,
-      budget: this.budgets.in,
-      received: (replica, snapshot) => this.loop.offerSnapshot(replica, snapshot),
-      receive: (replica, message) => this.loop.receive(replica, message),
-      displace: ({ group }, covered) => this.#lifecycle.displace(group, covered),
-    })
+    this.#receiver = this.#newReceiver()
     this.#inbox = new Inbox({
       ...options,
       map: this.map,
@@ -158,8 +152,21 @@ export class Store implements RequestContext {
     })
     this.conditions = new Conditions(this, [this.#sender.failures, this.#receiver.failures])
     this.#heartbeats = new HeartbeatSender(this)
-    this.#requests = new RequestHandler(this, this.#maintenance)
+    this.#requests = new RequestHandler(this, this.#maintenance, new RebuildRequests(this, this.#sender))
     this.readiness = this.#createReadiness()
+  }
+
+  #newReceiver(): SnapshotReceiver {
+    return new SnapshotReceiver({
+      ...this.options,
+      table: this.#table,
+      budget: this.budgets.in,
+      received: (replica, snapshot) => this.loop.offerSnapshot(replica, snapshot),
+      rebuild: (replica, snapshot, source) =>
+        this.#lifecycle.rebuild.run(replica, snapshot, source).catch((error: Error) => this.#fail(error)),
+      receive: (replica, message) => this.loop.receive(replica, message),
+      displace: ({ group }, covered) => this.#lifecycle.displace(group, covered),
+    })
   }
 
   #createReadiness(): Readiness {

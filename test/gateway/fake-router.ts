@@ -98,6 +98,11 @@ export class FakeRouter implements Router {
       this.#call('findLeaders', options, () => shards.map((s) => this.#describeShard(s))),
     describeShards: (shards, options) =>
       this.#call('describeShards', options, () => shards.map((s) => this.#describeShard(s))),
+    rebuild: ({ target }, options) =>
+      this.#call('rebuild', options, () =>
+        target === undefined ? undefined : { target, state: 'running' as const, reason: undefined },
+      ),
+    rebuildProgress: (_shard, _keep, options) => this.#call('rebuildProgress', options, () => undefined),
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),
     compactStore: (_store, starts, options) =>
       this.#call('compactStore', options, () => ({

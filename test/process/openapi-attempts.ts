@@ -206,6 +206,13 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     lookupShard: pair('/admin/shards/lookup?key=a', {}, '/admin/shards/lookup', INVALID),
     showShard: pair(`/admin/shards/${shard.id}`, {}, '/admin/shards/999', NO_SHARD),
     transferLeader: hand('transfer-leader', { store: follower }, { store: 7 }),
+    rebuildReplica: hand('rebuild', { keep: follower }, { keep: without }),
+    showRebuild: pair(
+      `/admin/shards/${shard.id}/rebuild?keep=${follower}`,
+      {},
+      '/admin/shards/999/rebuild?keep=s1',
+      NO_SHARD,
+    ),
     moveReplica: hand('move', { from: follower, to: without }, { from: follower }),
     addReplica: hand('add-replica', { store: without, role: 'learner' }, { store: without, role: 'king' }),
     removeReplica: pair(

@@ -324,6 +324,17 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
       bytesMax: atLeastOne,
     }),
   ),
+  fc.record({
+    kind: fc.constant('rebuild' as const),
+    shard: fc.nat(),
+    epoch: fc.record({ membership: fc.nat(), range: fc.nat() }),
+    step: fc.oneof(
+      fc.record({ kind: fc.constant('inspect' as const) }),
+      fc.record({ kind: fc.constant('end-watches' as const), revision: u48 }),
+      fc.record({ kind: fc.constant('start' as const), target: fc.option(fc.string(), { nil: undefined }) }),
+      fc.record({ kind: fc.constant('release' as const), target: fc.string(), revision: u48 }),
+    ),
+  }),
   fc.record({ kind: fc.constant('identify' as const), store: fc.string() }),
   fc.record({
     kind: fc.constant('recall' as const),
@@ -646,6 +657,19 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
     })
     .chain(({ terms, ...reply }) => fc.constantFrom<Reply>(reply, { ...reply, terms })),
   fc.record({ kind: fc.constant('shards' as const), shards }),
+  fc.record({
+    kind: fc.constant('rebuild' as const),
+    revision: u48,
+    isKept: fc.boolean(),
+    latest: fc.option(
+      fc.record({
+        target: fc.string(),
+        state: fc.constantFrom('running', 'finished', 'failed'),
+        reason: fc.option(fc.string(), { nil: undefined }),
+      }),
+      { nil: undefined },
+    ),
+  }),
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
   fc.record({
     kind: fc.constant('compact-store' as const),

@@ -292,6 +292,7 @@ test('a receiver limits its bandwidth and concurrency, and drops aborted transfe
     budget,
     received: () => {},
     receive: () => {},
+    rebuild: () => assert.fail('no rebuild was requested'),
     displace: () => Promise.resolve(() => {}),
   })
   const begin = (at: number, store: string, transfer: number): void =>
@@ -406,6 +407,7 @@ test('installations occupy the slots of a receiver until they end, and keep thei
     budget: new ByteBudget(wire.clock),
     received: (_, snapshot) => void snapshot.install(),
     receive: () => {},
+    rebuild: () => assert.fail('no rebuild was requested'),
     displace: () => Promise.resolve(() => {}),
   })
   const send = async (transfer: number): Promise<void> => {

@@ -42,6 +42,7 @@ export type EntryDocument = Given<typeof kv.page>['items'][number]
 export type SnapshotDocument = Given<typeof kv.keySnapshot>
 export type WatchDocument = Given<typeof kv.watchEvent>
 export type SettingDocument = Given<typeof cluster.setting>
+export type RebuildDocument = Given<typeof cluster.rebuild>
 export type RecoveryDocument = Given<typeof cluster.recovery>
 export type HeatMapDocument = Given<typeof cluster.heatMap>
 export type UsageDocument = Given<typeof kv.usage>

@@ -17,6 +17,7 @@ import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
 import { keptRangeRoutes } from './cluster/kept-ranges.ts'
 import { operatorRoutes } from './cluster/operator.ts'
+import { rebuildRoutes } from './cluster/rebuild.ts'
 import { recoveryRoutes } from './cluster/recovery.ts'
 import { storeCompactionRoutes } from './cluster/store-compaction.ts'
 import { tokenRoutes } from './cluster/tokens.ts'
@@ -60,6 +61,7 @@ export function routeTable(
     watchRoute,
     ...clusterRoutes(options),
     ...operatorRoutes(),
+    ...rebuildRoutes(),
     ...storeCompactionRoutes(),
     ...driverRoutes(),
     ...keptRangeRoutes(),

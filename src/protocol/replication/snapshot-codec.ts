@@ -5,6 +5,7 @@ import { FieldReader } from '../encoding/field-reader.ts'
  * Encodes the items of a Raft snapshot transfer on the bulk lane, as MessagePack arrays.
  *
  *   [1, transfer, group, from, to, term, index, indexTerm, state record]   begin
+ *   [1, …, state record, true]                                             begin, to rebuild a diverged replica
  *   [2, transfer, sequence, bytes]                                         chunk; the sequence starts at 0
  *   [3, transfer, chunks]                                                  end
  *   [4, transfer, sequence]                                                acknowledge a stored chunk
@@ -24,6 +25,7 @@ export type SnapshotItem =
       readonly index: number
       readonly indexTerm: number
       readonly state: Uint8Array
+      readonly isRebuild?: true
     }
   | { readonly kind: 'chunk'; readonly transfer: number; readonly sequence: number; readonly bytes: Uint8Array }
   | { readonly kind: 'end'; readonly transfer: number; readonly chunks: number }
@@ -33,7 +35,18 @@ export type SnapshotItem =
 export function encodeSnapshotItem(item: SnapshotItem): Uint8Array {
   switch (item.kind) {
     case 'begin':
-      return pack([1, item.transfer, item.group, item.from, item.to, item.term, item.index, item.indexTerm, item.state])
+      return pack([
+        1,
+        item.transfer,
+        item.group,
+        item.from,
+        item.to,
+        item.term,
+        item.index,
+        item.indexTerm,
+        item.state,
+        ...(item.isRebuild ? [true] : []),
+      ])
     case 'chunk':
       return pack([2, item.transfer, item.sequence, item.bytes])
     case 'end':
@@ -70,6 +83,7 @@ function readItem(fields: FieldReader): SnapshotItem | undefined {
         index: fields.count(),
         indexTerm: fields.count(),
         state: fields.bytes(),
+        ...(fields.any() === true ? { isRebuild: true } : {}),
       }
     case 2:
       return { kind: 'chunk', transfer, sequence: fields.count(), bytes: fields.bytes() }

@@ -57,6 +57,8 @@ export class ChangeBuffer implements BlockHolder {
   /** The floors for previous values; `NEVER` where they are not retained. */
   #previousFloors: Positions
   #revision: number
+  /** The revision of a scheduled compaction. */
+  #compactAt = NEVER
 
   /** The history starts after `revision`. */
   constructor(history: ChangeHistory, span: KeySpan, revision: number) {
@@ -132,6 +134,20 @@ export class ChangeBuffer implements BlockHolder {
     this.#previousFloors = [{ start: span.start, revision: keepsPrevious ? revision : NEVER }]
   }
 
+  /** Schedules a compaction up to a revision to which the counter is about to jump, which ends all current watches. */
+  scheduleCompaction(revision: number): void {
+    this.#compactAt = revision
+  }
+
+  /** Performs the scheduled compaction if the current revision, `present`, has reached it. */
+  compactIfDue(present: number): void {
+    const revision = this.#compactAt
+    if (present < revision) return
+    this.#compactAt = NEVER
+    this.#floors = changeWithin(this.#floors, this.#span, (floor) => Math.max(floor, revision), this.#span.end)
+    this.#raisePrevious(this.#span, revision)
+  }
+
   /** Releases all blocks. */
   close(): void {
     const runs = this.#runs
@@ -178,11 +194,13 @@ export class ChangeBuffer implements BlockHolder {
       block.isSealed = true
       this.#retain(block, span)
     }
+    this.#compactAt = Math.min(this.#compactAt, right.#compactAt)
     right.close()
     this.#revision = Math.max(this.#revision, right.#revision)
   }
 
   #takeOver(other: ChangeBuffer, part: KeySpan): void {
+    this.#compactAt = other.#compactAt
     this.#floors = positionsWithin(other.#floors, part)
     this.#previousFloors = positionsWithin(other.#previousFloors, part)
     for (const { block, span } of other.#runs) {

@@ -11,6 +11,7 @@ import { Quarantine } from './quarantine.ts'
 import { StoreRecovery } from './recovery.ts'
 import { ReplicaCreation } from './replica-creation.ts'
 import { ReplicaDestruction } from './replica-destruction.ts'
+import { ReplicaRebuild } from './replica-rebuild.ts'
 import { ShardChanges } from './shard-changes.ts'
 
 /**
@@ -34,6 +35,7 @@ export class Lifecycle {
   readonly destruction: ReplicaDestruction
   readonly changes: ShardChanges
   readonly recovery: StoreRecovery
+  readonly rebuild: ReplicaRebuild
   readonly #garbage: GarbageCollection
   readonly #table: ReplicaTable
 
@@ -47,6 +49,7 @@ export class Lifecycle {
     this.creation = new ReplicaCreation({ ...common, wake, isStopping, liveness: store.loop.liveness })
     const { creation, destruction } = this
     this.recovery = new StoreRecovery(store, { table, creation, settings })
+    this.rebuild = new ReplicaRebuild(store, creation)
     const broken = (replica: Replica, reason: string): void => this.quarantine.retire(replica, reason)
     this.changes = new ShardChanges({ ...common, creation, destruction, wake, changed, broken })
     this.#garbage = new GarbageCollection({

@@ -252,6 +252,18 @@ export class ReplicaCreation {
     return this.#track(renewed())
   }
 
+  /** Replaces `replica` with one that has the same log, once `install` has stored `record`. Rejects if the disk fails. */
+  restartFrom(replica: Replica, record: StateRecord, install: () => Promise<void>): Promise<void> {
+    const { table, onRemoved, isStopping } = this.#options
+    const restart = (): void => {
+      // The replica may have been quarantined meanwhile.
+      if (isStopping() || !table.retire(replica)) return
+      onRemoved(replica, 'it is being rebuilt')
+      this.#add(replica.group, record)
+    }
+    return this.#track(install().then(restart))
+  }
+
   #track(work: Promise<void>): Promise<void> {
     // The caller receives any failure through the returned promise.
     this.#pending = Promise.all([this.#pending, work.catch(() => {})])

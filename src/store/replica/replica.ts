@@ -102,6 +102,10 @@ export class Replica {
   held = false
   /** While a snapshot is being installed, no Ready is taken and nothing is applied. */
   installing = false
+  /** The index of an incoming snapshot that will rebuild this replica. Later entries must stay in the log. */
+  rebuildIndex: number | undefined
+  /** Set shortly before a rebuild. The replica still votes and appends entries. */
+  isApplyPaused = false
   /** Hard state to persist with the next append. It differs from the stored one only in its commit index. */
   unwrittenState: HardState | undefined
   /** Leader and role as last seen by the loop. */

@@ -38,6 +38,7 @@ import type { Maintenance } from '../upkeep/maintenance.ts'
 import { describeAll, describeReplica } from './describe.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 import { serveUsage } from './prefix-usage.ts'
+import type { RebuildRequests } from './rebuild-requests.ts'
 import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
 import { StoreCompaction } from './store-compaction.ts'
@@ -73,10 +74,16 @@ export class RequestHandler {
   readonly #shardRequests: ShardRequests
   readonly #transfers: LeadershipTransfers
   readonly #compaction: StoreCompaction
+  readonly #rebuilds: RebuildRequests
   #splitKeySearches = 0
   #closed = false
 
-  constructor(store: RequestContext, maintenance: Pick<Maintenance, 'flushAndCompact' | 'compactStore'>) {
+  constructor(
+    store: RequestContext,
+    maintenance: Pick<Maintenance, 'flushAndCompact' | 'compactStore'>,
+    rebuilds: RebuildRequests,
+  ) {
+    this.#rebuilds = rebuilds
     this.#store = store
     this.#maintenance = maintenance
     this.#compaction = new StoreCompaction(store, maintenance)
@@ -151,6 +158,9 @@ export class RequestHandler {
         return
       case 'find-middle':
         this.#findMiddle(call, request)
+        return
+      case 'rebuild':
+        this.#rebuild(call, request)
         return
       case 'upkeep':
         this.#runMaintenance(call, request.compact)
@@ -365,6 +375,13 @@ export class RequestHandler {
     }
     const replica = this.#leading(call, shard)
     if (replica !== undefined) this.#store.loop.submitRead(replica, call)
+  }
+
+  #rebuild(call: Call, request: Extract<Call['request'], { kind: 'rebuild' }>): void {
+    const { shard } = request
+    const replica = this.#store.replicas.get(shard)
+    if (replica?.isInitialised === true && shard !== PLACEMENT_SHARD) this.#rebuilds.handle(call, replica, request)
+    else respondWithError(call, notReady(shard, `store ${this.#store.id} has no working replica of shard ${shard}`))
   }
 
   #usage(call: Call, request: Extract<Call['request'], { kind: 'usage' }>): void {

@@ -17,6 +17,7 @@ import { DELAY_MS_MIN, progressTimeoutMs, TRANSFERS_MAX } from './snapshot-sende
 /**
  * Receives Raft snapshots. Chunks are written to a staging area. The complete, verified snapshot is offered to the Raft
  * core, and replaces the replica's state only if the core accepts it. An interrupted transfer leaves nothing behind.
+ * A snapshot that rebuilds a diverged replica goes to `ReplicaRebuild` instead of the core.
  *
  * Flow control is credit-based: a chunk is acknowledged once it is stored and the bandwidth limit allows another.
  * Transfers beyond the concurrency limit are rejected and retried by the sender. Installations count towards that
@@ -40,6 +41,7 @@ interface Incoming {
   readonly from: number
   readonly term: number
   readonly sink: SnapshotImport
+  readonly isRebuild: boolean
   expected: number
   /** Extended with each acknowledgement, like the sender's deadline. */
   deadlineMs: number
@@ -56,7 +58,7 @@ export interface ReceivedSnapshot {
   install(): Promise<void>
   /** Acknowledges the installation to the sender. */
   confirm(): void
-  discard(): void
+  discard(reason?: string): void
 }
 
 export interface SnapshotReceiverOptions {
@@ -69,6 +71,8 @@ export interface SnapshotReceiverOptions {
   readonly budget: ByteBudget
   /** Called with a complete snapshot whose key range has been claimed. */
   readonly received: (replica: Replica, snapshot: ReceivedSnapshot) => void
+  /** Replaces `received` for the snapshot of a rebuild. */
+  readonly rebuild: (replica: Replica, snapshot: ReceivedSnapshot, source: StoreId) => void
   readonly receive: (replica: Replica, message: Message) => void
   /** Stops other replicas that overlap `covered`. Resolves with a function that deletes them after the installation. */
   readonly displace: (replica: Replica, covered: KeyRange) => Promise<() => void>
@@ -159,8 +163,9 @@ export class SnapshotReceiver {
       this.#abort(store, item.transfer, `there is no replica ${item.to} of group ${item.group} here`)
       return
     }
+    const isRebuild = item.isRebuild === true
     const promised = decodeStateRecord(item.state)
-    if (replica.installing || item.term < replica.raft.term || item.index <= replica.raft.commitIndex) {
+    if (replica.installing || item.term < replica.raft.term || (!isRebuild && item.index <= replica.raft.commitIndex)) {
       if (!replica.installing && typeof promised !== 'string') this.#reportPosition(replica, item, promised)
       this.#abort(store, item.transfer, 'the snapshot is not needed')
       return
@@ -178,6 +183,7 @@ export class SnapshotReceiver {
       return
     }
     if (running !== undefined) this.#drop(running, 'replaced by a newer transfer')
+    if (isRebuild) replica.rebuildIndex = item.index
     this.#incoming.set(item.group, {
       store,
       transfer: item.transfer,
@@ -185,6 +191,7 @@ export class SnapshotReceiver {
       from: item.from,
       term: item.term,
       sink: this.#options.data.importSnapshot(item.group),
+      isRebuild,
       expected: 0,
       deadlineMs: this.#nextDeadlineMs(),
       work: Promise.resolve(),
@@ -196,6 +203,7 @@ export class SnapshotReceiver {
     const { group, id } = replica
     const conflict = this.#options.table.findConflict({ group, replica: id, keys: dataRange(shard), absorbed })
     if (replica.isRetired || conflict?.kind === 'arrival') return 'the replica is already being initialised'
+    if (replica.rebuildIndex !== undefined && !this.#incoming.has(group)) return 'the replica is being rebuilt'
     if (shard.id !== group) return `it holds shard ${shard.id}`
     return this.#unreadableReason(shard, machine) ?? conflict?.reason
   }
@@ -272,11 +280,19 @@ export class SnapshotReceiver {
       return
     }
     this.#incoming.delete(replica.group)
+    const snapshot = this.#claim(incoming, record, chunks)
+    if (incoming.isRebuild) this.#options.rebuild(replica, snapshot, incoming.store)
+    else this.#options.received(replica, snapshot)
+  }
+
+  /** Claims the range of a complete snapshot until it is confirmed or discarded. */
+  #claim(incoming: Incoming, record: StateRecord, chunks: number): ReceivedSnapshot {
+    const { replica, sink } = incoming
     const { table } = this.#options
     const claim = table.claim('snapshot', replica.group, dataRange(record.shard))
     const descriptor = encodeDescriptor({ ...record, replica: replica.id })
     const state = encodeStateRecord(record.appliedIndex, record.appliedTerm, descriptor, record.machine)
-    this.#options.received(replica, {
+    return {
       record: { ...record, replica: replica.id },
       from: incoming.from,
       term: incoming.term,
@@ -308,19 +324,21 @@ export class SnapshotReceiver {
         })
         this.#reply(incoming.store, { kind: 'acknowledged', transfer: incoming.transfer, sequence: chunks })
       },
-      discard: () => {
+      discard: (reason = 'the snapshot is not needed any more') => {
+        if (incoming.isRebuild) replica.rebuildIndex = undefined
         table.release(claim)
-        this.#abort(incoming.store, incoming.transfer, 'the snapshot is not needed any more')
+        this.#abort(incoming.store, incoming.transfer, reason)
         sink.cancel().catch(() => {
           // Leftover staging files are removed at the next start.
         })
       },
-    })
+    }
   }
 
   #drop(incoming: Incoming, reason: string, silent = false): void {
     if (this.#incoming.get(incoming.replica.group) !== incoming) return
     this.#incoming.delete(incoming.replica.group)
+    incoming.replica.rebuildIndex = undefined
     this.#failed(incoming.replica.group, incoming.store, reason)
     if (!silent) this.#abort(incoming.store, incoming.transfer, reason)
     incoming.work

@@ -36,6 +36,8 @@ export function progressTimeoutMs({ bytesPerSecond }: ByteBudget): number {
 }
 
 type InstallSnapshot = Extract<Message, { type: 'InstallSnapshot' }>
+/** An undefined `failure` means that the snapshot is installed. */
+type RebuildListener = (failure: string | undefined) => void
 
 export interface SnapshotSenderOptions {
   readonly data: DataStore
@@ -56,6 +58,8 @@ interface Transfer {
    * replication here, and would need another snapshot if these entries were compacted.
    */
   readonly retainIndex: number
+  /** Present in a rebuild, whose result goes here instead of to the core. */
+  readonly onRebuilt: RebuildListener | undefined
   acknowledged: number
   acknowledgedMs: number
   sent: number
@@ -140,6 +144,24 @@ export class SnapshotSender {
       return
     }
     this.#queue.dequeue(store, replica)
+    this.#begin(replica, message, store)
+  }
+
+  /** Sends the leader's state to a diverged follower (see `ReplicaRebuild`). Returns false if no slot is free. */
+  startRebuild(replica: Replica, to: ReplicaId, store: StoreId, onRebuilt: RebuildListener): boolean {
+    const isSending = [...this.#transfers.values()].some((transfer) => transfer.replica === replica)
+    if (isSending || this.#freeSlots() <= 0) return false
+    const { id: from, raft, log } = replica
+    this.#begin(
+      replica,
+      { type: 'InstallSnapshot', from, to, term: raft.term, snapshot: log.flushed },
+      store,
+      onRebuilt,
+    )
+    return true
+  }
+
+  #begin(replica: Replica, message: InstallSnapshot, store: StoreId, onRebuilt?: RebuildListener): void {
     const range = dataRange(replica.shard)
     const transfer: Transfer = {
       id: ++this.#lastId,
@@ -149,6 +171,7 @@ export class SnapshotSender {
       source: this.#data.exportSnapshot(replica.group, range),
       range,
       retainIndex: message.snapshot.index,
+      onRebuilt,
       acknowledged: 0,
       acknowledgedMs: Number.NEGATIVE_INFINITY,
       sent: 0,
@@ -192,7 +215,7 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(id)
     if (transfer === undefined || transfer.store !== store) return
     this.#queue.refused(store, this.#clock.nowMs())
-    if (!isBusy) {
+    if (!isBusy || transfer.onRebuilt !== undefined) {
       this.#end(transfer, `rejected by the receiver: ${reason}`)
       return
     }
@@ -245,6 +268,7 @@ export class SnapshotSender {
       index: record.appliedIndex,
       indexTerm: record.appliedTerm,
       state,
+      ...(transfer.onRebuilt === undefined ? {} : { isRebuild: true }),
     })
     while (this.#transfers.has(transfer.id)) {
       const bytes = await transfer.source.next()
@@ -292,13 +316,15 @@ export class SnapshotSender {
 
   /** Ends the transfer and reports the result to the core. An undefined `failure` means success. */
   #end(transfer: Transfer, failure: string | undefined): void {
-    if (this.#stop(transfer, failure)) this.#report(transfer.replica, transfer.to, failure === undefined)
+    if (this.#stop(transfer, failure) && transfer.onRebuilt === undefined)
+      this.#report(transfer.replica, transfer.to, failure === undefined)
   }
 
   /** Ends the transfer without notifying the core. Returns false if it had already ended. */
   #stop(transfer: Transfer, failure: string | undefined): boolean {
     if (!this.#transfers.has(transfer.id)) return false
     this.#release(transfer)
+    transfer.onRebuilt?.(failure)
     if (failure !== undefined) {
       const aborted: SnapshotItem = { kind: 'aborted', transfer: transfer.id, reason: failure.slice(0, 200) }
       this.#transport.send(transfer.store, 'bulk', encodeSnapshotItem(aborted))

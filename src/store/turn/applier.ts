@@ -71,7 +71,7 @@ export class Applier {
   run(replica: Replica): boolean {
     const { queue } = replica
     if (queue.isEmpty || queue.fetching || replica.installing || this.#data.overFull) return false
-    if (!this.#step(replica)) return false
+    if (replica.isApplyPaused || !this.#step(replica)) return false
     // One state record covers all entries of this turn.
     this.#data.setState(replica.group, replica.deferredStateRecord())
     if (!queue.isEmpty) this.#wake(replica)

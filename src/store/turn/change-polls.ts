@@ -150,6 +150,8 @@ export class ChangePolls {
     }
     const { spans, bytesMax, withPrevious, withExpiry } = request
     const query = { after, spans, bytesMax, withPrevious, withExpiry }
+    const present = machine.revision ?? 0
+    changes?.compactIfDue(present)
     if (!isRetained || (after.length > 0 && !changes.reaches(query))) {
       respondWithError(
         call,
@@ -160,7 +162,6 @@ export class ChangePolls {
       )
       return true
     }
-    const present = machine.revision ?? 0
     if (after.length > 0) {
       const response = changes.read(query, present)
       if (!response.isEmpty || response.more || isConfirmed) {

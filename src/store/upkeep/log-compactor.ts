@@ -158,7 +158,7 @@ export class LogCompactor {
     if (replica.isRetired || replica.installing) return
     // The commit-merge entry is built from the tail of the source's log.
     if (replica.merging !== undefined) return
-    const upTo = Math.min(wanted, this.#sender.retainIndex(replica))
+    const upTo = Math.min(wanted, this.#sender.retainIndex(replica), replica.rebuildIndex ?? wanted)
     if (upTo < replica.log.firstIndex()) return
     try {
       replica.log.compact(upTo)

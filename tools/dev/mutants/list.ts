@@ -22,6 +22,7 @@ import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PROGRESS_MUTANTS } from './progress-mutants.ts'
+import { REBUILD_MUTANTS } from './rebuild-mutants.ts'
 import { SERVICE_MUTANTS } from './service-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { SNAPSHOT_MUTANTS } from './snapshot-mutants.ts'
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
   ...SPACE_MUTANTS,
+  ...REBUILD_MUTANTS,
   ...LIFETIME_MUTANTS,
   ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,

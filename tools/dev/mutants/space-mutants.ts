@@ -25,7 +25,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'trim the log past a running snapshot',
     area: 'store',
     file: LOG_COMPACTOR,
-    before: 'Math.min(wanted, this.#sender.retainIndex(replica))',
+    before: 'wanted, this.#sender.retainIndex(replica)',
     after: 'wanted',
     breaks: 'replication can resume after a snapshot',
   },

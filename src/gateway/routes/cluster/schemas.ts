@@ -420,6 +420,28 @@ export const settingsHistory = z
   })
   .meta({ id: 'SettingsHistory' })
 
+export const rebuildRequest = z.strictObject({
+  keep: z.string().describe('The store whose replica is kept'),
+  store: z
+    .string()
+    .optional()
+    .describe('The store whose replica is overwritten. Without it, `keep` only becomes the leader.'),
+  epoch: z
+    .strictObject({ membership: z.int(), range: z.int() })
+    .optional()
+    .describe('Reject the request unless the shard has this epoch'),
+})
+
+export const rebuild = z.object({
+  shard: z.int(),
+  keep: z.string(),
+  store: z.string().nullable().describe('The store whose replica is overwritten'),
+  state: z
+    .enum(['idle', 'running', 'finished', 'failed'])
+    .describe('`idle` if none has been requested since the kept replica started or installed a Raft snapshot'),
+  reason: z.string().nullable().describe('Why the rebuild failed'),
+})
+
 export const storeCompaction = z.object({
   store: z.string(),
   state: z
