@@ -171,6 +171,15 @@ export const EVENT_CATALOGUE = {
   damage_found: row('storage', 'error', 'Corruption was found while opening or scrubbing the storage engine.', {
     reason: 'text',
   }),
+  key_versions_repaired: row(
+    'storage',
+    'warn',
+    'The store repaired keys whose versions LevelDB had misplaced. Earlier reads of them may have been stale, so run `flotilla check consistency`.',
+    {
+      keys: 'number',
+      foundAt: 'text',
+    },
+  ),
   data_verified: row('storage', 'info', 'The scrubber completed its first full pass since startup.', {
     bytes: 'number',
     findings: 'number',

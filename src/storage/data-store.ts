@@ -160,6 +160,8 @@ export interface LossListener {
   found(reason: string): void
   /** Reports the end of a complete scrub pass. */
   finished(): void
+  /** Reports the repair of keys whose versions LevelDB had misplaced. */
+  repaired?(keys: number, foundAt: 'startup' | 'compaction'): void
 }
 
 /** The scrubber's progress in this process. */

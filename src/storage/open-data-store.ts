@@ -9,7 +9,15 @@ import { DAMAGED_BEFORE, type DataStore, DataStoreError } from './data-store.ts'
 import { tableBytesFor } from './directory/file-sizes.ts'
 import type { Overlap } from './engines/compaction-budget.ts'
 import { ENGINE_DIRECTORIES, EngineFiles } from './engines/engine-files.ts'
-import { hasEngine, LevelKvStore, type LevelOptions, TableScrubber, tableOverlap } from './engines/level/index.ts'
+import {
+  hasEngine,
+  LevelKvStore,
+  type LevelOptions,
+  markChecked,
+  repairVersions,
+  TableScrubber,
+  tableOverlap,
+} from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
 import { openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
@@ -81,6 +89,8 @@ interface EngineLocation {
   readonly open: () => Promise<KvStore>
   /** Returns the opened engine, if it is LevelDB. */
   readonly level?: () => LevelKvStore
+  /** See `LossesOptions`. */
+  readonly repairedKeys?: () => number
   /** Plans moving the engine's files to a quarantine directory. Nothing is deleted. */
   readonly planQuarantine: () => Promise<{ readonly where: string; readonly move: () => Promise<void> }>
   /** See `EngineFiles`. Absent in memory, where creation is atomic. */
@@ -111,6 +121,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     ...recovered,
     damaged: [...recovered.damaged, ...known.map((group) => ({ group, reason: DAMAGED_BEFORE })), ...lost],
     level: location.level?.(),
+    repairedKeys: location.repairedKeys?.() ?? 0,
     scrubber: location.scrubber,
     corruption: location.corruption,
     staging: location.staging,
@@ -168,6 +179,7 @@ function locationOf(options: DataStoreOptions): EngineLocation {
       const { corruption } = files
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
       let opened: LevelKvStore | undefined
+      let repairedKeys = 0
       const level = (): LevelKvStore => present(opened, 'the engine that was opened')
       const runnerOn = ({ allowsUnchecksummed }: ChecksummedKvStore): SnapshotRunner =>
         new WorkerRunner(level(), { level: database, allowsUnchecksummed }, files.snapshots)
@@ -177,11 +189,15 @@ function locationOf(options: DataStoreOptions): EngineLocation {
         staging: new FileStaging(files.snapshots),
         measureOverlap: async () => tableOverlap(await scrubber.listTables(), tableBytes),
         isEmpty: async () => !(await hasEngine(database.directory)),
-        open: async () => {
-          opened = await files.open(() => LevelKvStore.open(database, scrubber.verifier))
-          return opened
-        },
+        open: () =>
+          files.open(async () => {
+            repairedKeys += await repairVersions(database.directory, options.logger)
+            opened = await LevelKvStore.open(database, scrubber.verifier)
+            await markChecked(database.directory)
+            return opened
+          }),
         level,
+        repairedKeys: () => repairedKeys,
         planQuarantine: () => files.planQuarantine(),
         discardInterruptedCreation: () => files.discardInterruptedCreation(),
         runnerOn,

@@ -20,6 +20,10 @@ export interface LossesOptions {
   readonly clock: Clock
   readonly flush: () => Promise<void>
   readonly rewriteExpiry: (entry: EngineKey) => Promise<void>
+  /** See `LevelKvStore.rewrite`. */
+  readonly rewriteKey: (key: EngineKey) => Promise<void>
+  /** The keys with misplaced versions that were repaired before the engine opened. */
+  readonly repairedKeys: number
 }
 
 export class Losses implements ScrubberHooks {
@@ -44,7 +48,8 @@ export class Losses implements ScrubberHooks {
   /** Synchronously reports the losses recorded by earlier processes. */
   start(listener: LossListener): void {
     this.#listener = listener
-    const { corruption, scrubber } = this.#options
+    const { corruption, scrubber, repairedKeys } = this.#options
+    if (repairedKeys > 0) listener.repaired?.(repairedKeys, 'startup')
     for (const loss of corruption.losses) {
       listener.found(loss.reason)
       const work = this.settle(loss)
@@ -90,6 +95,13 @@ export class Losses implements ScrubberHooks {
     await this.settle({ range, reason })
     // A stale index entry outlives the replica, and would otherwise quarantine each of its successors.
     if (key >= engineRange(EXPIRY_INDEX).start) await this.#options.rewriteExpiry(key)
+  }
+
+  async repairSplitKeys(keys: readonly EngineKey[]): Promise<void> {
+    // A key in a corrupt block cannot be read, which must not prevent the repair of the others.
+    const results = await Promise.allSettled(keys.map((key) => this.#options.rewriteKey(key)))
+    this.#listener?.repaired?.(results.filter(({ status }) => status === 'fulfilled').length, 'compaction')
+    for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
   async isDamaged(range: EngineRange): Promise<boolean> {

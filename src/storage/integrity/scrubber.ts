@@ -23,6 +23,8 @@ export interface ScrubberHooks {
   settle(loss: Loss): Promise<void>
   /** Like `settle`, for one record that fails its checksum. */
   settleRecord(key: EngineKey, reason: string): Promise<void>
+  /** Repairs and reports keys whose versions a compaction has split across two tables. */
+  repairSplitKeys(keys: readonly EngineKey[]): Promise<void>
   /** Whether reading the range through the engine encounters corruption. */
   isDamaged(range: EngineRange): Promise<boolean>
 }

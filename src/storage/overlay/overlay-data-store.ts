@@ -59,6 +59,8 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
   readonly kv: ChecksummedKvStore
   /** The same engine, if it is LevelDB. */
   readonly level: LevelKvStore | undefined
+  /** See `LossesOptions`. */
+  readonly repairedKeys: number
   readonly scrubber: Scrubber
   readonly staging: Staging
   /** The first unused staging file number. */
@@ -129,6 +131,11 @@ export class OverlayDataStore implements DataStore {
       ...parts,
       flush: () => this.flush(),
       rewriteExpiry: (entry) => this.#expiryIndex.rewrite(entry),
+      rewriteKey: async (key) => {
+        if (this.#failure !== undefined) throw this.#failure
+        await parts.level?.rewrite(key, (error) => this.#fail(error, 'repair a split key'))
+        this.#readCache.clear()
+      },
     })
   }
 

@@ -52,6 +52,7 @@ export class Quarantine {
     data.watchLosses({
       lost: (range, reason) => this.#lose(range, reason),
       found: (reason) => events.emit({ type: 'damage_found', data: { reason } }),
+      repaired: (keys, foundAt) => events.emit({ type: 'key_versions_repaired', data: { keys, foundAt } }),
       finished: () => {
         const { bytes, findings } = data.scrub
         events.emit({ type: 'data_verified', data: { bytes, findings } })

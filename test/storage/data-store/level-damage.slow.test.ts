@@ -190,10 +190,10 @@ test('an unmodified directory is intact', async () => {
 
 test('every kind of file is there to be damaged', () => {
   const kinds = new Set(filesOf(original).map((file) => path.basename(file).replace(/[0-9]+/, '#')))
-  assert.deepEqual([...kinds].sort(), ['#.ldb', '#.log', 'CURRENT', 'LOCK', 'LOG', 'MANIFEST-#'])
+  assert.deepEqual([...kinds].sort(), ['#.ldb', '#.log', 'CHECKED', 'CURRENT', 'LOCK', 'LOG', 'MANIFEST-#'])
 })
 
-for (const kind of [/\.ldb$/, /\.log$/, /MANIFEST/, /CURRENT/, /LOCK$/, /LOG$/]) {
+for (const kind of [/\.ldb$/, /\.log$/, /MANIFEST/, /CHECKED/, /CURRENT/, /LOCK$/, /LOG$/]) {
   test(`a changed bit or byte in ${kind} is never served`, async () => {
     for (const file of filesOf(original).filter((name) => kind.test(name))) {
       const { size } = statSync(file)

@@ -35,7 +35,14 @@ async function pausedMs(lateMs: number): Promise<number> {
   const scrubber = new TableScrubber({ directory, corruption, clock, startupCheckBytes: 0 })
   scrubber.setRate(4 * MIB)
   const fail = (): never => assert.fail('the table is intact')
-  const hooks = { allowsUnchecksummed: false, found: fail, settle: fail, settleRecord: fail, isDamaged: fail }
+  const hooks = {
+    allowsUnchecksummed: false,
+    found: fail,
+    settle: fail,
+    settleRecord: fail,
+    repairSplitKeys: fail,
+    isDamaged: fail,
+  }
   const pass = new Promise<number>((resolve) => scrubber.start({ ...hooks, finished: () => resolve(totalMs) }))
   return await pass.finally(() => scrubber.stop())
 }

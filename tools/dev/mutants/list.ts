@@ -13,6 +13,7 @@ import { EXTENDED_MUTANTS } from './extended-mutants.ts'
 import { FORMAT_MUTANTS } from './format-mutants.ts'
 import { GROWTH_MUTANTS } from './growth-mutants.ts'
 import { INGEST_MUTANTS } from './ingest-mutants.ts'
+import { KEY_VERSION_MUTANTS } from './key-version-mutants.ts'
 import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
 import { LOAD_MUTANTS } from './load-mutants.ts'
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...KEY_VERSION_MUTANTS,
   ...SPACE_MUTANTS,
   ...REBUILD_MUTANTS,
   ...LIFETIME_MUTANTS,

@@ -19,6 +19,7 @@ export type Area =
   | 'liveness'
   | 'leases'
   | 'segment log'
+  | 'key versions'
   | 'data store'
   | 'machine'
   | 'transport'
@@ -57,6 +58,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   // Lease mutants must be killed on a whole cluster, so unit tests do not count.
   leases: ['test/sim/leases.slow.test.ts'],
   'segment log': ['test/storage/log', 'test/fuzz'],
+  'key versions': ['test/storage/data-store/level-snapshots.test.ts', 'test/storage/data-store/version-repair.test.ts'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
   machine: ['test/machine', 'test/store', 'test/fuzz'],
   transport: ['test/transport', 'test/fuzz'],

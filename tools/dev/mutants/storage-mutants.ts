@@ -224,8 +224,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     id: 'keep a cached record of a range that goes',
     area: 'data store',
     file: 'src/storage/overlay/overlay-data-store.ts',
-    before: '    this.#readCache.clear()\n',
-    after: '',
+    before: 'this.#busy.add(group)\n    this.#readCache.clear()',
+    after: 'this.#busy.add(group)',
     breaks: 'a snapshot replaces all of its range',
   },
   {

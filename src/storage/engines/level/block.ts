@@ -21,6 +21,8 @@ export const FOOTER_BYTES = 48
 export const TRAILER_BYTES = 5
 /** The suffix of an internal key: its type and sequence number. */
 export const INTERNAL_BYTES = 8
+/** The type of a tombstone. */
+export const DELETION = 0
 const MAGIC = Buffer.from('57fb808b247547db', 'hex')
 
 export interface BlockHandle {
@@ -44,15 +46,16 @@ export function decodeFooter(bytes: Uint8Array, fileBytes: number): Footer | und
 }
 
 export function encodeFooter({ meta, index }: Footer): Buffer {
-  const bytes = Buffer.alloc(FOOTER_BYTES)
-  let at = 0
-  for (const value of [meta.offset, meta.bytes, index.offset, index.bytes]) {
-    let rest = value
-    for (; rest >= 128; rest = Math.floor(rest / 128)) bytes[at++] = (rest % 128) + 128
-    bytes[at++] = rest
-  }
+  const bytes = Buffer.concat([meta.offset, meta.bytes, index.offset, index.bytes].map(encodeVarint), FOOTER_BYTES)
   bytes.set(MAGIC, FOOTER_BYTES - MAGIC.length)
   return bytes
+}
+
+export function encodeVarint(value: number): Buffer {
+  const bytes: number[] = []
+  let rest = value
+  for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128)
+  return Buffer.from([...bytes, rest])
 }
 
 /** Undefined if the handle points outside the file. */

@@ -21,6 +21,7 @@ import type {
   KvStore,
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
+import { readAll } from '../read-all.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelReads } from './level-reads.ts'
@@ -61,6 +62,7 @@ export interface LevelOptions {
   readonly isTemporary?: boolean
 }
 
+const SYNCED = { sync: true }
 /** A range that never contains keys. */
 const NO_KEYS = { start: '\x00', end: '\x00\x00' }
 
@@ -169,6 +171,18 @@ export class LevelKvStore implements KvStore {
     const native = this.#spare ?? openBatch(this.#level)
     this.#spare = undefined
     return new LevelBatch(native, this.#batchOwner)
+  }
+
+  /**
+   * Writes a key's newest version again, with every other writer excluded. It is read with an iterator, which merges by
+   * sequence number and is therefore right even if the versions are misplaced. `onWriteFailed` maps a write error.
+   */
+  rewrite(key: EngineKey, onWriteFailed: (error: unknown) => Error): Promise<void> {
+    return this.#coordinator.write([], async () => {
+      const [entry] = await readAll(this, { start: key, end: `${key}\0` })
+      const write = entry === undefined ? this.#level.del(key, SYNCED) : this.#level.put(key, entry[1], SYNCED)
+      await write.catch((error: unknown) => Promise.reject(onWriteFailed(error)))
+    })
   }
 
   /**

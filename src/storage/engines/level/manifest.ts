@@ -9,6 +9,7 @@
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
 import { DataStoreError } from '../../data-store.ts'
+import type { EngineKey } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { INTERNAL_BYTES } from './block.ts'
 import { readRecords } from './record-file.ts'
@@ -32,9 +33,14 @@ export function nameOf({ number }: LiveTable): string {
 const STEP_BYTES = 256 * 1024
 
 export class Manifest {
+  /** The oldest write-ahead log that the engine replays. */
+  logNumber = 0
+  /** No table has a higher sequence number. */
+  lastSequence = 0
   readonly #path: string
   readonly #tables = new Map<number, LiveTable>()
   #changed = new Set<number>()
+  readonly #splitKeys: EngineKey[] = []
   /** The offset read so far. */
   #end = 0
 
@@ -86,17 +92,27 @@ export class Manifest {
     return changed
   }
 
+  /** Returns the keys that a compaction has split across two tables since the previous call. */
+  takeSplitKeys(): EngineKey[] {
+    return this.#splitKeys.splice(0)
+  }
+
   /** Returns false for a malformed edit. */
   #apply(edit: VarintReader): boolean {
     const added: LiveTable[] = []
+    let isCompaction = false
     while (!edit.isAtEnd) {
       switch (edit.number()) {
         case 1:
           edit.text()
           break
         case 2:
-        case 3:
+          this.logNumber = edit.number()
+          break
         case 4:
+          this.lastSequence = edit.number()
+          break
+        case 3:
         case 9:
           edit.number()
           break
@@ -107,6 +123,7 @@ export class Manifest {
         case 6: {
           edit.number()
           const number = edit.number()
+          isCompaction = true
           this.#tables.delete(number)
           this.#changed.add(number)
           break
@@ -129,8 +146,16 @@ export class Manifest {
       this.#tables.set(table.number, table)
       this.#changed.add(table.number)
     }
+    if (isCompaction) this.#splitKeys.push(...sharedBoundaries(added))
     return !edit.isBroken
   }
+}
+
+/** The output of a compaction is in key order. */
+function sharedBoundaries(output: readonly LiveTable[]): EngineKey[] {
+  return output
+    .filter(({ firstKey }, i) => i > 0 && Buffer.compare(firstKey, (output[i - 1] as LiveTable).lastKey) === 0)
+    .map(({ firstKey }) => Buffer.from(firstKey).toString())
 }
 
 function userKey(edit: VarintReader): Uint8Array {

@@ -6,9 +6,7 @@
 import { verifyChecksum } from '../../integrity/envelope.ts'
 import type { EngineKey, EngineRange } from '../../kv-store.ts'
 import { FORMAT_KEY } from '../../layout.ts'
-import { INTERNAL_BYTES, visitEntries } from './block.ts'
-
-const DELETION = 0
+import { DELETION, INTERNAL_BYTES, visitEntries } from './block.ts'
 
 export class RecordCheck {
   /** The suspect keys. Few are needed, because one is enough to quarantine a replica. */

@@ -1,5 +1,5 @@
 /**
- * Reads LevelDB's log format, which the MANIFEST uses: record fragments in blocks of 32 KiB. LevelDB treats a length
+ * The format of LevelDB's MANIFEST and write-ahead logs: record fragments in blocks of 32 KiB. LevelDB treats a length
  * past the end of the file as a torn write and ignores the rest. This reader distinguishes that from a corrupt length.
  *
  * | offset | size | meaning                                                    |
@@ -15,6 +15,7 @@ const BLOCK_BYTES = 32 * 1024
 const HEAD_BYTES = 7
 const WHOLE = 1
 const FIRST = 2
+const MIDDLE = 3
 const LAST = 4
 
 export interface Records {
@@ -62,6 +63,32 @@ export function readRecords(bytes: Buffer, start: number, toEnd: boolean): Recor
     end = start + at
   }
   return { records, end, damage: undefined }
+}
+
+/** Returns the bytes that append a record to a file of `fileBytes`. */
+export function encodeRecord(record: Buffer, fileBytes: number): Buffer {
+  const parts: Buffer[] = []
+  let roomBytes = BLOCK_BYTES - (fileBytes % BLOCK_BYTES)
+  if (roomBytes < HEAD_BYTES) {
+    parts.push(Buffer.alloc(roomBytes))
+    roomBytes = BLOCK_BYTES
+  }
+  for (let rest = record, isFirst = true; isFirst || rest.length > 0; isFirst = false, roomBytes = BLOCK_BYTES) {
+    const payload = rest.subarray(0, roomBytes - HEAD_BYTES)
+    rest = rest.subarray(payload.length)
+    const fragment = Buffer.concat([Buffer.alloc(HEAD_BYTES), payload])
+    fragment.writeUInt16LE(payload.length, 4)
+    if (isFirst) fragment[6] = rest.length === 0 ? WHOLE : FIRST
+    else fragment[6] = rest.length === 0 ? LAST : MIDDLE
+    fragment.writeUInt32LE(masked(crc32c(fragment, 6)))
+    parts.push(fragment)
+  }
+  return Buffer.concat(parts)
+}
+
+/** Returns the zeros that complete the last block. LevelDB skips them. */
+export function paddingAfter(fileBytes: number): Buffer {
+  return Buffer.alloc((BLOCK_BYTES - (fileBytes % BLOCK_BYTES)) % BLOCK_BYTES)
 }
 
 /** Whether any other length matches the record's checksum, which proves that its length field is corrupt. */

@@ -61,6 +61,7 @@ export class TableScrubber implements Scrubber {
   #manifest: Manifest | undefined
   #tables: ReadonlyMap<number, LiveTable> = new Map()
   #reading: Promise<unknown> = Promise.resolve()
+  #hooks: ScrubberHooks | undefined
   #watcher: FSWatcher | undefined
   #wake: (() => void) | undefined
   #stopped = false
@@ -113,6 +114,7 @@ export class TableScrubber implements Scrubber {
   }
 
   start(hooks: ScrubberHooks): void {
+    this.#hooks = hooks
     this.#watch()
     const walk = this.#walk(hooks).catch((error: unknown) => {
       if (!isDamage(error)) throw error
@@ -153,6 +155,9 @@ export class TableScrubber implements Scrubber {
     const reading = this.#reading.then(async () => {
       this.#manifest ??= await Manifest.find(this.#options.directory)
       this.#tables = await this.#manifest.readOn()
+      if (this.#hooks === undefined || this.#stopped) return
+      const splitKeys = this.#manifest.takeSplitKeys()
+      if (splitKeys.length > 0) this.#track(this.#hooks.repairSplitKeys(splitKeys))
     })
     this.#reading = reading.catch(() => {})
     await reading
@@ -285,11 +290,12 @@ export class TableScrubber implements Scrubber {
 
   /**
    * Immediately restores the length of a truncated table, because reading a memory-mapped file past its end kills the
-   * process.
+   * process. Also reads each change of the MANIFEST at once, to repair a split key before its next compaction.
    */
   #watch(): void {
     try {
       this.#watcher = watch(this.#options.directory, { persistent: false }, (_, name) => {
+        if (name?.startsWith('MANIFEST') === true && !this.#stopped) this.#track(this.#readTables())
         const table = this.#tables.get(Number.parseInt(name ?? '', 10))
         if (table === undefined || name !== nameOf(table) || this.#stopped) return
         const size = statSync(this.#fileOf(table), { throwIfNoEntry: false })?.size

@@ -1,0 +1,283 @@
+/** LevelDB's snapshots: the undo log that replaces long ones, and the write gate that hides short ones from compactions. */
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
+import fc from 'fast-check'
+import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { RemoteCoordinator } from '../../../src/storage/engines/level/worker-link.ts'
+import { WriteGate } from '../../../src/storage/engines/level/write-gate.ts'
+import type { EngineRange, EngineSnapshot, KvStore } from '../../../src/storage/kv-store.ts'
+import { scaled } from '../../support/scale.ts'
+import { bytes, temporaryDirectory, text, withCode } from './support.ts'
+
+const MiB = 1024 * 1024
+const ALL = { start: '0', end: '~' }
+const FORWARD = { reverse: false, keysOnly: false, pageBytes: MiB }
+
+type Change = readonly [key: string, value: string | undefined]
+
+async function open(t: TestContext) {
+  const directory = path.join(temporaryDirectory(), 'level')
+  const options = { directory, cacheBytes: MiB, writeBufferBytes: MiB, tableBytes: MiB }
+  const kv = await LevelKvStore.open(options)
+  t.after(() => kv.close())
+  return { kv, options, undo: `${directory}.undo` }
+}
+
+function write(kv: KvStore, changes: readonly Change[]): Promise<void> {
+  const batch = kv.batch()
+  for (const [key, value] of changes) {
+    if (value === undefined) batch.delete(key)
+    else batch.put(key, bytes(value))
+  }
+  return batch.write()
+}
+
+async function scan(snapshot: EngineSnapshot, range: EngineRange, reverse = false, items = 100): Promise<Change[]> {
+  const iterator = snapshot.iterate(range, { reverse, pageBytes: MiB })
+  const found: Change[] = []
+  try {
+    for (let page = await iterator.next(items); page.length > 0; page = await iterator.next(items)) {
+      assert.ok(page.length <= items)
+      for (const [key, value] of page) found.push([key, text(value)])
+    }
+  } finally {
+    await iterator.close()
+  }
+  return reverse ? found.reverse() : found
+}
+
+function records(count: number, value: string | undefined, suffix = ''): Change[] {
+  return Array.from({ length: count }, (_, i) => [`${10_000 + i}${suffix}`, value])
+}
+
+const megabyte = (version: number): Change[] => records(64, String(version).padEnd(MiB / 64))
+
+function savedBytes(undo: string): number {
+  const sizeOf = (name: string): number =>
+    statSync(path.join(undo, name, 'values'), { throwIfNoEntry: false })?.size ?? 0
+  return readdirSync(undo).reduce((sum, name) => sum + sizeOf(name), 0)
+}
+
+async function isPending(promise: Promise<unknown>): Promise<boolean> {
+  return await Promise.race([promise.then(() => false), sleep(200, true)])
+}
+
+test('overlapping snapshots of any ranges, closed in any order, each keep their state', async (t) => {
+  const { kv } = await open(t)
+  const keys = [...'abcdef']
+  const key = fc.constantFrom(...keys)
+  const step = fc.record({
+    bounds: fc.option(fc.tuple(key, key), { freq: 3 }),
+    changes: fc.array(fc.tuple(key, fc.option(fc.string(), { nil: undefined })), { maxLength: 4 }),
+    closes: fc.nat(7),
+  })
+  const model = new Map<string, string | undefined>()
+  const property = fc.asyncProperty(fc.array(step, { minLength: 20 }), async (steps) => {
+    const views: { snapshot: EngineSnapshot; range: EngineRange; expected: Change[] }[] = []
+    for (const { bounds, changes, closes } of steps) {
+      if (bounds !== null) {
+        const [start = '', last = ''] = bounds.toSorted()
+        const range = { start, end: `${last}\0` }
+        const expected = keys.filter((key) => key >= start && key <= last).map((key): Change => [key, model.get(key)])
+        views.push({ snapshot: kv.snapshot([range]), range, expected })
+      }
+      await write(kv, changes)
+      for (const [key, value] of changes) model.set(key, value)
+      await views.splice(closes, 1)[0]?.snapshot.close()
+      for (const { snapshot, range, expected } of views) {
+        const values = await snapshot.getMany(expected.map(([key]) => key))
+        assert.deepEqual(
+          values.map(text),
+          expected.map(([, value]) => value),
+        )
+        assert.deepEqual(
+          await scan(snapshot, range, closes % 2 === 0, 2),
+          expected.filter(([, value]) => value !== undefined),
+        )
+      }
+    }
+    for (const { snapshot } of views) await snapshot.close()
+  })
+  await fc.assert(property, { numRuns: scaled(8), endOnFailure: true })
+})
+
+test('a scan passes many pages of deleted and added keys in both directions', async (t) => {
+  const { kv } = await open(t)
+  const before = records(3_500, 'old')
+  await write(kv, before)
+  const snapshot = kv.snapshot([ALL])
+  await write(kv, [
+    ...records(3_000, undefined).filter((_, i) => i % 700 !== 0),
+    ...records(6_000, 'new', '+').slice(2_500),
+  ])
+  for (const reverse of [false, true]) assert.deepEqual(await scan(snapshot, ALL, reverse), before)
+})
+
+test('snapshots share one saved version of each key in their ranges, and retain no tables', async (t) => {
+  const { kv, options, undo } = await open(t)
+  await write(kv, megabyte(0))
+  const snapshots = Array.from({ length: 50 }, () => kv.snapshot([{ start: '0', end: '10032' }]))
+  await write(kv, [['outside', '']])
+  assert.equal(existsSync(undo), false)
+  for (let version = 1; version < 6; version++) await write(kv, megabyte(version))
+  assert.ok(savedBytes(undo) < 0.51 * MiB)
+  await write(kv, records(64, undefined))
+  await kv.compact(ALL)
+  const sizes = readdirSync(options.directory).map((name) => statSync(path.join(options.directory, name)).size)
+  assert.ok(Math.max(...sizes) < 0.1 * MiB)
+  for (const snapshot of snapshots) assert.equal(text((await snapshot.getMany(['10000']))[0])?.trim(), '0')
+  await kv.close()
+  assert.deepEqual(readdirSync(undo), [])
+})
+
+test('an endless series of overlapping snapshots beside a long one takes bounded space', async (t) => {
+  const { kv, undo } = await open(t)
+  await write(kv, megabyte(0))
+  const long = kv.snapshot([ALL])
+  let previous = kv.snapshot([ALL])
+  for (let version = 1; version <= 30; version++) {
+    const next = kv.snapshot([ALL])
+    await write(kv, megabyte(version))
+    await previous.close()
+    previous = next
+  }
+  assert.ok(savedBytes(undo) < 20 * MiB)
+  assert.deepEqual(await scan(long, ALL), megabyte(0))
+})
+
+test('without disk space, the snapshot is lost and the write succeeds', async (t) => {
+  const { kv } = await open(t)
+  await write(kv, records(4, 'old'.padEnd(MiB)))
+  kv.undoLog.freeBytesMin = Number.POSITIVE_INFINITY
+  const lost = kv.snapshot([ALL])
+  await write(kv, records(4, 'new'))
+  await assert.rejects(lost.getMany(['10003']), withCode('IO_ERROR'))
+  await assert.rejects(scan(lost, ALL), withCode('IO_ERROR'))
+  const small = kv.snapshot([ALL])
+  await write(kv, records(4, undefined))
+  assert.deepEqual(await scan(small, ALL), records(4, 'new'))
+})
+
+test('a corrupt undo file fails the read without blaming the engine', async (t) => {
+  const { kv, undo } = await open(t)
+  await write(kv, [['a', 'old']])
+  const snapshot = kv.snapshot([ALL])
+  await write(kv, [['a', 'new']])
+  writeFileSync(path.join(undo, readdirSync(undo)[0] ?? '', 'values'), 'something else')
+  await assert.rejects(snapshot.getMany(['a']), withCode('IO_ERROR'))
+})
+
+test("the snapshots of the main thread and of a worker survive each other's writes", async (t) => {
+  const { kv, options } = await open(t)
+  const worker = await LevelKvStore.open({ ...options, link: kv.serveWorker().link })
+  try {
+    for (const [reader, writer] of [
+      [kv, worker],
+      [worker, kv],
+    ] as const) {
+      await write(kv, [
+        ['a', 'old'],
+        ['b', undefined],
+      ])
+      const snapshot = reader.snapshot([ALL])
+      await snapshot.getMany(['a'])
+      await write(writer, [
+        ['a', undefined],
+        ['b', 'new'],
+      ])
+      assert.deepEqual(await scan(snapshot, ALL), [['a', 'old']])
+      await snapshot.close()
+    }
+  } finally {
+    await worker.close()
+  }
+})
+
+test('a worker that dies during its write releases the gate and its snapshot', async (t) => {
+  const { kv } = await open(t)
+  const { link } = kv.serveWorker()
+  t.after(() => link.port.close())
+  const worker = new RemoteCoordinator(link)
+  await worker.retain([ALL]).started
+  await new Promise<void>((granted) => void worker.write([], () => new Promise(() => granted())))
+  worker.beginRead()
+  const blocked = write(kv, [['a', '']])
+  assert.equal(await isPending(blocked), true)
+  link.port.close()
+  await blocked
+  assert.equal(kv.undoLog.hasSnapshots, false)
+})
+
+test("a worker's snapshot does not start during a write", async (t) => {
+  const { kv } = await open(t)
+  const [writer, reader] = [new RemoteCoordinator(kv.serveWorker().link), new RemoteCoordinator(kv.serveWorker().link)]
+  t.after(() => Promise.all([writer.close(), reader.close()]))
+  let started = Promise.resolve()
+  await writer.write(['a'], async () => {
+    started = reader.retain([ALL]).started
+    assert.equal(await isPending(started), true)
+  })
+  await started
+})
+
+test('an open iterator does not make a compaction keep old versions', async (t) => {
+  const { kv } = await open(t)
+  await write(kv, megabyte(0))
+  await kv.settle()
+  const iterator = kv.iterate(ALL, FORWARD)
+  await write(kv, megabyte(1))
+  await kv.compact(ALL)
+  assert.ok((await kv.approximateBytes(ALL)) < 1.1 * MiB)
+  assert.equal(text((await iterator.next(1))[0]?.[1])?.trim(), '0')
+})
+
+test('closing the database waits for the read of an iterator, and rejects the next', async (t) => {
+  const { kv } = await open(t)
+  await write(kv, megabyte(0))
+  const iterator = kv.iterate(ALL, FORWARD)
+  const [page] = await Promise.all([iterator.next(10), kv.close()])
+  assert.equal(page.length, 10)
+  await assert.rejects(iterator.next(1), withCode('CLOSED'))
+})
+
+test('one write may overtake a stalled get or a brief snapshot, but nothing that could move it into a table', async (t) => {
+  const { kv } = await open(t)
+  const stallGet = (): (() => unknown) => {
+    let resume = (): void => {}
+    const stalled = () =>
+      new Promise((resolve) => {
+        resume = () => resolve([])
+      })
+    t.mock.method(ClassicLevel.prototype, 'getMany', stalled, { times: 1 })
+    void kv.getMany(['a'])
+    return resume
+  }
+  for (const stall of [stallGet, () => kv.briefSnapshot().close]) {
+    for (const rotate of [() => write(kv, [['b', '']]), () => kv.settle()]) {
+      const resume = stall()
+      await write(kv, [['a', '']])
+      const rotation = rotate()
+      assert.equal(await isPending(rotation), true)
+      await Promise.all([resume(), rotation])
+    }
+  }
+})
+
+test('the gate waits for the read of a worker, but not for reads that started after the previous write', async () => {
+  const gate = new WriteGate()
+  const reads = Int32Array.of(1)
+  gate.workerReads.add(reads)
+  gate.beginRead()
+  let hasRun = false
+  const running = gate.run(async () => {
+    hasRun = true
+  })
+  await turn()
+  assert.equal(hasRun, false)
+  reads[0] = 0
+  await running
+})
