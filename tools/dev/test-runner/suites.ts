@@ -39,6 +39,7 @@ export const LISTED = {
     'storage/data-store/level-damage.slow.',
     'storage/data-store/rocks-sync.slow.',
     'storage/data-store/snapshot.slow.',
+    'storage/data-store/stress.slow.',
     'store/data-corruption.slow.',
     'store/id-fence.slow.',
     'transfer/bulk.slow.',

@@ -1,0 +1,39 @@
+/**
+ * A model test of the data store on the real engines, after RocksDB's `db_stress`. It writes enough to compact through
+ * several levels while views and exports are open.
+ */
+import assert from 'node:assert/strict'
+import path from 'node:path'
+import { test } from 'node:test'
+import { ENGINE_DIRECTORIES, tableBytesFor } from '../../../src/storage/index.ts'
+import { ManifestHistory } from '../../../tools/dev/cluster/manifest-history.ts'
+import { scaled } from '../../support/scale.ts'
+import { TEST_SEED } from '../../support/seed.ts'
+import { StressRun } from './stress/stress-run.ts'
+import { temporaryDirectory } from './support.ts'
+
+const ROUNDS = 2
+const SMALLEST_TABLE_BYTES = tableBytesFor(0)
+
+const ENGINES = [
+  { kind: 'classic-level', tableBytes: SMALLEST_TABLE_BYTES, writeBufferBytes: SMALLEST_TABLE_BYTES },
+  // Its binding has no option for the size of tables.
+  { kind: 'rocksdb' },
+] as const
+
+for (const engine of ENGINES)
+  test(`${engine.kind}: gets, scans, views and exports match a model through deep compactions`, async (t) => {
+    t.diagnostic(`replay: TEST_SEED=${TEST_SEED} TEST_SCALE=${scaled(1)} npm run test:slow -- data-store/stress`)
+    const directory = temporaryDirectory()
+    const history = new ManifestHistory(path.join(directory, ENGINE_DIRECTORIES[engine.kind]))
+    await new StressRun({ ...engine, directory }, TEST_SEED).run(scaled(ROUNDS))
+    const { compactions, deepestLevel, splitKeys } = history.finish()
+    t.diagnostic(`${compactions} compactions, down to level ${deepestLevel}`)
+    assert(compactions >= scaled(ROUNDS), `only ${compactions} compactions ran`)
+    assert(deepestLevel >= 2, `compactions reached only level ${deepestLevel}`)
+    assert.equal(
+      splitKeys.length,
+      0,
+      `${splitKeys.length} keys were split across tables: ${JSON.stringify(splitKeys.slice(0, 5))}`,
+    )
+  })
