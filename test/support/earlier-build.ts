@@ -8,7 +8,13 @@ import { compileCopy } from './compiled-copy.ts'
 import { ROOT } from './places.ts'
 
 /** The commit of each release, oldest first. */
-export const RELEASES = { '0.1.0': 'a81b38f', '0.2.0': '302e617', '0.3.0': '25dfee3', '0.4.0': '4180102' } as const
+export const RELEASES = {
+  '0.1.0': 'a81b38f',
+  '0.2.0': '302e617',
+  '0.3.0': '25dfee3',
+  '0.4.0': '4180102',
+  '0.5.0': 'a3977b1',
+} as const
 
 /** Uses the CLI, because the paths of development scripts differ between commits. */
 const STARTER = path.join('tools', 'flotilla.js')
