@@ -6,7 +6,7 @@ import type { StoreId } from '../types.ts'
 import { balancingLimit, isWithinLimits, sourceLimit } from './eligibility.ts'
 import { replicaIdeals } from './ideals.ts'
 import { type IndexedShard, type IndexedStore, isLost } from './index-entries.ts'
-import { bytesOf, copyObstacle, quorumObstacle, transferObstacle } from './obstacles.ts'
+import { bytesOf, consistencyObstacle, copyObstacle, quorumObstacle, transferObstacle } from './obstacles.ts'
 import type { SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import { Planning, SCANNED_MAX } from './planning.ts'
@@ -83,7 +83,8 @@ function evacuation({ index, settings, round }: Planning, stores: readonly Index
     diskBytes +=
       capacityBytes === 0 || isLogDisk === true ? storeBytes : Math.min(storeBytes, capacityBytes - availableBytes)
   }
-  return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? copyObstacle(index, copied, diskBytes) }
+  const held = stores.every(isLost) ? undefined : consistencyObstacle(waiting)
+  return { replicas, bytes, obstacle: quorumObstacle(waiting) ?? held ?? copyObstacle(index, copied, diskBytes) }
 }
 
 /** Covers lost stores, unless they are being decommissioned, and voters that are missing or fail on a live store. */

@@ -62,6 +62,15 @@ export function isLowOnDisk(store: IndexedStore, settings: PlanSettings, returni
   return availableBytes + store.leavingBytes + returningBytes < line
 }
 
+/** Returns a rejection if the shard's replicas differ, because a move or merge could discard the only right copy. */
+export function consistencyProblem({ shard, statistics }: IndexedShard): PlanRefusal | undefined {
+  if (statistics.isInconsistent !== true) return undefined
+  return refusePlan(
+    'replica-unfit',
+    `the replicas of shard ${shard.id} differ, so it is neither moved nor merged; run flotilla check consistency`,
+  )
+}
+
 /** Returns a rejection if the store's operator limit prevents moving another replica off it. */
 export function sourceLimit(store: IndexedStore, settings: PlanSettings): PlanRefusal | undefined {
   const { limits } = settings

@@ -3,6 +3,7 @@
  * decision with the reason. The placement driver keeps the history of past decisions.
  */
 import type { ShardId, StoreId } from '../types.ts'
+import { consistencyProblem } from './eligibility.ts'
 import type { IndexedShard, IndexedStore } from './index-entries.ts'
 import { type Decision, type Plan, refusePlan, type SchedulerName } from './operators/operator.ts'
 import type { PlacementIndex } from './placement-index.ts'
@@ -43,16 +44,17 @@ export function explainShard(
     return [{ scheduler: schedulerOf(operator?.scheduler), ...subject, action: null, reason, numbers: {} }]
   }
   const leaving = entry.stores.find(({ statistics: { state } }) => state === 'draining' || state === 'decommissioning')
+  const held = consistencyProblem(entry)
   const balance = [
-    toDecision('balance-replicas', subject, replicaBalanceOf(planning, entry)),
-    toDecision('balance-leaders', subject, leaderBalanceOf(planning, entry)),
+    toDecision('balance-replicas', subject, held ?? replicaBalanceOf(planning, entry)),
+    toDecision('balance-leaders', subject, held ?? leaderBalanceOf(planning, entry)),
     ...(index.settings.leaderZone === undefined
       ? []
-      : [toDecision('balance-leaders', subject, leaderZonePlan(planning, entry))]),
+      : [toDecision('balance-leaders', subject, held ?? leaderZonePlan(planning, entry))]),
   ]
   const decisions = [
     toDecision('repair', subject, repairPlan(planning, entry)),
-    toDecision('isolation', subject, isolationPlan(planning, entry)),
+    toDecision('isolation', subject, held ?? isolationPlan(planning, entry)),
     ...(leaving === undefined ? [] : [toDecision('drain', subject, drainPlan(planning, entry, leaving))]),
     toDecision('split', subject, splitPlan(planning, entry)),
     toDecision('merge', subject, mergePlan(planning, entry)),

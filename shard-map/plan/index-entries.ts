@@ -63,8 +63,9 @@ export function mayBeRepaired(entry: IndexedShard): boolean {
   return entry.operator === undefined && entry.hold !== 'all'
 }
 
-/** Whether the shard has a leader and healthy members, as optional moves require. */
+/** Whether the shard has a leader and healthy members that are not known to differ, as optional moves require. */
 export function isHealthy(entry: IndexedShard): boolean {
+  if (entry.statistics.isInconsistent === true) return false
   return entry.leader !== undefined && !isIrregular(entry.shard, entry.statistics, undefined)
 }
 

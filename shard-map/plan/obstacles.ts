@@ -2,7 +2,7 @@
  * Explains why replicas or leaders cannot move. It applies the schedulers' hard constraints and ignores their
  * concurrency limits, so a busy store is never an obstacle.
  */
-import { leaderProblem, mayHost, spareBytes } from './eligibility.ts'
+import { consistencyProblem, leaderProblem, mayHost, spareBytes } from './eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost } from './index-entries.ts'
 import type { PlacementIndex } from './placement-index.ts'
 import { promotableLearners } from './voters.ts'
@@ -38,6 +38,11 @@ export function copyObstacle(
     if (room >= neededBytes) return undefined
   }
   return `the other stores have disk space for only ${Math.floor(room / MiB)} of ${Math.ceil(neededBytes / MiB)} MiB`
+}
+
+/** A decommission does not move a shard whose replicas differ. */
+export function consistencyObstacle(shards: readonly IndexedShard[]): string | undefined {
+  return shards.map(consistencyProblem).find((problem) => problem !== undefined)?.message
 }
 
 /** Membership changes need a leader. */

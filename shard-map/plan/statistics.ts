@@ -74,6 +74,8 @@ export interface ShardStatistics {
   readonly stoppedFor?: ShardId | undefined
   /** Set if the leader is new or has not measured the shard yet, so size and load may be greatly underestimated. */
   readonly isTentative?: boolean | undefined
+  /** Set while the replicas differ. Any of them may be the only right copy, so schedulers discard no working one. */
+  readonly isInconsistent?: boolean | undefined
 }
 
 export const QUIET_SHARD: ShardStatistics = {

@@ -19,7 +19,12 @@ export const DEFAULTS = {
     maxMessageBytes: 256 * KiB,
     compactEntries: 10_000,
   },
-  placement: { downAfterMs: 300_000, snapshotBytesPerSecond: 512 * MiB, repairBytesPerSecond: 32 * MiB },
+  placement: {
+    downAfterMs: 300_000,
+    snapshotBytesPerSecond: 512 * MiB,
+    repairBytesPerSecond: 32 * MiB,
+    consistencyIntervalMs: 24 * 3_600_000,
+  },
   gateway: {
     /** This many requests complete well within the default deadline. Admitting more would only add queueing. */
     inflightMax: 2000,
@@ -40,3 +45,5 @@ export const DEFAULTS = {
 
 /** A stored access token is a dynamic setting with this prefix. */
 export const TOKEN_SETTING_PREFIX = 'tokens.'
+/** So is a confirmed difference between replicas, with this prefix. */
+export const FINDING_SETTING_PREFIX = 'inconsistent.'

@@ -246,6 +246,19 @@ export const EVENT_CATALOGUE = {
   store_suspected: row('placement', 'warn', 'A store missed its heartbeats to the placement driver.'),
   store_down: row('placement', 'error', 'An unreachable store was marked down.'),
   store_up: row('placement', 'info', 'A store is reachable again.'),
+  replicas_compared: row(
+    'placement',
+    'debug',
+    'A comparison of the replicas of a shard ended as `equal`, `different` or `incomplete`. A difference takes a second round.',
+    { result: 'text', rounds: 'number' },
+  ),
+  inconsistency_found: row(
+    'placement',
+    'error',
+    'The replicas of a shard differ at the same applied index. The stores are grouped by equal hash.',
+    { stores: 'text' },
+  ),
+  inconsistency_cleared: row('placement', 'info', 'The replicas of a shard that differed are all equal.'),
   hot_key_found: row(
     'placement',
     'warn',

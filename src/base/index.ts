@@ -31,7 +31,7 @@ export {
   type FormatsInUse,
 } from './cluster-time.ts'
 export { contentHash } from './content-hash.ts'
-export { DEFAULTS, TOKEN_SETTING_PREFIX } from './defaults.ts'
+export { DEFAULTS, FINDING_SETTING_PREFIX, TOKEN_SETTING_PREFIX } from './defaults.ts'
 export { DISK_STATES, type DiskState, type DiskStats, isBelowReserve } from './disk-state.ts'
 export { durationToMs, formatDurationMs } from './duration.ts'
 export { EVENT_CATALOGUE, type EventDefinition, type EventFamily, type EventType } from './event-catalogue.ts'

@@ -18,8 +18,9 @@ export { hasTouchRevision } from './kv/extended-commands.ts'
 export { type ReceiptConflict, receiptConflictOf } from './kv/idempotency/receipts.ts'
 export { blockOf } from './kv/ingest-command.ts'
 export { KvMachine, type KvShard } from './kv/kv-machine.ts'
+export { canonicalState } from './kv/machine-state.ts'
 export { limitedBytesOf, withReadLimit } from './kv/read-limit.ts'
-export { decodeRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
+export { decodeRecord, encodeExpiringRecord, encodeRecord, RECORD_HEAD_BYTES, recordRevision } from './kv/record.ts'
 export {
   rangeResultBytes,
   readFailedIncrement,

@@ -46,6 +46,8 @@ export interface ClusterState {
   readonly nowMs: number
   /** The local store, which leads the placement shard. */
   readonly self: string
+  /** The shards whose replicas differ. A shard enters or leaves it only when the settings or its range change. */
+  readonly inconsistent: ReadonlySet<ShardId>
   /** Whether the store has announced its shutdown or a hung disk. */
   readonly isLeaving: (store: StoreId) => boolean
   /** Called for each shard that a merge has removed from the map. */
@@ -196,6 +198,7 @@ export class DriverIndex {
       ...(this.#lastMoves.get(shard.id) ?? NO_MOVES),
       keySamples: led === undefined || led.isSequential === true ? [] : led.samples,
       isTentative: led?.isTentative,
+      isInconsistent: cluster.inconsistent.has(shard.id),
       stoppedFor: liveness.stoppedFor(shard.id, nowMs),
     }
   }

@@ -15,7 +15,7 @@ import {
   shardsOnStore,
   storeById,
 } from '../../shard-map/index.ts'
-import type { Timer } from '../base/index.ts'
+import { present, type Timer } from '../base/index.ts'
 import {
   type ClusterConfig,
   type OperatorRecord,
@@ -24,11 +24,12 @@ import {
   type PlacementResult,
   shardsOf,
 } from '../machine/index.ts'
-import { callStore, errorValue, type OperateRequest } from '../protocol/index.ts'
+import { CHECKPOINT_ID_MAX, callStore, errorValue, type OperateRequest } from '../protocol/index.ts'
 import { type Call, notLeader, type RequestContext, respondWithError } from '../store/index.ts'
 import type { Transport } from '../transport/index.ts'
 import { operate } from './admin/operate.ts'
 import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
+import { ConsistencyChecker } from './consistency/consistency-checker.ts'
 import { DriverIndex } from './driver-index.ts'
 import { awaitedOf, REPLICA_SILENT_MS_MAX } from './execution/awaited-stores.ts'
 import { OperatorExecutor } from './execution/executor.ts'
@@ -80,6 +81,7 @@ export class Driver {
   readonly #heat = new HeatHistory()
   readonly #heatCopy: HeatCopy
   readonly #hotKeys: HotKeyEvents
+  readonly #consistency: ConsistencyChecker
   #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
@@ -104,6 +106,7 @@ export class Driver {
     this.#scheduling = new Scheduling((decisions) => this.#hotKeys.record(decisions, clock.nowMs()))
     this.#calls = new LeaderCalls({ transport, leaderOf: (shard) => liveness.led.get(shard)?.leader })
     this.#heatCopy = new HeatCopy(this.#heat, this.#calls, clock)
+    this.#consistency = this.#newConsistencyChecker()
     this.#executor = new OperatorExecutor({
       clock,
       events,
@@ -167,12 +170,27 @@ export class Driver {
     })
   }
 
+  #newConsistencyChecker(): ConsistencyChecker {
+    const { liveness, machine, propose, options } = this.#context
+    return new ConsistencyChecker({
+      clock: options.clock,
+      events: options.events,
+      calls: this.#calls,
+      liveness,
+      machine,
+      propose,
+      newId: () => CHECKPOINT_ID_MAX - present(this.#store, 'a started store').options.random.below(2 ** 31),
+      intervalMs: (current) => this.settings(current).consistencyIntervalMs,
+    })
+  }
+
   start(store: RequestContext): void {
     this.#store = store
     this.#calls.start(store)
   }
 
   stop(): void {
+    this.#consistency.reset()
     this.#earlyRound?.cancel()
     this.#executor.reset()
   }
@@ -185,6 +203,7 @@ export class Driver {
     this.#scheduling.reset()
     this.#movements.reset()
     this.#hotKeys.reset()
+    this.#consistency.reset()
     this.#heat.restart()
     this.#starting = false
     this.#earlyRound?.cancel()
@@ -207,7 +226,9 @@ export class Driver {
 
   /** Advances the running operators and runs a scheduling round if one is due. */
   act(machine: PlacementMachine): void {
+    this.#cancelUnsafeOperators(machine)
     this.#executor.tick()
+    this.#consistency.tick(machine)
     const nowMs = this.#context.options.clock.nowMs()
     this.#announceLeader(machine, nowMs)
     const { liveness } = this.#context
@@ -221,6 +242,22 @@ export class Driver {
     if (nowMs < this.#livenessKnownAtMs) return
     const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
     this.#startOperators([...this.#resumeDecommissions(machine), ...planned], atMs)
+  }
+
+  /** Rolls back the moves and merges that began before a shard's replicas were found to differ. */
+  #cancelUnsafeOperators(machine: PlacementMachine): void {
+    const inconsistent = this.#consistency.inconsistent(machine)
+    if (inconsistent.size === 0) return
+    for (const operator of machine.operators.running.values()) {
+      const { plan, unwinding } = operator
+      if (unwinding !== undefined || isStoreOperator(plan) || (plan.kind !== 'move' && plan.kind !== 'merge')) continue
+      if (
+        plan.scheduler !== 'repair' &&
+        plan.scheduler !== 'by-hand' &&
+        shardsOf(plan).some((id) => inconsistent.has(id))
+      )
+        this.#executor.unwind(operator, 'cancelled', 'the replicas of the shard differ', () => {})
+    }
   }
 
   #startOperators(operators: readonly (PlannedOperator | StoreOperator)[], atMs: number): void {
@@ -328,6 +365,7 @@ export class Driver {
       snapshotBytesPerSecond: this.settings(machine).snapshotBytesPerSecond,
       repairBytesPerSecond: this.settings(machine).repairBytesPerSecond,
       heat: this.#heat,
+      consistency: this.#consistency,
       ledNow: () => this.#context.liveness.ledNow(this.#context.options.clock.nowMs()),
       wallMs,
       replicas: this.settings(machine).plan.replicas,
@@ -399,6 +437,7 @@ export class Driver {
       downAfterMs,
       nowMs,
       self: this.#self,
+      inconsistent: this.#consistency.inconsistent(machine),
       isLeaving: (id) => this.#store?.shutdown.isLeaving(id) === true,
       onShardRemoved,
     })

@@ -162,7 +162,7 @@ export class Liveness {
     const { shard, term, bytes, keys, load } = description
     const known = this.#led.get(shard.id)
     if (known !== undefined && known.term > term) return
-    const { samples = [], isSequential, hotKeys = [] } = known ?? {}
+    const { samples = [], isSequential, hotKeys = [], comparedMs } = known ?? {}
     // Leaders refresh their list of lagging replicas only every few seconds, so check it against the description.
     const behind = (known?.behind ?? []).filter((store) => isBehind(description, store))
     this.#changed.add(shard.id)
@@ -171,7 +171,7 @@ export class Liveness {
       return
     }
     const figures = { bytes, keys, load, silent: [], behind, samples, isSequential, hotKeys, isTentative: true }
-    this.#put(shard.id, { leader, term, receivedMs: nowMs, ...figures })
+    this.#put(shard.id, { leader, term, receivedMs: nowMs, comparedMs, ...figures })
     this.#degraded.delete(shard.id)
   }
 

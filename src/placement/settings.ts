@@ -24,6 +24,8 @@ export interface PlacementDefaults {
   readonly snapshotBytesPerSecond: number
   /** The floor of that rate during a repair or decommission. */
   readonly repairBytesPerSecond: number
+  /** How often each shard's replicas are compared, or 0 for never. */
+  readonly consistencyIntervalMs: number
 }
 
 export const PLACEMENT_DEFAULTS: PlacementDefaults = {
@@ -35,10 +37,12 @@ export const PLACEMENT_DEFAULTS: PlacementDefaults = {
   operatorsPerStore: PLAN_SETTINGS_DEFAULT.limits.operatorsPerStore,
   snapshotBytesPerSecond: DEFAULTS.placement.snapshotBytesPerSecond,
   repairBytesPerSecond: DEFAULTS.placement.repairBytesPerSecond,
+  consistencyIntervalMs: DEFAULTS.placement.consistencyIntervalMs,
 }
 
 export interface DriverSettings {
   readonly plan: PlanSettings
+  readonly consistencyIntervalMs: number
   readonly downAfterMs: number
   /** Distributed to stores in heartbeat responses. */
   readonly snapshotBytesPerSecond: number
@@ -54,6 +58,7 @@ const NAMES = {
   'placement.merge.bytes': 'mergeBytes',
   'placement.merge.afterSplit': 'mergeAfterSplitMs',
   'placement.downAfter': 'downAfterMs',
+  'placement.consistency.interval': 'consistencyIntervalMs',
   'placement.limits.operatorsPerStore': 'operatorsPerStore',
   'placement.limits.snapshotBytesPerSecond': 'snapshotBytesPerSecond',
   'placement.limits.repairBytesPerSecond': 'repairBytesPerSecond',
@@ -96,6 +101,7 @@ export function driverSettings(
   const snapshotBytesPerSecond = Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond)
   return {
     downAfterMs: values.downAfterMs,
+    consistencyIntervalMs: values.consistencyIntervalMs,
     snapshotBytesPerSecond,
     repairBytesPerSecond: Math.min(snapshotBytesPerSecond, values.repairBytesPerSecond),
     plan: {

@@ -1,5 +1,23 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
 export { callStore } from './call-store.ts'
+export {
+  CHECKPOINT_ID_MAX,
+  type ComparedPage,
+  type CompareRequest,
+  type CompareResult,
+  type CompareStep,
+  checkpointCommand,
+  type ReplicaHash,
+} from './cluster/comparison.ts'
+export {
+  type ComparisonDocument,
+  type ComparisonReport,
+  type ConsistencyDocument,
+  type DifferencesDocument,
+  NO_HASH_REASONS,
+  type NoHashReason,
+  type RowVersionDocument,
+} from './cluster/consistency-documents.ts'
 export { DIAGNOSTICS_TOPICS, type DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
 export { isKeptRangeSetting, type KeptRange, keptRangeChange, keptRangesIn } from './cluster/kept-ranges.ts'
 export { MapCache } from './cluster/map-cache.ts'
@@ -48,6 +66,7 @@ export {
   draining,
   errorValue,
   internal,
+  isFromOlderStore,
   memoryExhausted,
   notLeader,
   overloaded,

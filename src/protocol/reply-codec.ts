@@ -28,6 +28,7 @@
 import { mapFromPlain, mapToPlain, shardToPlain } from '../../shard-map/index.ts'
 import { appended, unreachable } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
+import { compareResultToPlain, readCompareResult } from './cluster/comparison.ts'
 import {
   descriptionToPlain,
   placementStatusToPlain,
@@ -106,6 +107,7 @@ const KINDS = [
   'usage',
   'compact-store',
   'rebuild',
+  'compare',
 ] as const satisfies readonly Reply['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Reply['kind'], number>
@@ -173,6 +175,8 @@ export function encodeReply(reply: Reply): Uint8Array {
       return cold(reply.kind, operateResponseToPlain(reply.answer))
     case 'compact-store':
       return cold(reply.kind, compactionToPlain(reply))
+    case 'compare':
+      return cold(reply.kind, compareResultToPlain(reply.result))
     case 'recall':
       return cold(reply.kind, [reply.document])
     case 'rebuild':
@@ -360,6 +364,8 @@ function readCold(kind: ColdKind, fields: FieldReader): Reply {
       return { kind, answer: readOperateResponse(fields) }
     case 'compact-store':
       return readCompaction(fields)
+    case 'compare':
+      return { kind, result: readCompareResult(fields) }
     case 'recall':
       return { kind, document: fields.any() ?? null }
     case 'rebuild':

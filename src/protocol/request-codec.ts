@@ -27,6 +27,7 @@
  */
 import { appended, DISK_STATES, extended, LIMITS, NONE, type TraceContext } from '../base/index.ts'
 import { ByteReader, ByteWriter, pack, unpack } from '../machine/index.ts'
+import { compareToPlain, readCompare } from './cluster/comparison.ts'
 import { DIAGNOSTICS_TOPICS } from './cluster/diagnostics-topics.ts'
 import { configToPlain, heartbeatToPlain, readConfig, readHeartbeat } from './cluster/heartbeat-codec.ts'
 import { operateToPlain, readOperate } from './cluster/operate-codec.ts'
@@ -89,6 +90,7 @@ const KINDS = [
   'usage',
   'compact-store',
   'rebuild',
+  'compare',
 ] as const satisfies readonly Request['kind'][]
 
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<Request['kind'], number>
@@ -215,6 +217,8 @@ function encodeCold(request: Exclude<Request, { kind: 'write' | 'get' | 'scan' }
       return cold(request.kind, [request.starts])
     case 'rebuild':
       return cold(request.kind, rebuildRequestToPlain(request))
+    case 'compare':
+      return cold(request.kind, compareToPlain(request))
     case 'admit-ingest':
       return cold(request.kind, [request.bytes, request.shard ?? null])
     default:
@@ -441,6 +445,8 @@ function readCold(kind: Exclude<Request['kind'], 'write' | 'get' | 'scan'>, fiel
       return readLocksRequest(fields)
     case 'compact-store':
       return { kind, starts: fields.flag() }
+    case 'compare':
+      return readCompare(fields)
     case 'usage':
       return readUsageRequest(fields)
     case 'rebuild':

@@ -5,6 +5,7 @@
 import type { Epoch, Key, ReplicaId, Shard, ShardId, ShardMap, StoreId } from '../../shard-map/index.ts'
 import type { DiskState, TraceContext } from '../base/index.ts'
 import type { ClusterConfig, KvResult, LockConflict, TransactionRecord } from '../machine/index.ts'
+import type { CompareRequest, CompareResult } from './cluster/comparison.ts'
 import type { DiagnosticsTopic } from './cluster/diagnostics-topics.ts'
 import type { OperateRequest, OperateResponse } from './cluster/operate.ts'
 import type { RebuildReply, RebuildRequest } from './cluster/rebuild.ts'
@@ -258,6 +259,7 @@ export type Request =
   /** Flushes applied writes, then compacts the log of the group `compact`, if given. */
   | { readonly kind: 'upkeep'; readonly compact: ShardId | undefined }
   | CompactStoreRequest
+  | CompareRequest
   /** A diagnostics query in JSON. Older stores reject it. */
   | { readonly kind: 'recall'; readonly what: DiagnosticsTopic; readonly query: unknown }
   | ExecuteRequest
@@ -357,6 +359,7 @@ export type Reply =
   | RebuildReply
   | UsageReply
   | CompactStoreReply
+  | { readonly kind: 'compare'; readonly result: CompareResult }
   | { readonly kind: 'store-heartbeat'; readonly answer: StoreHeartbeatResponse }
   | { readonly kind: 'placement-status'; readonly status: PlacementStatusReply }
   | { readonly kind: 'allocate-ids'; readonly first: number }

@@ -10,8 +10,11 @@ import {
 import { assert, LIMITS, unreachable } from '../base/index.ts'
 import {
   type CompactStoreReply,
+  type CompareResult,
+  type CompareStep,
   type DiagnosticsTopic,
   FlotillaError,
+  isFromOlderStore,
   mapTagOf,
   type OperateRequest,
   type PlacementStatus,
@@ -21,7 +24,7 @@ import {
   type ShardDescription,
   type StoreDescription,
 } from '../protocol/index.ts'
-import { isFromOlderStore, namingOlderStore } from './older-store.ts'
+import { namingOlderStore } from './older-store.ts'
 import { RebuildCoordinator } from './rebuild.ts'
 import { Recovery } from './recovery/recovery.ts'
 import type { RecoveryRequest, RecoveryView } from './recovery/recovery-view.ts'
@@ -178,6 +181,17 @@ export class ClusterAdmin implements AdminRouter {
     const reply = await this.#queryUpgraded(store, { kind: 'compact-store', starts }, options.timeoutMs)
     assert(reply.kind === 'compact-store', `unexpected reply ${reply.kind} to compact-store`)
     return reply
+  }
+
+  async compare(
+    store: StoreId,
+    checkpoint: number,
+    step: CompareStep,
+    options: CallOptions = {},
+  ): Promise<CompareResult> {
+    const reply = await this.#query(store, { kind: 'compare', checkpoint, step }, options.timeoutMs)
+    assert(reply.kind === 'compare', `unexpected reply ${reply.kind} to compare`)
+    return reply.result
   }
 
   async queryDiagnostics(
@@ -340,6 +354,10 @@ function isIdempotent(request: OperateRequest): boolean {
     case 'heat-steps':
     case 'show-settings':
     case 'settings-history':
+    case 'show-consistency':
+    case 'start-comparison':
+    case 'show-comparison':
+    case 'release-comparison':
     case 'label-store':
     case 'pause-scheduler':
     case 'configure':

@@ -3,14 +3,7 @@
  * reports NOT_READY and names the store, as an upgraded leader in the same cluster would.
  */
 import type { StoreId } from '../../shard-map/index.ts'
-import { type ErrorValue, errorValue } from '../protocol/index.ts'
-
-/** Releases up to 0.2.0 send no `reason`, and are recognised by the end of their message. */
-const LEGACY_SUFFIX = '; upgrade this store'
-
-export function isFromOlderStore({ code, reason, message }: ErrorValue): boolean {
-  return code === 'INVALID_ARGUMENT' && (reason === 'upgrade-required' || message.endsWith(LEGACY_SUFFIX))
-}
+import { type ErrorValue, errorValue, isFromOlderStore } from '../protocol/index.ts'
 
 /** Translates the rejection of an outdated store. Other errors are returned unchanged. */
 export function namingOlderStore(error: ErrorValue, store: StoreId): ErrorValue {

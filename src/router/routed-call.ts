@@ -3,6 +3,7 @@ import { type CancelSignal, LIMITS } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
+  isFromOlderStore,
   isLinearizableRead,
   memoryExhausted,
   type Reply,
@@ -11,7 +12,7 @@ import {
 import type { RequestFailure } from '../transport/index.ts'
 import { Backpressure, tryReserveReply } from './backpressure.ts'
 import type { IdempotentRetry } from './idempotent-retry.ts'
-import { isFromOlderStore, namingOlderStore } from './older-store.ts'
+import { namingOlderStore } from './older-store.ts'
 import type { RoutingContext } from './routing-context.ts'
 import { requestTraced } from './traced-request.ts'
 import type { CallAccount, CallOptions, Detour } from './types.ts'

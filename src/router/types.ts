@@ -13,6 +13,8 @@ import type { OperationName } from '../protocol/coordination/index.ts'
 import type {
   Change,
   CompactStoreReply,
+  CompareResult,
+  CompareStep,
   Consistency,
   DiagnosticsTopic,
   ErrorValue,
@@ -217,6 +219,8 @@ export interface AdminRouter {
   describeReplica(store: StoreId, shard: ShardId, options?: CallOptions): Promise<unknown>
   /** See `CompactStoreRequest`. Rejects with NOT_READY if the store runs an older release. */
   compactStore(store: StoreId, starts: boolean, options?: CallOptions): Promise<CompactStoreReply>
+  /** Sends a step of a replica comparison to one store. */
+  compare(store: StoreId, checkpoint: number, step: CompareStep, options?: CallOptions): Promise<CompareResult>
   /** Sends a JSON diagnostics query. Rejects with INVALID_ARGUMENT if the store does not support it. */
   queryDiagnostics(store: StoreId, topic: DiagnosticsTopic, query: unknown, options?: CallOptions): Promise<unknown>
   /** Sends an admin request to the placement driver and resolves with its response body. */

@@ -2,7 +2,7 @@
  * Tracks a process's effective configuration as cluster-wide settings change, and notifies subscribers. The changes
  * themselves are made by a gateway through the placement driver.
  */
-import type { EventSink } from '../base/index.ts'
+import { type EventSink, FINDING_SETTING_PREFIX } from '../base/index.ts'
 import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
 import { FORMATS_SETTING, type JsonValue } from '../machine/index.ts'
 import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
@@ -46,7 +46,9 @@ export class DynamicSettings implements SettingsPort {
       const data = {
         version,
         settings: [...settings.keys()]
-          .filter((name) => !isTokenSetting(name) && !isKeptRangeSetting(name))
+          .filter(
+            (name) => !isTokenSetting(name) && !isKeptRangeSetting(name) && !name.startsWith(FINDING_SETTING_PREFIX),
+          )
           .sort()
           .join(', '),
       }

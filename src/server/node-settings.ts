@@ -51,6 +51,7 @@ export function nodeSettings(
       mergeBytes: placement.merge.bytes,
       mergeAfterSplitMs: placement.merge.afterSplit,
       downAfterMs: placement.downAfter,
+      consistencyIntervalMs: placement.consistency.interval,
       operatorsPerStore: placement.limits.operatorsPerStore,
       snapshotBytesPerSecond: placement.limits.snapshotBytesPerSecond,
       repairBytesPerSecond: placement.limits.repairBytesPerSecond,

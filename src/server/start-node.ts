@@ -256,6 +256,7 @@ function adjust({ logger, processEvents, rpcLog, tracing }: ProcessServices, nod
   logger.adjust(log.level, logFormat(now))
   processEvents.adjust(log.level, logFormat(now), events.level)
   node.data.setScrubRate(now.storage.scrubBytesPerSecond)
+  node.store.hasher.setRate(now.storage.scrubBytesPerSecond)
   // Both components report their own failures.
   void Promise.allSettled([rpcLog.configure(now), tracing.configure(now)])
 }

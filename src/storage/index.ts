@@ -45,6 +45,7 @@ export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'
 // The shared log.
 export type { File, FileSystem } from './file-system.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions, makeDirectory, NodeFiles } from './files/index.ts'
+export { RowHash } from './integrity/row-hash.ts'
 export { SCRUB_BYTES_PER_SECOND_DEFAULT } from './integrity/scrubber.ts'
 export {
   type DamagedLog,

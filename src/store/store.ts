@@ -3,6 +3,7 @@ import { assert } from '../base/index.ts'
 import { MapCache, type Reply, type Request } from '../protocol/index.ts'
 import type { LogStoreError } from '../storage/index.ts'
 import type { IncomingRequest, Lane, PeerAddress } from '../transport/index.ts'
+import { ReplicaHasher } from './consistency/replica-hasher.ts'
 import { IdFence } from './lifecycle/id-fence.ts'
 import { Inbox } from './lifecycle/inbox.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
@@ -65,6 +66,7 @@ export class Store implements RequestContext {
   readonly reserve = new DiskReserve(this)
   readonly readiness: Readiness
   readonly views: PinnedViews
+  readonly hasher: ReplicaHasher = new ReplicaHasher(this, ({ group }) => this.#heartbeats.changed(group))
   readonly conditions: Conditions
   /** Set by the composition root once the local router exists. */
   executor: CommandExecutor | undefined
@@ -265,6 +267,7 @@ export class Store implements RequestContext {
       this.#requests.sweep(nowMs)
       this.reserve.sweep(nowMs)
       this.views.sweep(nowMs)
+      this.hasher.sweep(nowMs)
       this.#receiver.sweep(nowMs)
       this.conditions.sweep(nowMs)
       this.bulk.sweep(this.loop.stats.entriesApplied, this.budgets.in)
@@ -313,6 +316,7 @@ export class Store implements RequestContext {
     this.disk.stop()
     this.#requests.close()
     this.views.close()
+    this.hasher.close()
     this.#receiver.close()
     this.#sender.close()
     await this.#expiry.stop()

@@ -17,6 +17,7 @@ import {
   type Verdict,
 } from './check/index.ts'
 import { compareReplicas, hasSettled } from './monitors/compare-replicas.ts'
+import { checkComparisons } from './monitors/comparisons.ts'
 import { unsettled } from './monitors/unsettled.ts'
 import { runHostNemesis } from './nemesis/host-nemesis.ts'
 import { hasStopped, runningMerges } from './nemesis/merge-nemesis.ts'
@@ -58,6 +59,7 @@ export async function playScenario(world: World, { faultMs }: ScenarioOptions): 
   await injectFaults(world, faultMs)
   await recover(world)
   await runFinalChecks(world)
+  await checkComparisons(world)
   world.end()
 }
 

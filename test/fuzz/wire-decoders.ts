@@ -174,6 +174,8 @@ const IN_REPLIES = [
   'src/protocol/cluster/recovery-codec.ts#readInventory',
   'src/protocol/cluster/description-codec.ts#readPlacementStatus',
   'src/protocol/cluster/store-compaction.ts#readCompaction',
+  'src/protocol/cluster/comparison.ts#readCompare',
+  'src/protocol/cluster/comparison.ts#readCompareResult',
   'src/protocol/watch/watch-codec.ts#readChangesReply',
   'src/protocol/watch/watch-codec.ts#readListReply',
   'src/protocol/cluster/rebuild.ts#readRebuildReply',

@@ -104,6 +104,8 @@ export class FakeRouter implements Router {
       ),
     rebuildProgress: (_shard, _keep, options) => this.#call('rebuildProgress', options, () => undefined),
     describeStore: (store, options) => this.#call('describeStore', options, () => this.#describeStore(store)),
+    compare: (_store, _checkpoint, _step, options) =>
+      this.#call('compare', options, () => ({ what: 'pending' as const })),
     compactStore: (_store, starts, options) =>
       this.#call('compactStore', options, () => ({
         kind: 'compact-store' as const,

@@ -31,6 +31,11 @@ test('a valid change is previewed but not applied', async (t) => {
     pausedUntil: null,
     lastRunAt: null,
   })
+  for (const [method, path] of [
+    ['POST', 'shards/2/comparisons'],
+    ['DELETE', 'comparisons/2-a'],
+  ] as const)
+    assert.equal((await h.ask(`/admin/${path}?dry_run=true`, { method })).status, 204)
   const asked = h.router.operated.map(({ what }) => what)
   assert.deepEqual(
     asked.filter((what) => !READ_ONLY.includes(what)),

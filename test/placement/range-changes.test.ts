@@ -77,6 +77,7 @@ class Driven {
       downAfterMs: HOUR_MS,
       nowMs: 0,
       self: 's1',
+      inconsistent: new Set(),
       isLeaving: () => false,
       onShardRemoved: () => {},
     })

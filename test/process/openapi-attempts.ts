@@ -47,6 +47,20 @@ const TOKEN_PAIRS = {
   revokeToken: always('/admin/tokens/none', 404),
 }
 
+/** `comparisons.test.ts` covers a comparison that finds differences. */
+const COMPARISON_PAIRS = {
+  showConsistency: always('/admin/consistency'),
+  startComparison: pair(
+    '/admin/shards/2/comparisons',
+    { body: {}, status: 202 },
+    '/admin/shards/1/comparisons',
+    INVALID,
+  ),
+  showComparison: always('/admin/comparisons/none', 410),
+  listDifferences: always('/admin/comparisons/none/differences', 410),
+  releaseComparison: always('/admin/comparisons/none', 204),
+}
+
 const ALIAS_PAIRS = {
   showStatusAlias: always('/status'),
   getPosition: pair('/changes/position', { body: {} }, '/changes/position', { body: { consistency: 'x' }, ...INVALID }),
@@ -143,6 +157,7 @@ export async function attemptsOf(cluster: ProcessCluster): Promise<Readonly<Reco
     }),
     ...coordinationPairs(),
     ...TOKEN_PAIRS,
+    ...COMPARISON_PAIRS,
     ...ALIAS_PAIRS,
     executeCommand: pair('/machines/tally/t', { body: '1' }, '/machines/none/t', {
       body: '1',

@@ -22,6 +22,7 @@ import {
 import type { Entry, MembershipState, Message } from '../../src/raft/index.ts'
 import { attempt, preparedPart } from '../machine/arbitraries.ts'
 import { key as boundKey, history, store } from '../shard-map/arbitraries.ts'
+import { compareReply, compareRequest } from './comparison-arbitraries.ts'
 import { operate, settings } from './operate-arbitraries.ts'
 import { recoveryStep, survey } from './recovery-arbitraries.ts'
 
@@ -295,6 +296,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     { kind: fc.constant('admit-ingest' as const), bytes: fc.nat(1_000_000), shard: fc.nat(1_000) },
     { requiredKeys: ['kind', 'bytes'] },
   ),
+  compareRequest,
   fc.record({ kind: fc.constant('compact-store' as const), starts: fc.boolean() }),
   fc.record({
     kind: fc.constant('revisions' as const),
@@ -670,6 +672,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
       { nil: undefined },
     ),
   }),
+  compareReply,
   fc.record({ kind: fc.constant('merged' as const), into: u48 }),
   fc.record({
     kind: fc.constant('compact-store' as const),

@@ -10,6 +10,7 @@ const STORE_ORDER = [
   'turn',
   'lifecycle',
   'upkeep',
+  'consistency',
   'views',
   'requests',
 ]

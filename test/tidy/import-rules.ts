@@ -75,6 +75,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'protocol',
       'transport',
       'store',
+      'placement',
       'router',
       'server',
     ],

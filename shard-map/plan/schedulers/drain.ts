@@ -3,7 +3,7 @@
  * including those of the placement driver. Stores that are down are handled by repair.
  */
 import { chooseReplacement, chooseSuccessor } from '../choose-target.ts'
-import { sourceLimit } from '../eligibility.ts'
+import { consistencyProblem, sourceLimit } from '../eligibility.ts'
 import { type IndexedShard, type IndexedStore, isIdle, isLost } from '../index-entries.ts'
 import { dropLearner, dropVoter, replaceVoter, transferLeader } from '../operators/expand.ts'
 import { type Plan, refusePlan } from '../operators/operator.ts'
@@ -56,8 +56,8 @@ export function drainPlan(planning: Planning, entry: IndexedShard, from: Indexed
 function leavePlan(planning: Planning, entry: IndexedShard, from: IndexedStore): Plan {
   const { shard, stores } = entry
   const { settings } = planning
-  const limit = sourceLimit(from, settings)
-  if (limit !== undefined) return limit
+  const problem = consistencyProblem(entry) ?? sourceLimit(from, settings)
+  if (problem !== undefined) return problem
   const voters = shard.replicas.filter(({ role }) => role === 'voter').length
   const numbers = { replicas: from.planned.replicas, voters }
   const rationale = { scheduler: SCHEDULER, reason: `store ${from.id} is decommissioning`, numbers } as const

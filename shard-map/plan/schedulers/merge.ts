@@ -6,7 +6,7 @@
 
 import type { ShardId } from '../../types.ts'
 import { USAGE_MARGIN } from '../disk-usage.ts'
-import { canTakeReplica, sourceLimit } from '../eligibility.ts'
+import { canTakeReplica, consistencyProblem, sourceLimit } from '../eligibility.ts'
 import { type IndexedShard, isDataShard, isHealthy, isIdle } from '../index-entries.ts'
 import { sharingOf } from '../isolation.ts'
 import { alignSteps, type Rationale } from '../operators/expand.ts'
@@ -57,7 +57,7 @@ export function mergePlan(planning: Planning, left: IndexedShard, shardsMin = me
   }
   if (right === undefined) return refusePlan('no-neighbour', `shard ${left.shard.id} has no neighbour on its right`)
   for (const entry of [left, right]) {
-    const problem = checkEligible(entry, settings, nowMs)
+    const problem = consistencyProblem(entry) ?? checkEligible(entry, settings, nowMs)
     if (problem !== undefined) return problem
   }
   const numbers = { leftBytes: left.statistics.bytes, rightBytes: right.statistics.bytes }
@@ -96,8 +96,8 @@ export function mergeInto(left: IndexedShard, right: IndexedShard, settings: Pla
   if (left.shard.end === undefined || left.shard.end !== right.shard.start) {
     return refusePlan('no-neighbour', `shards ${left.shard.id} and ${right.shard.id} are not neighbours in this order`)
   }
-  const unreachable = checkStoresUp(left) ?? checkStoresUp(right)
-  if (unreachable !== undefined) return unreachable
+  const problem = consistencyProblem(left) ?? consistencyProblem(right) ?? checkStoresUp(left) ?? checkStoresUp(right)
+  if (problem !== undefined) return problem
   const movesLeft = left.statistics.bytes < right.statistics.bytes
   const moved = movesLeft ? left : right
   const anchor = movesLeft ? right : left

@@ -8,6 +8,7 @@
  */
 
 import { chooseReplacement } from '../choose-target.ts'
+import { consistencyProblem } from '../eligibility.ts'
 import { type IndexedShard, type IndexedStore, isAccepting, isLost, mayBeRepaired } from '../index-entries.ts'
 import { sharingOf } from '../isolation.ts'
 import { isJoint } from '../operators/apply-step.ts'
@@ -160,7 +161,8 @@ export function byDispensability(entry: IndexedShard, staying = votersOf(entry))
 function dropOne(planning: Planning, entry: IndexedShard, rationale: Rationale): Plan {
   let refusal: Plan | undefined
   for (const store of byDispensability(entry)) {
-    const plan = dropVoter(entry, store, planning.settings, rationale)
+    const problem = isFailing(entry, store) ? undefined : consistencyProblem(entry)
+    const plan = problem ?? dropVoter(entry, store, planning.settings, rationale)
     if (plan.ok) return plan
     refusal ??= plan
   }

@@ -13,6 +13,7 @@ import { chunkRoutes } from './bulk/chunks.ts'
 import { ingestRoute } from './bulk/ingest.ts'
 import { callsRoute } from './calls/calls.ts'
 import { clusterRoutes } from './cluster/cluster.ts'
+import { comparisonRoutes } from './cluster/comparisons.ts'
 import { configRoutes } from './cluster/config.ts'
 import { driverRoutes } from './cluster/driver.ts'
 import { keptRangeRoutes } from './cluster/kept-ranges.ts'
@@ -65,6 +66,7 @@ export function routeTable(
     ...storeCompactionRoutes(),
     ...driverRoutes(),
     ...keptRangeRoutes(),
+    ...comparisonRoutes(),
     ...recoveryRoutes(),
     ...configRoutes(options),
     ...tokenRoutes(options),

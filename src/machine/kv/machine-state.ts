@@ -6,10 +6,11 @@
  *   8   6  formats 2 and 3: the shard's clock
  *   14     format 3: the lock table, see `txn/lock-codec.ts`
  */
-import { joinWords } from '../../base/index.ts'
+import { joinWords, type KeyRange, present } from '../../base/index.ts'
 import { ByteReader } from '../byte-reader.ts'
 import { encodeLockSets, readLockSets } from './txn/lock-codec.ts'
 import type { LockSet } from './txn/lock-set.ts'
+import { clipLockSet } from './txn/lock-table.ts'
 
 const FORMAT = 1
 const BYTES = 8
@@ -44,4 +45,23 @@ export function readState(saved: Uint8Array): MachineState | undefined {
   const clockMs = format >= FORMAT_CLOCK ? reader.u48() : 0
   const holds = format === FORMAT_LOCKS ? readLockSets(reader) : []
   return reader.isComplete && Number.isSafeInteger(revision) ? { revision, clockMs, holds } : undefined
+}
+
+/**
+ * Returns a saved state as text for replica comparisons, which must not change between releases. It is independent of
+ * the format and of the order and grouping of locks, which restoring a machine may change.
+ */
+export function canonicalState(
+  saved: Uint8Array,
+  range: KeyRange,
+): { readonly revision: number; readonly text: string } {
+  const { revision, clockMs, holds } = present(readState(saved), 'a state in a supported format')
+  const locks = new Set<string>()
+  for (const { holder, keys, ranges } of holds.flatMap((lockSet) => clipLockSet(lockSet, range) ?? [])) {
+    const owner = [holder.id, holder.part, holder.number, holder.deadlineMs]
+    locks.add(JSON.stringify([owner, 'primary', holder.home]))
+    for (const [key, mode] of keys) locks.add(JSON.stringify([owner, mode, key]))
+    for (const { start, end } of ranges) locks.add(JSON.stringify([owner, 'range', start, end ?? null]))
+  }
+  return { revision, text: [revision, clockMs, ...[...locks].sort()].join('\n') }
 }

@@ -3,7 +3,7 @@
  * the proposer validates them.
  */
 
-import { TOKEN_SETTING_PREFIX } from '../../base/index.ts'
+import { FINDING_SETTING_PREFIX, TOKEN_SETTING_PREFIX } from '../../base/index.ts'
 import { readSettings } from './command.ts'
 import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './types.ts'
 
@@ -58,9 +58,9 @@ export class ConfigState {
   }
 }
 
-/** Token changes have their own events, and would displace the changes of settings. */
+/** Tokens and findings have their own events, and would displace the changes of settings. */
 function isRecorded({ settings }: ConfigChange): boolean {
-  return !settings.some(([name]) => name.startsWith(TOKEN_SETTING_PREFIX))
+  return !settings.some(([name]) => name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX))
 }
 
 /** Equal objects with a different property order count as changed, which only costs a version. */

@@ -94,6 +94,7 @@ export const METRICS = {
   storage_scrub_findings_total: counter('storage', 'Corrupt regions found by the scrubber'),
   storage_scrub_tables: gauge('storage', 'Storage engine files tracked by the scrubber'),
   storage_scrub_tables_unseen: gauge('storage', 'Files not yet scrubbed since startup'),
+  storage_replica_hashes_total: counter('storage', 'Hashes of replicas computed for comparisons'),
   storage_snapshots_sending: gauge('storage', 'Outgoing Raft snapshots in progress'),
 
   // Connections.
@@ -119,6 +120,7 @@ export const METRICS = {
   // The shard map and the placement driver.
   placement_map_version: gauge('placement', 'Version of the local copy of the shard map'),
   placement_shards: gauge('placement', 'Shards in the local copy of the shard map'),
+  placement_inconsistent_shards: gauge('placement', 'Shards whose replicas were found to differ'),
   placement_stores: gauges('placement', 'Stores in the local copy of the shard map, by state', 'none', ['state']),
   placement_driver_leads: gauge('placement', '1 on the store that acts as placement driver, else 0'),
   placement_unanswered_seconds: gauge(

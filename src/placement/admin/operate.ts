@@ -22,6 +22,7 @@ import {
   type OperateResponse,
   timeout,
 } from '../../protocol/index.ts'
+import type { ConsistencyChecker } from '../consistency/consistency-checker.ts'
 import { planRejected } from '../errors.ts'
 import type { OperatorExecutor } from '../execution/executor.ts'
 import { stepsDocument } from '../heat/heat-copy.ts'
@@ -48,6 +49,7 @@ export interface OperateContext extends ConfigureContext {
   readonly snapshotBytesPerSecond: number
   readonly repairBytesPerSecond: number
   readonly heat: HeatHistory
+  readonly consistency: ConsistencyChecker
   /** The latest shard reports from reachable leaders. */
   readonly ledNow: () => ReadonlyMap<ShardId, LeaderReport>
   /** Whether the store has sent a recent heartbeat. */
@@ -105,6 +107,11 @@ const OPERATIONS: { readonly [What in OperateRequest['what']]: Operation<What> }
   hot: (context, _, respond) => respond(success(hotDocument(context.ledNow()))),
   'heat-map': (context, _, respond) => respond(success(heatMapDocument(context.heat.map(context.wallMs)))),
   'heat-steps': (context, { after }, respond) => respond(success(stepsDocument(context.heat, after))),
+  'show-consistency': ({ consistency, machine }, _, respond) => respond(success(consistency.summary(machine))),
+  'start-comparison': ({ consistency, machine }, { shard, hold }, respond) =>
+    respond(consistency.request(machine, shard, hold)),
+  'show-comparison': ({ consistency }, { comparison }, respond) => respond(consistency.show(comparison)),
+  'release-comparison': ({ consistency }, { comparison }, respond) => respond(consistency.release(comparison)),
   'show-settings': (context, _, respond) => respond(success(settingsDocument(context))),
   'settings-history': (context, _, respond) => respond(success(historyDocument(context))),
   configure: (context, request, respond) =>

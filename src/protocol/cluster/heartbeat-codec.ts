@@ -9,7 +9,7 @@
  *   time       [isUsed] or [isUsed, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
  *               [key, readsPerSecond, writesPerSecond, ...], [unresponsive store, silentMs, ...],
- *               [lagging store, ...], merge target or null, isTentative, isSequential]
+ *               [lagging store, ...], merge target or null, isTentative, isSequential, comparedMs if any]
  *   response   [resend, map or null, [shard id, leader, ...], config or null, snapshot bytes per second or null,
  *               [format to mark, blocking reason or null], cluster time or null]
  *   config     [version, [[name, value], ...]]
@@ -47,6 +47,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
         mergingInto,
         isTentative,
         isSequential,
+        comparedMs,
       }) => [
         shardToPlain(shard),
         term,
@@ -61,6 +62,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
         mergingInto ?? null,
         isTentative ?? null,
         isSequential ?? null,
+        ...(comparedMs === undefined ? [] : [comparedMs]),
       ],
     ),
     heartbeat.noLongerLed,
@@ -126,6 +128,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat {
       mergingInto: led.optional(() => led.count()),
       isTentative: led.optional(() => led.flag()),
       isSequential: led.optional(() => led.flag()),
+      ...led.optional(() => ({ comparedMs: led.count() })),
     })),
     noLongerLed: fields.flat(1, (ids) => ids.count()),
     snapshots: fields.optional(() => fields.count()) ?? 0,

@@ -18,6 +18,8 @@
  *   heat-steps                          after
  *   snapshot                            shard or null, dry run
  *   compact                             shard, dry run
+ *   start-comparison                    shard, hold
+ *   show-, release-comparison           comparison
  *   rebalance                           dry run
  *   pause-scheduler                     scheduler, seconds or null
  *   configure                           [[name, value], ...], version or null, by or null
@@ -57,6 +59,10 @@ const REQUEST_KINDS = [
   'snapshot',
   'compact',
   'heat-steps',
+  'show-consistency',
+  'start-comparison',
+  'show-comparison',
+  'release-comparison',
 ] as const satisfies readonly OperateRequest['what'][]
 
 const MANUAL_KINDS = [
@@ -83,7 +89,13 @@ export function operateToPlain(request: OperateRequest): readonly unknown[] {
     case 'heat-map':
     case 'show-settings':
     case 'settings-history':
+    case 'show-consistency':
       return [kindCode]
+    case 'start-comparison':
+      return [kindCode, request.shard, request.hold]
+    case 'show-comparison':
+    case 'release-comparison':
+      return [kindCode, request.comparison]
     case 'show-operator':
     case 'cancel-operator':
       return [kindCode, request.operator]
@@ -131,7 +143,13 @@ export function readOperate(fields: FieldReader): OperateRequest {
     case 'heat-map':
     case 'show-settings':
     case 'settings-history':
+    case 'show-consistency':
       return { what }
+    case 'start-comparison':
+      return { what, shard: fields.count(), hold: fields.flag() }
+    case 'show-comparison':
+    case 'release-comparison':
+      return { what, comparison: fields.text() }
     case 'show-operator':
     case 'cancel-operator':
       return { what, operator: fields.text() }

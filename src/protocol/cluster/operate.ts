@@ -37,6 +37,12 @@ export type OperateRequest =
   /** Flushes one shard or the whole cluster. `compact` also truncates the shard's log. */
   | { readonly what: 'snapshot'; readonly shard: ShardId | undefined; readonly dryRun: boolean }
   | { readonly what: 'compact'; readonly shard: ShardId; readonly dryRun: boolean }
+  /** Returns the confirmed differences between replicas. Drivers up to 0.5.0 reject this and the next three. */
+  | { readonly what: 'show-consistency' }
+  /** With `hold`, the stores keep their views if the replicas differ. */
+  | { readonly what: 'start-comparison'; readonly shard: ShardId; readonly hold: boolean }
+  | { readonly what: 'show-comparison'; readonly comparison: string }
+  | { readonly what: 'release-comparison'; readonly comparison: string }
   /** Returns the cluster settings by dotted name, with their version. */
   | { readonly what: 'show-settings' }
   /** Returns recent settings changes and their authors. */

@@ -146,6 +146,8 @@ export interface ShardStats {
   readonly mergingInto?: ShardId | undefined
   /** True if size or load may be greatly underestimated, because the leader has only begun to measure them. */
   readonly isTentative?: boolean | undefined
+  /** The wall-clock time of the last comparison of all replicas, if any. */
+  readonly comparedMs?: number | undefined
 }
 
 export interface LedShard extends ShardStats {

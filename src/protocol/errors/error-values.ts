@@ -67,3 +67,10 @@ export function draining(outcome: Outcome = 'none'): ErrorValue {
 export function internal(message: string, outcome: Outcome): ErrorValue {
   return errorValue('INTERNAL', message, { outcome })
 }
+
+/** Releases up to 0.2.0 send no `reason`, and are recognised by the end of their message. */
+const LEGACY_SUFFIX = '; upgrade this store'
+
+export function isFromOlderStore({ code, reason, message }: ErrorValue): boolean {
+  return code === 'INVALID_ARGUMENT' && (reason === 'upgrade-required' || message.endsWith(LEGACY_SUFFIX))
+}

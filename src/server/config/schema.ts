@@ -308,6 +308,13 @@ const placement = z.strictObject({
       dynamic: true,
     },
   ),
+  consistency: z.strictObject({
+    interval: setting(
+      duration(0, 365 * DAY_MS),
+      'how often the replicas of each shard compare hashes of their data, at the rate of `storage.scrubBytesPerSecond`; 0 disables it',
+      { default: DEFAULTS.placement.consistencyIntervalMs, dynamic: true },
+    ),
+  }),
   limits: z.strictObject({
     operatorsPerStore: setting(whole(1, 1000), 'maximum concurrent replica moves to or from one store', {
       default: PLAN_SETTINGS_DEFAULT.limits.operatorsPerStore,

@@ -1,6 +1,7 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { MemoryBudget } from '../../base/index.ts'
 import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } from '../../observe/index.ts'
+import { inconsistentShards } from '../../placement/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { Replica } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'
@@ -186,6 +187,7 @@ function readStorage({ store, log, data }: Node, totals: Totals) {
     storage_scrub_findings_total: data.scrub.findings,
     storage_scrub_tables: data.scrub.tables,
     storage_scrub_tables_unseen: data.scrub.unseen,
+    storage_replica_hashes_total: store.hasher.completed,
     storage_snapshots_sending: store.snapshots.sending,
   }
 }
@@ -227,6 +229,7 @@ function readPlacement({ store }: Node) {
   return {
     placement_map_version: map.version,
     placement_shards: map.shards.length,
+    placement_inconsistent_shards: inconsistentShards(map, store.settings.config).length,
     placement_stores: STORE_STATES.map((state) => ({
       labels: [state],
       value: map.stores.filter((known) => known.state === state).length,

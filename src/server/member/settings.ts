@@ -62,6 +62,7 @@ export interface StoreSettings {
     split: Section<{ bytes: Size; opsPerSecond: number }>
     merge: Section<{ bytes: Size; afterSplit: Duration }>
     downAfter: Duration
+    consistency: Section<{ interval: Duration }>
     limits: Section<{ operatorsPerStore: number; snapshotBytesPerSecond: Size; repairBytesPerSecond: Size }>
   }>
   readonly gateway?: Section<{

@@ -3,6 +3,8 @@
  * each would block the event loop for seconds. Ranges are copied individually until that has cost as much as one full
  * copy, which all further views then share.
  */
+
+import { metadataRowsOf } from '../data-keys.ts'
 import type { KeyRange } from '../data-store.ts'
 import type { OverlayGeneration } from './overlay-generation.ts'
 import { captureOverlay, type OverlaySlice } from './overlay-scan.ts'
@@ -16,13 +18,13 @@ export class OverlayCopies {
   #budget: number
   #shared: OverlaySlice | undefined
 
-  /** The generations are ordered newest first. Discard the instance when their user keys change. */
+  /** The generations are ordered newest first. Discard the instance when they change. */
   constructor(generations: readonly OverlayGeneration[]) {
     this.#generations = generations
     this.#budget = generations.reduce((sum, { size, sortedRuns }) => sum + size + sortedRuns.size, 0)
   }
 
-  /** Returns an ascending slice that contains at least the given range of user keys. */
+  /** Returns an ascending slice that contains at least the given range of user keys, and their metadata rows. */
   covering(range: KeyRange): OverlaySlice {
     if (this.#budget <= 0) {
       this.#shared ??= this.#copy(USER_KEYS)
@@ -34,6 +36,8 @@ export class OverlayCopies {
   }
 
   #copy(range: KeyRange): OverlaySlice {
-    return captureOverlay(this.#generations, { ...range, ...UNLIMITED })
+    const records = captureOverlay(this.#generations, { ...range, ...UNLIMITED })
+    const metadata = captureOverlay(this.#generations, { ...metadataRowsOf(range), ...UNLIMITED })
+    return { keys: records.keys.concat(metadata.keys), values: records.values.concat(metadata.values) }
   }
 }

@@ -43,7 +43,7 @@ export class Overlay {
   #uncoveredPrevious: (Uint8Array | null | undefined)[] = []
   /** Writes of the active generation that are not materialised yet. */
   readonly #lazy = new LazyRows()
-  /** Reset whenever a user key or the set of generations changes. */
+  /** Reset whenever a row or the set of generations changes. */
   #copies: OverlayCopies | undefined
 
   readonly #engineLacks: (row: DataKey) => boolean
@@ -83,8 +83,9 @@ export class Overlay {
     return this.#frozen === undefined ? [this.#active] : [this.#active, this.#frozen]
   }
 
-  /** Returns an immutable copy of the unflushed writes that covers at least `range`, a range of user keys. */
+  /** Returns an immutable copy of the unflushed writes that covers at least these user keys and their metadata rows. */
   copy(range: KeyRange): OverlaySlice {
+    this.#writeLazyRows()
     this.#copies ??= new OverlayCopies(this.generations(range))
     return this.#copies.covering(range)
   }
@@ -141,6 +142,7 @@ export class Overlay {
   /** Materialises the lazy rows as ordinary puts and deletes. */
   #writeLazyRows(): void {
     if (this.#lazy.isEmpty) return
+    this.#copies = undefined
     for (const { group, row, isPutCovered, isDeleted } of this.#lazy.takeAll()) {
       if (isPutCovered) this.#active.write(row.name, row.encode())
       else this.#write(group, row.name, row.encode())

@@ -92,7 +92,7 @@ export class ShardChanges {
    * - For ids merged elsewhere or long ago, the placement driver binds each id to the range it was allocated for.
    */
   #split(replica: Replica, entry: Entry, command: ShardCommand & { kind: 'split' }): Reply {
-    const { group, shard, isLeader } = replica
+    const { group, shard, isLeader, comparedMs } = replica
     const plan = planSplit(shard, command.cuts)
     if (!plan.ok || replica.merging !== undefined || group === PLACEMENT_SHARD) {
       this.#applied(replica, entry)
@@ -120,7 +120,7 @@ export class ShardChanges {
     for (const child of children) {
       const own = child.replicas.find(({ store }) => store === this.#options.storeId)
       if (own !== undefined && !this.#isSuperseded(child, own.id))
-        created.push(initialRecord(child, own.id, saved, replica.absorbed, replica.watched))
+        created.push({ ...initialRecord(child, own.id, saved, replica.absorbed, replica.watched), comparedMs })
       else this.#dispose(replica, child, own?.id ?? 0)
     }
     creation.createChildren(created, isLeader, (child) => {
@@ -232,6 +232,7 @@ export class ShardChanges {
       merging?.index === prepared.index && isAt(neighbour.shard, source.epoch),
       `group ${group} expects shard ${source.id} to be prepared at index ${prepared.index}, not ${merging?.index}`,
     )
+    if ((neighbour.comparedMs ?? 0) < (replica.comparedMs ?? 0)) replica.comparedMs = neighbour.comparedMs
     const absorb = replica.machine.absorb?.bind(replica.machine)
     assert(absorb !== undefined, `group ${group}: its machine cannot be merged`)
     this.#options.retention.merge(replica, neighbour)

@@ -133,6 +133,8 @@ export class Replica {
   polls: WaitingPolls | undefined
   /** Present while a cross-shard snapshot holds back this leader's proposals. Managed by `src/store/views/`. */
   barrier: WriteBarrier | undefined
+  /** Receives each applied command while a comparison waits for its checkpoint. Managed by `ReplicaHasher`. */
+  onApplied: ((command: Uint8Array) => void) | undefined
   /** Children split off since the process started, as of their split, newest first. None overlaps this shard. */
   splitOff: readonly Shard[] = []
   #isRetired = false
@@ -147,6 +149,7 @@ export class Replica {
   #merging: Merging | undefined
   #absorbed: readonly Absorbed[]
   #watched: Watched | undefined
+  #comparedMs: number | undefined
   #storeOf: Map<ReplicaId, StoreId>
 
   constructor(
@@ -173,6 +176,7 @@ export class Replica {
     this.#merging = record.merging
     this.#absorbed = record.absorbed
     this.#watched = record.watched
+    this.#comparedMs = record.comparedMs
     this.#descriptor = encodeDescriptor(record)
     this.createdMs = nowMs
     // The placement group holds no user data, so its size is always zero.
@@ -298,6 +302,16 @@ export class Replica {
     this.#describe()
   }
 
+  /** See `ReplicaDescriptor`. */
+  get comparedMs(): number | undefined {
+    return this.#comparedMs
+  }
+
+  set comparedMs(wallMs: number | undefined) {
+    this.#comparedMs = wallMs
+    this.#describe()
+  }
+
   /** This shard and its recent split children, returned to requests that were routed with a stale map. */
   get successors(): readonly Shard[] {
     return this.splitOff.length === 0 ? [this.#shard] : [this.#shard, ...this.splitOff]
@@ -372,6 +386,7 @@ export class Replica {
       merging: this.#merging,
       absorbed: this.#absorbed,
       watched: this.#watched,
+      comparedMs: this.#comparedMs,
     })
   }
 
@@ -381,6 +396,7 @@ export class Replica {
     this.#appliedTerm = record.appliedTerm
     this.#membership = record.membership
     this.#watched = record.watched ?? this.#watched
+    this.#comparedMs = record.comparedMs
     this.splitOff = []
     this.reshape(record.shard, record.merging, record.absorbed)
   }

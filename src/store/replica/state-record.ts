@@ -12,7 +12,7 @@ import { DAMAGED_BEFORE } from '../../storage/index.ts'
  *        1     6  applied index, big endian
  *        7     6  applied term
  *       13     4  descriptor length, D
- *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched}
+ *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched, comparedMs}
  *     17+D     …  the state machine's saved state
  */
 const FORMAT = 1
@@ -30,6 +30,8 @@ export interface ReplicaDescriptor {
   readonly absorbed: readonly Absorbed[]
   /** Set while the shard is watched. A replica started from this record continues to retain changes for a while. */
   readonly watched?: Watched | undefined
+  /** The wall-clock time of the last comparison of all replicas. Releases up to 0.5.0 drop it. */
+  readonly comparedMs?: number | undefined
 }
 
 /** Whether a watched shard retains only changes, or previous values as well. */
@@ -66,6 +68,7 @@ export function encodeDescriptor(descriptor: ReplicaDescriptor): Uint8Array {
       merging: descriptor.merging,
       absorbed: descriptor.absorbed,
       watched: descriptor.watched,
+      comparedMs: descriptor.comparedMs,
     }),
   )
 }
@@ -150,9 +153,17 @@ function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
   const absorbed = readAbsorbed(fields?.absorbed)
   if (!isNumber(fields?.replica) || shard === undefined || membership === undefined) return undefined
   if (merging === null || absorbed === undefined) return undefined
-  const { watched } = fields
+  const { watched, comparedMs } = fields
   const isWatched = watched === 'changes' || watched === 'previous'
-  return { replica: fields.replica, shard, membership, merging, absorbed, ...(isWatched ? { watched } : {}) }
+  return {
+    replica: fields.replica,
+    shard,
+    membership,
+    merging,
+    absorbed,
+    ...(isWatched ? { watched } : {}),
+    ...(isNumber(comparedMs) ? { comparedMs } : {}),
+  }
 }
 
 /** Older versions omit this field. */

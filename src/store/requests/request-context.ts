@@ -1,5 +1,6 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
 import type { ExecuteRequest } from '../../protocol/index.ts'
+import type { ReplicaHasher } from '../consistency/replica-hasher.ts'
 import type { StoreRecovery } from '../lifecycle/recovery.ts'
 import type { Call } from '../replica/call.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -24,6 +25,7 @@ export interface RequestContext extends StoreContext {
   readonly readiness: Readiness
   readonly conditions: Conditions
   readonly views: PinnedViews
+  readonly hasher: ReplicaHasher
   readonly bulk: BulkService
   /** False after startup until replica sizes have been estimated. */
   readonly isSized: boolean

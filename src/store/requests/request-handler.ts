@@ -153,6 +153,9 @@ export class RequestHandler {
         if (replica !== undefined) this.#shardRequests.handle(replica, call, request)
         return
       }
+      case 'compare':
+        this.#store.hasher.handle(call, request)
+        return
       case 'usage':
         this.#usage(call, request)
         return

@@ -221,6 +221,7 @@ export class Applier {
     this.#view.replica = replica
     const result = (replica.machine as StateMachine<KvResult>).apply(entry.data, this.#view)
     if (this.#view.hasChanges) this.#view.publishChanges(entry.data)
+    replica.onApplied?.(entry.data)
     const call = replica.writes.applied(entry.index, entry.term, (lost) => rejectOverwritten(lost, replica))
     if (call === undefined) return
     if (result.kind === 'locked') {

@@ -21,6 +21,7 @@ export function statisticsOf(replica: Replica): ShardStats {
     hotKeys: [],
     mergingInto: merging?.target.id,
     isTentative: !replica.isSized || load.isWarmingUp,
+    comparedMs: replica.comparedMs,
   }
 }
 

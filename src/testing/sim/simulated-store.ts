@@ -4,6 +4,7 @@
  */
 
 import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
+import { PLACEMENT_DEFAULTS } from '../../placement/index.ts'
 import { composeNode, type Node } from '../../server/index.ts'
 import { type LogLimits, openSegmentLog } from '../../storage/index.ts'
 import type { RaftSettings } from '../../store/index.ts'
@@ -24,6 +25,8 @@ export interface StoreSettings {
   readonly logLimits: LogLimits
   readonly segmentBytes: number
   readonly overlayBytes: number
+  /** Set if replicas are compared continuously. */
+  readonly consistencyIntervalMs?: number | undefined
 }
 
 export interface StoreHooks {
@@ -101,7 +104,7 @@ export class SimulatedStore {
   #open(process: SimulatedProcess): void {
     const { id, disk } = this
     const files = disk.attach(process)
-    const { bootstrap, raft, segmentBytes, overlayBytes } = this.#settings
+    const { bootstrap, raft, segmentBytes, overlayBytes, consistencyIntervalMs } = this.#settings
     const { clock, random } = process
     const events: EventSink = {
       emit: (event) => {
@@ -117,6 +120,7 @@ export class SimulatedStore {
         machines: machinesOf(process.number),
         overlayBytes,
         runKeysMin: 1,
+        ...(consistencyIntervalMs !== undefined && { placement: { ...PLACEMENT_DEFAULTS, consistencyIntervalMs } }),
         ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
         bootstrap,
         raft,

@@ -64,6 +64,13 @@ export function drawWorld(seed: number, overrides: WorldOverrides): WorldSetting
   }
 }
 
+/** Three quarters of the worlds compare replicas continuously. In the others, groups can stay quiescent. */
+export function withComparisons(settings: WorldSettings): WorldSettings {
+  const random = new SeededRandom(settings.seed, 'comparisons')
+  if (!random.chance(750)) return settings
+  return { ...settings, cluster: { ...settings.cluster, consistencyIntervalMs: random.between(200, 3_000) } }
+}
+
 /** A third of the worlds are short of log space, and treat a brief pause as idleness. */
 function drawLogLimits(random: SeededRandom): LogLimits {
   if (!random.chance(333)) return { bytes: logBytesFor() }

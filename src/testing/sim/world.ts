@@ -53,6 +53,8 @@ export class World {
   #isOver = false
   /** True during the fault phase. */
   hasFaults = false
+  /** Until this is set, replicas must never differ. */
+  hasPlantedDifference = false
   readonly #duplicates = new Set<SimulatedStore>()
   #duplicatesStarted = 0
 
@@ -441,6 +443,14 @@ export class World {
     if (type === 'operator_finished' && data?.kind === 'merge') this.counts.add(`(driver merges ${data.state})`)
     if (group !== PLACEMENT_SHARD && type === 'leader_changed') this.counts.add('(leader changes)')
     if (type === 'formats_raised') this.#checkMarks(store, Number(data?.format))
+    if (type === 'replicas_compared') this.#checkComparison(event)
+  }
+
+  /** Even an unconfirmed difference is a failure, because the second round would hide a rare false alarm. */
+  #checkComparison({ group, data }: EventRecord & { readonly type: 'replicas_compared' }): void {
+    this.counts.add(`(comparisons ${data?.result})`)
+    if (data?.rounds !== 1 && !this.hasPlantedDifference)
+      this.fail(`the replicas of group ${group} have different hashes`, group)
   }
 
   /** After a format upgrade, every directory must be marked, so that older releases cannot open it. */

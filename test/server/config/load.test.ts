@@ -50,6 +50,7 @@ test('the defaults match the documentation', () => {
       replicas: undefined,
       leaderZone: undefined,
       downAfter: 300_000,
+      consistency: { interval: 86_400_000 },
       limits: { operatorsPerStore: 4, snapshotBytesPerSecond: 512 * MiB, repairBytesPerSecond: 32 * MiB },
     },
     gateway: {
@@ -133,6 +134,7 @@ test('every setting has a source', () => {
         'slow',
         'split',
         'merge',
+        'consistency',
         'limits',
         'gateway',
         'observability',

@@ -4,6 +4,7 @@ import { ADMISSION_MUTANTS } from './admission-mutants.ts'
 import { AUDIT_MUTANTS } from './audit-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
+import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
 import { DISK_PLACEMENT_MUTANTS } from './disk-placement-mutants.ts'
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROWTH_MUTANTS,
   ...LOAD_MUTANTS,
   ...SETTINGS_MUTANTS,
+  ...CONSISTENCY_MUTANTS,
   ...FORMAT_MUTANTS,
   ...WATCH_MUTANTS,
   ...COORDINATION_MUTANTS,

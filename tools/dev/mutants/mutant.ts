@@ -26,6 +26,8 @@ export type Area =
   | 'store'
   | 'placement'
   | 'growth'
+  | 'comparisons'
+  | 'findings'
   | 'load'
   | 'router'
   | 'watches'
@@ -71,6 +73,8 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store',
     'test/placement',
   ],
+  comparisons: ['test/consistency/comparison.test.ts'],
+  findings: ['test/consistency/findings.test.ts'],
   growth: ['test/shard-map/plan-growth.test.ts'],
   load: [
     'test/shard-map/plan-load.test.ts',

@@ -81,6 +81,7 @@ export const LISTED = {
   ],
   releases: [
     'process/bulk-operations.',
+    'process/comparisons.',
     'process/formats.',
     'process/upgrade-older.',
     'recipes/earlier-release.slow.',

@@ -1,0 +1,49 @@
+/**
+ * Narrows a difference between pinned replicas in three steps: the hash of a page of rows, the hash of each row in a
+ * differing page, and the values of the differing rows.
+ */
+import { isMetadataRow, METADATA_ROWS, ownerOfRow } from '../../../base/index.ts'
+import type { ComparedPage, CompareStep, DifferencesDocument, RowVersionDocument } from '../../../protocol/index.ts'
+import { percentEncode } from '../../encoding/percent.ts'
+
+type PageReader = (store: string, step: CompareStep) => Promise<ComparedPage>
+
+interface Differences extends Pick<DifferencesDocument, 'differences'> {
+  /** The row at which to continue, or undefined at the end. */
+  readonly next: string | undefined
+}
+
+/** Compares one page of rows, from the row `from`. The first page starts at the empty string. */
+export async function differencesInPage(
+  stores: readonly string[],
+  from: string,
+  readPage: PageReader,
+): Promise<Differences> {
+  const readAll = (withRows: boolean, read: readonly string[]): Promise<ComparedPage[]> =>
+    Promise.all(stores.map((store) => readPage(store, { what: 'page', from, withRows, read })))
+  const pages = await readAll(false, [])
+  // Differing pages can end at different rows. Only the rows before the first end are known for every store.
+  const [next] = pages.flatMap((page) => page.next ?? []).sort()
+  if (areEqual(pages.map(({ hash }) => hash))) return { differences: [], next }
+  const hashes = (await readAll(true, [])).map(({ rows }) => new Map(rows))
+  const differing = [...new Set(hashes.flatMap((rows) => [...rows.keys()]))]
+    .filter((row) => (next === undefined || row < next) && !areEqual(hashes.map((rows) => rows.get(row))))
+    .sort()
+  const records = (await readAll(false, differing)).map((page) => new Map(page.records.map((each) => [each.row, each])))
+  const differences = differing.map((row) => ({
+    key: percentEncode(ownerOfRow(row)),
+    metadataRow: isMetadataRow(row) ? percentEncode(row.slice(METADATA_ROWS.length)) : null,
+    versions: stores.map((store, position) => versionOf(store, records[position]?.get(row))),
+  }))
+  return { differences, next }
+}
+
+function areEqual(hashes: readonly (string | undefined)[]): boolean {
+  return hashes.every((hash) => hash === hashes[0])
+}
+
+function versionOf(store: string, record: ComparedPage['records'][number] | undefined): RowVersionDocument {
+  if (record === undefined) return { store, record: null }
+  const { value, revision = null, dueMs = null } = record
+  return { store, record: { value: Buffer.from(value).toString('base64'), revision, expiresAtMs: dueMs } }
+}

@@ -1,0 +1,116 @@
+/**
+ * Confirmed differences between replicas. A finding belongs to a key range, so the children of a split inherit it.
+ * Each is a cluster setting, which every release replicates unchanged. Their ranges are disjoint.
+ *
+ *   name   inconsistent.ID
+ *   value  [start, end or null, [[store, ...], ...], wall-clock time, settings version, membership epoch]
+ */
+import type { Shard, ShardMap, StoreId } from '../../../shard-map/index.ts'
+import { FINDING_SETTING_PREFIX, isCount, type KeyRange } from '../../base/index.ts'
+import type { ClusterConfig, JsonValue } from '../../machine/index.ts'
+
+export interface Finding extends KeyRange {
+  /** The stores, grouped by equal hash. */
+  readonly groups: readonly (readonly StoreId[])[]
+  readonly foundMs: number
+  /** The version of the settings that first contained it. */
+  readonly version: number
+  readonly membership: number
+}
+
+type StoredFinding = Finding & { readonly name: string }
+export type SettingChanges = readonly (readonly [string, JsonValue])[]
+
+/** Returns the shards that have a finding, in key order. */
+export function inconsistentShards(map: ShardMap, config: ClusterConfig): { shard: Shard; finding: Finding }[] {
+  const findings = findingsIn(config).sort((a, b) => (a.start < b.start ? -1 : 1))
+  const found: { shard: Shard; finding: Finding }[] = []
+  let position = 0
+  for (const shard of map.shards) {
+    let finding = findings[position]
+    while (finding?.end !== undefined && finding.end <= shard.start) finding = findings[++position]
+    if (finding === undefined) break
+    if (overlaps(finding, shard)) found.push({ shard, finding })
+  }
+  return found
+}
+
+/** Returns the changes that record a difference. One that omits a replica does not replace an earlier finding. */
+export function recordFinding(
+  config: ClusterConfig,
+  shard: Shard,
+  { groups, foundMs }: Pick<Finding, 'groups' | 'foundMs'>,
+): SettingChanges {
+  const earlier = findingsIn(config).filter((finding) => overlaps(finding, shard))
+  const covering = earlier.find((finding) => subtract(shard, finding).length === 0)
+  const isPartial = groups.flat().length < shard.replicas.length
+  if (covering !== undefined && (isPartial || JSON.stringify(covering.groups) === JSON.stringify(groups))) return []
+  const { start, end, epoch } = shard
+  const membership = covering?.membership ?? epoch.membership
+  return replace(config, earlier, shard, [{ start, end, groups, foundMs, version: config.version + 1, membership }])
+}
+
+/**
+ * Returns the changes that clear a shard whose replicas are all equal, in a comparison that began at `sinceVersion`.
+ *
+ * After a membership change, they may be equal because the only right copy was replaced. An administrator must learn of
+ * that, so only a requested comparison clears such a finding.
+ */
+export function clearFindings(
+  config: ClusterConfig,
+  shard: Shard,
+  sinceVersion: number,
+  isRequested: boolean,
+): SettingChanges {
+  const cleared = findingsIn(config)
+    .filter((finding) => overlaps(finding, shard) && finding.version <= sinceVersion)
+    .filter(({ membership }) => isRequested || membership === shard.epoch.membership)
+  return replace(config, cleared, shard, [])
+}
+
+/** Cuts `range` out of the `earlier` findings, and adds others. */
+function replace(
+  config: ClusterConfig,
+  earlier: readonly StoredFinding[],
+  range: KeyRange,
+  added: readonly Finding[],
+): SettingChanges {
+  const remaining = earlier.flatMap((finding) => subtract(finding, range).map((rest) => ({ ...finding, ...rest })))
+  const written = [...remaining, ...added].map(
+    ({ start, end = null, groups, foundMs, version, membership }, position): [string, JsonValue] => [
+      `${FINDING_SETTING_PREFIX}${config.version + 1}-${position}`,
+      [start, end, groups, foundMs, version, membership],
+    ],
+  )
+  return [...earlier.map(({ name }) => [name, null] as const), ...written]
+}
+
+/** Ignores invalid values. */
+function findingsIn({ settings }: ClusterConfig): StoredFinding[] {
+  const findings: StoredFinding[] = []
+  for (const [name, value] of settings) {
+    if (!name.startsWith(FINDING_SETTING_PREFIX) || !Array.isArray(value)) continue
+    const [start, end, groups, foundMs, version, membership] = value as unknown[]
+    if (typeof start !== 'string' || (typeof end !== 'string' && end !== null) || !isGroups(groups)) continue
+    if (isCount(foundMs) && isCount(version) && isCount(membership))
+      findings.push({ name, start, end: end ?? undefined, groups, foundMs, version, membership })
+  }
+  return findings
+}
+
+function isGroups(value: unknown): value is Finding['groups'] {
+  const isGroup = (group: unknown): boolean => Array.isArray(group) && group.every((id) => typeof id === 'string')
+  return Array.isArray(value) && value.every(isGroup)
+}
+
+function overlaps(a: KeyRange, b: KeyRange): boolean {
+  return (a.end === undefined || b.start < a.end) && (b.end === undefined || a.start < b.end)
+}
+
+/** The ranges must overlap. */
+function subtract({ start, end }: KeyRange, removed: KeyRange): KeyRange[] {
+  const rest: KeyRange[] = []
+  if (start < removed.start) rest.push({ start, end: removed.start })
+  if (removed.end !== undefined && (end === undefined || removed.end < end)) rest.push({ start: removed.end, end })
+  return rest
+}

@@ -1,0 +1,51 @@
+/**
+ * The last phase of a run with continuous replica comparisons: they must complete, and must find a planted difference.
+ * Until then, `World` fails the run if any round finds one.
+ */
+import { locate } from '../../../shard-map/index.ts'
+import { present } from '../../base/index.ts'
+import type { World } from '../sim/world.ts'
+import { retryUntilSuccess } from '../workloads/retry.ts'
+import { DIFFERENCES, plantDifference } from './planted-difference.ts'
+
+const WAIT_MS_MAX = 120_000
+const POLL_MS = 100
+const KEY = 'planted+key'
+
+export async function checkComparisons(world: World): Promise<void> {
+  const { consistencyIntervalMs, bootstrap } = world.settings.cluster
+  // A lost or corrupt replica may have no store to be rebuilt on.
+  if (consistencyIntervalMs === undefined || bootstrap.replicas < 2) return
+  if (world.stores.some(({ isLost, disk }) => isLost || disk.isDamaged)) return
+  const deadlineMs = world.nowMs + WAIT_MS_MAX
+  const hasTime = (): boolean => world.nowMs < deadlineMs && !world.isOver
+  const equal = (): number => world.counts.get('(comparisons equal)')
+  const before = equal()
+  while (equal() === before && hasTime()) await world.sleep(POLL_MS)
+  if (equal() === before) world.fail('no comparison of replicas completes')
+  world.hasPlantedDifference = true
+  const isFound = (): boolean => world.counts.get('(comparisons different)') > 0
+  let isPlanted = (): boolean => false
+  while (!isFound() && hasTime()) {
+    if (!isPlanted()) isPlanted = await plant(world)
+    await world.sleep(POLL_MS)
+  }
+  if (!isFound()) world.fail('the comparisons of replicas miss a planted difference', undefined, [KEY])
+}
+
+/** Returns a check that the difference still exists, because a move or a Raft snapshot can discard it. */
+async function plant(world: World): Promise<() => boolean> {
+  await retryUntilSuccess(world, present(world.random.pick(world.gateways()), 'a gateway'), `write ${KEY}`, (router) =>
+    router.put(KEY, new Uint8Array(3), { kind: 'none' }, { timeoutMs: 3_000 }),
+  )
+  await world.sleep(1_000)
+  const { id, node } = present(world.random.pick(world.stores), 'a store')
+  const [stored] = (await node?.data.getMany([KEY])) ?? []
+  const replica = node?.store.replicas.get(locate(node.store.map.map, KEY)?.id ?? 0)
+  if (node === undefined || stored === undefined || replica?.isReadable !== true) return () => false
+  const kind = present(world.random.pick(DIFFERENCES), 'a difference')
+  world.log(id, `gets a planted difference: ${kind}`, replica.group, [KEY])
+  plantDifference(node.data, replica, KEY, stored, kind)
+  const { dataGeneration, shard } = replica
+  return () => replica.dataGeneration === dataGeneration && replica.shard === shard
+}

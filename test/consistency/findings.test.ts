@@ -1,0 +1,120 @@
+/** The life cycle of a confirmed difference between replicas, and its effect on the schedulers. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { clearFindings, recordFinding } from '../../src/placement/consistency/findings.ts'
+import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
+import { ask, movements, start, votersOf } from '../placement/admin.ts'
+import { TestCluster, WAIT_MS } from '../store/cluster.ts'
+import { compare, inconsistent, plant, RecordedEvents, SHARD, setIntervalMs, summary } from './support.ts'
+
+const FOUNDERS = ['s1', 's2', 's3']
+
+test('a finding survives restarts, passes to the children of a split, and is cleared for each', async () => {
+  const events = new RecordedEvents()
+  await TestCluster.with({ events }, async (cluster) => {
+    await plant(cluster, 's2', 'z')
+    await cluster.store('s2').options.data.flush()
+    await compare(cluster)
+    for (const id of FOUNDERS) cluster.crash(id)
+    for (const id of FOUNDERS) await cluster.start(id)
+    await sleep(5_000)
+    assert.deepEqual(await inconsistent(cluster), [SHARD])
+    const [left, middle, right] = (await cluster.split(SHARD, 'h', 'p')).map(({ id }) => id)
+    await sleep(3_000)
+    assert.deepEqual(await inconsistent(cluster), [left, middle, right])
+    await compare(cluster, middle)
+    assert.deepEqual(await inconsistent(cluster), [left, right])
+    await setIntervalMs(cluster, 1_000)
+    await sleep(5_000)
+    assert.deepEqual(await inconsistent(cluster), [right])
+    await cluster.client.put('z', 'equal again')
+    await sleep(5_000)
+    assert.deepEqual(await inconsistent(cluster), [])
+    assert.equal(events.of('inconsistency_found').length, 1)
+    assert.deepEqual(
+      events.of('inconsistency_cleared').map(({ group }) => group),
+      [middle, left, right],
+    )
+    assert.equal((await ask<{ changes: unknown[] }>(cluster, { what: 'settings-history' })).changes.length, 1)
+  })
+})
+
+test('a comparison does not clear a finding that was recorded after it began', () => {
+  const shard = { id: SHARD, start: '', end: undefined, epoch: { range: 1, membership: 1 }, replicas: [] }
+  const changes = recordFinding({ version: 7, settings: new Map() }, shard, { groups: [['s1'], ['s2']], foundMs: 1 })
+  const config = { version: 8, settings: new Map(changes) }
+  assert.equal(clearFindings(config, shard, 7, true).length, 0)
+  assert.equal(clearFindings(config, shard, 8, true).length, 1)
+})
+
+test('a dead replica is replaced, and then only a requested comparison clears the finding', async () => {
+  const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs: 4_000, consistencyIntervalMs: 1_000 }
+  await TestCluster.with({ stores: 4, placement: { defaults, schedulers: ['repair'] } }, async (cluster) => {
+    await plant(cluster, 's2', 'key')
+    await compare(cluster)
+    cluster.crash('s2')
+    await sleep(30_000)
+    assert.deepEqual(await votersOf(cluster, SHARD), ['s1', 's3', 's4'])
+    assert(cluster.store('s4').hasher.completed > 0)
+    assert.deepEqual((await summary(cluster)).findings[0]?.replaced, ['s2'])
+    assert.equal((await compare(cluster)).state, 'equal')
+    assert.deepEqual(await inconsistent(cluster), [])
+  })
+})
+
+const CHANGES: Record<string, (cluster: TestCluster) => Promise<unknown>> = {
+  'balanced onto a new store': (cluster) => cluster.start('s4'),
+  merged: async (cluster) => {
+    await assert.rejects(start(cluster, { kind: 'merge', shard: SHARD }), /differ/)
+    await ask(cluster, { what: 'configure', settings: [['placement.merge.bytes', 1 << 20]] })
+  },
+  'reduced to fewer replicas': (cluster) => ask(cluster, { what: 'configure', settings: [['placement.replicas', 1]] }),
+  'moved by a decommission': async (cluster) => {
+    await cluster.start('s4')
+    await poll('s4 has joined', WAIT_MS, () => ask(cluster, { what: 'decommission', store: 's2', dryRun: false }))
+    await poll('the obstacle is named', WAIT_MS, async () =>
+      JSON.stringify(await movements(cluster)).includes('differ'),
+    )
+  },
+}
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  test(`shards are not ${name} until their finding is cleared`, async () => {
+    const events = new RecordedEvents()
+    const defaults = { ...PLACEMENT_DEFAULTS, mergeBytes: 0, mergeAfterSplitMs: 1_000, consistencyIntervalMs: 0 }
+    await TestCluster.with({ events, stores: 4, late: ['s4'], placement: { defaults } }, async (cluster) => {
+      const operators = (): number =>
+        events
+          .of('operator_finished')
+          .filter(({ group = 0, data }) => group >= SHARD && data?.kind !== 'transfer-leader').length
+      await plant(cluster, 's2', 'a')
+      await compare(cluster)
+      await cluster.split(SHARD, ...'bcdef')
+      await sleep(3_000)
+      await change(cluster)
+      await sleep(30_000)
+      assert.equal(operators(), 0)
+      await setIntervalMs(cluster, 1_000)
+      await poll('the equal shards change', WAIT_MS, () => operators() > 0)
+    })
+  })
+}
+
+test('a move that is under way when the difference is found rolls back', async () => {
+  const defaults = { ...PLACEMENT_DEFAULTS, snapshotBytesPerSecond: 64 * 1024 }
+  await TestCluster.with({ stores: 4, placement: { defaults, schedulers: ['drain'] } }, async (cluster) => {
+    for (const key of 'abc')
+      await cluster.client.put(
+        key,
+        Uint8Array.from({ length: 500_000 }, () => cluster.random.below(256)),
+      )
+    await plant(cluster, 's2', 'key')
+    await ask(cluster, { what: 'decommission', store: 's2', dryRun: false })
+    await poll('the move has begun', WAIT_MS, async () => (await votersOf(cluster, SHARD)).includes('s4 learner'))
+    assert.equal((await compare(cluster)).state, 'different')
+    await sleep(50_000)
+    assert.deepEqual(await votersOf(cluster, SHARD), FOUNDERS)
+  })
+})
