@@ -50,6 +50,8 @@ export class RebuildCoordinator {
     if (rival !== undefined) throw conflict('OPERATOR_CONFLICT', shard, `is being rebuilt from store ${rival.store}`)
     if (order.dryRun === true) return undefined
     if (!replicas.some(({ store, isKept }) => store === keep && isKept)) {
+      // Another leader may have acknowledged writes that the caller's comparison does not include.
+      if (order.epoch !== undefined) throw conflict('PRECONDITION_FAILED', shard, `was not led by ${keep} throughout`)
       await raiseRevisions(this.#context, floorAbove(replicas), remaining(), shard)
       await this.#admin.transferLeader(shard.id, keep, remaining())
       const revision = floorAbove(await this.#sendToAll(shard, { kind: 'inspect' }))

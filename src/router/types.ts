@@ -443,7 +443,7 @@ export interface RebuildOrder {
   readonly keep: StoreId
   /** The store whose replica is overwritten. Without it, the kept replica only becomes the leader. */
   readonly target?: StoreId | undefined
-  /** The epoch at which the replicas were compared. The order is rejected at any other. */
+  /** The epoch at which the replicas were compared. Also requires that `keep` has led since an earlier order. */
   readonly epoch?: Shard['epoch'] | undefined
   readonly dryRun?: boolean | undefined
 }

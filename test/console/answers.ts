@@ -148,3 +148,13 @@ export function settingsAnswer(): Record<string, Setting> {
     'raft.tickMs': { value: 50, default: 50, source: 'file', dynamic: false, unit: 'ms' },
   }
 }
+
+export const CONSISTENCY = {
+  intervalSeconds: 86_400,
+  oldestCheckAgeSeconds: 7_200,
+  uncheckedShards: 1,
+  findings: [
+    { shard: 2, groups: [['s1', 's2'], ['s3']], replaced: [], foundAt: '2026-01-31T12:00:00.000Z' },
+    { shard: 3, groups: [['s1'], ['s2'], ['s3']], replaced: ['s2'], foundAt: '2026-01-31T12:00:00.000Z' },
+  ],
+}

@@ -7,11 +7,12 @@ import type { StatusDocument } from '../../src/gateway/documents/index.ts'
 import type { ClusterState, StoreState } from '../../src/gateway/health/cluster-state.ts'
 import { evaluateHealth } from '../../src/gateway/health/evaluate.ts'
 import { FINDINGS } from '../../src/gateway/health/findings.ts'
+import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
 import { Certificates } from '../../src/server/diagnostics/certificates.ts'
-import { MOVEMENTS } from '../console/answers.ts'
+import { CONSISTENCY, MOVEMENTS } from '../console/answers.ts'
 import { SERVER } from '../support/certificates.ts'
 import { ROOT } from '../support/places.ts'
-import { realClock } from './harness.ts'
+import { realClock, startHarness } from './harness.ts'
 
 function shard(id: number, stores: readonly string[]): Shard {
   const replicas = stores.map((store, i) => ({ id: id * 10 + i, store, role: 'voter' as const }))
@@ -192,4 +193,20 @@ test('the manual lists each finding with its severity', () => {
   const page = readFileSync(`${ROOT}/docs/operations/health.md`, 'utf8')
   for (const [code, [severity]] of Object.entries(FINDINGS))
     assert(page.includes(`| \`${code}\` | ${severity} |`), code)
+})
+
+test('differing replicas make the cluster unhealthy, and so does not knowing whether there are any', async (t) => {
+  const h = await startHarness(t)
+  const statusWith = async (consistency: () => unknown): Promise<StatusDocument> => {
+    h.router.onOperate = ({ what }) => (what === 'show-consistency' ? consistency() : { operators: [] })
+    return (await h.ask('/admin/status')).json()
+  }
+  assert.equal((await statusWith(() => ({ ...CONSISTENCY, findings: [] }))).ok, true)
+  const { ok, findings, health, consistency } = await statusWith(() => CONSISTENCY)
+  assert.deepEqual([ok, findings?.[0]?.code, consistency], [false, 'replicas-differ', CONSISTENCY])
+  assert.match(health, /shard 2 \(s1, s2 \| s3\) and shard 3 .*no longer on s2/)
+  const unknown = await statusWith(() => {
+    throw new FlotillaError(errorValue('TIMEOUT', 'no response'))
+  })
+  assert.deepEqual([unknown.ok, unknown.findings?.[0]?.code], [false, 'driver-unreachable'])
 })

@@ -69,6 +69,7 @@ export class FakeRouter implements Router {
   onOperate: (request: OperateRequest) => unknown = ({ what }) => {
     if (what === 'show-operator' || what === 'cancel-operator')
       throw failure({ code: 'OPERATOR_NOT_FOUND', message: 'there is no such operator' })
+    if (what === 'show-consistency') throw failure({ code: 'NOT_READY', message: 'older', reason: 'upgrade-required' })
     return { operators: [] }
   }
   readonly operated: OperateRequest[] = []

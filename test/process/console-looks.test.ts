@@ -7,7 +7,7 @@ import { describe, it, type TestContext } from 'node:test'
 import type { Page } from 'playwright-core'
 import type { Status } from '../../src/console/api/shapes.ts'
 import { backupFindings } from '../../src/gateway/health/backups.ts'
-import { heatmapAnswer, MOVEMENTS, mockElection, operatorsAnswer } from '../console/answers.ts'
+import { CONSISTENCY, heatmapAnswer, MOVEMENTS, mockElection, operatorsAnswer } from '../console/answers.ts'
 import { mockBusyCluster } from '../console/busy-cluster.ts'
 import { consoleStory } from '../console/story.ts'
 import { assertFits, CHROMIUM_ABSENT, findChromium, openViewer, picture, type Viewer } from '../support/browser.ts'
@@ -93,7 +93,11 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       const viewer = await openViewer(story.browser(), options)
       const { page } = viewer
       await page.route('**/admin/heatmap', (route) => route.fulfill({ json: heatmapAnswer(Date.now()) }))
-      const status = { ...((await story.cluster().json('s1', '/admin/status')) as object), movements: MOVEMENTS }
+      const status = {
+        ...((await story.cluster().json('s1', '/admin/status')) as object),
+        movements: MOVEMENTS,
+        consistency: CONSISTENCY,
+      }
       await page.route('**/admin/status', (route) => route.fulfill({ json: status }))
       const operators = operatorsAnswer(Date.now())
       await page.route('**/admin/operators', (route) => route.fulfill({ json: operators }))
@@ -102,7 +106,8 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
       for (const route of PAGES) {
         await story.visit(viewer, route)
         await waitUntilShown(viewer, route)
-        if (route === '') await page.getByText('80 MiB/s · about 2 min 34 s left').waitFor()
+        for (const text of route === '' ? ['80 MiB/s · about 2 min 34 s left', 's1, s2 ≠ s3'] : [])
+          await page.getByText(text).waitFor()
         // Operator steps are visible only when expanded.
         for (const id of route === 'operators' ? [60, 58] : []) {
           await page.getByRole('button', { name: `Steps of operator ${id}` }).click()

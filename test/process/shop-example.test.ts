@@ -148,7 +148,7 @@ test('the CLI works through mounted gateways', async () => {
   for (let i = 0; i < 2; i++) assert.deepEqual(JSON.parse((await execute('restock', 3)).stdout).result.left, 3)
   await assert.rejects(execute('reserve', 4), { code: 4, stderr: /COMMAND_REJECTED/ })
   await poll('all stores agree', WAIT_MS, () => flotilla(gateways(), 'check', 'consistency'))
-  await assert.rejects(flotilla(`${urlOf('a')}/db`, 'check', 'consistency'), { code: 1, stdout: /--endpoint/ })
+  assert.equal(JSON.parse((await flotilla(`${urlOf('a')}/db`, 'check', 'consistency')).stdout).ok, true)
 })
 
 test('the console works under /db', { skip: findChromium() === undefined && CHROMIUM_ABSENT }, async (t) => {

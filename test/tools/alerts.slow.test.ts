@@ -255,6 +255,7 @@ const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   FlotillaStoreNotReady: { 'flotilla_ready{instance="a"}': '0x100' },
   FlotillaGroupsWithoutLeader: { 'raft_leaderless_replicas{instance="a"}': '2x100' },
   FlotillaReplicaDamaged: { 'storage_damaged_groups{instance="a"}': '1x100' },
+  FlotillaReplicasDiffer: { 'placement_inconsistent_shards{instance="a"}': '1x100' },
   FlotillaDamageFound: { 'storage_scrub_findings_total{instance="a"}': '1x100' },
   FlotillaBrokerLost: { 'transport_connected{instance="a"}': '0x100' },
   FlotillaNoPlacementDriver: { 'placement_driver_leads{instance="a"}': '0x100' },

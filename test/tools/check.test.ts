@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { latenciesOf } from '../../tools/cli/percentiles.ts'
-import { differencesOf } from '../../tools/commands/check/check-consistency.ts'
 import { finding } from '../../tools/commands/check/check-finding.ts'
 import { evaluatePerformance } from '../../tools/commands/check/check-perf.ts'
 import { coverageProblems } from '../../tools/commands/check/check-ranges.ts'
+import { differencesOf } from '../../tools/commands/check/consistency-scan.ts'
+import { DifferenceSummary } from '../../tools/commands/check/difference-summary.ts'
 import { sendJson, sendProblem, startFakeGateway } from './fake-gateway.ts'
 import { run } from './run.ts'
 
@@ -74,7 +75,7 @@ test('ranges: retries a quick failure and a changed map, but not a timeout', asy
   assert.deepEqual(await checkWithFault(t, 10_000, true), [2, 'false,agreement,s2: no response'])
 })
 
-test('consistency: needs a lost store only until its replicas have been replaced', async (t) => {
+test('consistency: a scan needs a lost store only until its replicas have been replaced', async (t) => {
   const [s1, s2] = [await startFakeGateway(), await startFakeGateway()]
   t.after(() => s1.close())
   await s2.close()
@@ -82,7 +83,14 @@ test('consistency: needs a lost store only until its replicas have been replaced
   const checkWithReplicasOn = (...ids: string[]) => {
     s1.misbehaviour = ({ url }, response) => {
       if (!url?.startsWith('/admin/')) return false
-      sendJson(response, 200, { stores, shards: [{ replicas: ids.map((store) => ({ store })) }], next: null })
+      if (url.endsWith('/comparisons')) sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'an older gateway')
+      else
+        sendJson(response, 200, {
+          stores,
+          shard: { id: 2 },
+          shards: [{ replicas: ids.map((store) => ({ store })) }],
+          next: null,
+        })
       return true
     }
     return run(['-e', s1.endpoint, 'check', 'consistency'])
@@ -93,14 +101,25 @@ test('consistency: needs a lost store only until its replicas have been replaced
 
 test('consistency: reports differing values, differing revisions and missing keys', () => {
   const members = ['s1', 's2'].map((store) => ({ store, endpoint: '' }))
+  const described = (contents: Parameters<typeof differencesOf>[1]) => [...differencesOf(members, contents).values()]
   const entry = { key: 'k', value: 'v', encoding: 'utf8', revision: 7 } as const
-  assert.deepEqual(differencesOf(members, [[entry], [entry]]), [])
-  assert.deepEqual(differencesOf(members, [[entry], []]), ['k: s1 has revision 7, s2 lacks the key'])
-  assert.deepEqual(differencesOf(members, [[entry], [{ ...entry, revision: 8 }]]), [
-    'k: s1 has revision 7, s2 has revision 8',
-  ])
-  assert.equal(differencesOf(members, [[entry], [{ ...entry, value: 'w' }]]).length, 1)
-  assert.equal(differencesOf(members, [[entry], [{ ...entry, keyEncoding: 'base64' }]]).length, 2)
+  assert.deepEqual(described([[entry], [entry]]), [])
+  assert.deepEqual(described([[entry], []]), ['k: s1 has revision 7, s2 lacks the key'])
+  assert.deepEqual(described([[entry], [{ ...entry, revision: 8 }]]), ['k: s1 has revision 7, s2 has revision 8'])
+  assert.equal(described([[entry], [{ ...entry, value: 'w' }]]).length, 1)
+  assert.equal(described([[entry], [{ ...entry, keyEncoding: 'base64' }]]).length, 2)
+})
+
+test('consistency: a differing value is not hidden by records that differ only in their revision', () => {
+  const summary = new DifferenceSummary()
+  for (const key of 'abcdefgz') {
+    const versions = [1, 2].map((revision) => ({
+      store: `s${revision}`,
+      record: { value: btoa(key === 'z' ? `v${revision}` : 'v'), revision, expiresAtMs: null },
+    }))
+    summary.add({ key, metadataRow: null, versions })
+  }
+  assert.match(summary.text, /values: 1; .*: 7; z: s1 has revision 1, s2 has revision 2$/)
 })
 
 test('performance: fails on high latency, low throughput or errors', () => {

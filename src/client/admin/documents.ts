@@ -42,6 +42,19 @@ export interface ClusterStatus {
   readonly placement: { readonly leader: string | null; readonly term: number | null }
   /** The repair, decommissions and rebalance in progress. Absent before release 0.5.0. */
   readonly movements?: readonly Movement[]
+  /** The results of the replica comparisons. Absent before release 0.6.0. */
+  readonly consistency?: {
+    readonly intervalSeconds: number
+    readonly oldestCheckAgeSeconds: number | null
+    readonly uncheckedShards: number
+    /** The shards whose replicas differ, with their stores grouped by equal data. */
+    readonly findings: readonly {
+      readonly shard: number
+      readonly groups: readonly (readonly string[])[]
+      readonly replaced: readonly string[]
+      readonly foundAt: string
+    }[]
+  }
   /** The problems behind `health`. Absent before release 0.4.0. */
   readonly findings?: readonly {
     readonly code: string

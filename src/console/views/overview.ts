@@ -11,6 +11,7 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { curve } from '../parts/charts/curve.ts'
 import { paletteOf } from '../parts/charts/palette.ts'
 import { strip } from '../parts/charts/strip.ts'
+import { consistencySummary, differencesCard } from '../parts/cluster/consistency.ts'
 import { eventList } from '../parts/cluster/events.ts'
 import { known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
@@ -88,6 +89,7 @@ class Overview implements Page {
     return [
       heading('Overview'),
       shown(this.#status, (status) => statusSummary(status)),
+      differencesCard(this.#status.value?.consistency),
       movementCard(this.#status.value?.movements ?? []),
       this.#figures(),
       this.#keySpace(),
@@ -215,6 +217,7 @@ function statusSummary(status: Status): VirtualNode {
           : ['placement driver on ', storeLink(placement.leader)]),
         ` · version ${status.version}`,
       ),
+      consistencySummary(status.consistency),
       shards.leaderless.length > 0 && h('p', 'Without a leader: ', shardLinks(shards.leaderless)),
       shards.underReplicated.length > 0 && h('p', 'Under-replicated: ', shardLinks(shards.underReplicated)),
     ),

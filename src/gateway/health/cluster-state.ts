@@ -1,6 +1,6 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
-import type { Condition } from '../../protocol/index.ts'
+import type { Condition, ConsistencyDocument } from '../../protocol/index.ts'
 import type {
   BackupDocument,
   FeedDocument,
@@ -22,6 +22,7 @@ export interface ClusterState {
   readonly network: readonly StoreNetworkDocument[]
   /** Undefined if the placement driver did not report them. */
   readonly movements?: readonly MovementDocument[] | undefined
+  readonly consistency?: ConsistencyDocument | undefined
   readonly backups: readonly BackupDocument[]
   readonly feeds: readonly FeedDocument[]
   readonly observer: {

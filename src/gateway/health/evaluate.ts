@@ -8,6 +8,7 @@ import type { FeedDocument, FindingDocument, MovementDocument } from '../documen
 import { availabilityOf } from './availability.ts'
 import { backupFindings } from './backups.ts'
 import type { ClusterState, StoreState } from './cluster-state.ts'
+import { consistencyFindings } from './consistency.ts'
 import { finding } from './findings.ts'
 import { labelFindings } from './labels.ts'
 import { listed } from './phrases.ts'
@@ -23,6 +24,7 @@ export function evaluateHealth(state: ClusterState) {
   const { findings: availability, missing, underReplicated } = availabilityOf(state)
   const isolation = isolationOf(state)
   const findings = [
+    ...consistencyFindings(state.consistency),
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
     ...state.stores.flatMap(storeFindings),
     ...conditionFindings(state.observer),

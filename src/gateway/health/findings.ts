@@ -34,6 +34,10 @@ export const FINDINGS = {
     'critical',
     'The replicas are rebuilt from their peers. Check the disk and `flotilla events --type corruption_detected`.',
   ],
+  'replicas-differ': [
+    'critical',
+    'Keep their stores running. List the keys with `flotilla check consistency`, choose the right store, and add `--repair --keep STORE`.',
+  ],
   'snapshots-failing': [
     'warning',
     'Replicas cannot be added or repaired. `flotilla events --type snapshot_failed` shows the reasons.',

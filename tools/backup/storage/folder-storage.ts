@@ -127,7 +127,7 @@ async function createFolder(folder: string): Promise<boolean> {
 }
 
 /** Makes file creations and renames in a directory durable. */
-async function syncFolder(folder: string): Promise<void> {
+export async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder)
   try {
     await handle.sync()

@@ -1,94 +1,183 @@
 /**
- * `flotilla check consistency`: compares the data of the stores that hold replicas, page by page. A store serves stale
- * reads from its own replica if it has one, so this compares all replicas.
+ * `flotilla check consistency`: has the replicas of each shard compare their hashes, and lists or repairs the
+ * differences. It walks the key space instead of a list of shards, so that splits and merges leave no key out.
  */
-
-import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import type { KeySpan } from '../../../src/protocol/index.ts'
-import { type HttpClient, printable, type Session } from '../../cli/index.ts'
-import { clusterMembers, type Member, unreachableMember } from '../../cli/members.ts'
+import type { Key } from '../../../shard-map/index.ts'
+import type { ShardDocument } from '../../../src/gateway/documents/index.ts'
+import type { ComparisonDocument, KeySpan } from '../../../src/protocol/index.ts'
+import { CliError, EXIT, percentEncode, type Session, UsageError } from '../../cli/index.ts'
+import { clusterMembers } from '../../cli/members.ts'
 import { ProgressLine } from '../../cli/progress.ts'
-import { pause } from '../../cli/retry.ts'
-import { allShards } from '../../cli/shard-ranges.ts'
-import { keyAfter, keyOf, spanOf } from '../../transfer/keys.ts'
+import { boundsOfShard } from '../../cli/shard-ranges.ts'
+import { intersect, spanOf } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 import { type Finding, finding } from './check-finding.ts'
+import { Comparisons, gapIn, requestJson } from './comparisons.ts'
+import { compareByScan } from './consistency-scan.ts'
+import { DifferenceFile } from './difference-file.ts'
+import { DifferenceSummary, keyIn } from './difference-summary.ts'
+import { type RepairOptions, ShardRepair } from './shard-repair.ts'
 
-interface Reader extends Member {
-  readonly client: HttpClient
+export interface ConsistencyOptions {
+  readonly prefix: Uint8Array
+  /** Restricts the check to the keys that this shard has at the start. */
+  readonly shard: number | undefined
+  readonly repair: { readonly keep: string; readonly fileName: string } | undefined
 }
 
-/** A healthy follower catches up well within this time. */
-const AGREE_MS_MAX = 10_000
-const RETRY_DELAY_MS = 250
+interface ConsistencyResult {
+  /** A summary, followed by one finding for each shard whose replicas differed. */
+  readonly findings: readonly Finding[]
+  /** Whether replicas could not be compared, and no difference was found. */
+  readonly isInconclusive: boolean
+}
 
-export async function checkConsistency(session: Session, prefix: Uint8Array): Promise<readonly Finding[]> {
-  const members = await membersWithReplicas(session)
-  const readers = members.flatMap(({ store, endpoint }) =>
-    endpoint === undefined ? [] : [{ store, endpoint, client: session.clientAt(endpoint) }],
-  )
-  const progress = new ProgressLine(session.context, 'compared')
-  const differences = members.flatMap(({ store, endpoint }) =>
-    endpoint === undefined ? [unreachableMember(store)] : [],
-  )
-  let keys = 0
-  let bytes = 0
-  const span = spanOf(prefix)
-  let { start } = span
-  // Each page of a linearizable scan defines a range, which is then read from every store.
-  for await (const page of scanPages(session, { span })) {
-    const last = page.items.at(-1)
-    const end = page.next === null || last === undefined ? span.end : keyAfter(keyOf(last))
-    differences.push(...(await compareRange(session, readers, { start, end })))
-    keys += page.items.length
-    bytes += page.items.reduce((sum, item) => sum + item.key.length + (item.value?.length ?? 0), 0)
-    await progress.show({ keys, bytes, fraction: undefined })
-    if (end === undefined) break
-    start = end
+interface DifferenceFinding extends Finding {
+  readonly shard: number
+  /** The stores, grouped by equal hash. */
+  readonly groups: readonly (readonly string[])[]
+  readonly records: number
+}
+
+const LOWEST_KEY = '\0'
+const LOOKUPS_MAX = 10
+
+export async function checkConsistency(session: Session, options: ConsistencyOptions): Promise<ConsistencyResult> {
+  const { prefix, shard, repair } = options
+  const span = shard === undefined ? spanOf(prefix) : intersect(spanOf(prefix), await spanOfShard(session, shard))
+  if (repair === undefined) return await new ConsistencyCheck(session, span, prefix.length > 0).run()
+  const { keep, fileName } = repair
+  const stores = (await clusterMembers(session)).map(({ store }) => store)
+  if (!stores.includes(keep))
+    throw new UsageError(`--keep must be a store of the cluster, but is ${JSON.stringify(keep)}`, keep, stores)
+  const file = await DifferenceFile.create(fileName)
+  return await new ConsistencyCheck(session, span, false, { keep, file }).run().finally(() => file.close())
+}
+
+async function spanOfShard(session: Session, id: number): Promise<KeySpan> {
+  const shard = await requestJson<ShardDocument>(session, `/admin/shards/${id}`)
+  if (shard.start === undefined) throw new UsageError('--shard must be a data shard, but is the placement group')
+  const [start, end] = boundsOfShard(shard)
+  return { start, end }
+}
+
+class ConsistencyCheck {
+  readonly #session: Session
+  readonly #span: KeySpan
+  readonly #hasPrefix: boolean
+  readonly #repair: RepairOptions | undefined
+  readonly #comparisons: Comparisons
+  readonly #progress: ProgressLine
+  readonly #stores = new Set<string>()
+  readonly #differences: string[] = []
+  readonly #gaps: string[] = []
+  readonly #findings: Finding[] = []
+  #keys = 0
+  #bytes = 0
+
+  constructor(session: Session, span: KeySpan, hasPrefix: boolean, repair?: RepairOptions) {
+    this.#session = session
+    this.#span = span
+    this.#hasPrefix = hasPrefix
+    this.#repair = repair
+    this.#comparisons = new Comparisons(session)
+    this.#progress = new ProgressLine(session.context, 'compared')
   }
-  await progress.clear()
-  return [finding('data', differences, `${readers.length} stores hold the same ${keys} keys, values and revisions`)]
-}
 
-/** A store without replicas has nothing to compare. It may be a lost one whose replicas have been replaced. */
-async function membersWithReplicas(session: Session): Promise<readonly Member[]> {
-  const shards = await allShards(session.client)
-  const holders = new Set(shards.flatMap(({ replicas }) => replicas.map(({ store }) => store)))
-  return (await clusterMembers(session)).filter(({ store }) => holders.has(store))
-}
-
-/** Retries until all stores agree or the deadline passes, because replicas lag slightly under load. */
-async function compareRange(session: Session, readers: readonly Reader[], span: KeySpan): Promise<readonly string[]> {
-  const { clock } = session.context
-  const deadlineMs = clock.nowMs() + AGREE_MS_MAX
-  for (;;) {
-    const contents = await Promise.all(readers.map(({ client }) => readRange(session, client, span)))
-    const differences = differencesOf(readers, contents)
-    if (differences.length === 0 || clock.nowMs() > deadlineMs) return differences
-    await pause(session.context, RETRY_DELAY_MS)
+  async run(): Promise<ConsistencyResult> {
+    let from: Key | undefined = this.#span.start || LOWEST_KEY
+    while (from !== undefined && contains(this.#span, from)) {
+      const start: Key = from
+      try {
+        from = await this.#checkShardAt(start)
+      } catch (error) {
+        await this.#progress.clear()
+        if (this.#repair !== undefined || !isHashUnavailable(error)) throw error
+        await this.#scan({ start, end: this.#span.end })
+        break
+      }
+      await this.#progress.show({ keys: this.#keys, bytes: this.#bytes, fraction: undefined })
+    }
+    await this.#progress.clear()
+    const success = `${this.#stores.size} stores hold the same ${this.#keys} keys, values and revisions`
+    return {
+      findings: [finding('data', [...this.#differences, ...this.#gaps], success), ...this.#findings],
+      isInconclusive: this.#gaps.length > 0 && this.#differences.length === 0,
+    }
   }
-}
 
-export function differencesOf(
-  members: readonly Member[],
-  contents: readonly (readonly EntryDocument[])[],
-): readonly string[] {
-  const maps = contents.map((items) => new Map(items.map((item) => [`${item.keyEncoding ?? ''} ${item.key}`, item])))
-  const names = new Set(maps.flatMap((map) => [...map.keys()]))
-  return [...names].sort().flatMap((name) => {
-    const versions = maps.map((map) => map.get(name))
-    const texts = versions.map((entry) => JSON.stringify([entry?.value, entry?.encoding, entry?.revision]))
-    if (new Set(texts).size === 1) return []
-    const key = versions.find((entry) => entry !== undefined)
-    const descriptions = versions.map((entry, position) => {
-      return `${members[position]?.store} ${entry === undefined ? 'lacks the key' : `has revision ${entry.revision}`}`
+  async #scan(span: KeySpan): Promise<void> {
+    const { stores, keys, problems } = await compareByScan(this.#session, span)
+    for (const store of stores) this.#stores.add(store)
+    for (const problem of problems) this.#differences.push(problem)
+    this.#keys += keys
+  }
+
+  /** Checks the shard that holds the key, and returns the end of the compared range. */
+  async #checkShardAt(key: Key): Promise<Key | undefined> {
+    const path = `/admin/shards/lookup?key=${percentEncode(Buffer.from(key, 'latin1'))}`
+    for (let lookup = 0; lookup < LOOKUPS_MAX; lookup++) {
+      const { shard } = await requestJson<{ readonly shard: ShardDocument }>(this.#session, path)
+      const comparison = await this.#compare(shard.id).catch((error: unknown) => {
+        // The shard was merged after the lookup.
+        if (error instanceof CliError && error.code === 'SHARD_NOT_FOUND') return undefined
+        throw error
+      })
+      if (comparison === undefined) continue
+      const [start, end] = boundsOfShard({ ...shard, ...comparison.range })
+      if (!contains({ start, end }, key)) continue
+      await this.#count(comparison, intersect(this.#span, { start: key, end }))
+      return end
+    }
+    throw new CliError(EXIT.unavailable, 'NOT_READY', 'the shards keep changing', ['flotilla operator ls'])
+  }
+
+  async #compare(shard: number): Promise<ComparisonDocument> {
+    const first = await this.#comparisons.run(shard, async (comparison) => {
+      if (comparison.state === 'different' && this.#repair === undefined) await this.#describe(comparison)
+      return comparison
     })
-    return [`${printable(key?.key ?? '', key?.keyEncoding)}: ${descriptions.join(', ')}`]
-  })
+    if (first.state !== 'different' || this.#repair === undefined) return first
+    await this.#progress.clear()
+    const repaired = await new ShardRepair(this.#session, this.#comparisons, this.#repair, shard).run(first)
+    this.#findings.push(repaired.finding)
+    if (!repaired.finding.ok) this.#differences.push(`shard ${shard} was not repaired`)
+    return repaired.comparison
+  }
+
+  async #count(comparison: ComparisonDocument, span: KeySpan): Promise<void> {
+    const { replicas } = comparison
+    const gap = gapIn(comparison)
+    for (const { store } of replicas) this.#stores.add(store)
+    this.#bytes += replicas[0]?.bytes ?? 0
+    if (gap !== undefined) this.#gaps.push(gap)
+    else if (!this.#hasPrefix) this.#keys += replicas[0]?.keys ?? 0
+    else for await (const { items } of scanPages(this.#session, { span, keysOnly: true })) this.#keys += items.length
+  }
+
+  async #describe(comparison: ComparisonDocument): Promise<void> {
+    const { shard, replicas } = comparison
+    const summary = new DifferenceSummary()
+    for await (const page of this.#comparisons.differences(comparison))
+      for (const difference of page)
+        if (!this.#hasPrefix || contains(this.#span, keyIn(difference))) summary.add(difference)
+    const { records, text: detail } = summary
+    if (records === 0 && this.#hasPrefix) return
+    const groups = [...new Set(replicas.map(({ hash }) => hash))]
+      .map((hash) => replicas.flatMap((replica) => (replica.hash === hash ? [replica.store] : [])).sort())
+      .sort((left, right) => right.length - left.length)
+    this.#differences.push(`shard ${shard} differs (${groups.map((stores) => stores.join(', ')).join(' | ')})`)
+    const found: DifferenceFinding = { what: `shard ${shard}`, ok: false, detail, shard, groups, records }
+    this.#findings.push(found)
+  }
 }
 
-async function readRange(session: Session, client: HttpClient, span: KeySpan): Promise<readonly EntryDocument[]> {
-  const items: EntryDocument[] = []
-  for await (const page of scanPages(session, { client, span, consistency: 'stale' })) items.push(...page.items)
-  return items
+/** Whether a gateway or store is too old to compare hashes, or the token may only read. */
+function isHashUnavailable(error: unknown): boolean {
+  if (!(error instanceof CliError)) return false
+  return error.reason === 'upgrade-required' || error.code === 'ROUTE_NOT_FOUND' || error.code === 'PERMISSION_DENIED'
+}
+
+function contains({ start, end }: KeySpan, key: Key): boolean {
+  return key >= start && (end === undefined || key < end)
 }

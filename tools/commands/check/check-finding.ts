@@ -12,4 +12,4 @@ export function finding(what: string, problems: readonly string[], successDetail
   return { what, ok: problems.length === 0, detail: problems.length === 0 ? successDetail : `${shown}${rest}` }
 }
 
-const SHOWN_MAX = 5
+export const SHOWN_MAX = 5

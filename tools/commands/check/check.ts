@@ -1,8 +1,18 @@
 /** Registers `flotilla check ranges|consistency|linearizable|perf`. Each check is implemented in its own file. */
 import type { Command } from 'commander'
-import { EXIT, formatTable, parseDuration, parseWhole, printable, type Session, UsageError } from '../../cli/index.ts'
+import {
+  EXIT,
+  formatTable,
+  parseDuration,
+  parseWhole,
+  printable,
+  rejectShellPath,
+  type Session,
+  UsageError,
+} from '../../cli/index.ts'
+import { parseShardId } from '../../cli/shard-id.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { checkConsistency } from './check-consistency.ts'
+import { type ConsistencyOptions, checkConsistency } from './check-consistency.ts'
 import type { Finding } from './check-finding.ts'
 import { checkLinearizable } from './check-linearizable.ts'
 import { checkPerformance, LOADS } from './check-perf.ts'
@@ -19,19 +29,7 @@ export function addCheck(parent: Command, registry: Registry): void {
     .description('check that shards cover all keys and match on all stores, and that the cluster is healthy')
     .addHelpText('after', examples('flotilla check ranges'))
     .action((_flags: object, command: Command) => runCheck(registry, command, 'ranges', checkRanges))
-  check
-    .command('consistency')
-    .description('compare keys, values and revisions on all stores with replicas')
-    .option('--prefix <text>', 'check only keys with this prefix', '')
-    .addHelpText(
-      'after',
-      `${examples('flotilla check consistency', 'flotilla check consistency --prefix user:')}\n\nThe check works under load: ranges that differ are read again for up to 10 seconds.`,
-    )
-    .action((flags: { readonly prefix: string }, command: Command) =>
-      runCheck(registry, command, 'consistency', (session) =>
-        checkConsistency(session, Buffer.from(flags.prefix, 'utf8')),
-      ),
-    )
+  addConsistency(check, registry)
   check
     .command('linearizable')
     .description('run concurrent reads and writes, and check the history for linearizability')
@@ -77,6 +75,55 @@ export function addCheck(parent: Command, registry: Registry): void {
         )
       },
     )
+}
+
+interface ConsistencyFlags {
+  readonly prefix: string
+  readonly shard?: string
+  readonly repair?: true
+  readonly keep?: string
+  readonly save?: string
+}
+
+function addConsistency(check: Command, registry: Registry): void {
+  check
+    .command('consistency')
+    .description('compare keys, values and revisions on all stores with replicas, and optionally repair them')
+    .option('--prefix <text>', 'check only keys with this prefix', '')
+    .option('--shard <id>', 'check or repair only this shard')
+    .option('--repair', 'save the differing records, then overwrite the replicas that differ from the kept one')
+    .option('--keep <store>', 'with --repair: the store whose data is right, which need not be the majority')
+    .option('--save <file>', 'with --repair: a new file for the differing records; by default, one in this directory')
+    .addHelpText(
+      'after',
+      `${examples('flotilla check consistency', 'flotilla check consistency --prefix user:', 'flotilla check consistency --repair --keep s3 --shard 4')}\n\nThe check and the repair work under load. The exit code is 5 if a replica could not be compared.`,
+    )
+    .action(async (flags: ConsistencyFlags, command: Command) => {
+      let isInconclusive = false
+      await runCheck(registry, command, 'consistency', async (session) => {
+        const result = await checkConsistency(session, {
+          prefix: Buffer.from(flags.prefix, 'utf8'),
+          shard: flags.shard === undefined ? undefined : parseShardId(flags.shard),
+          repair: repairOf(flags, session.context.clock.wallMs()),
+        })
+        isInconclusive = result.isInconclusive
+        return result.findings
+      })
+      if (isInconclusive) registry.exitCode = EXIT.unavailable
+    })
+}
+
+function repairOf({ repair, keep, save, prefix }: ConsistencyFlags, wallMs: number): ConsistencyOptions['repair'] {
+  if (repair === undefined) {
+    if (keep !== undefined || save !== undefined) throw new UsageError('--keep and --save must be used with --repair')
+    return undefined
+  }
+  if (keep === undefined) throw new UsageError('--repair must be used with --keep STORE, the store whose data is right')
+  if (prefix !== '') throw new UsageError('--repair rebuilds whole shards, so use --shard instead of --prefix')
+  if (save === '' || save === '-') throw new UsageError('--save must be the name of a file')
+  if (save !== undefined) rejectShellPath('--save', save)
+  const time = new Date(wallMs).toISOString().replace(/[-:]|\.\d+/g, '')
+  return { keep, fileName: save ?? `flotilla-differences-${time}-${process.pid}.ndjson` }
 }
 
 function runCheck(

@@ -11,6 +11,7 @@ import {
   known,
   printable,
   type Session,
+  shortDuration,
   wrapFor,
   write,
 } from '../../cli/index.ts'
@@ -105,6 +106,7 @@ function statusTable(status: Status): string {
     ['shards', String(shards.total)],
     ['leaderless', listed(shards.leaderless)],
     ['under-replicated', listed(shards.underReplicated)],
+    ...consistencyRows(status),
     ['leaders', printable(leaders.join(', ')) || 'none'],
     [
       'placement driver',
@@ -131,6 +133,18 @@ function statusTable(status: Status): string {
   )
   const network = status.network?.length ? `\n\n${formatTable(status.network, NETWORK_COLUMNS)}` : ''
   return `${printable(status.health)}${next}${status.isolated === true ? '' : `\n\n${details}`}${findings.length === 0 ? '' : '\n'}${findings.join('')}${network}`
+}
+
+function consistencyRows({ consistency, shards }: Status): [string, string][] {
+  if (consistency === undefined) return []
+  const { findings, oldestCheckAgeSeconds, uncheckedShards, intervalSeconds } = consistency
+  const parts = [
+    findings.length > 0 && `differing shards: ${listed(findings.map(({ shard }) => shard))}`,
+    oldestCheckAgeSeconds === null ? 'no check yet' : `oldest check ${shortDuration(oldestCheckAgeSeconds)} ago`,
+    uncheckedShards > 0 && `${uncheckedShards} of ${shards.total} shards unchecked`,
+    intervalSeconds === 0 && 'scheduled checks are disabled',
+  ]
+  return [['consistency', parts.filter(Boolean).join('; ')]]
 }
 
 const LISTED_MAX = 20

@@ -56,6 +56,15 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt."
           action: They are rebuilt from their peers. Check the disk and flotilla events --type corruption_detected.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillareplicadamaged"
+      - alert: FlotillaReplicasDiffer
+        expr: max(placement_inconsistent_shards) > 0
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: The replicas of {{ $value }} shards hold different data.
+          action: Keep their stores running, and run flotilla check consistency to list the keys.
+          runbook_url: "{{ $externalURL }}/user/alerts.html#flotillareplicasdiffer"
       - alert: FlotillaDamageFound
         expr: storage_scrub_findings_total > 0
         for: 0m

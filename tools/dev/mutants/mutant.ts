@@ -134,7 +134,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/transfer/restore.slow.test.ts',
     'test/transfer/conformance.slow.test.ts',
   ],
-  rebuild: ['test/store/rebuild.test.ts'],
+  rebuild: ['test/store/rebuild.test.ts', 'test/tools/check-consistency.slow.test.ts'],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
   settings: ['test/server/token-confirmation.test.ts'],
   audit: ['test/server/audit-table.test.ts', 'test/server/audit-log.test.ts'],

@@ -82,4 +82,28 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a watch does not continue from a discarded history',
   },
+  {
+    id: 'overwrite the records that an earlier rebuild saved',
+    area: 'rebuild',
+    file: 'tools/commands/check/difference-file.ts',
+    before: "'wx'",
+    after: "'w'",
+    breaks: 'the only copy of discarded records is kept',
+  },
+  {
+    id: 'pass a check without every replica',
+    area: 'rebuild',
+    file: 'tools/commands/check/check-consistency.ts',
+    before: 'if (gap !== undefined)',
+    after: 'if (false)',
+    breaks: 'a check fails if a replica could not be compared',
+  },
+  {
+    id: 'rebuild after another leader without saving again',
+    area: 'rebuild',
+    file: 'src/router/rebuild.ts',
+    before: 'order.epoch !== undefined',
+    after: 'false',
+    breaks: 'a repair saves every acknowledged write that it discards',
+  },
 ]

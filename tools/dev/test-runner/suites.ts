@@ -42,6 +42,7 @@ export const LISTED = {
     'storage/data-store/stress.slow.',
     'store/data-corruption.slow.',
     'store/id-fence.slow.',
+    'tools/check-consistency.slow.',
     'transfer/bulk.slow.',
     'transfer/conformance.slow.',
     'transfer/restore.slow.',
@@ -49,6 +50,7 @@ export const LISTED = {
     // One test on real processes for each main guarantee.
     'docs/documents.',
     'process/backup.',
+    'process/consistency-repair.',
     'process/gateway-access.',
     'process/leader-loss.',
     'process/memory.',

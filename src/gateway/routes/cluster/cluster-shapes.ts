@@ -120,7 +120,7 @@ export function statusShape(
   placement: PlacementStatus | undefined,
   operatorsRunning: number | undefined,
 ): StatusDocument {
-  const { map, leaderless, stores: expected, observer, network, feeds, backups, movements } = state
+  const { map, leaderless, stores: expected, observer, network, feeds, backups, movements, consistency } = state
   const { missing, underReplicated, ...health } = evaluateHealth(state)
   return {
     ...health,
@@ -130,6 +130,7 @@ export function statusShape(
     leaders: leadersPerStore(stores, shards),
     operators: { running: operatorsRunning ?? null },
     placement: { leader: placement?.leader ?? null, term: placement?.term ?? null },
+    ...(consistency === undefined ? {} : { consistency }),
     ...(movements === undefined ? {} : { movements }),
     ...(observer.network === undefined ? {} : { network }),
     ...(backups.length === 0 ? {} : { backups }),

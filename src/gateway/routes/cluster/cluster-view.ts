@@ -4,7 +4,13 @@
  */
 
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
-import type { Condition, PlacementStatus, ShardDescription } from '../../../protocol/index.ts'
+import {
+  type Condition,
+  type ConsistencyDocument,
+  FlotillaError,
+  type PlacementStatus,
+  type ShardDescription,
+} from '../../../protocol/index.ts'
 import type { CallOptions, ShardLeadership } from '../../../router/index.ts'
 import { pause } from '../../delays.ts'
 import type { OperatorsDocument, StatusDocument, StoreDocument, StoreNetworkDocument } from '../../documents/index.ts'
@@ -67,12 +73,13 @@ export function viewStores(exchange: Inquiry, view: ClusterView): Promise<StoreD
 
 export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Promise<StatusDocument> {
   const view = await viewCluster(exchange)
-  const [queried, shards, listed, backups = []] = await Promise.all([
+  const [queried, shards, listed, compared, backups = []] = await Promise.all([
     Promise.all(view.map.stores.map((info) => queryStore(exchange, view, info))),
     findSettledLeaders(exchange, allShards(view.map), timeoutOf(view.placement)),
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
+    view.placement === undefined ? undefined : unlessUnreachable(viewConsistency(exchange)),
     // The status must be available even if the shard with these keys is damaged.
     fetchBackups(exchange.services.router, view.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(() => undefined),
   ])
@@ -84,7 +91,9 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     map: view.map,
     stores: stores.filter(isExpected),
     leaderless: shards.filter(({ leader }) => leader === undefined).map(({ shard }) => shard.id),
-    driver: view.placement,
+    // Without the driver's findings, the cluster must not be reported as healthy.
+    driver: compared === undefined ? undefined : view.placement,
+    consistency: compared?.consistency,
     leaderZone: leaderZoneIn(options.settings?.show(options.settings.cache)),
     network: network === undefined ? [] : await viewNetwork(exchange, stores, network),
     movements,
@@ -98,6 +107,17 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     },
   }
   return statusShape(options.version, state, stores, shards, view.placement, running)
+}
+
+/** The result is empty if the placement driver runs an older release. */
+async function viewConsistency(exchange: Inquiry): Promise<{ readonly consistency?: ConsistencyDocument }> {
+  try {
+    const document = await exchange.services.router.admin.operate({ what: 'show-consistency' }, partOptions(exchange))
+    return { consistency: document as ConsistencyDocument }
+  } catch (error) {
+    if (error instanceof FlotillaError && error.reason === 'upgrade-required') return {}
+    throw error
+  }
 }
 
 /** The broker and the peers of each store that responds. `own` is the report of this process. */

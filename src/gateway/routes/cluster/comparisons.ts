@@ -7,7 +7,6 @@ import {
   type CompareStep,
   type ComparisonDocument,
   type ComparisonReport,
-  type ConsistencyDocument,
   type DifferencesDocument,
   NO_HASH_REASONS,
 } from '../../../protocol/index.ts'
@@ -23,6 +22,7 @@ import { namedShard, shardId } from './cluster.ts'
 import { viewMap } from './cluster-view.ts'
 import { differencesInPage } from './differences.ts'
 import { requestFromDriver } from './driver-request.ts'
+import { consistency } from './schemas.ts'
 
 const PATH = '/admin/comparisons/{comparison}'
 /** How long a request waits for a result, or searches for a difference. */
@@ -68,19 +68,6 @@ const differences = z.object({
   ),
   next: z.string().nullable(),
 }) satisfies z.ZodType<DifferencesDocument>
-const consistency = z.object({
-  intervalSeconds: z.number(),
-  oldestCheckAgeSeconds: z.int().nullable(),
-  uncheckedShards: z.int(),
-  findings: z.array(
-    z.object({
-      shard: z.int(),
-      groups: z.array(z.array(z.string())).describe('The stores, grouped by equal hash.'),
-      replaced: z.array(z.string()).describe('Those that no longer have a replica of the shard.'),
-      foundAt: z.string(),
-    }),
-  ),
-}) satisfies z.ZodType<ConsistencyDocument>
 
 const idParameter: ParameterDefinition = {
   in: 'path',

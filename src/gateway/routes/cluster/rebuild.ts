@@ -28,7 +28,7 @@ export function rebuildRoutes(): RouteDefinition[] {
         json(rebuild, 'No store to rebuild was given, or this was a dry run'),
         absent('shard'),
         { status: 409, description: 'The shard is being rebuilt from another store' },
-        { status: 412, description: 'The epoch has changed' },
+        { status: 412, description: 'The epoch or the leader has changed' },
       ],
     }),
     operating({

@@ -361,6 +361,20 @@ export const finding = z
   })
   .meta({ id: 'Finding' })
 
+export const consistency = z.object({
+  intervalSeconds: z.number(),
+  oldestCheckAgeSeconds: z.int().nullable(),
+  uncheckedShards: z.int(),
+  findings: z.array(
+    z.object({
+      shard: z.int(),
+      groups: z.array(z.array(z.string())).describe('The stores, grouped by equal hash.'),
+      replaced: z.array(z.string()).describe('Those that no longer have a replica of the shard.'),
+      foundAt: z.string(),
+    }),
+  ),
+})
+
 export const status = z
   .looseObject({
     health: z.string().describe('A one-sentence summary of cluster health.'),
@@ -377,6 +391,9 @@ export const status = z
     operators: z.object({ running: z.int().nullable().describe('Null while the placement driver is unreachable.') }),
     placement: z.object({ leader: z.string().nullable(), term: z.int().nullable() }),
     movements,
+    consistency: consistency
+      .optional()
+      .describe('Absent unless the placement driver responds and runs 0.6.0 or later.'),
     findings: z.array(finding).optional().describe('Absent before release 0.4.0.'),
     tolerance: z
       .object({ stores: z.int(), zone: z.boolean(), summary: z.string() })
@@ -429,7 +446,7 @@ export const rebuildRequest = z.strictObject({
   epoch: z
     .strictObject({ membership: z.int(), range: z.int() })
     .optional()
-    .describe('Reject the request unless the shard has this epoch'),
+    .describe('Reject the request unless the shard has this epoch, and `keep` has led since an earlier request'),
 })
 
 export const rebuild = z.object({

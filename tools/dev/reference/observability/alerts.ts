@@ -68,6 +68,14 @@ export const ALERTS = [
     action: 'They are rebuilt from their peers. Check the disk and flotilla events --type corruption_detected.',
   },
   {
+    name: 'FlotillaReplicasDiffer',
+    expr: `max(${series('placement_inconsistent_shards')}) > 0`,
+    for: '0m',
+    severity: 'critical',
+    summary: 'The replicas of {{ $value }} shards hold different data.',
+    action: 'Keep their stores running, and run flotilla check consistency to list the keys.',
+  },
+  {
     name: 'FlotillaDamageFound',
     expr: `${series('storage_scrub_findings_total')} > 0`,
     for: '0m',

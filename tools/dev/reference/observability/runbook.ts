@@ -69,6 +69,15 @@ export const RUNBOOK: Readonly<Record<AlertName, Runbook>> = {
       'Check the disk (`dmesg`, `smartctl`). If corruption recurs, decommission the store and replace the disk.',
     ],
   },
+  FlotillaReplicasDiffer: {
+    meaning:
+      'Replicas of a shard hold different data at the same log index. Reads may be wrong, and an acknowledged write may exist on one store only.',
+    steps: [
+      'Run `flotilla status` to see the shards and stores. Keep those stores running, and move none of the replicas.',
+      'Run `flotilla check consistency` to list the keys, and decide which store is right. The majority can be wrong.',
+      'Run `flotilla check consistency --repair --keep STORE --shard SHARD`, which resolves the alert. See [consistency.md](consistency.md#when-replicas-differ).',
+    ],
+  },
   FlotillaDamageFound: {
     meaning: 'The background scrubber found corrupt data. The affected replicas are rebuilt from other stores.',
     steps: [
