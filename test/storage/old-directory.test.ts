@@ -3,11 +3,10 @@
  * overwritten, one deleted. They open whole, are raised, and stay whole.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
-import { brotliDecompressSync } from 'node:zlib'
 import { DEFAULTS, FORMAT_FIRST, FORMAT_TTL, silentEvents, silentLogger } from '../../src/base/index.ts'
 import { openStore } from '../../src/index.ts'
 import { openNode } from '../../src/server/node.ts'
@@ -17,23 +16,13 @@ import { FORMAT_KEY } from '../../src/storage/layout.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../src/store/index.ts'
 import { createMemoryHub, openMemoryTransport } from '../../src/transport/index.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
-import { ROOT } from '../support/places.ts'
+import { unpack } from './fixtures/archive.ts'
 
 const KEYS = {
   apple: 'value of apple',
   banana: 'value of banana',
   kiwi: 'first value of kiwi',
   mango: 'value of mango',
-}
-
-function unpack(fixture: string, directory: string): void {
-  const packed = readFileSync(path.join(ROOT, `test/storage/fixtures/${fixture}.json.br`))
-  const files = JSON.parse(brotliDecompressSync(packed).toString()) as Record<string, string>
-  for (const [name, content] of Object.entries(files)) {
-    const file = path.join(directory, name)
-    mkdirSync(path.dirname(file), { recursive: true })
-    writeFileSync(file, Buffer.from(content, 'base64'))
-  }
 }
 
 async function formatOf(directory: string): Promise<number | undefined> {

@@ -87,6 +87,7 @@ export const LISTED = {
     'process/formats.',
     'process/upgrade-older.',
     'recipes/earlier-release.slow.',
+    'storage/split-key-downgrade.slow.',
     'transfer/previous-release.slow.',
   ],
   bench: ['bench/', 'tools/bench.slow.'],
