@@ -16,7 +16,8 @@ const FIXED_SEED = 20
 after(await claimNetwork())
 
 for (const { kind, skip } of BROKER_KINDS) {
-  // nats-server uses the fixed seed, and the embedded broker uses the test seed.
+  // nats-server uses the fixed seed, and the embedded broker uses the test seed and both engines.
+  const isMixed = kind !== 'nats-server'
   const seed = kind === 'nats-server' ? FIXED_SEED : TEST_SEED
   test(`a few faults under load, seed ${seed} (${kind})`, { skip }, async () => {
     const broker = kind === 'nats-server' ? 'nats' : 'embedded'
@@ -28,7 +29,8 @@ for (const { kind, skip } of BROKER_KINDS) {
       clients: 9,
       broker: kind,
       faults: FAULTS,
-      command: `npm run chaos -- --minutes ${SECONDS / 60} --seed ${seed} --clients 9 --broker ${broker}`,
+      engines: isMixed ? ['classic-level', 'rocksdb'] : ['classic-level'],
+      command: `npm run chaos -- --minutes ${SECONDS / 60} --seed ${seed} --clients 9 --broker ${broker}${isMixed ? ' --engines mixed' : ''}`,
       print: (line) => console.log(line),
     })
     assert.deepEqual(failures, [])

@@ -11,8 +11,8 @@ import { poll } from '../../tools/dev/cluster/poll.ts'
 import { claimNetwork } from '../support/network-lock.ts'
 
 const WAIT_MS = 90_000
-/** After `kill-all` no store can report, and a leader transfer is not a problem. */
-const WITHOUT_FINDING = ['kill-all', 'transfer']
+/** After `kill-all` no store can report, and a leader transfer or a move is not a problem. */
+const WITHOUT_FINDING = ['kill-all', 'transfer', 'move']
 
 /** Chooses the strongest form of each fault, because a mild delay is within the supported range. */
 class Strongest extends SeededRandom {

@@ -40,7 +40,8 @@ test('every feature makes progress and keeps its invariant through a minute of f
     clients: 3,
     broker: ANY_BROKER,
     faults: SOAK_FAULTS,
-    soakEngine: 'classic-level',
+    engines: ['classic-level'],
+    isSoak: true,
     command: `npm run soak -- --minutes 1 --seed ${TEST_SEED}`,
     print: (line) => console.log(line),
   })

@@ -2,17 +2,20 @@
  * The cluster under test, with a proxy per store and the state of injected faults. It keeps faults within the failure
  * model: one fault per store at a time, and at most one corrupt disk.
  */
+import assert from 'node:assert/strict'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { SeededRandom } from '../../../src/base/index.ts'
+import type { ENGINE_DIRECTORIES } from '../../../src/storage/index.ts'
 import type { BrokerProcess } from '../cluster/broker-process.ts'
-import { problem, type ReadinessCause } from '../cluster/http.ts'
+import { json, problem, type ReadinessCause } from '../cluster/http.ts'
 import { NetworkNamespace } from '../cluster/network-namespace.ts'
 import { FatalPollError, poll } from '../cluster/poll.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster/process-cluster.ts'
+import { TOKEN } from '../cluster/test-token.ts'
 import type { Recorder } from './recorder.ts'
-import { SmallDisk } from './small-disk.ts'
+import { DISK_MIB, SmallDisk } from './small-disk.ts'
 import { NO_FAULTS, TcpProxy } from './tcp-proxy.ts'
 import { Timeline } from './timeline.ts'
 
@@ -20,11 +23,18 @@ const READY_MS_MAX = 60_000
 const BULK_ROUNDS = 10
 const BULK_KEYS = 5
 const BULK_VALUE_BYTES = 20_000
+/** Room for the garbage that compactions and open views retain, per megabyte of the data set. */
+const SMALL_DISK_MIB_PER_MEGABYTE = 10
+
+export type Engine = keyof typeof ENGINE_DIRECTORIES
 
 export interface ChaosClusterOptions {
   readonly broker: 'nats-server' | 'embedded'
   readonly stores: number
   readonly shards: number
+  /** Assigned to the stores in rotation. Defaults to LevelDB. */
+  readonly engines?: readonly Engine[]
+  readonly dataMegabytes?: number
   /** Replaces the default configuration. The cluster then has no small disk and no network namespaces. */
   readonly config?: ClusterOptions['config']
   readonly recorder: Recorder
@@ -47,6 +57,9 @@ export class ChaosCluster {
   damaged: { readonly store: string; readonly shards: readonly number[] } | undefined
   /** Set once corruption is injected, even if it affected no live data. */
   isDamageDone = false
+  /** During a move, a shard may have only two replicas, and could not recover from the corruption of one. */
+  isMoving = false
+  readonly engineOf: (id: string) => Engine
   readonly failures: string[] = []
 
   private constructor(
@@ -62,13 +75,15 @@ export class ChaosCluster {
     this.#proxies = proxies
     this.#networks = networks
     this.smallDisk = smallDisk
+    this.engineOf = (id) => engineAt(options, cluster.ids.indexOf(id))
   }
 
   static async open(options: ChaosClusterOptions): Promise<ChaosCluster> {
     const proxies = new Map<string, TcpProxy>()
+    const smallDiskMib = DISK_MIB + SMALL_DISK_MIB_PER_MEGABYTE * (options.dataMegabytes ?? 0)
     const smallDisk = options.config
       ? undefined
-      : SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-disk-')))
+      : SmallDisk.mount(mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-disk-')), smallDiskMib)
     const last = `s${options.stores}`
     const made = options.config ? [] : NetworkNamespace.make(options.stores)
     const networks = new Map(made.map((network, position) => [`s${position + 1}`, network]))
@@ -76,11 +91,14 @@ export class ChaosCluster {
       broker: options.broker,
       stores: options.stores,
       shards: options.shards,
-      // Small, so that compaction, snapshots and new segments happen all the time.
-      config: options.config ?? {
-        storage: { segmentBytes: '256KiB', overlayBytes: '1MiB' },
-        raft: { compactEntries: 100 },
-      },
+      // Small limits make log compaction, snapshots and new segments happen all the time.
+      config: options.config ?? { raft: { compactEntries: 100 } },
+      configOf: (id) => ({
+        storage: {
+          engine: engineAt(options, cluster.ids.indexOf(id)),
+          ...(options.config === undefined && { segmentBytes: '256KiB', overlayBytes: '1MiB' }),
+        },
+      }),
       brokerUrlOf: (id) => proxies.get(id)?.url ?? cluster.broker.url,
       networkOf: (id) => networks.get(id),
       directoryOf: (id) => (id === last ? smallDisk?.folder(id) : undefined),
@@ -92,6 +110,11 @@ export class ChaosCluster {
 
   get broker(): BrokerProcess {
     return this.cluster.broker
+  }
+
+  /** The admin token, if the gateways require one. */
+  get token(): string | undefined {
+    return this.#networks.size > 0 ? TOKEN : undefined
   }
 
   get storeOnSmallDisk(): string | undefined {
@@ -160,6 +183,13 @@ export class ChaosCluster {
     return problem(response)?.causes ?? [{ code: 'unknown', message: `status ${response.status}` }]
   }
 
+  /** Sends an admin request, and throws unless it succeeds. */
+  async send(via: string, method: string, route: string, body?: object): Promise<unknown> {
+    const response = await this.cluster.http(via, { method, path: route, ...(body && { body: JSON.stringify(body) }) })
+    assert(response.status < 300, `${method} ${route}: ${response.body}`)
+    return json(response)
+  }
+
   isKnownDamage(id: string, cause: ReadinessCause): boolean {
     if (this.damaged?.store !== id) return false
     return cause.code === 'corrupt' && this.damaged.shards.some((shard) => shard === cause.shard)
@@ -206,6 +236,10 @@ export class ChaosCluster {
     for (const network of this.#networks.values()) network.remove()
     this.smallDisk?.unmount()
   }
+}
+
+function engineAt({ engines = [] }: ChaosClusterOptions, position: number): Engine {
+  return engines[position % engines.length] ?? 'classic-level'
 }
 
 function ignoreRefusal(): undefined {

@@ -62,7 +62,7 @@ const damage: Fault = {
   name: 'damage',
   weight: 1,
   async run(chaos, random, mark) {
-    if (chaos.isDamageDone) return 'not now'
+    if (chaos.isDamageDone || chaos.isMoving) return 'not now'
     const ids = chaos.reserve(1, random)
     const [id] = ids
     if (id === undefined) return 'not now'

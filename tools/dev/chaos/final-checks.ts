@@ -2,12 +2,15 @@
  * The checks that run after healing: every shard serves through every gateway in bounded time, every key is readable,
  * replicas are equal, the logs have no unexpected errors, and the history is linearizable.
  */
+
+import { crc32 } from 'node:zlib'
+import { connect } from '../../../src/server/index.ts'
 import { checkHistory, checkTransactions, type History } from '../../../src/testing/check/index.ts'
 import { NoResponse } from '../cluster/http.ts'
 import { poll } from '../cluster/poll.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import { HttpTarget } from './http-target.ts'
-import type { ShardBounds } from './keys.ts'
+import { encodeKey, type ShardBounds } from './keys.ts'
 import { readList } from './list-load.ts'
 
 const LIVE_MS_MAX = 30_000
@@ -118,21 +121,12 @@ export async function becomesEqual(chaos: ChaosCluster): Promise<void> {
   chaos.timeline.note(`${cluster.ids.length} stores hold the same ${expected.size} records`)
 }
 
-/** Returns a store's local copy of all records, by key. */
-async function contentsOf(chaos: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
-  const response = await chaos.cluster.http(id, {
-    method: 'GET',
-    path: '/kv?consistency=stale',
-    headers: { Accept: 'application/x-ndjson' },
-    hangMs: LIVE_MS_MAX,
-  })
+/** Returns the checksum and revision of each record in a store's local copy, by percent-encoded key. */
+async function contentsOf({ cluster, token }: ChaosCluster, id: string): Promise<ReadonlyMap<string, string>> {
+  await using db = await connect(`http://${cluster.address(id)}`, token === undefined ? {} : { token })
   const contents = new Map<string, string>()
-  for (const line of response.body.toString('utf8').split('\n')) {
-    if (line === '') continue
-    const item = JSON.parse(line) as Readonly<Record<string, unknown>>
-    if (item.error !== undefined) chaos.fail(`the stale scan at ${id} ended with ${JSON.stringify(item.error)}`)
-    contents.set(String(item.key), `${JSON.stringify(item.value)} at ${String(item.revision)}`)
-  }
+  for await (const { key, value, revision } of db.scan({ consistency: 'stale', timeout: LIVE_MS_MAX }))
+    contents.set(encodeKey(Buffer.from(key).toString('latin1')), `checksum ${crc32(value)} at revision ${revision}`)
   return contents
 }
 

@@ -3,11 +3,18 @@
 import { randomInt } from 'node:crypto'
 import { Command, CommanderError, Option } from 'commander'
 import { findNatsServer, NATS_SERVER_ABSENT } from '../cluster/nats-server.ts'
+import type { Engine } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import { FAULTS } from './faults.ts'
 import { missingRequirement, runScenarios } from './hosts/run-scenarios.ts'
 import { SCENARIOS } from './hosts/scenarios.ts'
-import { type ChaosOptions, runChaos } from './run.ts'
+import {
+  type ChaosOptions,
+  DATA_MEGABYTES_DEFAULT,
+  PAUSE_SECONDS_DEFAULT,
+  runChaos,
+  SMALL_DATA_MEGABYTES_MAX,
+} from './run.ts'
 import { SOAK_FAULTS } from './soak/faults.ts'
 
 const USAGE_EXIT = 2
@@ -22,7 +29,10 @@ interface Flags {
   readonly broker: string
   readonly faults?: string
   readonly scenarios?: string
-  readonly soak?: string
+  readonly soak?: Engine
+  readonly engines?: 'mixed'
+  readonly data: string
+  readonly pause: string
 }
 
 const program = new Command()
@@ -33,6 +43,17 @@ const program = new Command()
   .option('--stores <number>', '3 to 9', '3')
   .option('--shards <number>', '1 to 64', '4')
   .option('--clients <number>', '1 to 200', '12')
+  .option(
+    '--data <megabytes>',
+    `the checked data set, 1 to 10000; above ${SMALL_DATA_MEGABYTES_MAX}, stores have default settings and no small disk or network namespace`,
+    String(DATA_MEGABYTES_DEFAULT),
+  )
+  .option('--pause <seconds>', 'the longest pause between faults, 1 to 600', String(PAUSE_SECONDS_DEFAULT))
+  .addOption(
+    new Option('--engines <kind>', 'run every second store on RocksDB')
+      .choices(['mixed'])
+      .conflicts(['soak', 'scenarios']),
+  )
   .option('--broker <kind>', 'nats (nats-server, must be installed) or embedded', 'nats')
   .option('--faults <names>', `some of ${FAULTS.map(({ name }) => name).join(', ')} (default: all)`)
   .option(
@@ -79,7 +100,10 @@ function optionsOf(flags: Flags): ChaosOptions {
   const faults = flags.soak === undefined ? FAULTS : SOAK_FAULTS
   return {
     seed,
-    soakEngine: flags.soak,
+    isSoak: flags.soak !== undefined,
+    engines: flags.engines === 'mixed' ? ['classic-level', 'rocksdb'] : [flags.soak ?? 'classic-level'],
+    dataMegabytes: whole('data', flags.data, 1, 10_000),
+    pauseSeconds: whole('pause', flags.pause, 1, 600),
     seconds: minutes * 60,
     stores,
     shards: whole('shards', flags.shards, 1, 64),

@@ -7,10 +7,8 @@ import type { SeededRandom } from '../../../src/base/index.ts'
 import type { ChaosCluster } from './chaos-cluster.ts'
 import type { Fault, Mark } from './fault.ts'
 
-/**
- * The longest pause between faults, per lane. The second lane pauses longer, so that the cluster often has a quorum.
- */
-const PAUSE_MS_MAX = [2_000, 15_000] as const
+/** The relative pauses of the lanes. The second pauses longer, so that the cluster often has a quorum. */
+const PAUSE_FACTORS = [1, 7.5] as const
 const NOT_NOW_PAUSE_MS = 100
 
 export interface InjectedFault {
@@ -39,18 +37,22 @@ export class Nemesis {
     this.#untilMs = untilMs
   }
 
-  async run(): Promise<void> {
-    await Promise.all(PAUSE_MS_MAX.map((pauseMsMax) => this.#lane(this.#random.fork(), pauseMsMax)))
+  async run(pauseMsMax: number): Promise<void> {
+    await Promise.all(PAUSE_FACTORS.map((factor) => this.#lane(this.#random.fork(), factor * pauseMsMax)))
   }
 
   async #lane(random: SeededRandom, pauseMsMax: number): Promise<void> {
-    await delay(random.below(pauseMsMax))
+    await this.#pause(random.below(pauseMsMax))
     while (!this.#hasFailed && this.#chaos.recorder.nowMs() < this.#untilMs) {
       const fault = this.#choose(random)
       if (fault === undefined) return
       const result = await this.#inject(fault, random)
-      await delay(result === 'done' ? random.below(pauseMsMax) : NOT_NOW_PAUSE_MS)
+      await this.#pause(result === 'done' ? random.below(pauseMsMax) : NOT_NOW_PAUSE_MS)
     }
+  }
+
+  #pause(durationMs: number): Promise<void> {
+    return delay(Math.max(0, Math.min(durationMs, this.#untilMs - this.#chaos.recorder.nowMs())))
   }
 
   #choose(random: SeededRandom): Fault | undefined {

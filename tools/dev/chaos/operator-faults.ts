@@ -1,5 +1,6 @@
-/** Administrative actions under load: leader transfers. */
+/** Administrative actions under load: leader transfers and replica moves. */
 import type { Fault } from './fault.ts'
+import { move } from './move-fault.ts'
 
 const MOVES_MAX = 6
 
@@ -31,4 +32,4 @@ const transfer: Fault = {
   },
 }
 
-export const OPERATOR_FAULTS: readonly Fault[] = [transfer]
+export const OPERATOR_FAULTS: readonly Fault[] = [transfer, move]

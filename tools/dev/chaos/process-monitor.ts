@@ -48,10 +48,11 @@ export class ProcessMonitor {
   }
 }
 
-/** Undefined if unavailable. */
+/** Excludes mapped files, because LevelDB maps its tables. Undefined if unavailable. */
 function residentMib(pid: number | undefined): number | undefined {
   try {
-    const pages = Number(readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')[1])
+    const [, resident, mapped] = readFileSync(`/proc/${pid}/statm`, 'utf8').split(' ')
+    const pages = Number(resident) - Number(mapped)
     return Math.round((pages * PAGE_BYTES) / 2 ** 20)
   } catch {
     // There is no /proc, or the process has exited.

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { SeededRandom } from '../../../src/base/index.ts'
 import { connect } from '../../../src/server/index.ts'
 import { unavailability } from './availability.ts'
-import { ChaosCluster } from './chaos-cluster.ts'
+import { ChaosCluster, type Engine } from './chaos-cluster.ts'
 import type { Fault } from './fault.ts'
 import {
   becomesEqual,
@@ -29,6 +29,7 @@ import { ProcessMonitor } from './process-monitor.ts'
 import { Recorder } from './recorder.ts'
 import { type Report, reportText } from './report.ts'
 import { Soak, soakConfig } from './soak/soak.ts'
+import { StorageLoad } from './storage/storage-load.ts'
 
 export interface ChaosOptions {
   readonly seed: number
@@ -38,27 +39,39 @@ export interface ChaosOptions {
   readonly clients: number
   readonly broker: 'nats-server' | 'embedded'
   readonly faults: readonly Fault[]
-  /** Makes the run a soak test of this storage engine. */
-  readonly soakEngine?: string | undefined
+  /** Assigned to the stores in rotation. */
+  readonly engines: readonly Engine[]
+  /** The size of the checked data set. */
+  readonly dataMegabytes?: number
+  /** The longest pause between faults. */
+  readonly pauseSeconds?: number
+  readonly isSoak?: boolean
   /** The command that reproduces this run. */
   readonly command: string
   readonly print: (line: string) => void
 }
 
+/** More than level 1 of LevelDB holds. */
+export const DATA_MEGABYTES_DEFAULT = 24
+/** A larger data set runs with the default settings, because the small ones would cause one snapshot after another. */
+export const SMALL_DATA_MEGABYTES_MAX = 64
+export const PAUSE_SECONDS_DEFAULT = 2
 const REQUEST_TIMEOUT_MS = 3_000
 /** One client in this many uses NATS instead of HTTP. */
 const NATIVE_OF = 3
 
 /** Prints the report and resolves with the failures. */
 export async function runChaos(options: ChaosOptions): Promise<readonly string[]> {
-  const { seed, print, soakEngine } = options
+  const { seed, print, isSoak, dataMegabytes = DATA_MEGABYTES_DEFAULT, pauseSeconds = PAUSE_SECONDS_DEFAULT } = options
   const folder = mkdtempSync(path.join(tmpdir(), `flotilla-chaos-${seed}-`))
   const recorder = new Recorder()
   print(`chaos: seed ${seed}; history and logs go to ${folder}`)
-  const chaos = await ChaosCluster.open({ ...options, recorder, config: soakConfig(soakEngine) })
-  const soak = soakEngine === undefined ? undefined : new Soak(chaos, folder)
+  const config = isSoak ? soakConfig() : dataMegabytes > SMALL_DATA_MEGABYTES_MAX ? {} : undefined
+  const chaos = await ChaosCluster.open({ ...options, dataMegabytes, recorder, config })
+  const soak = isSoak ? new Soak(chaos, folder) : undefined
+  const storage = new StorageLoad(chaos, dataMegabytes)
   const clients: LoadClient[] = []
-  const results = { verdicts: [] as readonly string[], liveAfterHealingMs: undefined as number | undefined }
+  const results = { verdicts: [] as string[], liveAfterHealingMs: undefined as number | undefined }
   let happened: readonly InjectedFault[] = []
   let bounds: ShardBounds | undefined
   let watch: ProcessMonitor | undefined
@@ -72,17 +85,19 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     chaos.starts = shards.map(({ start = '' }) => start)
     const keys = new KeySpace(bounds.starts, recorder)
     const random = new SeededRandom(seed)
+    await storage.start(new SeededRandom(seed, 'data set'))
     clients.push(...(await openClients(chaos, keys, options.clients, random)))
     for (const client of clients) client.start()
     await soak?.start(random.fork())
     chaos.timeline.note(`${options.stores} stores and ${clients.length} clients run`)
     const nemesis = new Nemesis(chaos, possible, random.fork(), recorder.nowMs() + options.seconds * 1_000)
     happened = nemesis.happened
-    await nemesis.run()
+    await nemesis.run(pauseSeconds * 1_000)
     await chaos.heal()
     chaos.timeline.note('healed')
     results.liveAfterHealingMs = await becomesLive(chaos, bounds)
     await Promise.all(clients.splice(0).map((client) => client.stop()))
+    await storage.finish()
     await soak?.finish()
     await readinessIsTrue(chaos)
     await readEverything(chaos, [...keys.used])
@@ -97,10 +112,11 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     watch?.stop()
     const stopping = clients.map((client) => client.stop())
     await soak?.close()
+    results.verdicts.push(...(await storage.close()))
     await chaos.close()
     await Promise.all(stopping)
   }
-  results.verdicts = checkRecordedHistory(chaos)
+  results.verdicts.push(...checkRecordedHistory(chaos))
   checkLogs(chaos)
   const report: Report = {
     ...options,

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { rmdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 
-const DISK_MIB = 96
+export const DISK_MIB = 96
 
 export const NO_SMALL_DISK = 'this user may not mount a tmpfs, so no disk can be filled'
 

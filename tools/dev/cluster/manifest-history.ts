@@ -5,7 +5,7 @@
  * An engine replaces its MANIFEST each time it opens. An open descriptor keeps the deleted file readable.
  */
 import assert from 'node:assert/strict'
-import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs'
 import path from 'node:path'
 
 const POLL_MS = 50
@@ -49,14 +49,19 @@ export class ManifestHistory {
     this.#openNewFiles()
   }
 
-  /** Reads and closes all files. Call it once. */
+  /** Reads the history for the last time, and closes the files. */
   finish(): TableHistory {
     clearInterval(this.#timer)
+    const history = this.read()
+    for (const descriptor of this.#descriptors.values()) closeSync(descriptor)
+    return history
+  }
+
+  read(): TableHistory {
     this.#openNewFiles()
     const histories = [...this.#descriptors.values()].map((descriptor) => {
-      const file = readFileSync(descriptor)
-      closeSync(descriptor)
-      return replay(file)
+      const file = Buffer.alloc(fstatSync(descriptor).size)
+      return replay(file.subarray(0, readSync(descriptor, file, { position: 0 })))
     })
     return {
       compactions: histories.reduce((sum, { compactions }) => sum + compactions, 0),

@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly shards?: number
   /** Sections of the configuration that differ from the defaults. */
   readonly config?: Readonly<Record<string, unknown>>
+  /** Sections of one store, which replace those of `config`. */
+  readonly configOf?: (store: string) => Readonly<Record<string, unknown>>
   /** Log lines of level error that this test provokes. */
   readonly expectedErrors?: readonly RegExp[]
   /** Where a store keeps its data; a folder of the cluster's own by default. */
@@ -328,6 +330,7 @@ export class ProcessCluster {
       ...(isRemote && { gateway: { listen: this.address(id), tokens: TEST_TOKENS } }),
       observability: { log: { level: 'info', format: 'json' } },
       ...this.#options.config,
+      ...this.#options.configOf?.(id),
     }
   }
 }

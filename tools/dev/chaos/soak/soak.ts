@@ -29,10 +29,9 @@ const SAMPLE_MS = 2_000
 /** Deduplication records accumulate for 11 minutes, which must fit in the first quarter of the run. */
 const TREND_MS_MIN = 45 * 60_000
 
-export function soakConfig(engine: string | undefined): Record<string, unknown> | undefined {
-  if (engine === undefined) return undefined
+export function soakConfig(): Record<string, unknown> {
   const machine = fileURLToPath(new URL(`machine${path.extname(import.meta.url)}`, import.meta.url))
-  return { storage: { engine }, machines: [machine] }
+  return { machines: [machine] }
 }
 
 export class Soak {
