@@ -305,7 +305,7 @@ export class StressRun {
 
 async function closeView({ data, model, span }: View): Promise<void> {
   await checkGets(data, model, span.keys)
-  await checkRange(data, model, span.range)
+  for (const range of [span.range, metadataRowsOf(span.range)]) await checkRange(data, model, range)
   await data.close()
 }
 
