@@ -9,6 +9,7 @@ import { SeededRandom } from '../../../src/base/index.ts'
 import { connect } from '../../../src/server/index.ts'
 import { unavailability } from './availability.ts'
 import { ChaosCluster, type Engine } from './chaos-cluster.ts'
+import { Comparisons } from './comparisons.ts'
 import type { Fault } from './fault.ts'
 import {
   becomesEqual,
@@ -70,6 +71,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
   const chaos = await ChaosCluster.open({ ...options, dataMegabytes, recorder, config })
   const soak = isSoak ? new Soak(chaos, folder) : undefined
   const storage = new StorageLoad(chaos, dataMegabytes)
+  const comparisons = new Comparisons(chaos)
   const clients: LoadClient[] = []
   const results = { verdicts: [] as string[], liveAfterHealingMs: undefined as number | undefined }
   let happened: readonly InjectedFault[] = []
@@ -86,6 +88,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     const keys = new KeySpace(bounds.starts, recorder)
     const random = new SeededRandom(seed)
     await storage.start(new SeededRandom(seed, 'data set'))
+    await comparisons.start()
     clients.push(...(await openClients(chaos, keys, options.clients, random)))
     for (const client of clients) client.start()
     await soak?.start(random.fork())
@@ -99,10 +102,8 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     await Promise.all(clients.splice(0).map((client) => client.stop()))
     await storage.finish()
     await soak?.finish()
-    await readinessIsTrue(chaos)
-    await readEverything(chaos, [...keys.used])
-    await readLists(chaos, [...keys.lists])
-    await becomesEqual(chaos)
+    await checkAtRest(chaos, keys)
+    results.verdicts.push(await comparisons.finish())
     watch.stop()
     await stopsInOrder(chaos)
   } catch (error) {
@@ -110,6 +111,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     chaos.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   } finally {
     watch?.stop()
+    comparisons.close()
     const stopping = clients.map((client) => client.stop())
     await soak?.close()
     results.verdicts.push(...(await storage.close()))
@@ -134,6 +136,13 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
   keep(folder, chaos, report)
   print(reportText(report, chaos.timeline.entries))
   return chaos.failures
+}
+
+async function checkAtRest(chaos: ChaosCluster, keys: KeySpace): Promise<void> {
+  await readinessIsTrue(chaos)
+  await readEverything(chaos, [...keys.used])
+  await readLists(chaos, [...keys.lists])
+  await becomesEqual(chaos)
 }
 
 async function openClients(
