@@ -22,6 +22,8 @@ import { BLOCK_KEYS, Block, type Persist, VALUE_BYTES } from './block.ts'
 const WRITERS = 4
 /** The writers pause so that they pass over the data set at most once in this time. */
 const PASS_MS = 12_000
+/** Limits the writes to about 5 MB/s, which leaves CPU time for the backups of a large data set. */
+const PAUSE_MS_MIN = 150
 /** The rate limit keeps the views of a backup open for at least this long. */
 const BACKUP_SECONDS = 5
 const RETRY_MS = 500
@@ -114,7 +116,7 @@ export class StorageLoad {
   async #write(blocks: readonly Block[], random: SeededRandom): Promise<void> {
     while (this.#phase !== 'stopped') {
       await present(random.pick(blocks), 'a block').step(random)
-      if (this.#phase === 'paced') await delay(PASS_MS / blocks.length)
+      if (this.#phase === 'paced') await delay(Math.max(PAUSE_MS_MIN, PASS_MS / blocks.length))
     }
   }
 
