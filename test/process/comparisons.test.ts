@@ -80,7 +80,7 @@ test('upgraded replicas on both engines are equal until one loses a key', {
   const upgraded = new Set<string>()
   const commandOf = (store: string, file: string): string[] => [
     'env',
-    `FLOTILLA_STORAGE_ENGINE=${store === 's2' ? 'rocksdb' : 'classic-level'}`,
+    `FLOTILLA_STORAGE__ENGINE=${store === 's2' ? 'rocksdb' : 'classic-level'}`,
     ...(upgraded.has(store) ? storeCommand(file) : previous.command(file)),
   ]
   await withCluster(
@@ -123,7 +123,7 @@ test('upgraded replicas on both engines are equal until one loses a key', {
       await cluster.restart('s3')
       await poll('the metric reports the shard', WAIT_MS, async () => {
         const { body } = await cluster.http('s2', { method: 'GET', path: '/metrics' })
-        return /^flotilla_placement_inconsistent_shards\S* 1$/m.test(String(body))
+        return /^placement_inconsistent_shards\S* 1$/m.test(String(body))
       })
       assert.deepEqual((await summary()).findings[0]?.groups, [['s1', 's2'], ['s3']])
       assert.deepEqual(await differencesOf(cluster, (await compare(cluster)).id), [['%21old', 'old', 'old', null]])
