@@ -65,6 +65,7 @@ export type {
 export type { FoundKey, MachineData, NeededRange, Needs, StateMachine, TransactionStep } from './machine.ts'
 export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
+export { clearFindings, inconsistentShards, recordFinding, type SettingChanges } from './placement/findings.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
 export { shardsOf, startedStepCount } from './placement/operator-table.ts'
 export type {

@@ -241,7 +241,18 @@ export class Driver {
     const index = this.#refreshIndex(machine)
     if (nowMs < this.#livenessKnownAtMs) return
     const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
-    this.#startOperators([...this.#resumeDecommissions(machine), ...planned], atMs)
+    const ready = planned.filter(
+      (plan) => !this.#discardsWorkingReplica(plan, index) || !this.#consistency.defers(machine, shardsOf(plan)),
+    )
+    this.#startOperators([...this.#resumeDecommissions(machine), ...ready], atMs)
+  }
+
+  /** A merge counts, because it moves replicas to align them. Repair does so only to lower the replication factor. */
+  #discardsWorkingReplica(plan: PlannedOperator, index: PlacementIndex): boolean {
+    const { kind, scheduler } = plan
+    if (scheduler !== 'repair') return kind === 'move' || kind === 'merge' || kind === 'remove-replica'
+    const entry = kind === 'remove-replica' ? index.shard(plan.shard) : undefined
+    return entry?.statistics.downReplicas.length === 0 && entry.stores.every(({ id }) => this.#isLive(id))
   }
 
   /** Rolls back the moves and merges that began before a shard's replicas were found to differ. */

@@ -1,6 +1,5 @@
 /** The placement driver service, active on the leader of group 1. See docs/internals/placement.md. */
 
-export { inconsistentShards } from './consistency/findings.ts'
 export type { PlacementOptions } from './options.ts'
 export { PlacementService } from './service.ts'
 export { PLACEMENT_DEFAULTS, type PlacementDefaults } from './settings.ts'

@@ -14,6 +14,8 @@ export {
   type ComparisonReport,
   type ConsistencyDocument,
   type DifferencesDocument,
+  type InconsistencyDocument,
+  inconsistencyDocuments,
   NO_HASH_REASONS,
   type NoHashReason,
   type RowVersionDocument,

@@ -2,13 +2,14 @@
  * Coordinates the rebuild of a diverged replica from the one that an administrator keeps. It holds no state, so a
  * request can be interrupted, repeated or sent twice at once.
  *
- * 1. Raise the revision counters above the highest one, so that the kept replica does not issue those of the others.
- * 2. Transfer leadership to the kept replica. From then on, its state decides the result of every write.
+ * 1. Raise the revision counters to the highest one, which also enables the cluster format of that command.
+ * 2. Give the kept replica a floor above all that the old leader can still issue, and transfer leadership to it. Its
+ *    first proposal raises the counters to that floor. From then on, its state decides the result of every write.
  * 3. Raise the counters again, and compact every change history up to there. Watches may have received changes that
  *    the kept replica never made, or missed some that it did, so they must not resume.
  * 4. Have the kept replica send its state (`src/store/requests/rebuild-requests.ts`).
  */
-import { compareEpochs, type Shard, type ShardId, type StoreId } from '../../shard-map/index.ts'
+import { compareEpochs, type Shard, type ShardId, type StoreId, storeById } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
 import {
   errorValue,
@@ -45,6 +46,10 @@ export class RebuildCoordinator {
     const remaining = (): CallOptions => until(this.#context, options, deadlineMs)
     const shard = await this.#find(order.shard, options)
     validate(shard, order)
+    if (storeById(await this.#admin.map(remaining()), keep)?.state === 'draining') {
+      const message = `store ${keep} must lead the shard, but is draining; recommission it first`
+      throw new FlotillaError(errorValue('OPERATOR_CONFLICT', message, { hint: `flotilla store recommission ${keep}` }))
+    }
     const replicas = await this.#sendToAll(shard, { kind: 'inspect' })
     const rival = replicas.find(({ store, latest }) => store !== keep && latest?.state === 'running')
     if (rival !== undefined) throw conflict('OPERATOR_CONFLICT', shard, `is being rebuilt from store ${rival.store}`)
@@ -52,9 +57,12 @@ export class RebuildCoordinator {
     if (!replicas.some(({ store, isKept }) => store === keep && isKept)) {
       // Another leader may have acknowledged writes that the caller's comparison does not include.
       if (order.epoch !== undefined) throw conflict('PRECONDITION_FAILED', shard, `was not led by ${keep} throughout`)
-      await raiseRevisions(this.#context, floorAbove(replicas), remaining(), shard)
+      await raiseRevisions(this.#context, highestRevision(replicas), remaining(), shard)
+      const floor = highestRevision(replicas) + REBUILD_REVISION_GAP
+      await this.#send(keep, shard, { kind: 'set-floor', revision: floor })
       await this.#admin.transferLeader(shard.id, keep, remaining())
-      const revision = floorAbove(await this.#sendToAll(shard, { kind: 'inspect' }))
+      const revision =
+        Math.max(floor, highestRevision(await this.#sendToAll(shard, { kind: 'inspect' }))) + REBUILD_REVISION_GAP
       await this.#sendToAll(shard, { kind: 'end-watches', revision })
       await raiseRevisions(this.#context, revision, remaining(), shard)
     }
@@ -85,8 +93,8 @@ export class RebuildCoordinator {
   }
 }
 
-function floorAbove(replicas: readonly RebuildReply[]): number {
-  return Math.max(...replicas.map(({ revision }) => revision)) + REBUILD_REVISION_GAP
+function highestRevision(replicas: readonly RebuildReply[]): number {
+  return Math.max(1, ...replicas.map(({ revision }) => revision))
 }
 
 function validate(shard: Shard, { keep, target, epoch }: Omit<RebuildOrder, 'shard'>): void {

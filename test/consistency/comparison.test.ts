@@ -18,7 +18,7 @@ import { TestCluster } from '../store/cluster.ts'
 import { compare, inconsistent, plant, RecordedEvents, SHARD, startComparison, summary } from './support.ts'
 
 /** Also counts the row hashes and the records that the stores send. */
-async function narrow(cluster: TestCluster, { checkpoint, replicas }: ComparisonReport) {
+async function narrow(cluster: TestCluster, { checkpoint, replicas }: ComparisonReport, start = '', end?: string) {
   const found = { differences: [] as DifferencesDocument['differences'][number][], rows: 0, records: 0 }
   const read = async (store: string, step: CompareStep) => {
     const page = await cluster.router.admin.compare(store, checkpoint, step)
@@ -29,7 +29,7 @@ async function narrow(cluster: TestCluster, { checkpoint, replicas }: Comparison
   }
   const stores = replicas.map(({ store }) => store)
   for (let from: string | undefined = ''; from !== undefined; ) {
-    const page = await differencesInPage(stores, from, read)
+    const page = await differencesInPage(stores, from, read, { start, end })
     found.differences.push(...page.differences)
     from = page.next
   }
@@ -216,3 +216,13 @@ test('comparisons and held views are limited, and end on release or when idle', 
     assert.equal((await compare(cluster)).state, 'different')
   })
 })
+
+test('only the differing records of a key range are read', () =>
+  TestCluster.with({}, async (cluster) => {
+    for (const key of 'amz') {
+      await plant(cluster, 's2', key)
+      await plant(cluster, 's2', `${key}2`, 'metadata row')
+    }
+    const { differences, records } = await narrow(cluster, await compare(cluster, SHARD, true), 'm', 'z')
+    assert.deepEqual([differences.map(({ key }) => key), records], [['m', 'm2'], 4])
+  }))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { clearFindings, recordFinding } from '../../src/placement/consistency/findings.ts'
+import { clearFindings, recordFinding } from '../../src/machine/index.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { ask, movements, start, votersOf } from '../placement/admin.ts'
@@ -28,9 +28,11 @@ test('a finding survives restarts, passes to the children of a split, and is cle
     assert.deepEqual(await inconsistent(cluster), [left, right])
     await setIntervalMs(cluster, 1_000)
     await sleep(5_000)
+    assert.deepEqual(await inconsistent(cluster), [left, right])
+    await compare(cluster, left)
     assert.deepEqual(await inconsistent(cluster), [right])
     await cluster.client.put('z', 'equal again')
-    await sleep(5_000)
+    await compare(cluster, right)
     assert.deepEqual(await inconsistent(cluster), [])
     assert.equal(events.of('inconsistency_found').length, 1)
     assert.deepEqual(
@@ -43,7 +45,12 @@ test('a finding survives restarts, passes to the children of a split, and is cle
 
 test('a comparison does not clear a finding that was recorded after it began', () => {
   const shard = { id: SHARD, start: '', end: undefined, epoch: { range: 1, membership: 1 }, replicas: [] }
-  const changes = recordFinding({ version: 7, settings: new Map() }, shard, { groups: [['s1'], ['s2']], foundMs: 1 })
+  const changes = recordFinding(
+    { version: 7, settings: new Map() },
+    shard,
+    { groups: [['s1'], ['s2']], foundMs: 1 },
+    false,
+  )
   const config = { version: 8, settings: new Map(changes) }
   assert.equal(clearFindings(config, shard, 7, true).length, 0)
   assert.equal(clearFindings(config, shard, 8, true).length, 1)
@@ -96,7 +103,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
       await change(cluster)
       await sleep(30_000)
       assert.equal(operators(), 0)
-      await setIntervalMs(cluster, 1_000)
+      for (const shard of await inconsistent(cluster)) await compare(cluster, shard)
       await poll('the equal shards change', WAIT_MS, () => operators() > 0)
     })
   })
@@ -118,3 +125,50 @@ test('a move that is under way when the difference is found rolls back', async (
     assert.deepEqual(await votersOf(cluster, SHARD), FOUNDERS)
   })
 })
+
+test('only a requested comparison changes the groups of a finding', () =>
+  TestCluster.with({}, async (cluster) => {
+    await plant(cluster, 's2', 'a')
+    await plant(cluster, 's3', 'b')
+    await compare(cluster)
+    await cluster.client.put('b', 'equal again')
+    await setIntervalMs(cluster, 1_000)
+    await sleep(5_000)
+    assert.equal((await summary(cluster)).findings[0]?.groups.length, 3)
+    await compare(cluster)
+    assert.equal((await summary(cluster)).findings[0]?.groups.length, 2)
+  }))
+
+test('a differing replica catches up from the log after an absence, although the others restart', () =>
+  TestCluster.with({ raft: { compactEntries: 8 } }, async (cluster) => {
+    await plant(cluster, 's3', 'key')
+    await compare(cluster)
+    await sleep(2_000)
+    await cluster.stop('s3')
+    for (let i = 0; i < 60; i++) await cluster.client.put('other', 'v')
+    await sleep(100_000)
+    for (const id of ['s1', 's2']) await cluster.stop(id)
+    for (const id of FOUNDERS) await cluster.start(id)
+    await sleep(10_000)
+    assert.equal((await compare(cluster)).state, 'different')
+  }))
+
+test('a repair can keep a store that is being decommissioned, and rejects a draining one', () =>
+  TestCluster.with(
+    { stores: 4, startsWithNewestFormat: true, placement: { schedulers: ['drain'] } },
+    async (cluster) => {
+      const { admin } = cluster.router
+      await plant(cluster, 's3', 'key')
+      await compare(cluster)
+      await ask(cluster, { what: 'decommission', store: 's3', dryRun: false })
+      await admin.rebuild({ shard: SHARD, keep: 's3' })
+      await sleep(15_000)
+      const { epoch } = cluster.replica('s3', SHARD)?.shard ?? assert.fail()
+      await admin.rebuild({ shard: SHARD, keep: 's3', target: 's1', epoch })
+      await sleep(5_000)
+      assert.equal((await admin.rebuildProgress(SHARD, 's3'))?.state, 'finished')
+      await ask(cluster, { what: 'drain', store: 's2', dryRun: false })
+      await sleep(2_000)
+      await assert.rejects(admin.rebuild({ shard: SHARD, keep: 's2' }), { code: 'OPERATOR_CONFLICT', hint: /s2$/ })
+    },
+  ))

@@ -89,7 +89,7 @@ test('each of 1,000 shards gets its turn, although half can never be compared', 
   for (let tick = 0; tick < shards.length; tick++) {
     const nowMs = 60_000 + 500 * tick
     let isBusy = false
-    schedule.offer({ map, intervalMs: 86_400_000, nowMs, ageMs, inconsistent: new Set() }, ({ id }) => {
+    schedule.offer({ map, intervalMs: 86_400_000, nowMs, ageMs }, ({ id }) => {
       if (isBusy) return false
       isBusy = true
       started.add(id)

@@ -332,7 +332,7 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
     epoch: fc.record({ membership: fc.nat(), range: fc.nat() }),
     step: fc.oneof(
       fc.record({ kind: fc.constant('inspect' as const) }),
-      fc.record({ kind: fc.constant('end-watches' as const), revision: u48 }),
+      fc.record({ kind: fc.constantFrom('end-watches' as const, 'set-floor' as const), revision: u48 }),
       fc.record({ kind: fc.constant('start' as const), target: fc.option(fc.string(), { nil: undefined }) }),
       fc.record({ kind: fc.constant('release' as const), target: fc.string(), revision: u48 }),
     ),

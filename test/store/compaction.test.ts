@@ -34,6 +34,7 @@ interface Setup {
   /** The replicas lead if there are any. */
   readonly followers?: readonly Follower[]
   readonly replica?: object
+  readonly hasFinding?: boolean
 }
 
 /** The replicas have applied 95 entries, and by default flushed 60. */
@@ -68,6 +69,8 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
       events: silentEvents,
       raft: { compactEntries },
     },
+    map: { map: { shards: [{ id: 2, start: '' }] } },
+    settings: { config: { settings: new Map(setup.hasFinding ? [['inconsistent.1-0', ['', null, [], 1, 1]]] : []) } },
     disk: { state: setup.disk ?? 'ample' },
     replicas: new Map(replicas.map((replica) => [replica.group, replica])),
   } as unknown as Store
@@ -170,4 +173,11 @@ for (const [name, trigger, idleMs] of TRIGGERS) {
 
 test('entries for a follower do not fill the disk of its leader', () => {
   assert.deepEqual(firstIndexes({ disk: 'full', logBytes: 64 * KiB, followers: [FOLLOWING] }), [61])
+})
+
+test('only the byte limits shorten the log of a shard whose replicas differ', () => {
+  const setup = { hasFinding: true, compactEntries: 10 }
+  assert.deepEqual(firstIndexes(setup, 120_000), [1])
+  for (const limit of [{ entryBytes: [400 * KiB] }, { logBytes: 100 * KiB }, { fileBytes: 2 ** 31 }])
+    assert.deepEqual(firstIndexes({ ...setup, ...limit }), [61])
 })

@@ -187,6 +187,7 @@ function stampedBy(time: { low: () => number | undefined; high: () => number | u
   const replica = {
     group: 2,
     machine,
+    revisionFloor: 0,
     shard: { epoch: { range: 1 } },
     leaderStore: 's1',
     writes: { hasQueued: true, takeQueued: () => [call], proposed() {} },

@@ -62,6 +62,8 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
     disk: { state: 'ample' },
     replicas: new Map([[7, replica]]),
     loop: { writeSoon: () => {}, active: new Set(), recentlyActive: new RecentlyActive() },
+    map: { map: { shards: [{ id: 2, start: '' }] } },
+    settings: { config: { settings: new Map() } },
   } as unknown as Store
   return { store, replica }
 }

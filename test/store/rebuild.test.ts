@@ -283,3 +283,21 @@ test('a dry run, an invalid order and an older store change nothing', () =>
     await assert.rejects(admin.rebuild(order), { code: 'NOT_READY', reason: 'upgrade-required' })
     assert.equal(replicaOn(cluster, 's1').appliedIndex, appliedIndex)
   }))
+
+for (const first of ['write', 'split']) {
+  test(`the kept replica reissues no revision if the coordinator dies and its first proposal is a ${first}`, () =>
+    withDivergence(async (cluster) => {
+      const { admin } = cluster.router
+      const transferLeader = admin.transferLeader.bind(admin)
+      let issued = 0
+      admin.transferLeader = async (shard, store) => {
+        // The kept replica has the key, so it rejects this write.
+        issued = (await cluster.client.put('lost', 'old leader', { ifAbsent: true })).revision
+        await transferLeader(shard, store)
+        assert.fail('interrupted')
+      }
+      await assert.rejects(start(cluster), /interrupted/)
+      if (first === 'split') await cluster.split(SHARD, 'c')
+      assert.ok((await cluster.client.put('lost', 'new leader')).revision > issued)
+    }))
+}

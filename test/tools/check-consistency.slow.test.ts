@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { plant, SHARD } from '../consistency/support.ts'
 import { startHarness } from '../gateway/harness.ts'
-import { TestCluster } from '../store/cluster.ts'
+import { TestCluster, WAIT_MS } from '../store/cluster.ts'
 import { run } from './run.ts'
 
 interface Checked {
@@ -131,4 +132,45 @@ test('saves a write that another leader acknowledges during the repair', (t) =>
     })
     assert.equal((await repair()).exitCode, 0)
     assert.ok(readFileSync(file, 'utf8').includes(btoa('only on s1')))
+  }))
+
+/** Overwrites the replicas on `targets` without comparing them afterwards. */
+async function overwrite({ router: { admin } }: TestCluster, keep: string, ...targets: string[]): Promise<void> {
+  for (const target of targets) {
+    await poll('the start of the rebuild', WAIT_MS, () => admin.rebuild({ shard: SHARD, keep, target }))
+    await poll('its end', WAIT_MS, async () => (await admin.rebuildProgress(SHARD, keep))?.state === 'finished')
+  }
+}
+
+test('reports a finding that it clears, also outside the prefix', (t) =>
+  withDifferences(t, async ({ cluster, check }) => {
+    await check()
+    await overwrite(cluster, 's1', 's3')
+    const { exitCode, findings } = await check('--prefix', 'm')
+    assert.deepEqual([exitCode, findings[1]?.cleared, findings[1]?.groups], [0, true, [['s1', 's2'], ['s3']]])
+  }))
+
+test('a repair fails if the kept copy has been overwritten', (t) =>
+  withDifferences(t, async ({ cluster, check, repair }) => {
+    await check()
+    await overwrite(cluster, 's1', 's3')
+    const { exitCode, findings } = await repair()
+    assert.deepEqual([exitCode, findings[1]?.cleared], [1, true])
+  }))
+
+test('a repair that was interrupted after its last rebuild can be repeated', (t) =>
+  withDifferences(t, async ({ cluster, check, repair }) => {
+    await check()
+    await overwrite(cluster, 's3', 's1', 's2')
+    const { exitCode, findings } = await repair()
+    assert.deepEqual([exitCode, findings[1]?.cleared], [0, true])
+  }))
+
+test('a repair clears the finding that an equal child of a split inherited', (t) =>
+  withDifferences(t, async ({ cluster, check, repair }) => {
+    await check()
+    await cluster.split(SHARD, 'A')
+    await cluster.mapped(SHARD)
+    const { exitCode, findings } = await repair()
+    assert.deepEqual([exitCode, findings[2]?.shard, findings[2]?.cleared], [0, SHARD, true])
   }))

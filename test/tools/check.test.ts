@@ -83,7 +83,7 @@ test('consistency: a scan needs a lost store only until its replicas have been r
   const checkWithReplicasOn = (...ids: string[]) => {
     s1.misbehaviour = ({ url }, response) => {
       if (!url?.startsWith('/admin/')) return false
-      if (url.endsWith('/comparisons')) sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'an older gateway')
+      if (/(comparisons|consistency)$/.test(url)) sendProblem(response, 404, 'ROUTE_NOT_FOUND', 'an older gateway')
       else
         sendJson(response, 200, {
           stores,

@@ -35,7 +35,9 @@ function visit(planning: Planning, store: IndexedStore, shards: IndexedStore['le
 /** Plans the next operator that moves a shard's leader or replica off a draining or decommissioning store. */
 export function drainPlan(planning: Planning, entry: IndexedShard, from: IndexedStore): Plan {
   const { state } = from.statistics
-  if (entry.leader === from) {
+  // The decommission waits for a consistency repair, during which the kept replica must lead.
+  const awaitsRepair = state === 'decommissioning' && entry.statistics.isInconsistent === true
+  if (entry.leader === from && !awaitsRepair) {
     const successor = chooseSuccessor(planning, entry)
     if (successor !== undefined) {
       const reason = `store ${from.id} is ${state}, so its leaders are transferred`

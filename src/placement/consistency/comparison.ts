@@ -4,9 +4,16 @@
  */
 import { type Shard, shardById } from '../../../shard-map/index.ts'
 import type { Clock, EventSink } from '../../base/index.ts'
-import type { ClusterConfig, PlacementCommand, PlacementMachine, PlacementResult } from '../../machine/index.ts'
+import {
+  type ClusterConfig,
+  clearFindings,
+  type PlacementCommand,
+  type PlacementMachine,
+  type PlacementResult,
+  recordFinding,
+  type SettingChanges,
+} from '../../machine/index.ts'
 import type { ComparisonDocument, ComparisonReport } from '../../protocol/index.ts'
-import { clearFindings, recordFinding, type SettingChanges } from './findings.ts'
 import { Round, type RoundOptions } from './round.ts'
 
 const COMMIT_ATTEMPTS_MAX = 20
@@ -49,6 +56,10 @@ export class Comparison {
 
   get isRunning(): boolean {
     return this.#state === 'running'
+  }
+
+  get skipped(): ComparisonDocument['skipped'] {
+    return this.#round.skipped
   }
 
   /** Stops the comparison if it is running, and releases its views. */
@@ -104,7 +115,9 @@ export class Comparison {
     const { events } = this.#context
     const { shard, groups, skipped } = this.#round
     if (groups.length > 1) {
-      const outcome = await this.#commit((config) => recordFinding(config, shard, { groups, foundMs: startedMs }))
+      const outcome = await this.#commit((config) =>
+        recordFinding(config, shard, { groups, foundMs: startedMs }, this.options.isRequested),
+      )
       if (outcome === 'changed')
         events.emit({ type: 'inconsistency_found', group: shard.id, data: { stores: groups.join(' | ') } })
       return outcome === 'failed' ? 'incomplete' : 'different'

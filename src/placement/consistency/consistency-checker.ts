@@ -2,13 +2,18 @@
  * Runs the placement driver's scheduled and requested replica comparisons within their concurrency limits, and serves
  * the admin requests about them. See docs/internals/consistency.md.
  */
-import type { Shard, ShardId } from '../../../shard-map/index.ts'
-import type { PlacementMachine } from '../../machine/index.ts'
-import { type ConsistencyDocument, type ErrorValue, errorValue, type OperateResponse } from '../../protocol/index.ts'
-import { timeText } from '../admin/responses.ts'
+import { type Shard, type ShardId, shardById } from '../../../shard-map/index.ts'
+import { inconsistentShards, type PlacementMachine } from '../../machine/index.ts'
+import {
+  type ConsistencyDocument,
+  type ErrorValue,
+  errorValue,
+  inconsistencyDocuments,
+  type OperateResponse,
+} from '../../protocol/index.ts'
 import type { Liveness } from '../liveness.ts'
 import { Comparison, type ComparisonContext, type ComparisonOptions } from './comparison.ts'
-import { inconsistentShards } from './findings.ts'
+import { FirstChecks } from './first-checks.ts'
 import { storesOf } from './round.ts'
 import { Schedule } from './schedule.ts'
 
@@ -27,10 +32,12 @@ export class ConsistencyChecker {
   /** By id, least recently used first. */
   readonly #requested = new Map<string, Comparison>()
   #schedule: Schedule
+  #firstChecks: FirstChecks
   #cached: { readonly mapVersion: number; readonly version: number; readonly shards: ReadonlySet<ShardId> } | undefined
 
   constructor(context: CheckerContext) {
     this.#context = context
+    this.#firstChecks = new FirstChecks(context)
     this.#schedule = new Schedule(context.clock.nowMs())
   }
 
@@ -40,6 +47,7 @@ export class ConsistencyChecker {
     this.#running.clear()
     this.#requested.clear()
     this.#cached = undefined
+    this.#firstChecks = new FirstChecks(this.#context)
     this.#schedule = new Schedule(this.#context.clock.nowMs())
   }
 
@@ -52,6 +60,12 @@ export class ConsistencyChecker {
     return this.#cached.shards
   }
 
+  /** Whether a move or merge must wait for the first comparison of one of the shards, which then gets priority. */
+  defers(machine: PlacementMachine, ids: readonly ShardId[]): boolean {
+    if (this.#context.intervalMs(machine) === 0) return false
+    return this.#firstChecks.request(ids.flatMap((id) => shardById(machine.map, id) ?? []))
+  }
+
   /** Starts the due comparisons whose stores take part in no other. */
   tick(machine: PlacementMachine): void {
     const { clock } = this.#context
@@ -60,6 +74,11 @@ export class ConsistencyChecker {
       this.#cancelScheduled(() => true)
       return
     }
+    const awaited = this.#firstChecks.awaited(machine.map)
+    for (const shard of awaited)
+      if (mostPerStore(shard, [...this.#running]) === 0)
+        this.#start({ shard, replicasMin: shard.replicas.length, isRequested: false, holdsViews: false })
+    if (awaited.length > 0) return
     const schedule = this.#schedule
     const ageMs = (shard: ShardId): number | undefined => this.#ageMs(shard)
     const inputs = {
@@ -67,7 +86,6 @@ export class ConsistencyChecker {
       intervalMs,
       nowMs: clock.nowMs(),
       ageMs,
-      inconsistent: this.inconsistent(machine),
     }
     schedule.offer(inputs, (shard, replicasMin) => {
       if (mostPerStore(shard, [...this.#running]) > 0) return false
@@ -120,12 +138,7 @@ export class ConsistencyChecker {
       intervalSeconds: this.#context.intervalMs(machine) / 1000,
       oldestCheckAgeSeconds: ages.length === 0 ? null : Math.floor(ages.reduce((a, b) => Math.max(a, b)) / 1000),
       uncheckedShards: replicated.length - ages.length,
-      findings: inconsistentShards(map, config).map(({ shard, finding: { groups, foundMs } }) => ({
-        shard: shard.id,
-        groups,
-        replaced: groups.flat().filter((store) => !storesOf(shard).includes(store)),
-        foundAt: timeText(foundMs),
-      })),
+      findings: inconsistencyDocuments(map, config.settings),
     }
   }
 
@@ -133,13 +146,15 @@ export class ConsistencyChecker {
   #ageMs(shard: ShardId): number | undefined {
     const { liveness, clock } = this.#context
     const report = liveness.led.get(shard)
-    return report && Math.abs(clock.wallMs() - (report.comparedMs ?? Number.NEGATIVE_INFINITY))
+    return report && Math.abs(clock.wallMs() - (report.comparedMs || Number.NEGATIVE_INFINITY))
   }
 
   #start(options: ComparisonOptions): Comparison {
     const comparison = new Comparison(this.#context, options)
     this.#running.add(comparison)
-    void comparison.finished.then(() => this.#running.delete(comparison))
+    void comparison.finished.then((isComplete) => {
+      if (this.#running.delete(comparison)) this.#firstChecks.record(options.shard.id, isComplete, comparison.skipped)
+    })
     return comparison
   }
 

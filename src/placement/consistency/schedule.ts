@@ -9,8 +9,6 @@ const START_DELAY_MS = 60_000
 const SCAN_EVERY_MS = 10_000
 const RETRY_MS_MIN = 30_000
 const RETRY_MS_MAX = 15 * 60_000
-/** The interval for a shard with a finding. */
-const RECHECK_MS = 60 * 60_000
 /** The number of queued shards that one call examines. */
 const EXAMINED_MAX = 64
 
@@ -20,7 +18,6 @@ export interface ScheduleInputs {
   readonly nowMs: number
   /** The time since the last complete comparison: infinite if there is none, and undefined without a leader's report. */
   readonly ageMs: (shard: ShardId) => number | undefined
-  readonly inconsistent: ReadonlySet<ShardId>
 }
 
 interface Attempts {
@@ -78,9 +75,8 @@ export class Schedule {
     this.#queue = due.map(({ id }) => id).sort((a, b) => waitedMs(b) - waitedMs(a))
   }
 
-  #isDue({ id, replicas }: Shard, { intervalMs, nowMs, ageMs, inconsistent }: ScheduleInputs): boolean {
-    const dueMs = inconsistent.has(id) ? Math.min(intervalMs, RECHECK_MS) : intervalMs
-    if (replicas.length < 2 || (ageMs(id) ?? 0) < dueMs) return false
+  #isDue({ id, replicas }: Shard, { intervalMs, nowMs, ageMs }: ScheduleInputs): boolean {
+    if (replicas.length < 2 || (ageMs(id) ?? 0) < intervalMs) return false
     const last = this.#attempts.get(id)
     return (
       last === undefined ||

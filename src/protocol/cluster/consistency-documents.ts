@@ -1,4 +1,9 @@
 /** The admin API's documents about replica comparisons. The placement driver builds most, and gateways pass them on. */
+import type { ShardMap } from '../../../shard-map/index.ts'
+import { inconsistentShards } from '../../machine/index.ts'
+
+/** The latest time that a `Date` can hold. */
+const TIME_MS_MAX = 8.64e15
 
 /** Append only. `late` means that the replica did not apply the checkpoint in time, or skipped it by a snapshot. */
 export const NO_HASH_REASONS = ['unreachable', 'upgrade-required', 'busy', 'no-replica', 'late', 'interrupted'] as const
@@ -74,4 +79,14 @@ export interface ConsistencyDocument {
   /** The shards with several replicas and no known complete comparison. */
   readonly uncheckedShards: number
   readonly findings: readonly InconsistencyDocument[]
+}
+
+/** Describes the findings in the cluster settings, in key order. */
+export function inconsistencyDocuments(map: ShardMap, settings: ReadonlyMap<string, unknown>): InconsistencyDocument[] {
+  return inconsistentShards(map, { settings }).map(({ shard, finding: { groups, foundMs } }) => ({
+    shard: shard.id,
+    groups,
+    replaced: groups.flat().filter((id) => !shard.replicas.some(({ store }) => store === id)),
+    foundAt: new Date(Math.min(foundMs, TIME_MS_MAX)).toISOString(),
+  }))
 }

@@ -9,7 +9,7 @@ import { LIMITS, unreachable } from '../../base/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 
 /** Append only: steps and states are encoded as their indexes. */
-const STEPS = ['inspect', 'end-watches', 'start', 'release'] as const
+const STEPS = ['inspect', 'end-watches', 'start', 'release', 'set-floor'] as const
 const STATES = ['running', 'finished', 'failed'] as const
 
 /** Exceeds the revisions that a shard can issue between reading its counter and raising it. */
@@ -18,6 +18,8 @@ export const REBUILD_REVISION_GAP = 2 ** 20
 export type RebuildStep =
   /** Changes nothing, and is the only step that ignores the epoch. */
   | { readonly kind: 'inspect' }
+  /** Makes the replica raise the counter to `revision` before it proposes anything else as leader. */
+  | { readonly kind: 'set-floor'; readonly revision: number }
   /** Makes the replica compact its change history as soon as its counter has been raised to `revision`. */
   | { readonly kind: 'end-watches'; readonly revision: number }
   /** Marks the leader as the kept replica for its term, and makes it send its state to `target`, if there is one. */
@@ -66,6 +68,7 @@ function readStep(fields: FieldReader): RebuildStep {
   switch (kind) {
     case 'inspect':
       return { kind }
+    case 'set-floor':
     case 'end-watches':
       return { kind, revision: fields.count(0, LIMITS.raisedRevisionMax) }
     case 'start':

@@ -1,7 +1,7 @@
 import { PLACEMENT_SHARD } from '../../../shard-map/index.ts'
 import type { MemoryBudget } from '../../base/index.ts'
+import { inconsistentShards } from '../../machine/index.ts'
 import { busiest, type EventBus, type PartReading, type RpcLog, type Sample } from '../../observe/index.ts'
-import { inconsistentShards } from '../../placement/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { Replica } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'

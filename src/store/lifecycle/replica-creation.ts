@@ -153,7 +153,7 @@ export class ReplicaCreation {
       // The map may be stale: the replica was already destroyed, or its keys have another owner.
       if (table.findConflict({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
       bootstrapped.push(shard)
-      records.push(initialRecord(shard, own.id))
+      records.push({ ...initialRecord(shard, own.id), comparedMs: 0 })
     }
     if (records.length === 0) return
     events.emit({ type: 'replicas_creating', data: { mapVersion: map.version } })

@@ -232,7 +232,7 @@ export class ShardChanges {
       merging?.index === prepared.index && isAt(neighbour.shard, source.epoch),
       `group ${group} expects shard ${source.id} to be prepared at index ${prepared.index}, not ${merging?.index}`,
     )
-    if ((neighbour.comparedMs ?? 0) < (replica.comparedMs ?? 0)) replica.comparedMs = neighbour.comparedMs
+    if ((neighbour.comparedMs ?? -1) < (replica.comparedMs ?? -1)) replica.comparedMs = neighbour.comparedMs
     const absorb = replica.machine.absorb?.bind(replica.machine)
     assert(absorb !== undefined, `group ${group}: its machine cannot be merged`)
     this.#options.retention.merge(replica, neighbour)

@@ -106,6 +106,8 @@ export class Replica {
   rebuildIndex: number | undefined
   /** Set shortly before a rebuild. The replica still votes and appends entries. */
   isApplyPaused = false
+  /** Set on the kept replica of a rebuild. As leader, it issues only higher revisions. */
+  revisionFloor = 0
   /** Hard state to persist with the next append. It differs from the stored one only in its commit index. */
   unwrittenState: HardState | undefined
   /** Leader and role as last seen by the loop. */

@@ -30,7 +30,10 @@ export interface ReplicaDescriptor {
   readonly absorbed: readonly Absorbed[]
   /** Set while the shard is watched. A replica started from this record continues to retain changes for a while. */
   readonly watched?: Watched | undefined
-  /** The wall-clock time of the last comparison of all replicas. Releases up to 0.5.0 drop it. */
+  /**
+   * The wall-clock time of the last comparison of all replicas, or 0 in a new cluster. Releases up to 0.5.0 drop it, so
+   * it is absent if one of them has written the shard since.
+   */
   readonly comparedMs?: number | undefined
 }
 

@@ -32,6 +32,10 @@ export class RebuildRequests {
       case 'inspect':
         this.#respond(call, replica)
         return
+      case 'set-floor':
+        replica.revisionFloor = Math.max(replica.revisionFloor, step.revision)
+        this.#respond(call, replica)
+        return
       case 'end-watches':
         replica.changes?.scheduleCompaction(step.revision)
         this.#respond(call, replica)

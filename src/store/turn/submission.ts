@@ -7,7 +7,7 @@ import {
   LIMITS,
   present,
 } from '../../base/index.ts'
-import { withLargerSlice, withTouchRevision } from '../../machine/index.ts'
+import { encodeKvCommand, withLargerSlice, withTouchRevision } from '../../machine/index.ts'
 import type { ContentionManager } from '../contention/contention-manager.ts'
 import { type Call, type LogWrite, respondWithError } from '../replica/call.ts'
 import { deferredForMemory, notLeader, overloaded, staleEpoch, timeUnknown } from '../replica/errors.ts'
@@ -65,7 +65,8 @@ export function proposeWrites(
     commands.push(ordersTouches ? withTouchRevision(command, call.valueReads) : command)
   }
   if (calls.length === 0) return 0
-  const proposed = replica.raft.propose(commands)
+  const raise = pendingRaise(replica)
+  const proposed = replica.raft.propose(raise === undefined ? commands : [raise, ...commands])
   if (!proposed.ok) {
     contention.abandonProposals(replica)
     const rejection =
@@ -76,14 +77,21 @@ export function proposeWrites(
     return 0
   }
   if (proposed.forwarded) assert(false, `group ${replica.group}: a proposal was forwarded`)
-  contention.proposed(replica, proposed.firstIndex + calls.length - 1)
+  const firstIndex = proposed.firstIndex + (raise === undefined ? 0 : 1)
+  contention.proposed(replica, firstIndex + calls.length - 1)
   for (let i = 0; i < calls.length; i++) {
     const call = present(calls[i], 'call')
     call.logWrite = logWrite
     call.observer?.onProposed(call)
-    propose(replica, proposed.firstIndex + i, proposed.term, call, traces)
+    propose(replica, firstIndex + i, proposed.term, call, traces)
   }
   return calls.length
+}
+
+/** Returns the command that must precede each proposal until the counter has reached the replica's floor. */
+export function pendingRaise({ revisionFloor: revision, machine, shard }: Replica): Uint8Array | undefined {
+  if (revision <= (machine.revision ?? 0)) return undefined
+  return encodeKvCommand({ kind: 'raise-revision', rangeEpoch: shard.epoch.range, revision })
 }
 
 /**

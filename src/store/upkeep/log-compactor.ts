@@ -8,14 +8,18 @@
  *
  * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
  * responsive follower needs, unless it lags by several times the limits of rule 1, or they fill this store's disk.
+ *
+ * Only the byte limits apply to a shard whose replicas differ, because a Raft snapshot could overwrite the right copy.
  */
 import { isBelowReserve } from '../../base/index.ts'
+import { inconsistentShards } from '../../machine/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { appliedPosition } from '../replica/state-record.ts'
 import { isTombstone } from '../replica/tombstone.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
+import type { SettingsCache } from './settings-cache.ts'
 
 /** A log above this size is compacted regardless of its entry count. */
 const LOG_BYTES_ENOUGH = 32 * 1024 * 1024
@@ -37,7 +41,10 @@ const URGENT_PASS_MS = 1_000
 const TAIL_ENTRIES = 16
 const TAIL_BYTES_MAX = 64 * 1024
 
-type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state'> }
+type Host = StoreContext & {
+  readonly disk: Pick<DiskMonitor, 'state'>
+  readonly settings: Pick<SettingsCache, 'config'>
+}
 
 export class LogCompactor {
   readonly #store: Host
@@ -76,13 +83,16 @@ export class LogCompactor {
 
   /** Must be called after each flush. */
   applyRules(nowMs: number): void {
-    const { replicas, options, disk } = this.#store
+    const { replicas, options, disk, map, settings } = this.#store
+    const inconsistent = new Set(inconsistentShards(map.map, settings.config).map(({ shard }) => shard.id))
     const { isUrgent } = this
     this.#lastPassMs = nowMs
     for (const replica of replicas.values()) {
       this.#recordFlushed(replica)
-      this.#limit(replica)
-      if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica)
+      // A restarted store learns the findings together with the map.
+      const isRetained = inconsistent.has(replica.group) || map.map.shards.length === 0
+      if (!isRetained || replica.log.log.bytes > LOG_BYTES_ENOUGH) this.#limit(replica)
+      if ((this.#isIdle(replica, nowMs) && !isRetained) || isUrgent) this.#trim(replica)
     }
     const { bytes } = options.logLimits
     this.#shortenLargest(bytes * RETAINED_SHARE, (replica) => this.#trim(replica))

@@ -9,6 +9,7 @@ import { isFullScanRound } from '../turn/recently-active.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
 import { LogCompactor } from './log-compactor.ts'
+import type { SettingsCache } from './settings-cache.ts'
 
 const SIZED_PER_ROUND_MAX = 64
 /** A shard that has received this many bytes since its last estimate may need a split. */
@@ -34,7 +35,10 @@ const LOG_COLLECTION_MS_MAX = 60_000
 const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS_MAX / 1000} s; run the command again`
 const STOPPING = 'the store is stopping'
 
-type Host = StoreContext & { readonly disk: Pick<DiskMonitor, 'state' | 'dataFigures'> }
+type Host = StoreContext & {
+  readonly disk: Pick<DiskMonitor, 'state' | 'dataFigures'>
+  readonly settings: Pick<SettingsCache, 'config'>
+}
 
 export class Maintenance {
   readonly #store: Host

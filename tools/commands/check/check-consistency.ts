@@ -15,7 +15,8 @@ import { type Finding, finding } from './check-finding.ts'
 import { Comparisons, gapIn, requestJson } from './comparisons.ts'
 import { compareByScan } from './consistency-scan.ts'
 import { DifferenceFile } from './difference-file.ts'
-import { DifferenceSummary, keyIn } from './difference-summary.ts'
+import { DifferenceSummary } from './difference-summary.ts'
+import { EarlierFindings } from './earlier-findings.ts'
 import { type RepairOptions, ShardRepair } from './shard-repair.ts'
 
 export interface ConsistencyOptions {
@@ -67,6 +68,7 @@ class ConsistencyCheck {
   readonly #hasPrefix: boolean
   readonly #repair: RepairOptions | undefined
   readonly #comparisons: Comparisons
+  readonly #earlier: EarlierFindings
   readonly #progress: ProgressLine
   readonly #stores = new Set<string>()
   readonly #differences: string[] = []
@@ -82,6 +84,7 @@ class ConsistencyCheck {
     this.#repair = repair
     this.#comparisons = new Comparisons(session)
     this.#progress = new ProgressLine(session.context, 'compared')
+    this.#earlier = new EarlierFindings(session, repair?.keep)
   }
 
   async run(): Promise<ConsistencyResult> {
@@ -99,6 +102,10 @@ class ConsistencyCheck {
       await this.#progress.show({ keys: this.#keys, bytes: this.#bytes, fraction: undefined })
     }
     await this.#progress.clear()
+    for (const earlier of this.#earlier.report()) {
+      this.#findings.push(earlier)
+      if (!earlier.ok) this.#differences.push(`${earlier.what} was not repaired`)
+    }
     const success = `${this.#stores.size} stores hold the same ${this.#keys} keys, values and revisions`
     return {
       findings: [finding('data', [...this.#differences, ...this.#gaps], success), ...this.#findings],
@@ -133,12 +140,18 @@ class ConsistencyCheck {
   }
 
   async #compare(shard: number): Promise<ComparisonDocument> {
+    const earlier = await this.#earlier.read(shard)
     const first = await this.#comparisons.run(shard, async (comparison) => {
       if (comparison.state === 'different' && this.#repair === undefined) await this.#describe(comparison)
       return comparison
     })
+    if (earlier !== undefined) {
+      await this.#progress.clear()
+      if (!(await this.#earlier.reconcile(earlier, first))) return first
+    }
     if (first.state !== 'different' || this.#repair === undefined) return first
     await this.#progress.clear()
+    await this.#earlier.confirm(shard)
     const repaired = await new ShardRepair(this.#session, this.#comparisons, this.#repair, shard).run(first)
     this.#findings.push(repaired.finding)
     if (!repaired.finding.ok) this.#differences.push(`shard ${shard} was not repaired`)
@@ -158,9 +171,8 @@ class ConsistencyCheck {
   async #describe(comparison: ComparisonDocument): Promise<void> {
     const { shard, replicas } = comparison
     const summary = new DifferenceSummary()
-    for await (const page of this.#comparisons.differences(comparison))
-      for (const difference of page)
-        if (!this.#hasPrefix || contains(this.#span, keyIn(difference))) summary.add(difference)
+    for await (const page of this.#comparisons.differences(comparison, this.#hasPrefix ? this.#span : undefined))
+      for (const difference of page) summary.add(difference)
     const { records, text: detail } = summary
     if (records === 0 && this.#hasPrefix) return
     const groups = [...new Set(replicas.map(({ hash }) => hash))]

@@ -1,6 +1,6 @@
 /** The client of the admin API's replica comparisons, for one run of `flotilla check consistency`. */
-import type { ComparisonDocument, DifferencesDocument } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, parseResponse, type Session } from '../../cli/index.ts'
+import type { ComparisonDocument, DifferencesDocument, KeySpan } from '../../../src/protocol/index.ts'
+import { CliError, EXIT, parseResponse, percentEncode, type Session } from '../../cli/index.ts'
 import { pause, withRetries } from '../../cli/retry.ts'
 
 export type Difference = DifferencesDocument['differences'][number]
@@ -54,13 +54,17 @@ export class Comparisons {
     }
   }
 
-  /** Yields pages of the differing records. */
-  async *differences(comparison: ComparisonDocument): AsyncGenerator<readonly Difference[]> {
-    for (let query = ''; ; ) {
+  /** Yields pages of the differing records, of the whole shard by default. */
+  async *differences(comparison: ComparisonDocument, span?: KeySpan): AsyncGenerator<readonly Difference[]> {
+    const bounds = Object.entries({ start: span?.start, end: span?.end }).flatMap(([name, key]) =>
+      key ? [`${name}=${percentEncode(Buffer.from(key, 'latin1'))}`] : [],
+    )
+    for (let parameters = bounds; ; ) {
+      const query = parameters.length === 0 ? '' : `?${parameters.join('&')}`
       const page = await requestJson<DifferencesDocument>(this.#session, `${pathOf(comparison)}/differences${query}`)
       yield page.differences
       if (page.next === null) return
-      query = `?cursor=${encodeURIComponent(page.next)}`
+      parameters = [...bounds, `cursor=${encodeURIComponent(page.next)}`]
     }
   }
 

@@ -34,7 +34,7 @@ export class DifferenceSummary {
   }
 }
 
-export function keyIn({ key }: Difference): Key {
+function keyIn({ key }: Difference): Key {
   return boundBytes(key).toString('latin1')
 }
 

@@ -69,7 +69,7 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
   {
     id: 'clear the finding of all children of a split',
     area: 'findings',
-    file: 'src/placement/consistency/findings.ts',
+    file: 'src/machine/placement/findings.ts',
     before: '[...remaining, ...added]',
     after: 'added',
     breaks: 'each child keeps the finding until it is compared',
@@ -77,7 +77,7 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
   {
     id: 'clear a finding with an older comparison',
     area: 'findings',
-    file: 'src/placement/consistency/findings.ts',
+    file: 'src/machine/placement/findings.ts',
     before: ' && finding.version <= sinceVersion',
     after: '',
     breaks: 'only a later comparison clears a finding',
@@ -85,9 +85,9 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
   {
     id: 'clear a finding after a replica was replaced',
     area: 'findings',
-    file: 'src/placement/consistency/findings.ts',
-    before: 'isRequested || membership === shard.epoch.membership',
-    after: 'true',
+    file: 'src/machine/placement/findings.ts',
+    before: 'if (!isRequested) return []',
+    after: '',
     breaks: 'the loss of a differing copy stays visible',
   },
   {
@@ -113,5 +113,37 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
     before: 'this.#cancelUnsafeOperators(machine)',
     after: '',
     breaks: 'a running move does not discard the only right copy',
+  },
+  {
+    id: 'regroup a finding in the background',
+    area: 'findings',
+    file: 'src/machine/placement/findings.ts',
+    before: 'isRequested && groups',
+    after: 'groups',
+    breaks: 'the loss of one of several differing copies stays visible',
+  },
+  {
+    id: 'trim the log of a shard whose replicas differ',
+    area: 'findings',
+    file: 'src/store/upkeep/log-compactor.ts',
+    before: 'inconsistent.has(replica.group)',
+    after: 'false',
+    breaks: 'a short absence does not overwrite the only right copy',
+  },
+  {
+    id: 'move an upgraded shard before its first comparison',
+    area: 'findings',
+    file: 'src/placement/consistency/first-checks.ts',
+    before: 'needed.length > 0',
+    after: 'false',
+    breaks: 'no scheduler discards a copy that was never compared',
+  },
+  {
+    id: 'move the leader off a kept store',
+    area: 'findings',
+    file: 'shard-map/plan/schedulers/drain.ts',
+    before: ' && !awaitsRepair',
+    after: '',
+    breaks: 'a store that is being decommissioned can be kept',
   },
 ]

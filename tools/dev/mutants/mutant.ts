@@ -74,7 +74,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/placement',
   ],
   comparisons: ['test/consistency/comparison.test.ts'],
-  findings: ['test/consistency/findings.test.ts'],
+  findings: ['test/consistency/findings.test.ts', 'test/consistency/first-checks.test.ts'],
   growth: ['test/shard-map/plan-growth.test.ts'],
   load: [
     'test/shard-map/plan-load.test.ts',

@@ -70,8 +70,8 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
     id: 'lead a rebuild with a low counter',
     area: 'rebuild',
     file: 'src/router/rebuild.ts',
-    before: 'floorAbove(replicas), remaining()',
-    after: '1, remaining()',
+    before: "'set-floor', revision: floor",
+    after: "'set-floor', revision: 0",
     breaks: 'the kept replica issues no revision that another replica has issued',
   },
   {
@@ -105,5 +105,21 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
     before: 'order.epoch !== undefined',
     after: 'false',
     breaks: 'a repair saves every acknowledged write that it discards',
+  },
+  {
+    id: 'split below the revision floor',
+    area: 'rebuild',
+    file: 'src/store/requests/shard-requests.ts',
+    before: 'pendingRaise(replica)',
+    after: 'undefined',
+    breaks: 'the children of the kept replica issue no revision again',
+  },
+  {
+    id: 'keep a copy that was overwritten',
+    area: 'rebuild',
+    file: 'tools/commands/check/earlier-findings.ts',
+    before: ".state !== 'idle'",
+    after: '.state !== undefined',
+    breaks: 'a repair fails if the chosen copy is gone',
   },
 ]

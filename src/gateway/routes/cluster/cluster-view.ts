@@ -8,6 +8,7 @@ import {
   type Condition,
   type ConsistencyDocument,
   FlotillaError,
+  inconsistencyDocuments,
   type PlacementStatus,
   type ShardDescription,
 } from '../../../protocol/index.ts'
@@ -79,7 +80,7 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
     view.placement === undefined
       ? undefined
       : unlessUnreachable(exchange.services.router.admin.operate({ what: 'list-operators' }, partOptions(exchange))),
-    view.placement === undefined ? undefined : unlessUnreachable(viewConsistency(exchange)),
+    view.placement === undefined ? undefined : unlessUnreachable(viewConsistency(exchange, view.map, options)),
     // The status must be available even if the shard with these keys is damaged.
     fetchBackups(exchange.services.router, view.map, partOptions(exchange, DEGRADED_TIMEOUT_MS)).catch(() => undefined),
   ])
@@ -109,14 +110,21 @@ export async function viewStatus(exchange: Inquiry, options: GatewayOptions): Pr
   return statusShape(options.version, state, stores, shards, view.placement, running)
 }
 
-/** The result is empty if the placement driver runs an older release. */
-async function viewConsistency(exchange: Inquiry): Promise<{ readonly consistency?: ConsistencyDocument }> {
+/** A placement driver of an older release compares nothing, but still distributes the findings as settings. */
+async function viewConsistency(
+  exchange: Inquiry,
+  map: ShardMap,
+  { settings }: GatewayOptions,
+): Promise<{ readonly consistency?: ConsistencyDocument }> {
   try {
     const document = await exchange.services.router.admin.operate({ what: 'show-consistency' }, partOptions(exchange))
     return { consistency: document as ConsistencyDocument }
   } catch (error) {
-    if (error instanceof FlotillaError && error.reason === 'upgrade-required') return {}
-    throw error
+    if (!(error instanceof FlotillaError) || error.reason !== 'upgrade-required') throw error
+    const findings = settings === undefined ? [] : inconsistencyDocuments(map, settings.cache)
+    if (findings.length === 0) return {}
+    const uncheckedShards = map.shards.filter(({ replicas }) => replicas.length > 1).length
+    return { consistency: { intervalSeconds: 0, oldestCheckAgeSeconds: null, uncheckedShards, findings } }
   }
 }
 

@@ -114,7 +114,12 @@ export function comparisonRoutes(): RouteDefinition[] {
       handler: listDifferences,
       operationId: 'listDifferences',
       summary: 'List the records that differ in a comparison that was started with `hold`',
-      parameters: [idParameter, { in: 'query', name: 'cursor', description: '`next` from the previous page' }],
+      parameters: [
+        idParameter,
+        { in: 'query', name: 'start', description: 'The first key' },
+        { in: 'query', name: 'end', description: 'The end of the key range, exclusive' },
+        { in: 'query', name: 'cursor', description: '`next` from the previous page' },
+      ],
       responses: [json(differences, 'A page, which can be empty although more follow'), lost],
     }),
     operating({
@@ -156,6 +161,8 @@ async function showComparison(exchange: Exchange): Promise<void> {
 async function listDifferences(exchange: Exchange): Promise<void> {
   const hasTime = timeLimit(exchange)
   const { id, state, checkpoint, replicas } = await fetchReport(exchange)
+  const range = { start: exchange.query.bound('start') ?? '', end: exchange.query.bound('end') }
+  if (range.end !== undefined && range.end <= range.start) throw invalidArgument('end must be greater than start')
   const cursor = exchange.query.text('cursor')
   const from = cursor === undefined ? '' : rowOf(decodeCursor(id, cursor))
   if (state === 'running' || state === 'incomplete')
@@ -172,9 +179,9 @@ async function listDifferences(exchange: Exchange): Promise<void> {
       'Start another comparison with "hold": true.',
     )
   }
-  let page = await differencesInPage(stores, from, readPage)
+  let page = await differencesInPage(stores, from, readPage, range)
   while (page.differences.length === 0 && page.next !== undefined && hasTime())
-    page = await differencesInPage(stores, page.next, readPage)
+    page = await differencesInPage(stores, page.next, readPage, range)
   const next = page.next === undefined ? null : encodeCursor(id, positionOf(page.next))
   exchange.sendJson(200, { differences: page.differences, next } satisfies DifferencesDocument)
 }

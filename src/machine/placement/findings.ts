@@ -3,26 +3,26 @@
  * Each is a cluster setting, which every release replicates unchanged. Their ranges are disjoint.
  *
  *   name   inconsistent.ID
- *   value  [start, end or null, [[store, ...], ...], wall-clock time, settings version, membership epoch]
+ *   value  [start, end or null, [[store, ...], ...], wall-clock time, settings version]
  */
 import type { Shard, ShardMap, StoreId } from '../../../shard-map/index.ts'
 import { FINDING_SETTING_PREFIX, isCount, type KeyRange } from '../../base/index.ts'
-import type { ClusterConfig, JsonValue } from '../../machine/index.ts'
+import type { ClusterConfig, JsonValue } from './types.ts'
 
-export interface Finding extends KeyRange {
+interface Finding extends KeyRange {
   /** The stores, grouped by equal hash. */
   readonly groups: readonly (readonly StoreId[])[]
   readonly foundMs: number
   /** The version of the settings that first contained it. */
   readonly version: number
-  readonly membership: number
 }
 
 type StoredFinding = Finding & { readonly name: string }
+type Settings = { readonly settings: ReadonlyMap<string, unknown> }
 export type SettingChanges = readonly (readonly [string, JsonValue])[]
 
 /** Returns the shards that have a finding, in key order. */
-export function inconsistentShards(map: ShardMap, config: ClusterConfig): { shard: Shard; finding: Finding }[] {
+export function inconsistentShards(map: ShardMap, config: Settings): { shard: Shard; finding: Finding }[] {
   const findings = findingsIn(config).sort((a, b) => (a.start < b.start ? -1 : 1))
   const found: { shard: Shard; finding: Finding }[] = []
   let position = 0
@@ -35,26 +35,26 @@ export function inconsistentShards(map: ShardMap, config: ClusterConfig): { shar
   return found
 }
 
-/** Returns the changes that record a difference. One that omits a replica does not replace an earlier finding. */
+/** Returns the changes that record a difference. Only a requested, complete comparison replaces a finding. */
 export function recordFinding(
   config: ClusterConfig,
   shard: Shard,
   { groups, foundMs }: Pick<Finding, 'groups' | 'foundMs'>,
+  isRequested: boolean,
 ): SettingChanges {
   const earlier = findingsIn(config).filter((finding) => overlaps(finding, shard))
   const covering = earlier.find((finding) => subtract(shard, finding).length === 0)
-  const isPartial = groups.flat().length < shard.replicas.length
-  if (covering !== undefined && (isPartial || JSON.stringify(covering.groups) === JSON.stringify(groups))) return []
-  const { start, end, epoch } = shard
-  const membership = covering?.membership ?? epoch.membership
-  return replace(config, earlier, shard, [{ start, end, groups, foundMs, version: config.version + 1, membership }])
+  const mayReplace = isRequested && groups.flat().length === shard.replicas.length
+  if (covering !== undefined && (!mayReplace || JSON.stringify(covering.groups) === JSON.stringify(groups))) return []
+  const { start, end } = shard
+  return replace(config, earlier, shard, [{ start, end, groups, foundMs, version: config.version + 1 }])
 }
 
 /**
  * Returns the changes that clear a shard whose replicas are all equal, in a comparison that began at `sinceVersion`.
  *
- * After a membership change, they may be equal because the only right copy was replaced. An administrator must learn of
- * that, so only a requested comparison clears such a finding.
+ * They may be equal because the only right copy was replaced or overwritten. An administrator must learn of that, so
+ * only a requested comparison clears a finding.
  */
 export function clearFindings(
   config: ClusterConfig,
@@ -62,9 +62,8 @@ export function clearFindings(
   sinceVersion: number,
   isRequested: boolean,
 ): SettingChanges {
-  const cleared = findingsIn(config)
-    .filter((finding) => overlaps(finding, shard) && finding.version <= sinceVersion)
-    .filter(({ membership }) => isRequested || membership === shard.epoch.membership)
+  if (!isRequested) return []
+  const cleared = findingsIn(config).filter((finding) => overlaps(finding, shard) && finding.version <= sinceVersion)
   return replace(config, cleared, shard, [])
 }
 
@@ -77,23 +76,23 @@ function replace(
 ): SettingChanges {
   const remaining = earlier.flatMap((finding) => subtract(finding, range).map((rest) => ({ ...finding, ...rest })))
   const written = [...remaining, ...added].map(
-    ({ start, end = null, groups, foundMs, version, membership }, position): [string, JsonValue] => [
+    ({ start, end = null, groups, foundMs, version }, position): [string, JsonValue] => [
       `${FINDING_SETTING_PREFIX}${config.version + 1}-${position}`,
-      [start, end, groups, foundMs, version, membership],
+      [start, end, groups, foundMs, version],
     ],
   )
   return [...earlier.map(({ name }) => [name, null] as const), ...written]
 }
 
 /** Ignores invalid values. */
-function findingsIn({ settings }: ClusterConfig): StoredFinding[] {
+function findingsIn({ settings }: Settings): StoredFinding[] {
   const findings: StoredFinding[] = []
   for (const [name, value] of settings) {
     if (!name.startsWith(FINDING_SETTING_PREFIX) || !Array.isArray(value)) continue
-    const [start, end, groups, foundMs, version, membership] = value as unknown[]
+    const [start, end, groups, foundMs, version] = value as unknown[]
     if (typeof start !== 'string' || (typeof end !== 'string' && end !== null) || !isGroups(groups)) continue
-    if (isCount(foundMs) && isCount(version) && isCount(membership))
-      findings.push({ name, start, end: end ?? undefined, groups, foundMs, version, membership })
+    if (isCount(foundMs) && isCount(version))
+      findings.push({ name, start, end: end ?? undefined, groups, foundMs, version })
   }
   return findings
 }

@@ -1,0 +1,83 @@
+/** After an upgrade, a shard is compared before a scheduler discards one of its replicas. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
+import { errorValue } from '../../src/protocol/index.ts'
+import { ask, votersOf } from '../placement/admin.ts'
+import { TestCluster } from '../store/cluster.ts'
+import { inconsistent, plant, SHARD, setIntervalMs } from './support.ts'
+
+const FOUNDERS = ['s1', 's2', 's3']
+const MOVED = ['s1', 's2', 's4']
+/** Shorter than the delay of the first scheduled comparison. */
+const SETTLE_MS = 25_000
+
+type Step = (cluster: TestCluster) => unknown
+
+function withCluster(isUpgraded: boolean, body: Step): Promise<void> {
+  const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs: 4_000, mergeBytes: 0, mergeAfterSplitMs: 1_000 }
+  return TestCluster.with(
+    { stores: 4, placement: { defaults, schedulers: ['drain', 'repair', 'merge'] } },
+    async (cluster) => {
+      await cluster.agree(SHARD)
+      for (const id of isUpgraded ? FOUNDERS : []) (cluster.replica(id, SHARD) ?? assert.fail()).comparedMs = undefined
+      // A new leader reports the shard again.
+      for (const id of ['s2', 's1']) await cluster.router.admin.transferLeader(SHARD, id)
+      await sleep(2_000)
+      await body(cluster)
+    },
+  )
+}
+
+const decommission: Step = (cluster) => ask(cluster, { what: 'decommission', store: 's3', dryRun: false })
+
+const CHANGES: Record<string, Step> = {
+  'a decommission': decommission,
+  'a lower replication factor': (cluster) => ask(cluster, { what: 'configure', settings: [['placement.replicas', 1]] }),
+  'a merge': async (cluster) => {
+    await cluster.split(SHARD, 'm')
+    await ask(cluster, { what: 'configure', settings: [['placement.merge.bytes', 1 << 20]] })
+  },
+}
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  test(`a difference is found before ${name}`, () =>
+    withCluster(true, async (cluster) => {
+      await plant(cluster, 's3', 'key')
+      await change(cluster)
+      await sleep(SETTLE_MS)
+      assert.deepEqual([await votersOf(cluster, SHARD), await inconsistent(cluster)], [FOUNDERS, [SHARD]])
+      assert.deepEqual(cluster.replica('s3', SHARD)?.absorbed, [])
+    }))
+}
+
+function rejectComparisons(cluster: TestCluster): void {
+  const older = cluster.store('s2')
+  const submit = older.submit.bind(older)
+  const error = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
+  older.submit = (call) => (call.request.kind === 'compare' ? call.respond({ kind: 'error', error }) : submit(call))
+}
+
+const MOVES: readonly { name: string; isUpgraded: boolean; hashes: number; prepare?: Step }[] = [
+  { name: 'after one comparison if its replicas are equal', isUpgraded: true, hashes: 1 },
+  { name: 'unchecked in a new cluster', isUpgraded: false, hashes: 0 },
+  {
+    name: 'unchecked if the interval is 0',
+    isUpgraded: true,
+    hashes: 0,
+    prepare: (cluster) => setIntervalMs(cluster, 0),
+  },
+  { name: 'unchecked if a store runs an older release', isUpgraded: true, hashes: 0, prepare: rejectComparisons },
+  { name: 'unchecked off a dead store', isUpgraded: true, hashes: 0, prepare: (cluster) => cluster.stop('s3') },
+]
+
+for (const { name, isUpgraded, hashes, prepare } of MOVES) {
+  test(`a shard moves ${name}`, () =>
+    withCluster(isUpgraded, async (cluster) => {
+      await prepare?.(cluster)
+      await decommission(cluster)
+      await sleep(SETTLE_MS)
+      assert.deepEqual([await votersOf(cluster, SHARD), cluster.store('s1').hasher.completed], [MOVED, hashes])
+    }))
+}
