@@ -28,12 +28,15 @@ export interface SizedRange extends EngineRange {
 
 export class CompactionBudget {
   readonly #disk: () => DiskStats | undefined
+  readonly #hasUndoLog: () => boolean
   #extents: readonly SizedRange[] | undefined
   #overlap: Overlap = () => 0
   /** The part of the overlap that applies to every range. */
   #overlapBytes = 0
 
-  constructor(disk: () => DiskStats | undefined) {
+  /** `hasUndoLog` returns whether a snapshot is open for which compactions do not wait. */
+  constructor(disk: () => DiskStats | undefined, hasUndoLog = () => false) {
+    this.#hasUndoLog = hasUndoLog
     this.#disk = disk
   }
 
@@ -81,6 +84,8 @@ export class CompactionBudget {
     const writersBytes = isBelowReserve(disk.state)
       ? 0
       : Math.min(WRITERS_SHARE * disk.reserveBytes, WRITERS_DISK_SHARE_MAX * disk.capacityBytes)
-    return Math.max(0, this.outputBytes(range, isPinned) + writersBytes - disk.availableBytes)
+    // Using the second half of the reserve would end the snapshot, which may be a backup's.
+    const snapshotBytes = this.#hasUndoLog() ? disk.reserveBytes / 2 : 0
+    return Math.max(0, this.outputBytes(range, isPinned) + writersBytes + snapshotBytes - disk.availableBytes)
   }
 }

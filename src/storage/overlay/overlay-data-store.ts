@@ -107,7 +107,10 @@ export class OverlayDataStore implements DataStore {
     this.#overlay = new Overlay((row) => this.#lacks(row), parts.runKeysMin)
     this.#metadataFilter = new MetadataFilter(parts.kv, METADATA_RANGE)
     this.#expiryIndex = new ExpiryIndex(parts.kv, (error) => this.#fail(error, 'update the expiry index'))
-    const budget = new CompactionBudget(() => this.#reclaimer.disk)
+    const budget = new CompactionBudget(
+      () => this.#reclaimer.disk,
+      () => parts.level?.undoLog.hasSnapshots === true,
+    )
     this.#compactor = new RangeCompactor(parts.kv, parts.clock, (error) => this.#fail(error, 'compact a range'), budget)
     this.#tombstones = new TombstoneDetector({
       ...parts,

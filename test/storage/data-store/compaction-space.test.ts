@@ -134,3 +134,15 @@ test('a compaction needs room for the live data in and around its range, whateve
   assert.equal(budget.missingBytes(removed), 0)
   assert.equal(budget.missingBytes(live), 7 * MiB, 'a quarter of the reserve is left for concurrent writes')
 })
+
+test('a compaction beside a snapshot leaves the half of the reserve whose use would end a backup', () => {
+  const missingBytes = [false, true].map((hasUndoLog) => {
+    const budget = new CompactionBudget(
+      () => diskWith(30),
+      () => hasUndoLog,
+    )
+    budget.update([{ ...DATA_RANGE, bytes: 20 * MiB, garbageBytes: 0 }], () => 0)
+    return budget.missingBytes(DATA_RANGE)
+  })
+  assert.deepEqual(missingBytes, [0, 12 * MiB])
+})
