@@ -247,6 +247,8 @@ export interface DataStore {
    * failure is also reported to `onFatal`, once, and is never retried.
    */
   flush(): Promise<void>
+  /** The total size of the old values that were saved for views. It shows that a long flush is making progress. */
+  readonly undoBytes: number
   /** An estimate of the bytes and keys in a range, from the engine's own statistics plus the overlay. */
   approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }>
   /** The size of a range in the engine's files: compressed, with garbage, and without writes that are still in memory. */

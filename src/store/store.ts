@@ -194,6 +194,7 @@ export class Store implements RequestContext {
       {
         ...this.options,
         writeStartedMs: (disk) => (disk === 'log' ? this.loop.syncStartedMs : this.#maintenance.flushStartedMs),
+        flushProgress: () => this.options.data.undoBytes,
         onChecked: (suspect) => this.#stallGuard.update(suspect),
       },
       () => this.reserve.onMeasured(),

@@ -124,3 +124,21 @@ test('a hung probe is a stall, and a write that spans a process pause is not', (
   clock.advance(6_000)
   assert.deepEqual([idle.stall?.disk, paused.stall?.disk], ['log', 'log'])
 })
+
+test('a long flush is a stall only once it stops making progress', () => {
+  const clock = new VirtualClock()
+  const startedMs = clock.nowMs()
+  const detector = new StallDetector({
+    clock,
+    events: silentEvents,
+    onChecked: () => {},
+    writeStartedMs: (disk) => (disk === 'engine' ? startedMs : undefined),
+    flushProgress: () => Math.min(60_000, clock.nowMs() - startedMs),
+  })
+  detector.start()
+  const disks = [60_000, 20_000].map((ms) => {
+    clock.advance(ms)
+    return detector.stall?.disk
+  })
+  assert.deepEqual(disks, [undefined, 'engine'])
+})

@@ -14,6 +14,18 @@ export class ScanPosition {
     return this.#remaining
   }
 
+  /** If the scan has entered one of the ranges, moves past it and returns the part that was skipped. */
+  skip(ranges: readonly EngineRange[]): EngineRange | undefined {
+    const { start, end } = this.#remaining
+    for (const range of ranges) {
+      const part = { start: range.start > start ? range.start : start, end: range.end < end ? range.end : end }
+      if (part.start >= part.end || (this.#reverse ? part.end !== end : part.start !== start)) continue
+      this.#remaining = this.#reverse ? { start, end: part.start } : { start: part.end, end }
+      return part
+    }
+    return undefined
+  }
+
   /** Returns the range that the page covers. An empty page covers the remainder. */
   advance(page: readonly EngineEntry[]): EngineRange {
     const { start, end } = this.#remaining

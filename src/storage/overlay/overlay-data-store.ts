@@ -382,6 +382,10 @@ export class OverlayDataStore implements DataStore {
     this.#flushing = undefined
   }
 
+  get undoBytes(): number {
+    return this.#parts.level?.undoLog.savedBytes ?? 0
+  }
+
   approximateSize(range: KeyRange): Promise<{ bytes: number; keys: number }> {
     return estimateSize(this.#kv, this.#overlay, range)
   }

@@ -24,6 +24,8 @@ export interface StallDetectorOptions {
   readonly probeDisk?: ((disk: DiskRole) => Promise<void>) | undefined
   /** When the running log write or flush started, if there is one. */
   readonly writeStartedMs: (disk: DiskRole) => number | undefined
+  /** Changes while a long flush makes progress. */
+  readonly flushProgress?: () => number
   /** Called after each check with the disk that appears to hang, if any. The log takes precedence. */
   readonly onChecked: (suspect: DiskRole | undefined) => void
 }
@@ -40,6 +42,7 @@ export class StallDetector {
   #flush: PendingWrite | undefined
   #probe: PendingWrite | undefined
   #probes = 0
+  #flushProgress: number | undefined
   #stall: DiskStall | undefined
   #timer: Timer | undefined
 
@@ -67,6 +70,9 @@ export class StallDetector {
 
   #check(): void {
     this.#logWrite = this.#observe('log', this.#logWrite, 0)
+    const progress = this.#options.flushProgress?.()
+    if (progress !== this.#flushProgress) this.#flush = undefined
+    this.#flushProgress = progress
     this.#flush = this.#observe('engine', this.#flush, FLUSH_GRACE_CHECKS)
     if (this.#probe === undefined) this.#startProbe()
     else this.#probe.checks++

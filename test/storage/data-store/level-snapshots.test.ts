@@ -7,6 +7,7 @@ import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import fc from 'fast-check'
 import { LevelKvStore } from '../../../src/storage/engines/level/index.ts'
+import { UndoFile } from '../../../src/storage/engines/level/undo/undo-file.ts'
 import { RemoteCoordinator } from '../../../src/storage/engines/level/worker-link.ts'
 import { WriteGate } from '../../../src/storage/engines/level/write-gate.ts'
 import type { EngineRange, EngineSnapshot, KvStore } from '../../../src/storage/kv-store.ts'
@@ -117,6 +118,70 @@ test('a scan passes many pages of deleted and added keys in both directions', as
   for (const reverse of [false, true]) assert.deepEqual(await scan(snapshot, ALL, reverse), before)
 })
 
+test('scans match after runs of keys were added and deleted between several snapshots', async (t) => {
+  const { kv } = await open(t)
+  const run = fc.record({ from: fc.nat(300), count: fc.nat(120), isDeleted: fc.boolean(), reverse: fc.boolean() })
+  const model = new Map(records(420, undefined))
+  const property = fc.asyncProperty(fc.array(run, { minLength: 6, maxLength: 6 }), async (runs) => {
+    const views = new Map<EngineSnapshot, Change[]>()
+    for (const { from, count, isDeleted, reverse } of runs) {
+      views.set(
+        kv.snapshot([ALL]),
+        [...model].filter(([, value]) => value !== undefined),
+      )
+      const changes = records(from + count, isDeleted ? undefined : String(from)).slice(from)
+      await write(kv, changes)
+      for (const [key, value] of changes) model.set(key, value)
+      for (const [snapshot, expected] of views) assert.deepEqual(await scan(snapshot, ALL, reverse, 9), expected)
+    }
+    for (const snapshot of views.keys()) await snapshot.close()
+  })
+  await fc.assert(property, { numRuns: scaled(8), endOnFailure: true })
+})
+
+for (const reverse of [false, true]) {
+  test(`a scan ${reverse ? 'backwards' : 'forwards'} skips appended keys, and passes deleted ones once`, async (t) => {
+    const { kv } = await open(t)
+    const before: Change[] = [
+      ['0', ''],
+      ['2', ''],
+      ['3', ''],
+    ]
+    await write(kv, before)
+    const early = kv.snapshot([ALL])
+    await write(kv, [['2', undefined]])
+    for (let from = 0; from < 3_000; from += 500) await write(kv, records(from + 500, 'new').slice(from))
+    const pages = t.mock.method(UndoFile.prototype, 'scan')
+    assert.deepEqual(await scan(early, ALL, reverse, 10), before)
+    assert.ok(pages.mock.callCount() <= 4)
+
+    const late = kv.snapshot([ALL])
+    await write(kv, records(3_000, undefined))
+    const iterators = t.mock.method(ClassicLevel.prototype, 'iterator')
+    for (const range of [
+      { start: '1', end: '2' },
+      { start: '10000', end: '13000' },
+    ])
+      assert.deepEqual(await scan(late, range, reverse), records(3_000, 'new'))
+    assert.equal(
+      iterators.mock.calls.filter((call) => (call.this as ClassicLevel).location.endsWith('level')).length,
+      1,
+    )
+  })
+}
+
+test('large values that follow small ones are saved in bounded pieces', async (t) => {
+  const { kv } = await open(t)
+  const values = [...records(80, ''), ...records(140, 'x'.repeat(MiB / 8)).slice(80)]
+  await write(kv, [...values, ...records(140, '', '+'), ...records(140, '', '-')])
+  const snapshot = kv.snapshot([ALL])
+  const [gets, appends] = [t.mock.method(kv, 'getMany'), t.mock.method(UndoFile.prototype, 'append')]
+  await write(kv, records(140, undefined))
+  assert.equal(Math.max(...gets.mock.calls.map(({ arguments: [keys] }) => keys.length)), 32)
+  assert.equal(appends.mock.callCount(), 8)
+  assert.equal((await snapshot.getMany(['10139']))[0]?.length, MiB / 8)
+})
+
 test('snapshots share one saved version of each key in their ranges, and retain no tables', async (t) => {
   const { kv, options, undo } = await open(t)
   await write(kv, megabyte(0))
@@ -134,18 +199,18 @@ test('snapshots share one saved version of each key in their ranges, and retain 
   assert.deepEqual(readdirSync(undo), [])
 })
 
-test('an endless series of overlapping snapshots beside a long one takes bounded space', async (t) => {
+test('an endless series of overlapping snapshots beside long ones takes bounded space', async (t) => {
   const { kv, undo } = await open(t)
   await write(kv, megabyte(0))
   const long = kv.snapshot([ALL])
   let previous = kv.snapshot([ALL])
-  for (let version = 1; version <= 30; version++) {
+  for (let version = 1; version <= 50; version++) {
     const next = kv.snapshot([ALL])
     await write(kv, megabyte(version))
-    await previous.close()
+    if (version !== 7) await previous.close()
     previous = next
   }
-  assert.ok(savedBytes(undo) < 20 * MiB)
+  assert.ok(savedBytes(undo) < 35 * MiB)
   assert.deepEqual(await scan(long, ALL), megabyte(0))
 })
 

@@ -59,6 +59,14 @@ export const KEY_VERSION_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot shows one point in time',
   },
   {
+    id: 'skip a range whose keys were deleted after the snapshot',
+    area: 'key versions',
+    file: 'src/storage/engines/level/undo/undo-file.ts',
+    before: 'gapAround(this.#index, key, within)',
+    after: 'gapAround(this.#index, key, within).then(() => within)',
+    breaks: 'a snapshot shows one point in time',
+  },
+  {
     id: 'read a snapshot whose pre-images are lost',
     area: 'key versions',
     file: 'src/storage/engines/level/undo/undo-log.ts',

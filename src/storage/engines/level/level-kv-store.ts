@@ -99,7 +99,7 @@ export class LevelKvStore implements KvStore {
     const writeBufferBytes = options.writeBufferBytes / 2
     return new UndoLog({
       directory: undoDirectory(options),
-      getMany: (keys) => this.getMany(keys),
+      engine: this,
       openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
     })
   }

@@ -22,7 +22,7 @@ type Request =
   | { readonly kind: 'write'; readonly keys: readonly EngineKey[] }
   | { readonly kind: 'retain'; readonly ranges: readonly EngineRange[] }
   | { readonly kind: 'get'; readonly keys: readonly EngineKey[] }
-  | { readonly kind: 'scan'; readonly range: EngineRange; readonly reverse: boolean }
+  | { readonly kind: 'scan'; readonly range: EngineRange; readonly reverse: boolean; readonly itemsMax: number }
 
 type Notice = { readonly kind: 'written' } | { readonly kind: 'release' }
 
@@ -81,7 +81,11 @@ export class LinkServer {
       case 'get':
         return await present(this.#preImages, 'the snapshot of the worker').get(request.keys)
       case 'scan':
-        return await present(this.#preImages, 'the snapshot of the worker').scan(request.range, request.reverse)
+        return await present(this.#preImages, 'the snapshot of the worker').scan(
+          request.range,
+          request.reverse,
+          request.itemsMax,
+        )
     }
   }
 
@@ -126,7 +130,7 @@ export class RemoteCoordinator implements Coordinator {
     return {
       started: this.#call({ kind: 'retain', ranges }),
       get: (keys) => this.#call({ kind: 'get', keys }),
-      scan: (range, reverse) => this.#call({ kind: 'scan', range, reverse }),
+      scan: (range, reverse, itemsMax) => this.#call({ kind: 'scan', range, reverse, itemsMax }),
       release: () => this.#notify({ kind: 'release' }),
     }
   }

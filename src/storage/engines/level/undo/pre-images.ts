@@ -9,6 +9,8 @@ export interface PreImagePage {
   readonly entries: readonly (readonly [key: EngineKey, preImage: PreImage])[]
   /** The last key that the page covers, or undefined if it covers the whole range. */
   readonly lastKey: EngineKey | undefined
+  /** Ranges that are known to have had no keys. A scan skips them, instead of every key that was added since. */
+  readonly emptyRanges: readonly EngineRange[]
 }
 
 /** The pre-images of the keys written since one point in time. Reads reject with IO_ERROR if one could not be saved. */
@@ -18,7 +20,7 @@ export interface PreImages {
   /** Returns undefined for a key that has not been written. */
   get(keys: readonly EngineKey[]): Promise<(PreImage | undefined)[]>
   /** Returns the first page of the range, of about a MiB at most. */
-  scan(range: EngineRange, reverse: boolean): Promise<PreImagePage>
+  scan(range: EngineRange, reverse: boolean, itemsMax: number): Promise<PreImagePage>
   /** May be called repeatedly. */
   release(): void
 }

@@ -17,10 +17,10 @@ import { DataStoreError } from '../../../data-store.ts'
 import { ChecksummedKvStore } from '../../../integrity/checksummed-kv-store.ts'
 import { addChecksum, ENVELOPE_BYTES, verifyChecksum } from '../../../integrity/envelope.ts'
 import type { EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
+import { gapAround } from './current-values.ts'
 import type { PreImage, PreImagePage } from './pre-images.ts'
 
 const VERSION_BYTES = 16
-const PAGE_ITEMS = 1_000
 const PAGE_BYTES = 1024 * 1024
 /** Values this close together share a read. */
 const GAP_BYTES_MAX = 8 * 1024
@@ -75,6 +75,11 @@ export class UndoFile {
     return (await this.#index.getMany(keys)).map((row) => (row === undefined ? [] : decodeVersions(row)))
   }
 
+  /** Narrows a range to the part around `key` that has no pre-images. */
+  gapAround(key: EngineKey, within: EngineRange): Promise<EngineRange> {
+    return gapAround(this.#index, key, within)
+  }
+
   /** Adds a version to each key. `values` are the current ones, in the same order. One call at a time. */
   async append(overwrites: readonly Overwrite[], values: readonly (Uint8Array | undefined)[]): Promise<void> {
     const size = values.reduce((sum, value) => sum + (value === undefined ? 0 : ENVELOPE_BYTES + value.length), 0)
@@ -102,7 +107,12 @@ export class UndoFile {
     return await this.#read(keys, found)
   }
 
-  async scan(snapshot: number, range: EngineRange, reverse: boolean): Promise<PreImagePage> {
+  async scan(
+    snapshot: number,
+    range: EngineRange,
+    reverse: boolean,
+    itemsMax: number,
+  ): Promise<Omit<PreImagePage, 'emptyRanges'>> {
     const keys: EngineKey[] = []
     const found: Version[] = []
     let [rows, bytes] = [0, 0]
@@ -110,7 +120,7 @@ export class UndoFile {
     const iterator = this.#index.iterate(range, { reverse, keysOnly: false, pageBytes: PAGE_BYTES })
     try {
       while (lastKey === undefined) {
-        const page = await iterator.next(PAGE_ITEMS - rows)
+        const page = await iterator.next(itemsMax - rows)
         if (page.length === 0) break
         for (const [key, row] of page) {
           const version = versionFor(snapshot, decodeVersions(row))
@@ -119,7 +129,7 @@ export class UndoFile {
             found.push(version)
             bytes += key.length + version.bytes
           }
-          if (++rows < PAGE_ITEMS && bytes < PAGE_BYTES) continue
+          if (++rows < itemsMax && bytes < PAGE_BYTES) continue
           lastKey = key
           await iterator.verify()
           break

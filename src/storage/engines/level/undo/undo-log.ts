@@ -13,25 +13,24 @@ import { setImmediate as yieldToLoop } from 'node:timers/promises'
 import { DataStoreError } from '../../../data-store.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import type { PreImages } from './pre-images.ts'
-import { type SegmentOptions, UndoSegment } from './undo-segment.ts'
+import { type SegmentOptions, UndoSegment, type UndoSpace } from './undo-segment.ts'
 
-/** Each saves its own copy of a value. With three, two can alternate beside one that a backup holds. */
-const SEGMENTS_MAX = 3
+/** Each segment saves its own copy of a value, so this limit doubles with each beyond the second. */
 const GARBAGE_BYTES_MAX = 4 * 1024 * 1024
 /** Sorting this many keys blocks the event loop for about a millisecond. */
 const SLICE_KEYS = 4_096
 
-export class UndoLog {
-  /** Snapshots are lost rather than leave less disk space than this. */
+export class UndoLog implements UndoSpace {
   freeBytesMin = 0
-  readonly #options: Omit<SegmentOptions, 'freeBytesMin'>
+  savedBytes = 0
+  readonly #options: SegmentOptions
   /** Oldest first. */
   readonly #segments = new Set<UndoSegment>()
   readonly #deletions = new Set<Promise<void>>()
   readonly #closed = new DataStoreError('CLOSED', 'the snapshot is closed')
   #lastSnapshot = 0
 
-  constructor(options: Omit<SegmentOptions, 'freeBytesMin'>) {
+  constructor(options: SegmentOptions) {
     this.#options = options
   }
 
@@ -46,8 +45,10 @@ export class UndoLog {
     return {
       started: Promise.resolve(),
       get: async (keys) => (await segment.read((file) => file.get(snapshot, keys))) ?? keys.map(() => undefined),
-      scan: async (range, reverse) =>
-        (await segment.read((file) => file.scan(snapshot, range, reverse))) ?? { entries: [], lastKey: undefined },
+      scan: async (range, reverse, itemsMax) => {
+        const page = await segment.read((file) => file.scan(snapshot, range, reverse, itemsMax))
+        return { entries: page?.entries ?? [], lastKey: page?.lastKey, emptyRanges: segment.emptyRangesOf(snapshot) }
+      },
       release: () => {
         if (segment.remove(snapshot)) this.#destroy(segment, this.#closed)
       },
@@ -75,10 +76,10 @@ export class UndoLog {
 
   #segmentFor(snapshot: number): UndoSegment {
     const newest = [...this.#segments].at(-1)
-    if (newest !== undefined && (newest.garbageBytes < GARBAGE_BYTES_MAX || this.#segments.size === SEGMENTS_MAX))
-      return newest
+    const garbageBytesMax = GARBAGE_BYTES_MAX * 2 ** Math.max(0, this.#segments.size - 2)
+    if (newest !== undefined && newest.garbageBytes < garbageBytesMax) return newest
     const directory = path.join(this.#options.directory, String(snapshot))
-    const segment = new UndoSegment({ ...this.#options, directory, freeBytesMin: () => this.freeBytesMin })
+    const segment = new UndoSegment({ ...this.#options, directory }, this)
     this.#segments.add(segment)
     return segment
   }

@@ -3,34 +3,43 @@
  * of those, and deleted with the last snapshot. If it fails, these snapshots are lost, and the write proceeds.
  */
 import { promises as fs } from 'node:fs'
+import { inRange } from '../../../data-keys.ts'
 import { DataStoreError } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import { partitionPoint } from '../partition-point.ts'
+import { currentValues, gapAround, type LiveEngine } from './current-values.ts'
 import { type OpenIndex, type Overwrite, UndoFile, type Version } from './undo-file.ts'
 
-/** The sizes of values are unknown until they are read, so reads grow from few keys while the values stay small. */
-const READ_KEYS_MIN = 16
-const READ_KEYS_MAX = 256
 const APPEND_BYTES = 1024 * 1024
 /** The interval between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
 const CHECK_BYTES = 2 * 1024 * 1024
 /** The size of an index entry, without its key. */
 const INDEX_BYTES = 32
+/** A gap is worth remembering if one write adds this many keys to it. */
+const GAP_KEYS_MIN = 8
+const EMPTY_RANGES_MAX = 64
 
 export interface SegmentOptions {
   readonly directory: string
   readonly openIndex: OpenIndex
-  /** Reads the live engine. */
-  readonly getMany: (keys: readonly EngineKey[]) => Promise<(Uint8Array | undefined)[]>
-  /** The disk space that must stay free. */
-  readonly freeBytesMin: () => number
+  readonly engine: LiveEngine
+}
+
+/** Shared by all segments. */
+export interface UndoSpace {
+  /** Snapshots are lost rather than leave less disk space than this. */
+  readonly freeBytesMin: number
+  /** The total since the engine opened. */
+  savedBytes: number
 }
 
 interface Member {
   readonly ranges: readonly EngineRange[]
   /** Equal for equal ranges. */
   readonly signature: string
+  /** See `PreImagePage`. */
+  readonly emptyRanges: EngineRange[]
   savedBytes: number
 }
 
@@ -38,6 +47,7 @@ export class UndoSegment {
   /** The bytes that were saved for snapshots that have closed. */
   garbageBytes = 0
   readonly #options: SegmentOptions
+  readonly #space: UndoSpace
   /** By snapshot number, in ascending order. */
   readonly #members = new Map<number, Member>()
   readonly #operations = new Set<Promise<unknown>>()
@@ -47,12 +57,13 @@ export class UndoSegment {
   /** Why the segment has ended. */
   #end: DataStoreError | undefined
 
-  constructor(options: SegmentOptions) {
+  constructor(options: SegmentOptions, space: UndoSpace) {
+    this.#space = space
     this.#options = options
   }
 
   add(snapshot: number, ranges: readonly EngineRange[]): void {
-    this.#members.set(snapshot, { ranges, signature: JSON.stringify(ranges), savedBytes: 0 })
+    this.#members.set(snapshot, { ranges, signature: JSON.stringify(ranges), emptyRanges: [], savedBytes: 0 })
   }
 
   /** Returns whether no snapshot is left. */
@@ -60,6 +71,10 @@ export class UndoSegment {
     this.garbageBytes += this.#members.get(snapshot)?.savedBytes ?? 0
     this.#members.delete(snapshot)
     return this.#members.size === 0
+  }
+
+  emptyRangesOf(snapshot: number): readonly EngineRange[] {
+    return this.#members.get(snapshot)?.emptyRanges ?? []
   }
 
   /** Resolves with undefined if nothing has been saved. */
@@ -103,33 +118,52 @@ export class UndoSegment {
   }
 
   async #copy(file: UndoFile, overwrites: Overwrite[]): Promise<void> {
-    for (let count = READ_KEYS_MIN; overwrites.length > 0 && this.#end === undefined; ) {
-      const values: (Uint8Array | undefined)[] = []
-      let bytes = 0
-      while (values.length < overwrites.length && bytes < APPEND_BYTES) {
-        const slice = overwrites.slice(values.length, values.length + count)
-        const read = await this.#options.getMany(slice.map(({ key }) => key))
-        const sliceBytes = this.#charge(slice, read)
-        count = Math.ceil(Math.min(READ_KEYS_MAX, 4 * count, (count * APPEND_BYTES) / sliceBytes))
-        values.push(...read)
-        bytes += sliceBytes
+    const values: (Uint8Array | undefined)[] = []
+    let bytes = 0
+    for await (const slice of currentValues(
+      this.#options.engine,
+      overwrites.map(({ key }) => key),
+    )) {
+      for (const value of slice) {
+        if (this.#end !== undefined) return
+        bytes += this.#charge(overwrites[values.length] as Overwrite, value)
+        if (values.push(value) < overwrites.length && bytes < APPEND_BYTES) continue
+        const part = overwrites.splice(0, values.length)
+        await this.#findEmptyRange(
+          file,
+          part.filter((_, i) => values[i] === undefined),
+        )
+        await this.#checkSpace(file, bytes)
+        await file.append(part, values.splice(0))
+        this.#space.savedBytes += bytes
+        bytes = 0
       }
-      await this.#checkSpace(file, bytes)
-      await file.append(overwrites.splice(0, values.length), values)
     }
   }
 
-  /** Attributes each value to its snapshot, and returns their total size. */
-  #charge(overwrites: readonly Overwrite[], values: readonly (Uint8Array | undefined)[]): number {
-    let total = 0
-    for (const [i, { key, snapshot }] of overwrites.entries()) {
-      const bytes = INDEX_BYTES + key.length + (values[i]?.length ?? 0)
-      const member = this.#members.get(snapshot)
-      if (member === undefined) this.garbageBytes += bytes
-      else member.savedBytes += bytes
-      total += bytes
-    }
-    return total
+  /** Attributes a value to its snapshot, and returns its size. */
+  #charge({ key, snapshot }: Overwrite, value: Uint8Array | undefined): number {
+    const bytes = INDEX_BYTES + key.length + (value?.length ?? 0)
+    const member = this.#members.get(snapshot)
+    if (member === undefined) this.garbageBytes += bytes
+    else member.savedBytes += bytes
+    return bytes
+  }
+
+  /**
+   * Looks for a gap that many keys are about to enter, as at the end of a time series. A range with neither keys nor
+   * pre-images is empty in every open snapshot.
+   */
+  async #findEmptyRange(file: UndoFile, inserts: readonly Overwrite[]): Promise<void> {
+    const unknown = inserts.filter(({ key, snapshot }) => rangeWith(key, this.emptyRangesOf(snapshot)) === undefined)
+    if (unknown.length < GAP_KEYS_MIN) return
+    const { key, snapshot } = unknown[unknown.length >> 1] as Overwrite
+    const within = rangeWith(key, this.#members.get(snapshot)?.ranges ?? [])
+    if (within === undefined) return
+    const gap = await file.gapAround(key, await gapAround(this.#options.engine, key, within))
+    if (unknown.filter((insert) => inRange(insert.key, gap)).length < GAP_KEYS_MIN) return
+    for (const { emptyRanges } of this.#members.values())
+      if (emptyRanges.length < EMPTY_RANGES_MAX && rangeWith(key, emptyRanges) === undefined) emptyRanges.push(gap)
   }
 
   async #checkSpace(file: UndoFile, bytes: number): Promise<void> {
@@ -137,7 +171,7 @@ export class UndoSegment {
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
     const [disk] = await Promise.all([diskSpaceOf(this.#options.directory), file.writeBack()])
-    if (disk !== undefined && disk.availableBytes - bytes < this.#options.freeBytesMin())
+    if (disk !== undefined && disk.availableBytes - bytes < this.#space.freeBytesMin)
       throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
   }
 
@@ -174,4 +208,8 @@ function visibleVersions(versions: readonly Version[], open: readonly number[]):
     if (next > first) visible.push(version)
   }
   return visible
+}
+
+function rangeWith(key: EngineKey, ranges: readonly EngineRange[]): EngineRange | undefined {
+  return ranges.find((range) => inRange(key, range))
 }
