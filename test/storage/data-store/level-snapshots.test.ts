@@ -1,6 +1,7 @@
 /** LevelDB's snapshots: the undo log that replaces long ones, and the write gate that hides short ones from compactions. */
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, promises, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
@@ -225,6 +226,20 @@ test('without disk space, the snapshot is lost and the write succeeds', async (t
   const small = kv.snapshot([ALL])
   await write(kv, records(4, undefined))
   assert.deepEqual(await scan(small, ALL), records(4, 'new'))
+})
+
+test('a snapshot leaves the space that the next compaction needs', async (t) => {
+  const { kv } = await open(t)
+  for (let table = 0; table < 2; table++) await write(kv, records(4, 'old'.padEnd(MiB))).then(() => kv.settle())
+  const statfs = t.mock.method(promises, 'statfs', async () => ({ bsize: MiB, blocks: 100, bavail: 6 }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  const snapshot = kv.snapshot([ALL])
+  await write(kv, records(4, 'new'))
+  await assert.rejects(snapshot.getMany(['10003']), withCode('IO_ERROR'))
 })
 
 test('a corrupt undo file fails the read without blaming the engine', async (t) => {

@@ -100,6 +100,7 @@ export class LevelKvStore implements KvStore {
     return new UndoLog({
       directory: undoDirectory(options),
       engine: this,
+      compactionBytes: () => topLevelBytes(this.#level) + 2 * options.writeBufferBytes,
       openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
     })
   }
@@ -236,6 +237,12 @@ export class LevelKvStore implements KvStore {
     await this.#coordinator.close()
     await this.#reads.close()
   }
+}
+
+/** The size of levels 0 and 1, which one compaction rewrites. Each row of the statistics has a level, its tables and MiB. */
+function topLevelBytes(level: Level): number {
+  const rows = [...level.getProperty('leveldb.stats').matchAll(/^ +[01] +\d+ +(\d+) /gm)]
+  return rows.reduce((sum, [, mebibytes]) => sum + Number(mebibytes) * 1024 * 1024, 0)
 }
 
 function undoDirectory({ directory }: LevelOptions): string {

@@ -24,6 +24,8 @@ export interface SegmentOptions {
   readonly directory: string
   readonly openIndex: OpenIndex
   readonly engine: LiveEngine
+  /** The disk space that the engine's next compaction may need. It would stop the store if it ran out. */
+  readonly compactionBytes: () => number
 }
 
 /** Shared by all segments. */
@@ -171,7 +173,8 @@ export class UndoSegment {
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
     const [disk] = await Promise.all([diskSpaceOf(this.#options.directory), file.writeBack()])
-    if (disk !== undefined && disk.availableBytes - bytes < this.#space.freeBytesMin)
+    const freeBytesMin = Math.max(this.#space.freeBytesMin, this.#options.compactionBytes())
+    if (disk !== undefined && disk.availableBytes - bytes < freeBytesMin)
       throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
   }
 
