@@ -86,6 +86,7 @@ test('rejects bad flags and an existing file, saves before it rebuilds, and keep
 
     await cluster.split(SHARD, 'm')
     await cluster.mapped(SHARD)
+    assert.equal((await check('--shard', String(SHARD), '--prefix', 'z')).exitCode, 2)
     let saved = ''
     beforeRebuild(cluster, 's1', () => {
       saved = readFileSync(file, 'utf8')

@@ -46,6 +46,7 @@ const LOOKUPS_MAX = 10
 export async function checkConsistency(session: Session, options: ConsistencyOptions): Promise<ConsistencyResult> {
   const { prefix, shard, repair } = options
   const span = shard === undefined ? spanOf(prefix) : intersect(spanOf(prefix), await spanOfShard(session, shard))
+  if (!contains(span, span.start)) throw new UsageError(`--prefix must overlap the range of shard ${shard}`)
   if (repair === undefined) return await new ConsistencyCheck(session, span, prefix.length > 0).run()
   const { keep, fileName } = repair
   const stores = (await clusterMembers(session)).map(({ store }) => store)
@@ -184,10 +185,10 @@ class ConsistencyCheck {
   }
 }
 
-/** Whether a gateway or store is too old to compare hashes, or the token may only read. */
+/** Whether a gateway or store is too old to compare hashes. */
 function isHashUnavailable(error: unknown): boolean {
   if (!(error instanceof CliError)) return false
-  return error.reason === 'upgrade-required' || error.code === 'ROUTE_NOT_FOUND' || error.code === 'PERMISSION_DENIED'
+  return error.reason === 'upgrade-required' || error.code === 'ROUTE_NOT_FOUND'
 }
 
 function contains({ start, end }: KeySpan, key: Key): boolean {

@@ -1,6 +1,6 @@
 /** The client of the admin API's replica comparisons, for one run of `flotilla check consistency`. */
 import type { ComparisonDocument, DifferencesDocument, KeySpan } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, parseResponse, percentEncode, type Session } from '../../cli/index.ts'
+import { CliError, EXIT, parseResponse, percentEncode, printable, type Session, write } from '../../cli/index.ts'
 import { pause, withRetries } from '../../cli/retry.ts'
 
 export type Difference = DifferencesDocument['differences'][number]
@@ -19,6 +19,7 @@ export function requestJson<Document>(session: Session, path: string, body?: obj
   return withRetries(session, send, {
     failed: (error) => {
       if (error.reason === 'upgrade-required') throw error
+      void write(session.context.stderr, `retrying: ${printable(error.message)}\n`)
     },
   })
 }

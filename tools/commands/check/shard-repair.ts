@@ -74,7 +74,6 @@ export class ShardRepair {
     const { epoch } = await requestJson<ShardDocument>(session, `/admin/shards/${this.#shard}`)
     for (const store of await this.#comparisons.run(this.#shard, (comparison) => this.#save(comparison))) {
       await this.#awaitRebuild()
-      await write(session.context.stderr, `${printable(`shard ${this.#shard}: rebuilding ${store} from ${keep}`)}\n`)
       try {
         await requestJson(session, this.#path, { keep, store, epoch })
       } catch (error) {
@@ -82,6 +81,7 @@ export class ShardRepair {
         throw error
       }
       this.#hasStarted = true
+      await write(session.context.stderr, `${printable(`shard ${this.#shard}: rebuilding ${store} from ${keep}`)}\n`)
       const latest = await this.#awaitRebuild()
       if (latest.store !== store) return 'another repair of this shard is running'
       if (latest.state !== 'finished') return `the rebuild of ${store} failed: ${latest.reason}`

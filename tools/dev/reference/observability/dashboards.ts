@@ -176,6 +176,7 @@ const NODES: Dashboard = {
         'storage_scrub_bytes_total',
         'storage_scrub_tables',
         'storage_scrub_tables_unseen',
+        'storage_replica_hashes_total',
       ],
     },
     {
