@@ -38,8 +38,8 @@ export const KEY_VERSION_MUTANTS: readonly Mutant[] = [
     id: 'overwrite without saving the pre-image',
     area: 'key versions',
     file: 'src/storage/engines/level/coordinator.ts',
-    before: 'this.undoLog.save(keys)',
-    after: 'this.undoLog.save(keys.slice(1))',
+    before: 'this.undoLog.save(keys())',
+    after: 'this.undoLog.save(keys().slice(1))',
     breaks: 'a snapshot shows one point in time',
   },
   {
@@ -79,7 +79,7 @@ export const KEY_VERSION_MUTANTS: readonly Mutant[] = [
     area: 'key versions',
     file: 'src/storage/engines/level/worker-link.ts',
     before: 'this.#grantTurn(request.keys)',
-    after: 'this.#grantTurn([])',
+    after: "this.#grantTurn('')",
     breaks: 'a snapshot shows one point in time',
   },
   {

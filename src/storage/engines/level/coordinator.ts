@@ -30,8 +30,13 @@ export class LocalCoordinator implements Coordinator {
   }
 
   write(keys: readonly EngineKey[], write: () => Promise<void>): Promise<void> {
+    return this.writeLazily(() => keys, write)
+  }
+
+  /** Like `write`, but asks for the keys only if a snapshot is open. */
+  writeLazily(keys: () => readonly EngineKey[], write: () => Promise<void>): Promise<void> {
     return this.gate.run(async () => {
-      await this.undoLog.save(keys)
+      if (this.undoLog.hasSnapshots) await this.undoLog.save(keys())
       await write()
     })
   }

@@ -17,9 +17,12 @@ export interface WorkerLink {
   readonly reads: Int32Array
 }
 
+/** No key has this character. One string is much cheaper to send than thousands, which are rarely needed. */
+const KEY_SEPARATOR = '\uffff'
+
 type Request =
   /** The response grants the turn, which lasts until `written`. */
-  | { readonly kind: 'write'; readonly keys: readonly EngineKey[] }
+  | { readonly kind: 'write'; readonly keys: string }
   | { readonly kind: 'retain'; readonly ranges: readonly EngineRange[] }
   | { readonly kind: 'get'; readonly keys: readonly EngineKey[] }
   | { readonly kind: 'scan'; readonly range: EngineRange; readonly reverse: boolean; readonly itemsMax: number }
@@ -89,7 +92,7 @@ export class LinkServer {
     }
   }
 
-  #grantTurn(keys: readonly EngineKey[]): Promise<void> {
+  #grantTurn(keys: string): Promise<void> {
     return new Promise((grant, reject) => {
       const turn = (): Promise<void> =>
         new Promise((end) => {
@@ -97,7 +100,7 @@ export class LinkServer {
           if (this.#isClosed) end()
           grant()
         })
-      this.#coordinator.write(keys, turn).catch(reject)
+      this.#coordinator.writeLazily(() => keys.split(KEY_SEPARATOR), turn).catch(reject)
     })
   }
 }
@@ -118,7 +121,7 @@ export class RemoteCoordinator implements Coordinator {
   }
 
   async write(keys: readonly EngineKey[], write: () => Promise<void>): Promise<void> {
-    await this.#call({ kind: 'write', keys })
+    await this.#call({ kind: 'write', keys: keys.join(KEY_SEPARATOR) })
     try {
       await write()
     } finally {
