@@ -171,6 +171,16 @@ for (const reverse of [false, true]) {
   })
 }
 
+test('keys that are appended slowly are skipped too, and adding keys does not scan the engine', async (t) => {
+  const { kv } = await open(t)
+  const snapshot = kv.snapshot([ALL])
+  for (const record of records(30, 'new')) await write(kv, [record])
+  const [scans, pages] = [t.mock.method(kv, 'iterate'), t.mock.method(UndoFile.prototype, 'scan')]
+  await write(kv, records(2_000, 'new').slice(30))
+  assert.deepEqual(await scan(snapshot, ALL, false, 10), [])
+  assert.deepEqual([scans.mock.callCount(), pages.mock.callCount()], [0, 1])
+})
+
 test('large values that follow small ones are saved in bounded pieces', async (t) => {
   const { kv } = await open(t)
   const values = [...records(80, ''), ...records(140, 'x'.repeat(MiB / 8)).slice(80)]

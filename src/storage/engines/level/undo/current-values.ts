@@ -9,17 +9,20 @@ const PAGE_BYTES = 1024 * 1024
 export type LiveEngine = Pick<KvStore, 'getMany' | 'iterate'>
 
 /**
- * Yields the values of the sorted keys, in slices. It scans for as long as the keys are adjacent, as in a range delete or
- * a bulk load, which is several times faster than gets.
+ * Yields the values of the sorted keys, in slices. It scans for as long as the keys are adjacent, as in a range delete,
+ * which is faster than gets. It does so only if the first keys exist, because a scan walks over tombstones.
  */
 export async function* currentValues(
   engine: LiveEngine,
   keys: readonly EngineKey[],
 ): AsyncGenerator<(Uint8Array | undefined)[]> {
   const end = `${keys.at(-1)}\0`
-  let next = 0
-  for (let items = GET_KEYS; keys.length - next > GET_KEYS; items = Math.min(SCAN_KEYS_MAX, 8 * items)) {
-    const page = await firstPage(engine, { start: keys[next] as EngineKey, end }, items)
+  const first = await engine.getMany(keys.slice(0, GET_KEYS))
+  yield first
+  const mayScan = !first.includes(undefined)
+  let next = GET_KEYS
+  for (let items = GET_KEYS; mayScan && keys.length - next > GET_KEYS; items = Math.min(SCAN_KEYS_MAX, 8 * items)) {
+    const page = await firstPage(engine, { start: keys[next] as EngineKey, end }, Math.min(items, keys.length - next))
     const found = new Map(page)
     const last = page.at(-1)?.[0] ?? end
     const values: (Uint8Array | undefined)[] = []

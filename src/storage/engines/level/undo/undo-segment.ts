@@ -9,6 +9,7 @@ import { diskSpaceOf } from '../../../directory/disk-space.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import { partitionPoint } from '../partition-point.ts'
 import { currentValues, gapAround, type LiveEngine } from './current-values.ts'
+import { EmptyRanges } from './empty-ranges.ts'
 import { type OpenIndex, type Overwrite, UndoFile, type Version } from './undo-file.ts'
 
 const APPEND_BYTES = 1024 * 1024
@@ -16,9 +17,9 @@ const APPEND_BYTES = 1024 * 1024
 const CHECK_BYTES = 2 * 1024 * 1024
 /** The size of an index entry, without its key. */
 const INDEX_BYTES = 32
-/** A gap is worth remembering if one write adds this many keys to it. */
-const GAP_KEYS_MIN = 8
-const EMPTY_RANGES_MAX = 64
+/** The insertions between two searches for an empty range. A search may walk over tombstones, so their number doubles. */
+const SEARCH_INSERTS_MIN = 8
+const SEARCH_INSERTS_MAX = 4_096
 
 export interface SegmentOptions {
   readonly directory: string
@@ -40,8 +41,7 @@ interface Member {
   readonly ranges: readonly EngineRange[]
   /** Equal for equal ranges. */
   readonly signature: string
-  /** See `PreImagePage`. */
-  readonly emptyRanges: EngineRange[]
+  readonly empty: EmptyRanges
   savedBytes: number
 }
 
@@ -56,6 +56,9 @@ export class UndoSegment {
   #file: UndoFile | undefined
   #hasDirectory = false
   #uncheckedBytes = 0
+  /** The keys that were added outside the known empty ranges. */
+  #inserts = 0
+  #nextSearchAt = SEARCH_INSERTS_MIN
   /** Why the segment has ended. */
   #end: DataStoreError | undefined
 
@@ -65,7 +68,7 @@ export class UndoSegment {
   }
 
   add(snapshot: number, ranges: readonly EngineRange[]): void {
-    this.#members.set(snapshot, { ranges, signature: JSON.stringify(ranges), emptyRanges: [], savedBytes: 0 })
+    this.#members.set(snapshot, { ranges, signature: JSON.stringify(ranges), empty: new EmptyRanges(), savedBytes: 0 })
   }
 
   /** Returns whether no snapshot is left. */
@@ -76,7 +79,7 @@ export class UndoSegment {
   }
 
   emptyRangesOf(snapshot: number): readonly EngineRange[] {
-    return this.#members.get(snapshot)?.emptyRanges ?? []
+    return this.#members.get(snapshot)?.empty.ranges ?? []
   }
 
   /** Resolves with undefined if nothing has been saved. */
@@ -116,7 +119,7 @@ export class UndoSegment {
       if ((versions.at(-1)?.snapshot ?? 0) >= snapshot) continue
       overwrites.push({ key: keys[i] as EngineKey, snapshot, versions: visibleVersions(versions, open) })
     }
-    await this.#copy(this.#file, overwrites)
+    if (overwrites.length > 0) await this.#copy(this.#file, overwrites)
   }
 
   async #copy(file: UndoFile, overwrites: Overwrite[]): Promise<void> {
@@ -153,19 +156,19 @@ export class UndoSegment {
   }
 
   /**
-   * Looks for a gap that many keys are about to enter, as at the end of a time series. A range with neither keys nor
+   * Looks for a gap that keys are entering, as at the end of a time series. A range with neither keys nor
    * pre-images is empty in every open snapshot.
    */
   async #findEmptyRange(file: UndoFile, inserts: readonly Overwrite[]): Promise<void> {
-    const unknown = inserts.filter(({ key, snapshot }) => rangeWith(key, this.emptyRangesOf(snapshot)) === undefined)
-    if (unknown.length < GAP_KEYS_MIN) return
+    const unknown = inserts.filter(({ key, snapshot }) => this.#members.get(snapshot)?.empty.touch(key) === false)
+    this.#inserts += unknown.length
+    if (this.#inserts < this.#nextSearchAt) return
+    this.#nextSearchAt = this.#inserts + Math.min(this.#inserts, SEARCH_INSERTS_MAX)
     const { key, snapshot } = unknown[unknown.length >> 1] as Overwrite
-    const within = rangeWith(key, this.#members.get(snapshot)?.ranges ?? [])
+    const within = this.#members.get(snapshot)?.ranges.find((range) => inRange(key, range))
     if (within === undefined) return
     const gap = await file.gapAround(key, await gapAround(this.#options.engine, key, within))
-    if (unknown.filter((insert) => inRange(insert.key, gap)).length < GAP_KEYS_MIN) return
-    for (const { emptyRanges } of this.#members.values())
-      if (emptyRanges.length < EMPTY_RANGES_MAX && rangeWith(key, emptyRanges) === undefined) emptyRanges.push(gap)
+    for (const { empty } of this.#members.values()) if (!empty.touch(key)) empty.add(gap)
   }
 
   async #checkSpace(file: UndoFile, bytes: number): Promise<void> {
@@ -211,8 +214,4 @@ function visibleVersions(versions: readonly Version[], open: readonly number[]):
     if (next > first) visible.push(version)
   }
   return visible
-}
-
-function rangeWith(key: EngineKey, ranges: readonly EngineRange[]): EngineRange | undefined {
-  return ranges.find((range) => inRange(key, range))
 }
