@@ -103,7 +103,10 @@ export class Driver {
     const { liveness, machine, propose, learned, options } = context
     const { clock, events, transport, bootstrap } = options
     this.#hotKeys = new HotKeyEvents(events)
-    this.#scheduling = new Scheduling((decisions) => this.#hotKeys.record(decisions, clock.nowMs()))
+    this.#scheduling = new Scheduling(
+      (decisions) => this.#hotKeys.record(decisions, clock.nowMs()),
+      (plan, index) => this.#awaitsComparison(plan, index),
+    )
     this.#calls = new LeaderCalls({ transport, leaderOf: (shard) => liveness.led.get(shard)?.leader })
     this.#heatCopy = new HeatCopy(this.#heat, this.#calls, clock)
     this.#consistency = this.#newConsistencyChecker()
@@ -138,10 +141,7 @@ export class Driver {
         return mapped !== undefined && liveness.downReplicas(mapped, nowMs, REPLICA_SILENT_MS_MAX).includes(id)
       },
       isDamaged: (id, shard) => liveness.isDamaged(id, shard),
-      downAfterMs: () => {
-        const current = machine()
-        return current === undefined ? Number.POSITIVE_INFINITY : this.settings(current).downAfterMs
-      },
+      downAfterMs: () => this.#downAfterMs(),
       replicasOn: (id) => {
         const map = machine()?.map
         return map === undefined ? 0 : shardsOnStore(map, id).length
@@ -179,6 +179,7 @@ export class Driver {
       liveness,
       machine,
       propose,
+      livenessOf: (id) => this.#livenessOf(id),
       newId: () => CHECKPOINT_ID_MAX - present(this.#store, 'a started store').options.random.below(2 ** 31),
       intervalMs: (current) => this.settings(current).consistencyIntervalMs,
     })
@@ -241,10 +242,13 @@ export class Driver {
     const index = this.#refreshIndex(machine)
     if (nowMs < this.#livenessKnownAtMs) return
     const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
-    const ready = planned.filter(
-      (plan) => !this.#discardsWorkingReplica(plan, index) || !this.#consistency.defers(machine, shardsOf(plan)),
-    )
-    this.#startOperators([...this.#resumeDecommissions(machine), ...ready], atMs)
+    this.#startOperators([...this.#resumeDecommissions(machine), ...planned], atMs)
+  }
+
+  #awaitsComparison(plan: PlannedOperator, index: PlacementIndex): boolean {
+    const machine = this.#context.machine()
+    if (machine === undefined || !this.#discardsWorkingReplica(plan, index)) return false
+    return this.#consistency.defers(machine, shardsOf(plan))
   }
 
   /** A merge counts, because it moves replicas to align them. Repair does so only to lower the replication factor. */
@@ -252,7 +256,9 @@ export class Driver {
     const { kind, scheduler } = plan
     if (scheduler !== 'repair') return kind === 'move' || kind === 'merge' || kind === 'remove-replica'
     const entry = kind === 'remove-replica' ? index.shard(plan.shard) : undefined
-    return entry?.statistics.downReplicas.length === 0 && entry.stores.every(({ id }) => this.#isLive(id))
+    return (
+      entry?.statistics.downReplicas.length === 0 && entry.stores.every(({ id }) => this.#livenessOf(id) !== 'down')
+    )
   }
 
   /** Rolls back the moves and merges that began before a shard's replicas were found to differ. */
@@ -413,6 +419,16 @@ export class Driver {
     if (silent.length === 0) return
     // A store that receives this sends its next heartbeat here.
     pushSettings({ transport: this.#context.options.transport, store }, silent, config, () => {})
+  }
+
+  #livenessOf(id: StoreId): ReturnType<Liveness['state']> {
+    const { liveness, options } = this.#context
+    return liveness.state(id, options.clock.nowMs(), this.#downAfterMs())
+  }
+
+  #downAfterMs(): number {
+    const machine = this.#context.machine()
+    return machine === undefined ? Number.POSITIVE_INFINITY : this.settings(machine).downAfterMs
   }
 
   /** Whether the store has sent a recent heartbeat, independent of `placement.downAfter`. */

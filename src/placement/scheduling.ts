@@ -26,6 +26,9 @@ export interface DatedDecision extends Decision {
   readonly atMs: number
 }
 
+/** Whether a plan must wait for a comparison of the shard's replicas. */
+type Defers = (plan: PlannedOperator, index: PlacementIndex) => boolean
+
 export class Scheduling {
   readonly #actions: DatedDecision[] = []
   /** The last decision not to act, by scheduler and subject. */
@@ -33,15 +36,20 @@ export class Scheduling {
   readonly #lastRunMs = new Map<SchedulerName, number>()
   readonly #hotSpells = new HotSpells()
   readonly #decided: (decisions: readonly Decision[]) => void
+  readonly #defers: Defers
+  /** The plans that the last round did not start. */
+  #deferred: readonly PlannedOperator[] = []
   #round = 0
 
   /** `decided` is called with the decisions of each round. */
-  constructor(decided: (decisions: readonly Decision[]) => void) {
+  constructor(decided: (decisions: readonly Decision[]) => void, defers: Defers) {
+    this.#defers = defers
     this.#decided = decided
   }
 
   reset(): void {
     this.#actions.length = 0
+    this.#deferred = []
     this.#rejections.clear()
     this.#lastRunMs.clear()
     this.#hotSpells.forgetAll()
@@ -54,11 +62,13 @@ export class Scheduling {
   /** Runs one round of the unpaused schedulers. Uses wall-clock time, as the operator records do. */
   run(index: PlacementIndex, wallMs: number, paused: ReadonlySet<SchedulerName>): readonly PlannedOperator[] {
     this.#hotSpells.sample(index, wallMs)
-    const { operators, decisions } = planRound(index, this.#options(++this.#round, wallMs, paused))
+    const { operators, decisions: planned } = planRound(index, this.#options(++this.#round, wallMs, paused))
+    this.#deferred = operators.filter((plan) => this.#defers(plan, index))
+    const decisions = planned.map((decision) => this.#unlessDeferred(decision))
     this.#decided(decisions)
     for (const scheduler of SCHEDULERS) if (!paused.has(scheduler)) this.#lastRunMs.set(scheduler, wallMs)
     for (const decision of decisions) this.#record({ ...decision, atMs: wallMs })
-    return operators
+    return operators.filter((plan) => !this.#deferred.includes(plan))
   }
 
   /** A dry run of the next round. */
@@ -91,11 +101,19 @@ export class Scheduling {
     return { nowMs: wallMs, round, paused, hotSpells: this.#hotSpells }
   }
 
+  #unlessDeferred(decision: Decision): Decision {
+    const { scheduler, shard, action, reason } = decision
+    const isDeferred = this.#deferred.some((plan) => plan.shard === shard && plan.scheduler === scheduler)
+    if (action === null || !isDeferred) return decision
+    return { ...decision, action: null, reason: `waiting for the first comparison of the replicas: ${reason}` }
+  }
+
   #explained(
     isAbout: (decision: Decision) => boolean,
-    now: readonly Decision[],
+    planned: readonly Decision[],
     wallMs: number,
   ): readonly DatedDecision[] {
+    const now = planned.map((decision) => this.#unlessDeferred(decision))
     const isSame = (a: Decision, b: Decision): boolean =>
       a.scheduler === b.scheduler && a.reason === b.reason && a.action === b.action
     // A repeated decision not to act is shown with its current numbers. Past actions keep their original numbers.

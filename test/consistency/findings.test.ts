@@ -172,3 +172,23 @@ test('a repair can keep a store that is being decommissioned, and rejects a drai
       await assert.rejects(admin.rebuild({ shard: SHARD, keep: 's2' }), { code: 'OPERATOR_CONFLICT', hint: /s2$/ })
     },
   ))
+
+test('a differing replica catches up from a new leader whose log reached its size limit during a short absence', () =>
+  TestCluster.with({}, async (cluster) => {
+    const writeMebibytes = async (count: number): Promise<void> => {
+      for (let i = 0; i < 2 * count; i++) await cluster.client.put('other', Buffer.alloc(512 * 1024))
+      await sleep(20_000)
+    }
+    await cluster.router.admin.transferLeader(SHARD, 's1')
+    await plant(cluster, 's3', 'key')
+    await compare(cluster)
+    await sleep(2_000)
+    await writeMebibytes(31)
+    await cluster.stop('s3')
+    await sleep(3_000)
+    await writeMebibytes(2)
+    await cluster.router.admin.transferLeader(SHARD, 's2')
+    await cluster.start('s3')
+    await sleep(10_000)
+    assert.equal((await compare(cluster)).state, 'different')
+  }))

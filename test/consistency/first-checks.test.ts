@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Decision } from '../../shard-map/index.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { errorValue } from '../../src/protocol/index.ts'
 import { ask, votersOf } from '../placement/admin.ts'
@@ -15,8 +16,8 @@ const SETTLE_MS = 25_000
 
 type Step = (cluster: TestCluster) => unknown
 
-function withCluster(isUpgraded: boolean, body: Step): Promise<void> {
-  const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs: 4_000, mergeBytes: 0, mergeAfterSplitMs: 1_000 }
+function withCluster(isUpgraded: boolean, body: Step, downAfterMs = 4_000): Promise<void> {
+  const defaults = { ...PLACEMENT_DEFAULTS, downAfterMs, mergeBytes: 0, mergeAfterSplitMs: 1_000 }
   return TestCluster.with(
     { stores: 4, placement: { defaults, schedulers: ['drain', 'repair', 'merge'] } },
     async (cluster) => {
@@ -49,7 +50,29 @@ for (const [name, change] of Object.entries(CHANGES)) {
       await sleep(SETTLE_MS)
       assert.deepEqual([await votersOf(cluster, SHARD), await inconsistent(cluster)], [FOUNDERS, [SHARD]])
       assert.deepEqual(cluster.replica('s3', SHARD)?.absorbed, [])
+      const { decisions } = await ask<{ decisions: Decision[] }>(cluster, { what: 'explain-shard', shard: SHARD })
+      assert.deepEqual(
+        decisions.filter(({ action }) => action !== null),
+        [],
+        'explain lists no deferred plan',
+      )
     }))
+
+  test(`a short outage does not exempt ${name}`, () =>
+    withCluster(
+      true,
+      async (cluster) => {
+        await plant(cluster, 's3', 'key')
+        await sleep(10_000)
+        await change(cluster)
+        await cluster.stop('s2')
+        await sleep(5_000)
+        await cluster.start('s2')
+        await sleep(SETTLE_MS)
+        assert.deepEqual([await votersOf(cluster, SHARD), await inconsistent(cluster)], [FOUNDERS, [SHARD]])
+      },
+      60_000,
+    ))
 }
 
 function rejectComparisons(cluster: TestCluster): void {
@@ -79,5 +102,20 @@ for (const { name, isUpgraded, hashes, prepare } of MOVES) {
       await decommission(cluster)
       await sleep(SETTLE_MS)
       assert.deepEqual([await votersOf(cluster, SHARD), cluster.store('s1').hasher.completed], [MOVED, hashes])
+    }))
+}
+
+for (const differs of [true, false]) {
+  test(`the reachable replicas are compared once a store is down, and ${differs ? 'stay if they differ' : 'move if equal'}`, () =>
+    withCluster(true, async (cluster) => {
+      await ask(cluster, { what: 'pause-scheduler', scheduler: 'repair', seconds: 600 })
+      if (differs) await plant(cluster, 's3', 'key')
+      await cluster.stop('s2')
+      await decommission(cluster)
+      await sleep(SETTLE_MS)
+      assert.deepEqual(
+        [await votersOf(cluster, SHARD), await inconsistent(cluster), cluster.store('s1').hasher.completed],
+        differs ? [FOUNDERS, [SHARD], 2] : [MOVED, [], 1],
+      )
     }))
 }

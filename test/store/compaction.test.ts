@@ -178,6 +178,17 @@ test('entries for a follower do not fill the disk of its leader', () => {
 test('only the byte limits shorten the log of a shard whose replicas differ', () => {
   const setup = { hasFinding: true, compactEntries: 10 }
   assert.deepEqual(firstIndexes(setup, 120_000), [1])
-  for (const limit of [{ entryBytes: [400 * KiB] }, { logBytes: 100 * KiB }, { fileBytes: 2 ** 31 }])
-    assert.deepEqual(firstIndexes({ ...setup, ...limit }), [61])
+  assert.deepEqual(firstIndexes({ ...setup, disk: 'full' }), [61])
+})
+
+test('a shard whose replicas differ keeps as many of its newest entries as the limits allow', () => {
+  const first = (setup: Setup) => firstIndexes({ hasFinding: true, ...setup })
+  const entryBytes = [400 * KiB]
+  const absent = { ...FOLLOWING, heardLately: false }
+  assert.deepEqual(first({ entryBytes }), [19], 'on a follower')
+  assert.deepEqual(first({ entryBytes, followers: [absent] }), [41], 'except those that every member has')
+  assert.deepEqual(first({ entryBytes, followers: [{ ...absent, matchIndex: 5 }] }), [19], 'despite a longer lag')
+  assert.deepEqual(first({ logBytes: 3_200 * KiB }), [21], 'at the limit of the store')
+  assert.deepEqual(first({ entryBytes: [20 * KiB, 10 * KiB], logBytes: 10_000 * KiB }), [1, 61], 'other logs go first')
+  assert.deepEqual(first({ fileBytes: 2 ** 31 }), [1], 'while the files hold garbage')
 })

@@ -301,3 +301,19 @@ for (const first of ['write', 'split']) {
       assert.ok((await cluster.client.put('lost', 'new leader')).revision > issued)
     }))
 }
+
+test('the kept replica reissues no revision if it crashes just before it becomes the leader', () =>
+  withDivergence(async (cluster) => {
+    const { admin } = cluster.router
+    const transferLeader = admin.transferLeader.bind(admin)
+    admin.transferLeader = () => {
+      cluster.crash('s3')
+      assert.fail('interrupted')
+    }
+    await assert.rejects(start(cluster), /interrupted/)
+    await cluster.start('s3')
+    await delay(1_500)
+    const { revision } = await cluster.client.put('lost', 'old leader', { ifAbsent: true })
+    await transferLeader(SHARD, 's3')
+    assert.ok((await cluster.client.put('lost', 'new leader')).revision > revision)
+  }))

@@ -58,6 +58,11 @@ export class Comparison {
     return this.#state === 'running'
   }
 
+  /** Whether the replicas that took part were equal, or their difference has been recorded. */
+  get hasVerdict(): boolean {
+    return this.#state === 'different' || this.#round.groups.length === 1
+  }
+
   get skipped(): ComparisonDocument['skipped'] {
     return this.#round.skipped
   }

@@ -11,9 +11,8 @@ import {
   inconsistencyDocuments,
   type OperateResponse,
 } from '../../protocol/index.ts'
-import type { Liveness } from '../liveness.ts'
 import { Comparison, type ComparisonContext, type ComparisonOptions } from './comparison.ts'
-import { FirstChecks } from './first-checks.ts'
+import { FirstChecks, type FirstChecksContext } from './first-checks.ts'
 import { storesOf } from './round.ts'
 import { Schedule } from './schedule.ts'
 
@@ -21,8 +20,7 @@ const REQUESTED_PER_STORE_MAX = 2
 /** The number of requested comparisons that can be looked up. */
 const RETAINED_MAX = 256
 
-interface CheckerContext extends ComparisonContext {
-  readonly liveness: Pick<Liveness, 'led'>
+interface CheckerContext extends ComparisonContext, FirstChecksContext {
   readonly intervalMs: (machine: PlacementMachine) => number
 }
 
@@ -77,7 +75,7 @@ export class ConsistencyChecker {
     const awaited = this.#firstChecks.awaited(machine.map)
     for (const shard of awaited)
       if (mostPerStore(shard, [...this.#running]) === 0)
-        this.#start({ shard, replicasMin: shard.replicas.length, isRequested: false, holdsViews: false })
+        this.#start({ shard, replicasMin: this.#firstChecks.replicasMin(shard), isRequested: false, holdsViews: false })
     if (awaited.length > 0) return
     const schedule = this.#schedule
     const ageMs = (shard: ShardId): number | undefined => this.#ageMs(shard)
@@ -152,8 +150,8 @@ export class ConsistencyChecker {
   #start(options: ComparisonOptions): Comparison {
     const comparison = new Comparison(this.#context, options)
     this.#running.add(comparison)
-    void comparison.finished.then((isComplete) => {
-      if (this.#running.delete(comparison)) this.#firstChecks.record(options.shard.id, isComplete, comparison.skipped)
+    void comparison.finished.then(() => {
+      if (this.#running.delete(comparison)) this.#firstChecks.record(comparison)
     })
     return comparison
   }

@@ -1,6 +1,6 @@
 /**
  * Tracks the shards that must be compared before a scheduler discards one of their replicas: those that release 0.5.0
- * or older has written since their last comparison. A shard that cannot be compared does not wait.
+ * or older has written since their last comparison. An unreachable store is awaited until it is declared down.
  */
 import {
   PLACEMENT_SHARD,
@@ -11,27 +11,31 @@ import {
   shardById,
 } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import type { ComparisonDocument, NoHashReason } from '../../protocol/index.ts'
+import type { NoHashReason } from '../../protocol/index.ts'
 import type { Liveness } from '../liveness.ts'
+import type { Comparison } from './comparison.ts'
 
 /** These affect all shards of a store, which are then exempt for `EXEMPT_MS`. */
-const STORE_REASONS: readonly NoHashReason[] = ['unreachable', 'upgrade-required', 'busy']
+const STORE_REASONS: readonly NoHashReason[] = ['upgrade-required', 'busy']
 const EXEMPT_MS = 15_000
 /** The limit for attempts that fail for other reasons. */
 const ATTEMPTS_MAX = 3
 
-interface Context {
+export interface FirstChecksContext {
   readonly clock: Clock
   readonly liveness: Pick<Liveness, 'led'>
+  readonly livenessOf: (store: StoreId) => ReturnType<Liveness['state']>
 }
 
 export class FirstChecks {
-  readonly #context: Context
+  readonly #context: FirstChecksContext
   readonly #requested = new Set<ShardId>()
   readonly #attemptsLeft = new Map<ShardId, number>()
+  /** The down stores that a shard was compared without. It needs another comparison if one of them returns. */
+  readonly #omitted = new Map<ShardId, readonly StoreId[]>()
   readonly #exemptUntilMs = new Map<StoreId, number>()
 
-  constructor(context: Context) {
+  constructor(context: FirstChecksContext) {
     this.#context = context
   }
 
@@ -42,27 +46,47 @@ export class FirstChecks {
     return needed.length > 0
   }
 
-  /** Returns the queued shards that still need a comparison and have a known leader, and dequeues the others. */
+  /** Returns the queued shards that still need a comparison and can have one now, and dequeues the others. */
   awaited(map: ShardMap): Shard[] {
     return [...this.#requested].flatMap((id) => {
       const shard = shardById(map, id)
-      if (shard !== undefined && this.#context.liveness.led.has(id) && this.#isNeeded(shard)) return [shard]
+      if (shard !== undefined && this.#isReachable(shard) && this.#isNeeded(shard)) return [shard]
       this.#requested.delete(id)
       return []
     })
   }
 
-  record(id: ShardId, isComplete: boolean, skipped: ComparisonDocument['skipped']): void {
-    if (!this.#requested.has(id)) return
-    const unable = skipped.filter(({ reason }) => STORE_REASONS.includes(reason))
-    for (const { store } of unable) this.#exemptUntilMs.set(store, this.#context.clock.nowMs() + EXEMPT_MS)
-    if (unable.length === 0)
-      this.#attemptsLeft.set(id, isComplete ? 0 : (this.#attemptsLeft.get(id) ?? ATTEMPTS_MAX) - 1)
+  /** The number of replicas that must take part. */
+  replicasMin({ replicas }: Shard): number {
+    return replicas.filter(({ store }) => !this.#isDown(store)).length
   }
 
-  #isNeeded({ id, replicas }: Shard): boolean {
+  record({ options, skipped, hasVerdict }: Comparison): void {
+    const { id } = options.shard
+    if (!this.#requested.has(id)) return
+    const missing = skipped.filter(({ store }) => !this.#isDown(store))
+    const unable = missing.filter(({ reason }) => STORE_REASONS.includes(reason))
+    for (const { store } of unable) this.#exemptUntilMs.set(store, this.#context.clock.nowMs() + EXEMPT_MS)
+    if (unable.length > 0 || missing.some(({ reason }) => reason === 'unreachable')) return
+    const omitted = skipped.map(({ store }) => store)
+    if (hasVerdict && missing.length === 0) this.#omitted.set(id, omitted)
+    else this.#attemptsLeft.set(id, (this.#attemptsLeft.get(id) ?? ATTEMPTS_MAX) - 1)
+  }
+
+  #isDown(store: StoreId): boolean {
+    return this.#context.livenessOf(store) === 'down'
+  }
+
+  #isReachable({ id, replicas }: Shard): boolean {
+    const { liveness, livenessOf } = this.#context
+    return liveness.led.has(id) && replicas.every(({ store }) => livenessOf(store) !== 'suspect')
+  }
+
+  #isNeeded(shard: Shard): boolean {
+    const { id, replicas } = shard
     const { clock, liveness } = this.#context
-    if (id === PLACEMENT_SHARD || replicas.length < 2 || liveness.led.get(id)?.comparedMs !== undefined) return false
+    if (id === PLACEMENT_SHARD || liveness.led.get(id)?.comparedMs !== undefined) return false
+    if (this.replicasMin(shard) < 2 || this.#omitted.get(id)?.every((store) => this.#isDown(store))) return false
     const isExempt = replicas.some(({ store }) => clock.nowMs() < (this.#exemptUntilMs.get(store) ?? 0))
     return !isExempt && (this.#attemptsLeft.get(id) ?? ATTEMPTS_MAX) > 0
   }

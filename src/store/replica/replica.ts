@@ -106,8 +106,6 @@ export class Replica {
   rebuildIndex: number | undefined
   /** Set shortly before a rebuild. The replica still votes and appends entries. */
   isApplyPaused = false
-  /** Set on the kept replica of a rebuild. As leader, it issues only higher revisions. */
-  revisionFloor = 0
   /** Hard state to persist with the next append. It differs from the stored one only in its commit index. */
   unwrittenState: HardState | undefined
   /** Leader and role as last seen by the loop. */
@@ -152,6 +150,7 @@ export class Replica {
   #absorbed: readonly Absorbed[]
   #watched: Watched | undefined
   #comparedMs: number | undefined
+  #revisionFloor: number
   #storeOf: Map<ReplicaId, StoreId>
 
   constructor(
@@ -179,6 +178,7 @@ export class Replica {
     this.#absorbed = record.absorbed
     this.#watched = record.watched
     this.#comparedMs = record.comparedMs
+    this.#revisionFloor = record.revisionFloor ?? 0
     this.#descriptor = encodeDescriptor(record)
     this.createdMs = nowMs
     // The placement group holds no user data, so its size is always zero.
@@ -314,6 +314,16 @@ export class Replica {
     this.#describe()
   }
 
+  /** See `ReplicaDescriptor`. */
+  get revisionFloor(): number {
+    return this.#revisionFloor
+  }
+
+  raiseRevisionFloor(revision: number): void {
+    this.#revisionFloor = Math.max(this.#revisionFloor, revision)
+    this.#describe()
+  }
+
   /** This shard and its recent split children, returned to requests that were routed with a stale map. */
   get successors(): readonly Shard[] {
     return this.splitOff.length === 0 ? [this.#shard] : [this.#shard, ...this.splitOff]
@@ -389,6 +399,7 @@ export class Replica {
       absorbed: this.#absorbed,
       watched: this.#watched,
       comparedMs: this.#comparedMs,
+      revisionFloor: this.#revisionFloor,
     })
   }
 

@@ -12,7 +12,7 @@ import { DAMAGED_BEFORE } from '../../storage/index.ts'
  *        1     6  applied index, big endian
  *        7     6  applied term
  *       13     4  descriptor length, D
- *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched, comparedMs}
+ *       17     D  descriptor: JSON {replica, shard, membership, merging, absorbed, watched, comparedMs, revisionFloor}
  *     17+D     …  the state machine's saved state
  */
 const FORMAT = 1
@@ -35,6 +35,8 @@ export interface ReplicaDescriptor {
    * it is absent if one of them has written the shard since.
    */
   readonly comparedMs?: number | undefined
+  /** Set on the kept replica of a rebuild. As leader, it issues only higher revisions. Releases up to 0.5.0 drop it. */
+  readonly revisionFloor?: number | undefined
 }
 
 /** Whether a watched shard retains only changes, or previous values as well. */
@@ -72,6 +74,7 @@ export function encodeDescriptor(descriptor: ReplicaDescriptor): Uint8Array {
       absorbed: descriptor.absorbed,
       watched: descriptor.watched,
       comparedMs: descriptor.comparedMs,
+      revisionFloor: descriptor.revisionFloor || undefined,
     }),
   )
 }
@@ -156,7 +159,7 @@ function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
   const absorbed = readAbsorbed(fields?.absorbed)
   if (!isNumber(fields?.replica) || shard === undefined || membership === undefined) return undefined
   if (merging === null || absorbed === undefined) return undefined
-  const { watched, comparedMs } = fields
+  const { watched, comparedMs, revisionFloor } = fields
   const isWatched = watched === 'changes' || watched === 'previous'
   return {
     replica: fields.replica,
@@ -166,6 +169,7 @@ function readDescriptor(parsed: unknown): ReplicaDescriptor | undefined {
     absorbed,
     ...(isWatched ? { watched } : {}),
     ...(isNumber(comparedMs) ? { comparedMs } : {}),
+    ...(isNumber(revisionFloor) ? { revisionFloor } : {}),
   }
 }
 

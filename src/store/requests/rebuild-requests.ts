@@ -33,8 +33,7 @@ export class RebuildRequests {
         this.#respond(call, replica)
         return
       case 'set-floor':
-        replica.revisionFloor = Math.max(replica.revisionFloor, step.revision)
-        this.#respond(call, replica)
+        this.#setFloor(call, replica, step.revision)
         return
       case 'end-watches':
         replica.changes?.scheduleCompaction(step.revision)
@@ -49,6 +48,22 @@ export class RebuildRequests {
       default:
         unreachable(step)
     }
+  }
+
+  /** Responds once the floor is durable, because the store may restart before it becomes the leader. */
+  #setFloor(call: Call, replica: Replica, revision: number): void {
+    const { group } = replica
+    const { data } = this.#store.options
+    if (!replica.isReadable) {
+      respondWithError(call, notReady(group, `shard ${group} is being merged or is installing a Raft snapshot`))
+      return
+    }
+    replica.raiseRevisionFloor(revision)
+    data.setState(group, replica.stateRecord())
+    void data.flush().then(
+      () => this.#respond(call, replica),
+      () => respondWithError(call, notReady(group, `store ${this.#store.id} could not write to its disk`)),
+    )
   }
 
   #respond(call: Call, replica: Replica, error?: ErrorValue): void {

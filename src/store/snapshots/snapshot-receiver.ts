@@ -290,7 +290,7 @@ export class SnapshotReceiver {
     const { replica, sink } = incoming
     const { table } = this.#options
     const claim = table.claim('snapshot', replica.group, dataRange(record.shard))
-    const descriptor = encodeDescriptor({ ...record, replica: replica.id })
+    const descriptor = encodeDescriptor({ ...record, replica: replica.id, revisionFloor: replica.revisionFloor })
     const state = encodeStateRecord(record.appliedIndex, record.appliedTerm, descriptor, record.machine)
     return {
       record: { ...record, replica: replica.id },

@@ -9,7 +9,9 @@
  * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
  * responsive follower needs, unless it lags by several times the limits of rule 1, or they fill this store's disk.
  *
- * Only the byte limits apply to a shard whose replicas differ, because a Raft snapshot could overwrite the right copy.
+ * A Raft snapshot could overwrite the only right copy of a shard whose replicas differ. Such a log therefore loses only
+ * its oldest entries to the byte limits, and after all other logs. That holds on followers too: they may lead next, and
+ * do not know what the other members have.
  */
 import { isBelowReserve } from '../../base/index.ts'
 import { inconsistentShards } from '../../machine/index.ts'
@@ -40,6 +42,7 @@ const URGENT_PASS_MS = 1_000
 /** A short tail spares a slightly lagging follower a snapshot after a leader change. */
 const TAIL_ENTRIES = 16
 const TAIL_BYTES_MAX = 64 * 1024
+const READ_BYTES_MAX = 1024 * 1024
 
 type Host = StoreContext & {
   readonly disk: Pick<DiskMonitor, 'state'>
@@ -87,15 +90,29 @@ export class LogCompactor {
     const inconsistent = new Set(inconsistentShards(map.map, settings.config).map(({ shard }) => shard.id))
     const { isUrgent } = this
     this.#lastPassMs = nowMs
+    const retained = new Set<Replica>()
     for (const replica of replicas.values()) {
       this.#recordFlushed(replica)
       // A restarted store learns the findings together with the map.
       const isRetained = inconsistent.has(replica.group) || map.map.shards.length === 0
-      if (!isRetained || replica.log.log.bytes > LOG_BYTES_ENOUGH) this.#limit(replica)
-      if ((this.#isIdle(replica, nowMs) && !isRetained) || isUrgent) this.#trim(replica)
+      if (isRetained && !isBelowReserve(disk.state)) {
+        retained.add(replica)
+        this.#keepNewest(replica, LOG_BYTES_ENOUGH)
+      } else {
+        this.#limit(replica)
+        if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica)
+      }
     }
     const { bytes } = options.logLimits
-    this.#shortenLargest(bytes * RETAINED_SHARE, (replica) => this.#trim(replica))
+    const sharedBytes = bytes * RETAINED_SHARE
+    this.#shortenLargest(sharedBytes, (replica) =>
+      retained.has(replica) ? this.#shorten(replica, replicatedIndex(replica)) : this.#trim(replica),
+    )
+    if (retained.size > 0)
+      this.#shortenLargest(sharedBytes, (replica, excess) => {
+        if (retained.has(replica))
+          this.#keepNewest(replica, Math.max(sharedBytes / retained.size, storedBytes(replica) - excess))
+      })
     // A follower with a full disk responds but receives nothing. It must not stop the writes of its leader too.
     if (isBelowReserve(disk.state))
       this.#shortenLargest(bytes, (replica) => this.#shorten(replica, replica.log.flushed.index))
@@ -151,24 +168,42 @@ export class LogCompactor {
     if (storedBytes(replica) > tailBytesMax) this.compact(replica)
   }
 
-  #shortenLargest(totalBytesMax: number, shorten: (replica: Replica) => void): void {
+  /** Shortens a log above `bytesMax` so that a member that lags by less can still catch up from it. */
+  #keepNewest(replica: Replica, bytesMax: number): void {
+    if (storedBytes(replica) <= bytesMax) return
+    this.#shorten(replica, replicatedIndex(replica))
+    const { log } = replica
+    const isTooLarge = storedBytes(replica) > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
+    const wanted = isTooLarge ? log.flushed.index : Math.min(slowestFollower(replica), log.flushed.index)
+    try {
+      this.#shorten(replica, prefixEnd(replica, storedBytes(replica) - bytesMax, this.#allowedIndex(replica, wanted)))
+    } catch (error) {
+      this.#store.loop.isolateFault(replica, error)
+    }
+  }
+
+  #shortenLargest(totalBytesMax: number, shorten: (replica: Replica, excess: number) => void): void {
     const { replicas } = this.#store
     let excess = -totalBytesMax
     for (const replica of replicas.values()) excess += storedBytes(replica)
     if (excess <= 0) return
     for (const replica of [...replicas.values()].sort((a, b) => storedBytes(b) - storedBytes(a))) {
       const before = storedBytes(replica)
-      shorten(replica)
+      shorten(replica, excess)
       excess -= before - storedBytes(replica)
       if (excess <= 0) return
     }
   }
 
-  #shorten(replica: Replica, wanted: number): void {
-    if (replica.isRetired || replica.installing) return
+  #allowedIndex(replica: Replica, wanted: number): number {
+    if (replica.isRetired || replica.installing) return 0
     // The commit-merge entry is built from the tail of the source's log.
-    if (replica.merging !== undefined) return
-    const upTo = Math.min(wanted, this.#sender.retainIndex(replica), replica.rebuildIndex ?? wanted)
+    if (replica.merging !== undefined) return 0
+    return Math.min(wanted, this.#sender.retainIndex(replica), replica.rebuildIndex ?? wanted)
+  }
+
+  #shorten(replica: Replica, wanted: number): void {
+    const upTo = this.#allowedIndex(replica, wanted)
     if (upTo < replica.log.firstIndex()) return
     try {
       replica.log.compact(upTo)
@@ -183,6 +218,26 @@ export class LogCompactor {
 
 function storedBytes({ log: { log } }: Replica): number {
   return log.bytes + (log.lastIndex() - log.firstIndex() + 1) * ENTRY_OVERHEAD_BYTES
+}
+
+/** Returns the last index, up to `indexMax`, of the oldest entries that fit in `bytes`. Throws if the log is corrupt. */
+function prefixEnd({ log }: Replica, bytes: number, indexMax: number): number {
+  let index = log.firstIndex() - 1
+  for (let left = bytes; left > 0 && index < indexMax; ) {
+    const entries = log.entries(index + 1, indexMax + 1, Math.min(left, READ_BYTES_MAX))
+    if (typeof entries === 'string') break
+    for (const { data } of entries) {
+      left -= data.length + ENTRY_OVERHEAD_BYTES
+      if (left >= 0) index++
+    }
+  }
+  return index
+}
+
+/** Returns the highest flushed index that every member is known to have. */
+function replicatedIndex({ isLeader, raft, log }: Replica): number {
+  const matched = isLeader ? [...raft.status().progress.values()].map(({ matchIndex }) => matchIndex) : []
+  return matched.length === 0 ? 0 : Math.min(log.flushed.index, ...matched)
 }
 
 /** Returns the lowest match index above `laggardLimit` among the followers that can catch up from the log. */

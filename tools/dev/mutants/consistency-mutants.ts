@@ -146,4 +146,20 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
     after: '',
     breaks: 'a store that is being decommissioned can be kept',
   },
+  {
+    id: 'drop the whole log of a shard whose replicas differ',
+    area: 'findings',
+    file: 'src/store/upkeep/log-compactor.ts',
+    before: 'storedBytes(replica) - bytesMax',
+    after: 'storedBytes(replica)',
+    breaks: 'only the lag of a replica counts towards the size limit',
+  },
+  {
+    id: 'exempt a briefly unreachable store from the first comparison',
+    area: 'findings',
+    file: 'src/placement/consistency/first-checks.ts',
+    before: "['upgrade-required',",
+    after: "['unreachable', 'upgrade-required',",
+    breaks: 'a restart does not let a scheduler discard a copy that was never compared',
+  },
 ]

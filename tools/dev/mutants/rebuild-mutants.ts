@@ -122,4 +122,12 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
     after: '.state !== undefined',
     breaks: 'a repair fails if the chosen copy is gone',
   },
+  {
+    id: 'acknowledge a revision floor before it is durable',
+    area: 'rebuild',
+    file: 'src/store/requests/rebuild-requests.ts',
+    before: 'data.flush()',
+    after: 'Promise.resolve()',
+    breaks: 'the kept replica issues no revision again after a crash',
+  },
 ]

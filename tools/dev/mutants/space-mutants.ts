@@ -17,7 +17,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'trim the log of a merge source',
     area: 'store',
     file: LOG_COMPACTOR,
-    before: 'if (replica.merging !== undefined) return',
+    before: 'if (replica.merging !== undefined) return 0',
     after: '',
     breaks: 'the tail of a merge stays in the log',
   },
