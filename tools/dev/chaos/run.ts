@@ -100,7 +100,7 @@ export async function runChaos(options: ChaosOptions): Promise<readonly string[]
     chaos.timeline.note('healed')
     results.liveAfterHealingMs = await becomesLive(chaos, bounds)
     await Promise.all(clients.splice(0).map((client) => client.stop()))
-    await storage.finish()
+    await storage.finish(happened)
     await soak?.finish()
     await checkAtRest(chaos, keys)
     results.verdicts.push(await comparisons.finish())

@@ -15,23 +15,38 @@ export const BLOCK_KEYS = 16
 /** Repeats a request during an outage. */
 export type Persist = <T>(kind: string, request: () => Promise<T>) => Promise<T>
 
+/** A value, and the wall-clock period in which a snapshot may see it. */
+interface State {
+  /** Undefined for a deleted key. */
+  readonly version: number | undefined
+  readonly sentMs: number
+  replacedMs: number
+}
+
 interface Row {
   readonly name: string
+  /** Oldest first, since the last checked backup. */
+  states: State[]
   /** The last acknowledged put, unless the key has been deleted. */
   stored?: { readonly version: number; readonly revision: number } | undefined
 }
 
-/** Its methods must not run concurrently. */
+/** Its asynchronous methods must not run concurrently. */
 export class Block {
   readonly #db: Client
+  readonly #prefix: string
   readonly #number: number
   readonly #persist: Persist
-  readonly #rows: readonly Row[] = Array.from({ length: BLOCK_KEYS }, (_, row) => ({ name: row.toString(36) }))
+  readonly #rows: readonly Row[] = Array.from({ length: BLOCK_KEYS }, (_, row) => ({
+    name: row.toString(36),
+    states: [],
+  }))
   #writes = 0
 
   /** `start` is the start key of a shard. */
   constructor(db: Client, start: string, number: number, persist: Persist) {
-    this.#db = db.namespace(keyBytes(`${start}~data/${number}/`))
+    this.#prefix = `${start}~data/${number}/`
+    this.#db = db.namespace(keyBytes(this.#prefix))
     this.#number = number
     this.#persist = persist
   }
@@ -52,18 +67,42 @@ export class Block {
     await this.#checkScan(false)
   }
 
+  /** Returns, by key, an assertion on its value in a snapshot that was taken in this period. Forgets older values. */
+  backupChecks(fromMs: number, toMs: number): [string, (value: Buffer | undefined) => void][] {
+    return this.#rows.map((row) => {
+      row.states = row.states.filter(({ replacedMs }) => replacedMs >= fromMs)
+      const possible = row.states.filter(({ sentMs }) => sentMs <= toMs)
+      const check = (value: Buffer | undefined): void =>
+        assert(
+          possible.some(({ version }) =>
+            version === undefined ? value === undefined : value?.equals(this.#value(version)),
+          ),
+          `wrong backup: ${this.#number}/${row.name} ${value === undefined ? 'is missing' : 'has a wrong value'}`,
+        )
+      return [this.#prefix + row.name, check]
+    })
+  }
+
+  async #write<T>(row: Row, version: number | undefined, request: () => Promise<T>): Promise<T> {
+    const previous = row.states.at(-1)
+    row.states.push({ version, sentMs: Date.now(), replacedMs: Number.POSITIVE_INFINITY })
+    const result = await this.#persist(version === undefined ? 'delete' : 'put', request)
+    if (previous !== undefined) previous.replacedMs = Date.now()
+    return result
+  }
+
   /** A condition makes every replica read the key. One that reads it wrongly then differs from the others. */
   async #put(row: Row, isConditional: boolean): Promise<void> {
     const version = ++this.#writes
     const condition = row.stored === undefined ? { ifAbsent: true } : { ifRevision: row.stored.revision }
     const options = { idempotencyKey: `data-${this.#number}-${version}`, ...(isConditional && condition) }
-    const { revision } = await this.#persist('put', () => this.#db.put(row.name, this.#value(version), options))
+    const { revision } = await this.#write(row, version, () => this.#db.put(row.name, this.#value(version), options))
     row.stored = { version, revision }
   }
 
   async #delete(row: Row): Promise<void> {
     const idempotencyKey = `data-${this.#number}-${++this.#writes}`
-    const existed = await this.#persist('delete', () => this.#db.del(row.name, { idempotencyKey }))
+    const existed = await this.#write(row, undefined, () => this.#db.del(row.name, { idempotencyKey }))
     assert.equal(
       existed,
       row.stored !== undefined,

@@ -1,22 +1,21 @@
 /**
  * Makes the engines compact under open views: checked writes to a data set, beside one backup after another. The run
- * fails on a wrong read, on a key that is split across tables, and unless every store has compacted.
+ * fails on a wrong read or backup, on a key that is split across tables, and unless every store has compacted since the
+ * first backup began.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { present, type SeededRandom } from '../../../../src/base/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { FlotillaError } from '../../../../src/protocol/index.ts'
 import { connect } from '../../../../src/server/index.ts'
 import { ENGINE_DIRECTORIES } from '../../../../src/storage/index.ts'
-import { ManagedProcess } from '../../cluster/managed-process.ts'
 import { ManifestHistory } from '../../cluster/manifest-history.ts'
 import { Deadline, delay, poll } from '../../cluster/poll.ts'
-import { cliCommand } from '../../cluster/programs.ts'
 import type { ChaosCluster } from '../chaos-cluster.ts'
 import { keyOfBound } from '../keys.ts'
+import type { InjectedFault } from '../nemesis.ts'
 import { isOutage } from '../soak/workloads.ts'
+import { Backups } from './backups.ts'
 import { BLOCK_KEYS, Block, type Persist, VALUE_BYTES } from './block.ts'
 
 const WRITERS = 4
@@ -24,8 +23,6 @@ const WRITERS = 4
 const PASS_MS = 12_000
 /** Limits the writes to about 5 MB/s, which leaves CPU time for the backups of a large data set. */
 const PAUSE_MS_MIN = 150
-/** The rate limit keeps the views of a backup open for at least this long. */
-const BACKUP_SECONDS = 5
 const RETRY_MS = 500
 /** Less than the ten minutes for which a store remembers an idempotency key. */
 const WAIT_MS = 300_000
@@ -33,20 +30,20 @@ const WAIT_MS = 300_000
 export class StorageLoad {
   readonly #chaos: ChaosCluster
   readonly #bytes: number
-  readonly #repository = mkdtempSync(path.join(tmpdir(), 'flotilla-chaos-backups-'))
+  readonly #backups: Backups
+  /** By store, the compactions before the first backup. */
+  readonly #initialCompactions = new Map<string, number>()
   readonly #histories: ReadonlyMap<string, ManifestHistory>
   /** The blocks of each writer. */
   readonly #shares: Block[][] = Array.from({ length: WRITERS }, () => [])
   #db: Client | undefined
-  #backup: ManagedProcess | undefined
-  #backups = 0
-  #lastBackupFailure = ''
   #phase: 'paced' | 'unpaced' | 'stopped' = 'paced'
   #running: Promise<unknown> | undefined
 
   constructor(chaos: ChaosCluster, megabytes: number) {
     this.#chaos = chaos
     this.#bytes = megabytes * 1e6
+    this.#backups = new Backups(chaos, () => this.#shares.flat())
     const directoryOf = (id: string) => path.join(chaos.cluster.directory(id), ENGINE_DIRECTORIES[chaos.engineOf(id)])
     this.#histories = new Map(chaos.cluster.ids.map((id) => [id, new ManifestHistory(directoryOf(id))]))
   }
@@ -61,7 +58,8 @@ export class StorageLoad {
     }
     await this.#forEachBlock((block) => block.load())
     timeline.note(`loaded ${this.#bytes / 1e6} MB`)
-    const loops = [this.#backUp(), ...this.#shares.map((blocks) => this.#write(blocks, random.fork()))]
+    for (const [id, history] of this.#histories) this.#initialCompactions.set(id, history.read().compactions)
+    const loops = [this.#backups.run(this.#bytes), ...this.#shares.map((blocks) => this.#write(blocks, random.fork()))]
     this.#running = Promise.all(
       loops.map((loop) =>
         loop.catch((error: Error) => {
@@ -72,20 +70,26 @@ export class StorageLoad {
   }
 
   /** The cluster must be healed. A short run first keeps writing until it has compacted and completed a backup. */
-  async finish(): Promise<void> {
+  async finish(faults: readonly InjectedFault[]): Promise<void> {
     const { failures, timeline } = this.#chaos
-    timeline.note(`${this.#backups} backups completed during the faults`)
+    timeline.note(`${this.#backups.completed} backups completed during the faults`)
     this.#phase = 'unpaced'
     for (const [id, history] of this.#histories)
-      await poll(`${id} compacts`, WAIT_MS, () => failures.length > 0 || history.read().compactions > 0)
+      await poll(
+        `${id} compacts`,
+        WAIT_MS,
+        () => failures.length > 0 || this.#sinceFirstBackup(id, history.read().compactions) > 0,
+      )
     this.#phase = 'paced'
     await poll('a backup completes', WAIT_MS, () => {
-      if (this.#backups === 0 && failures.length === 0) throw new Error(this.#lastBackupFailure)
-      return true
+      this.#backups.checkFailures(faults)
+      return this.#backups.completed > 0 || failures.length > 0
     })
     this.#phase = 'stopped'
-    await this.#backup?.kill()
+    await this.#backups.stop()
     await this.#running
+    this.#backups.checkFailures(faults)
+    if (this.#backups.completed > 0) await this.#backups.checkNewest()
     await this.#forEachBlock((block) => block.check())
     timeline.note('every key of the data set has its last acknowledged value')
   }
@@ -95,13 +99,13 @@ export class StorageLoad {
     const db = this.#db
     this.#db = undefined
     this.#phase = 'stopped'
-    await Promise.all([this.#backup?.kill(), db?.close(), this.#running])
-    rmSync(this.#repository, { recursive: true, force: true })
+    await Promise.all([this.#backups.stop(), db?.close(), this.#running])
+    this.#backups.remove()
     return [...this.#histories].map(([id, history]) => {
       const { compactions, deepestLevel, splitKeys } = history.finish()
       if (splitKeys.length > 0)
         this.#chaos.fail(`${id} split keys across tables: ${JSON.stringify(splitKeys.slice(0, 5))}`)
-      return `${id} (${this.#chaos.engineOf(id)}): ${compactions} compactions, down to level ${deepestLevel}, ${splitKeys.length} split keys`
+      return `${id} (${this.#chaos.engineOf(id)}): ${this.#sinceFirstBackup(id, compactions)} compactions, down to level ${deepestLevel}, ${splitKeys.length} split keys`
     })
   }
 
@@ -120,21 +124,8 @@ export class StorageLoad {
     }
   }
 
-  /** A fault may make a backup fail. */
-  async #backUp(): Promise<void> {
-    const { cluster, recorder, token } = this.#chaos
-    const rate = `${Math.ceil(this.#bytes / BACKUP_SECONDS / 2 ** 20)}MiB`
-    const command = cliCommand('backup', this.#repository, '--format', 'binary', '--keep', '1', '--rate', rate)
-    const endpoints = cluster.ids.map((id) => `http://${cluster.address(id)}`).join()
-    while (this.#phase !== 'stopped') {
-      this.#backup = new ManagedProcess('backup', command, { FLOTILLA_ENDPOINT: endpoints, FLOTILLA_TOKEN: token })
-      const { code } = await this.#backup.exited
-      if (this.#backup.wasEnded) return
-      recorder.count('backup', code === 0 ? 'completed' : 'failed')
-      if (code === 0) this.#backups++
-      else this.#lastBackupFailure = this.#backup.output()
-      await delay(RETRY_MS)
-    }
+  #sinceFirstBackup(store: string, compactions: number): number {
+    return compactions - (this.#initialCompactions.get(store) ?? compactions)
   }
 
   readonly #persist: Persist = async (kind, request) => {
