@@ -62,6 +62,7 @@ test('/openapi.json describes every route, and only routes', async (t) => {
     id: 'AAAA',
     name: 'stock',
     token: 'acme',
+    comparison: 'none',
   }
   for (const line of described) {
     const [method = '', template = ''] = line.split(' ')
