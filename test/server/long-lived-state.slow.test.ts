@@ -29,9 +29,11 @@ test('the running time of short runs counts towards a TTL', async (t) => {
 test('the space of a range deleted under a snapshot returns when the snapshot closes', async (t) => {
   const { base, dir } = await startStore(t)
   await using db = await connect(base)
-  const engine = path.join(dir, 'level')
-  const sizeOf = (name: string): number => fs.statSync(path.join(engine, name), { throwIfNoEntry: false })?.size ?? 0
-  const mebibytes = (): number => fs.readdirSync(engine).reduce((sum, name) => sum + sizeOf(name), 0) / 2 ** 20
+  const sizeOf = (name: string): number => fs.statSync(path.join(dir, name), { throwIfNoEntry: false })?.size ?? 0
+  const filesIn = (folder: string): string[] =>
+    fs.readdirSync(path.join(dir, folder)).map((name) => `${folder}/${name}`)
+  const files = (): string[] => [...filesIn('level'), ...filesIn('level.undo').map((segment) => `${segment}/values`)]
+  const mebibytes = (): number => files().reduce((sum, name) => sum + sizeOf(name), 0) / 2 ** 20
   for (let index = 0; index < 320; index++) await db.put(`big/${index}`, randomBytes(256 * 1024))
   const snapshot = await db.snapshot()
   assert.equal((await fetch(`${base}/kv?prefix=big/`, { method: 'DELETE' })).status, 200)
