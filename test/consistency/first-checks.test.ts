@@ -75,10 +75,11 @@ for (const [name, change] of Object.entries(CHANGES)) {
     ))
 }
 
-function rejectComparisons(cluster: TestCluster): void {
+const TOO_OLD = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
+
+function rejectComparisons(cluster: TestCluster, error = TOO_OLD): void {
   const older = cluster.store('s2')
   const submit = older.submit.bind(older)
-  const error = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
   older.submit = (call) => (call.request.kind === 'compare' ? call.respond({ kind: 'error', error }) : submit(call))
 }
 
@@ -119,3 +120,13 @@ for (const differs of [true, false]) {
       )
     }))
 }
+
+test('a store that sends heartbeats but ignores comparisons delays a move only for a while', () =>
+  withCluster(true, async (cluster) => {
+    rejectComparisons(cluster, errorValue('TIMEOUT', 'no response'))
+    await decommission(cluster)
+    await sleep(SETTLE_MS)
+    assert.deepEqual(await votersOf(cluster, SHARD), FOUNDERS)
+    await sleep(130_000)
+    assert.deepEqual(await votersOf(cluster, SHARD), MOVED)
+  }))

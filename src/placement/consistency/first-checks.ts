@@ -18,6 +18,8 @@ import type { Comparison } from './comparison.ts'
 /** These affect all shards of a store, which are then exempt for `EXEMPT_MS`. */
 const STORE_REASONS: readonly NoHashReason[] = ['upgrade-required', 'busy']
 const EXEMPT_MS = 15_000
+/** So is a store that sends heartbeats but has responded to no comparison for this long. It is never declared down. */
+const SILENT_MS_MAX = 120_000
 /** The limit for attempts that fail for other reasons. */
 const ATTEMPTS_MAX = 3
 
@@ -34,6 +36,8 @@ export class FirstChecks {
   /** The down stores that a shard was compared without. It needs another comparison if one of them returns. */
   readonly #omitted = new Map<ShardId, readonly StoreId[]>()
   readonly #exemptUntilMs = new Map<StoreId, number>()
+  /** The first and the last of each store's consecutive failures to respond. */
+  readonly #silences = new Map<StoreId, { readonly firstMs: number; readonly lastMs: number }>()
 
   constructor(context: FirstChecksContext) {
     this.#context = context
@@ -65,12 +69,23 @@ export class FirstChecks {
     const { id } = options.shard
     if (!this.#requested.has(id)) return
     const missing = skipped.filter(({ store }) => !this.#isDown(store))
-    const unable = missing.filter(({ reason }) => STORE_REASONS.includes(reason))
+    const unable = missing.filter(({ store, reason }) =>
+      reason === 'unreachable' ? this.#recordSilence(store) >= SILENT_MS_MAX : STORE_REASONS.includes(reason),
+    )
     for (const { store } of unable) this.#exemptUntilMs.set(store, this.#context.clock.nowMs() + EXEMPT_MS)
     if (unable.length > 0 || missing.some(({ reason }) => reason === 'unreachable')) return
     const omitted = skipped.map(({ store }) => store)
     if (hasVerdict && missing.length === 0) this.#omitted.set(id, omitted)
     else this.#attemptsLeft.set(id, (this.#attemptsLeft.get(id) ?? ATTEMPTS_MAX) - 1)
+  }
+
+  /** Returns how long the failures have lasted. An outage starts them anew, because no comparison runs during one. */
+  #recordSilence(store: StoreId): number {
+    const lastMs = this.#context.clock.nowMs()
+    const known = this.#silences.get(store)
+    const firstMs = known !== undefined && lastMs - known.lastMs < SILENT_MS_MAX / 2 ? known.firstMs : lastMs
+    this.#silences.set(store, { firstMs, lastMs })
+    return lastMs - firstMs
   }
 
   #isDown(store: StoreId): boolean {

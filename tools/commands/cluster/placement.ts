@@ -103,7 +103,7 @@ export function addRebalance(parent: Command, registry: Registry): void {
       }))
       const table = (): string =>
         document.operators.length === 0
-          ? 'no changes needed; see flotilla explain'
+          ? `${isDryRun ? 'no changes needed' : 'no operators were started'}; see flotilla explain`
           : formatTable(document.operators, OPERATOR_COLUMNS)
       await session.print({ document, items: document.operators, columns: OPERATOR_COLUMNS, table, raw })
     })
