@@ -12,6 +12,8 @@ type Operators = { operators: OperatorShown[] }
 /** Has the drain scheduler start a move that cannot finish, because its target is unreachable. */
 async function stalledMove(cluster: TestCluster): Promise<OperatorShown> {
   const shard = await onlyShard(cluster)
+  // The driver defers a move until a heartbeat has shown that the shard needs no first comparison.
+  await sleep(2_000)
   const leaders = [await cluster.leaderStore(1), await cluster.leaderStore(shard)]
   const store = ['s1', 's2', 's3'].find((id) => !leaders.includes(id)) ?? assert.fail()
   await ask(cluster, { what: 'start', request: { kind: 'split', shard, key: 'm' }, dryRun: true })
