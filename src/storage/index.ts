@@ -39,6 +39,7 @@ export { logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-si
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'
 export { withLogGeneration } from './directory/log-generation.ts'
+export { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from './directory/process-identity.ts'
 export { FileRecord, type SmallRecord } from './directory/small-record.ts'
 export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'

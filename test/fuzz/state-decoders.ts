@@ -510,6 +510,7 @@ export const STATE_DECODERS: readonly Decoder[] = [
     name: 'lock holder',
     covers: [
       'src/storage/directory/lock-holder.ts#parseLockHolder',
+      'src/storage/directory/process-identity.ts#parseProcessIdentity',
       'src/storage/directory/directory-lock.ts#parseObject',
     ],
     decode: (bytes) => parseLockHolder(parseObject(textOf(bytes))) !== undefined,
