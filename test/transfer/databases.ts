@@ -26,6 +26,7 @@ export interface Database {
 export const WAIT_MS = 60_000
 const ETCD = process.env.ETCD_BIN ?? 'etcd'
 const REDIS = process.env.REDIS_SERVER_BIN ?? 'redis-server'
+const VALKEY = process.env.VALKEY_SERVER_BIN ?? 'valkey-server'
 
 function versionOf(program: string | undefined): string {
   return program === undefined ? '' : (spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout ?? '')
@@ -35,6 +36,7 @@ function versionOf(program: string | undefined): string {
 export const SKIP = {
   etcd: versionOf(ETCD) === '' && 'requires etcd on PATH or in ETCD_BIN',
   redis: versionOf(REDIS) === '' && 'requires redis-server on PATH or in REDIS_SERVER_BIN',
+  valkey: !/v=(9|\d\d)\./.test(versionOf(VALKEY)) && 'requires valkey-server 9 on PATH or in VALKEY_SERVER_BIN',
   nats: findNatsServer() === undefined && 'requires nats-server on PATH or in NATS_SERVER_BIN',
   /** For tests that use per-key TTLs. */
   jetstream:
@@ -93,7 +95,11 @@ export async function startEtcd(t: TestContext, tls?: { readonly url: string; re
   return { ...database, call }
 }
 
-export async function startRedis(t: TestContext, ...more: readonly string[]) {
+export function startRedis(t: TestContext, ...more: readonly string[]) {
+  return startServer(t, REDIS, more)
+}
+
+async function startServer(t: TestContext, program: string, more: readonly string[]) {
   const port = await freePort()
   const args = [
     '--port',
@@ -111,25 +117,36 @@ export async function startRedis(t: TestContext, ...more: readonly string[]) {
   const client = new Redis({ port, host: '127.0.0.1', password: 'secret', retryStrategy: () => 100 })
   client.on('error', () => {})
   t.after(() => client.disconnect())
-  let kill = serve(t, REDIS, args)
+  let kill = serve(t, program, args)
   await poll('Redis responds', WAIT_MS, () => client.ping())
   const wipe = async (): Promise<void> => {
     await kill()
-    kill = serve(t, REDIS, args)
+    kill = serve(t, program, args)
     await poll('Redis responds', WAIT_MS, () => client.ping())
   }
   return { ...redisDatabase(client, port, wipe), client, port, kill: () => kill() }
 }
 
-export async function startRedisCluster(t: TestContext): Promise<Database> {
+async function startNodes(t: TestContext, program: string, ...more: readonly string[]) {
   const busPorts = [await freePort(), await freePort()] as const
-  const start = (bus: number) => startRedis(t, '--cluster-enabled', 'yes', '--cluster-port', `${bus}`)
+  const start = (bus: number) =>
+    startServer(t, program, ['--cluster-enabled', 'yes', '--cluster-port', `${bus}`, ...more])
   const nodes = [await start(busPorts[0]), await start(busPorts[1])] as const
   await nodes[0].client.call('CLUSTER', 'ADDSLOTSRANGE', 0, 8191)
   await nodes[1].client.call('CLUSTER', 'ADDSLOTSRANGE', 8192, 16383)
   await nodes[0].client.call('CLUSTER', 'MEET', '127.0.0.1', nodes[1].port, busPorts[1])
   for (const { client } of nodes)
     await poll('the cluster forms', WAIT_MS, async () => (await client.cluster('INFO')).includes('cluster_state:ok'))
+  return nodes
+}
+
+/** Two primaries with four databases. The key `b` belongs to the first, and `a` to the second. */
+export function startValkeyCluster(t: TestContext) {
+  return startNodes(t, VALKEY, '--cluster-databases', '4')
+}
+
+export async function startRedisCluster(t: TestContext): Promise<Database> {
+  const nodes = await startNodes(t, REDIS)
   const cluster = new Cluster([{ host: '127.0.0.1', port: nodes[0].port }], { redisOptions: { password: 'secret' } })
   cluster.on('error', () => {})
   t.after(() => cluster.disconnect())

@@ -6,7 +6,7 @@ import { Authority, hasOpenssl, OPENSSL_ABSENT } from '../../tools/dev/cluster/c
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import type { Ran } from '../tools/run.ts'
-import { SKIP, startEtcd, startFlotilla, startJetStream, startRedis, WAIT_MS } from './databases.ts'
+import { SKIP, startEtcd, startFlotilla, startJetStream, startRedis, startValkeyCluster, WAIT_MS } from './databases.ts'
 import { startRelay } from './relay.ts'
 import { assertExit, resultOf, startTarget } from './target.ts'
 
@@ -249,4 +249,25 @@ it('invalid arguments and unreachable servers are reported without secrets or st
     ['etcd', target.url, 1, 'etcd 3.4'],
   ] as const)
     assertFailure(await target.transfer({ kind, url }), exitCode, fragment)
+})
+
+describe('Valkey', { skip: SKIP.valkey }, () => {
+  it('a numbered database of a cluster is copied and followed, unless a primary cannot select it', async (t) => {
+    const [[first, second], target] = await Promise.all([startValkeyCluster(t), startTarget(t)])
+    const database = (number: number) => ({ kind: first.kind, url: first.url.replace(/0$/, String(number)) })
+    for (const number of [0, 3]) {
+      for (const { client } of [first, second]) await client.select(number)
+      await first.put('b', `in ${number}`)
+      await second.put(`{a}${number}`, `in ${number}`)
+    }
+    assertFailure(await target.copy(database(4)), 1, 'SELECT')
+    await second.client.acl('SETUSER', 'default', '-select')
+    assertFailure(await target.copy(database(3)), 1, 'SELECT')
+    await second.client.acl('SETUSER', 'default', '+select')
+    const following = target.follow(database(3))
+    await following.copied()
+    await second.put('a', 'later')
+    await target.until({ a: 'later', b: 'in 3', '{a}3': 'in 3' })
+    assertExit(await following.finish(), 0)
+  })
 })

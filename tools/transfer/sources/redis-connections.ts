@@ -1,6 +1,6 @@
 /**
  * Connections to a Redis server, or to all primaries of a Redis Cluster. They never reconnect by themselves: ioredis
- * ignores a failed SELECT when it connects, and would then read database 0.
+ * reports a failed SELECT only as an event, and would then read database 0.
  */
 import { Cluster, Redis, type RedisOptions } from 'ioredis'
 import type { SourceTls } from '../source.ts'
@@ -37,9 +37,8 @@ export class RedisConnections {
   }
 
   async open(): Promise<void> {
-    const { host, port, database } = this.#access
+    const { host, port } = this.#access
     const seed = await this.connect({ host, port })
-    if (database !== 0) await seed.select(database)
     // HELLO needs no permission, but requires Redis 6.
     const greeting = await seed.call('HELLO', '2').catch(() => seed.info('server'))
     if (!/mode[,:]cluster/.test(String(greeting))) {
@@ -50,7 +49,14 @@ export class RedisConnections {
     const nodes = new Map(slots.map(([, , node]) => [node?.[2], { host: node?.[0] || host, port: node?.[1] ?? port }]))
     for (const node of nodes.values()) this.primaries.push(await this.connect(node))
     const options = { lazyConnect: true, clusterRetryStrategy: null, redisOptions: this.#options }
-    this.#cluster = await this.#start(new Cluster([...nodes.values()], options))
+    const cluster = new Cluster([...nodes.values()], options)
+    // The cluster client opens connections of its own, also to nodes that become primaries later.
+    cluster.on('+node', (node: Redis) =>
+      node.on('error', ({ command }: Error & { readonly command?: { readonly name: string } }) => {
+        if (command?.name === 'select') node.disconnect()
+      }),
+    )
+    this.#cluster = await this.#start(cluster)
   }
 
   /** Opens a further connection, which `close` also closes. */
@@ -63,10 +69,11 @@ export class RedisConnections {
   }
 
   get #options(): RedisOptions {
-    const { username, password, tls } = this.#access
+    const { username, password, database, tls } = this.#access
     return {
       username,
       password,
+      db: database,
       connectTimeout: TIMEOUT_MS,
       commandTimeout: TIMEOUT_MS,
       connectionName: 'flotilla-migrate',
