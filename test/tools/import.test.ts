@@ -1,6 +1,15 @@
 /** `flotilla import`: encoding detection, validation before the first write, and resuming. */
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, afterEach, before, beforeEach, test } from 'node:test'
@@ -191,6 +200,46 @@ test('the request of a full batch is smaller than 1 MiB', async () => {
 test('a keys-only export on standard input stores nothing', async () => {
   const ran = await flotilla(['import', '-'], { stdin: '{"kvs":[{"key":"YQ==","mod_revision":1}]}' })
   assert.deepEqual([ran.exitCode, gateway.asked.length], [2, 0])
+})
+
+/** Imports the first batch of a new file. */
+async function interrupted(text: string, ...flags: string[]): Promise<string> {
+  const file = saved(text)
+  refuseAfter(1)
+  assert.equal((await flotilla(['import', file, ...flags])).exitCode, 1)
+  gateway.misbehaviour = undefined
+  return file
+}
+
+function removeDigest(file: string): void {
+  const { size, offset, lines, keys, cluster } = JSON.parse(readFileSync(`${file}.progress`, 'utf8'))
+  writeFileSync(`${file}.progress`, JSON.stringify({ size, offset, lines, keys, cluster }))
+}
+
+for (const hasDigest of [true, false])
+  test(`a checkpoint ${hasDigest ? 'with' : 'without'} a digest resumes only a file with the same content`, async () => {
+    const text = MANY.join('\n')
+    const file = await interrupted(text)
+    if (!hasDigest) removeDigest(file)
+    saved(text.replace('wäre 250', 'wäre 052'))
+    utimesSync(file, 0, 0)
+    assert.deepEqual([(await flotilla(['import', file, '--resume'])).exitCode, gateway.records.size], [2, 500])
+    saved(text)
+    assert.equal(JSON.parse((await flotilla(['import', file, '--resume'])).stdout).keys, 800)
+  })
+
+test('a checkpoint without a digest resumes an untouched file, and keeps later changes of its keys', async () => {
+  const file = await interrupted(MANY.join('\n'))
+  removeDigest(file)
+  utimesSync(`${file}.progress`, new Date(), new Date(Date.now() + 60_000))
+  gateway.records.delete('k1')
+  assert.deepEqual([(await flotilla(['import', file, '--resume'])).exitCode, gateway.records.size], [0, 1299])
+})
+
+test('an import with --if-absent does not resume without it', async () => {
+  const file = await interrupted(MANY.join('\n'), '--if-absent')
+  const { exitCode, stderr } = await flotilla(['import', file, '--resume'])
+  assert.deepEqual([exitCode, stderr.includes('--if-absent --resume'), gateway.records.size], [2, true, 500])
 })
 
 test('the checkpoint falls back to the state directory', async () => {

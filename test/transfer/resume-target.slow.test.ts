@@ -25,6 +25,19 @@ test('an import and an export resume only on their own cluster', async (t) => {
   assert.equal(readFileSync(`${folder}/out`, 'utf8').trim().split('\n').length, 3_000)
 })
 
+test('an export resumes only its own prefix, and does not truncate another file', async (t) => {
+  const [{ url }, folder] = [await startTarget(t), temporaryFolder(t)]
+  const stdin = Array.from({ length: 3_000 }, (_, i) => `{"key":"k${i}","value":"v"}\n`).join('')
+  assertExit(await run(['import', '-', '-e', url], { stdin }), 0)
+  assertExit(await run(['export', 'k', '--file', `${folder}/out`, '-e', url], INTERRUPTED), 130)
+  writeFileSync(`${folder}/notes`, 'one line')
+  for (const file of [`${folder}/out`, `${folder}/notes`]) {
+    const before = readFileSync(file)
+    assertExit(await run(['export', '--file', file, '--resume', '-e', url]), 2)
+    assert.deepEqual(readFileSync(file), before)
+  }
+})
+
 test('the advice of a mirror keeps its clusters and prefix', async (t) => {
   const [from, to] = [await startTarget(t), await startTarget(t)]
   await to.put('t/a', '1')

@@ -1,17 +1,24 @@
-/** `FILE.export-source` lists the ids and addresses of the cluster that an unfinished export reads, one per line. */
+/**
+ * `FILE.export-source` lists the ids and addresses of the cluster that an unfinished export reads, one per line. Since
+ * 0.6.0, a further line has the key prefix. It has the form of an address, so that earlier releases ignore it.
+ */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { fileFailureCode } from '../../src/base/index.ts'
-import { CliError, EXIT, fileError, type Session } from '../cli/index.ts'
+import { CliError, EXIT, fileError, type Session, UsageError } from '../cli/index.ts'
 import { checkpointIds, clusterIds, sharesId } from './identity.ts'
 
+const PREFIX_SCHEME = 'prefix://'
+
 /** An export without the list, such as one that was redirected to its file, can resume on any cluster. */
-export async function requireSameSource(session: Session, file: string): Promise<void> {
+export async function requireSameSource(session: Session, file: string, prefix: Uint8Array): Promise<void> {
   const text = await readFile(`${file}.export-source`, 'utf8').catch((error: unknown) => {
     if (fileFailureCode(error) === 'ENOENT') return ''
     throw fileError('read', `${file}.export-source`, error)
   })
   if (text === '') return
   const saved = text.split('\n')
+  if (saved.some((line) => line.startsWith(PREFIX_SCHEME) && line !== prefixLine(prefix)))
+    throw new UsageError(`the interrupted export to ${file} had another prefix; repeat it, or export to a new file`)
   const hasIds = saved.some((line) => !line.includes('://'))
   if (sharesId(saved, hasIds ? await checkpointIds(session) : session.endpoints)) return
   const message = `the interrupted export to ${file} read a different cluster; nothing was exported`
@@ -24,8 +31,13 @@ export async function requireSameSource(session: Session, file: string): Promise
   )
 }
 
-export async function saveSource(session: Session, file: string, isStale: boolean): Promise<void> {
-  await writeFile(`${file}.export-source`, [...(await sourceIds(session, isStale)), ...session.endpoints].join('\n'))
+export async function saveSource(session: Session, file: string, prefix: Uint8Array, isStale: boolean): Promise<void> {
+  const lines = [...(await sourceIds(session, isStale)), ...session.endpoints, prefixLine(prefix)]
+  await writeFile(`${file}.export-source`, lines.join('\n'))
+}
+
+function prefixLine(prefix: Uint8Array): string {
+  return PREFIX_SCHEME + Buffer.from(prefix).toString('hex')
 }
 
 export function removeSource(file: string): Promise<void> {

@@ -21,12 +21,14 @@ import {
 import { ProgressLine } from '../../cli/progress.ts'
 import { boundsOfShard, dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
 import { removeSource, requireSameSource, saveSource } from '../../transfer/export-source.ts'
-import { lastWholeLine } from '../../transfer/import/line-file.ts'
+import { headOfFile, lastWholeLine } from '../../transfer/import/line-file.ts'
 import { intersect, keyOf, spanOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
 import { type ScanPage, scanPages } from '../../transfer/scan.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+
+const LINE_START = '{"key'
 
 interface ExportFlags {
   readonly file?: string
@@ -118,7 +120,7 @@ async function exportToFile(
   exportAll: ExportLines,
 ): Promise<void> {
   const isResumed = resume === true
-  if (isResumed) await requireSameSource(session, path)
+  if (isResumed) await requireSameSource(session, path, prefix)
   const file = await openFile(path, prefix, isResumed)
   let exported: Exported
   let isInterrupted = false
@@ -131,7 +133,7 @@ async function exportToFile(
   }
   try {
     const lastKey = isResumed ? await truncatePartialLine(file, path, prefix) : undefined
-    await saveSource(session, path, stale === true)
+    await saveSource(session, path, prefix, stale === true)
     const append = async (text: string): Promise<void> => void (await file.appendFile(text))
     exported = {
       file: path,
@@ -198,6 +200,8 @@ async function truncatePartialLine(
 ): Promise<Uint8Array | undefined> {
   const { text, endOffset } = await lastWholeLine(file)
   if (text === undefined) {
+    const head = (await headOfFile(path)).toString('latin1', 0, LINE_START.length)
+    if (!LINE_START.startsWith(head)) throw new UsageError(`cannot resume: ${path} was not written by an export`)
     await file.truncate(0)
     return undefined
   }

@@ -25,6 +25,7 @@ import {
   type Line,
   linesOf,
 } from '../../transfer/import/line-file.ts'
+import { digestOf, requireSameInput } from '../../transfer/import/resume.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 /** Number of keys validated between progress updates. */
@@ -97,6 +98,7 @@ interface Source {
   readonly file: string
   readonly lines: AsyncIterable<Line>
   readonly size: number | undefined
+  readonly sha256?: string
   readonly checkpoint: CheckpointFile | undefined
   /** If set, `lines` are the entries of one JSON document. */
   readonly exporter: Exporter | undefined
@@ -144,11 +146,11 @@ async function importFile(session: Session, file: string, options: ImportOptions
       session.context.stderr,
       `warning: the checkpoint of an earlier release names no cluster; its first ${saved.lines} lines are assumed to be in this one\n`,
     )
-  if (saved !== undefined && !options.isResumed) {
+  if (saved !== undefined && (!options.isResumed || (saved.ifAbsent && !options.ifAbsent))) {
     const percent = Math.floor((100 * saved.offset) / Math.max(1, size))
-    const sentence = `an import of ${file} was interrupted at ${percent} %`
+    const sentence = `an import of ${file}${saved.ifAbsent ? ' with --if-absent' : ''} was interrupted at ${percent} %`
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', sentence, [
-      `${importCommand(file, options.ifAbsent)} --resume`,
+      `${importCommand(file, options.ifAbsent || saved.ifAbsent)} --resume`,
       `rm ${shellWord(checkpoint.path)}                    to start over`,
     ])
   }
@@ -157,15 +159,19 @@ async function importFile(session: Session, file: string, options: ImportOptions
     const head = await headOfFile(file)
     const form = formOf(head)
     exporter = exporterOf(head, form)
-    const { offset, lines: linesBefore } = saved ?? { offset: form.markBytes, lines: 0 }
-    const read = (): AsyncGenerator<Line> =>
+    const start = { offset: form.markBytes, lines: 0 }
+    const read = ({ offset, lines } = saved ?? start): AsyncGenerator<Line> =>
       exporter
-        ? entriesOf(createReadStream(file), form, exporter, linesBefore)
-        : linesOf(createReadStream(file, { start: offset }), { form, offset, number: linesBefore + 1 })
+        ? entriesOf(createReadStream(file), form, exporter, lines)
+        : linesOf(createReadStream(file, { start: offset }), { form, offset, number: lines + 1 })
+    const sha256 = await digestOf(file)
+    if (saved !== undefined)
+      await requireSameInput(session, { file, sha256, lines: () => read(start) }, saved, checkpoint.path)
     const sample = await check(session, read(), size)
     const cluster = await checkpointIds(session)
     if (saved === undefined) await presplit(session, sample.cuts())
-    return await putLines(session, { file, lines: read(), size, checkpoint, exporter, cluster, linesBefore }, options)
+    const source = { file, lines: read(), size, sha256, checkpoint, exporter, cluster, linesBefore: saved?.lines ?? 0 }
+    return await putLines(session, source, options)
   } catch (error) {
     if (error instanceof InvalidLineError)
       throw exporter
@@ -197,7 +203,7 @@ async function check(session: Session, lines: AsyncIterable<Line>, size: number)
 
 async function putLines(
   session: Session,
-  { file, lines, size, checkpoint, exporter, cluster, linesBefore }: Source,
+  { file, lines, size, sha256, checkpoint, exporter, cluster, linesBefore }: Source,
   { ifAbsent, isResumed }: ImportOptions,
 ): Promise<Imported> {
   const progress = new ProgressLine(session.context, 'imported')
@@ -226,7 +232,7 @@ async function putLines(
       const { endOffset } = batch.last
       if (
         isCheckpointed &&
-        (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys, cluster })) === false
+        (await checkpoint?.write({ offset: endOffset, lines: linesDone, keys, cluster, sha256, ifAbsent })) === false
       ) {
         isCheckpointed = false
         await write(session.context.stderr, `warning: cannot save the import checkpoint: ${checkpoint?.writeError}\n`)

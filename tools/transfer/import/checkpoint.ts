@@ -19,6 +19,9 @@ export interface Checkpoint {
   readonly keys: number
   /** The ids of the target. Releases before 0.4.0 saved none. */
   readonly cluster: readonly string[]
+  /** The digest of the input file, and the `--if-absent` flag. Releases before 0.6.0 saved neither. */
+  readonly sha256: string | undefined
+  readonly ifAbsent: boolean
 }
 
 export class CheckpointFile {
@@ -110,9 +113,20 @@ async function readIfThere(file: string): Promise<string | undefined> {
 
 function parse(text: string): Checkpoint | undefined {
   try {
-    const { size, offset, lines, keys, cluster = [] } = JSON.parse(text) as Partial<Record<keyof Checkpoint, unknown>>
+    const {
+      size,
+      offset,
+      lines,
+      keys,
+      cluster = [],
+      sha256,
+      ifAbsent,
+    } = JSON.parse(text) as Partial<Record<keyof Checkpoint, unknown>>
     if (!isCount(size) || !isCount(offset) || !isCount(lines) || !isCount(keys)) return undefined
-    return Array.isArray(cluster) ? { size, offset, lines, keys, cluster } : undefined
+    if (sha256 !== undefined && typeof sha256 !== 'string') return undefined
+    return Array.isArray(cluster)
+      ? { size, offset, lines, keys, cluster, sha256, ifAbsent: ifAbsent === true }
+      : undefined
   } catch {
     // The file is not a checkpoint.
     return undefined
