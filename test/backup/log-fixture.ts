@@ -71,6 +71,7 @@ export async function checkPruning(t: TestContext, s3?: Parameters<typeof startL
   await writer.takeBase(COPY)
   const times: string[] = []
   for (const key of ['t/b', 't/c', 't/d']) times.push(await publish(writer, put(key, '1')))
+  await writer.close()
   const resumed = await open()
   assert.equal(await resumed.prune(STEP_MS / 2), 2)
   const { backups, points } = await flotilla('backup-list')

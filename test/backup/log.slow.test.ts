@@ -1,5 +1,6 @@
 /** Restore points: their contents, gaps, pruning, competing writers and damage. */
 import assert from 'node:assert/strict'
+import { utimesSync } from 'node:fs'
 import { test } from 'node:test'
 import { Log } from '../../tools/backup/log/log.ts'
 import { assertExit } from '../transfer/target.ts'
@@ -91,6 +92,8 @@ test('a second writer resumes the log, and a late point of the first does not en
   const name = first.newest?.name ?? ''
   const late = (await log.points.read(name)) ?? ''
   await log.points.remove(name)
+  await assert.rejects(open(), { code: 'OPERATOR_CONFLICT' })
+  utimesSync(log.folder.at('writer.json').location, 0, 0)
   const second = await open()
   assert.deepEqual([second.newest?.sequence, second.needsBase], [1, false])
   await log.points.write(name, late)
@@ -101,6 +104,7 @@ test('a second writer resumes the log, and a late point of the first does not en
 
   await store.wipe()
   await assert.rejects(publish(second), { code: 'PRECONDITION_FAILED' })
+  await second.close()
   await assert.rejects(open(), { code: 'PRECONDITION_FAILED' })
 })
 

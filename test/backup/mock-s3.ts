@@ -1,4 +1,5 @@
 /** An in-memory S3 endpoint with the deviations of compatible servers. It lists two entries per page. */
+import { hash } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -19,6 +20,9 @@ export async function startMockS3(t: TestContext) {
     paging: 'token' as Paging,
     isExpired: (_request: IncomingMessage): boolean => false,
     lastUrl: '',
+    conditions: 'honoured' as 'honoured' | 'ignored' | 'rejected',
+    /** The number of further writes that are applied without a reply. */
+    lostReplies: 0,
     /** May return the status and code of an error. */
     beforePut: (_request: IncomingMessage): [number, string] | undefined => undefined,
   }
@@ -35,10 +39,15 @@ export async function startMockS3(t: TestContext) {
     if (request.headers['x-amz-copy-source']) return response.end(element('CopyObjectResult', ''))
     const error = request.method === 'PUT' && state.beforePut(request)
     if (error) return fail(...error)
-    const etag = `"${objects.get(key)?.body.toString('hex', 0, 200)}"`
-    if ((request.headers['if-match'] ?? etag) !== etag) return fail(412, 'PreconditionFailed')
-    if (request.method === 'PUT') objects.set(key, { body, modifiedMs: state.nowMs })
-    else if (request.method === 'DELETE') objects.delete(key)
+    const etag = `"${hash('md5', objects.get(key)?.body ?? '')}"`
+    const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = request.headers
+    if (state.conditions === 'rejected' && (ifMatch || ifNoneMatch)) return fail(501, 'NotImplemented')
+    if (state.conditions === 'honoured' && ((ifMatch ?? etag) !== etag || (ifNoneMatch && objects.has(key))))
+      return fail(412, 'PreconditionFailed')
+    if (request.method === 'PUT') {
+      objects.set(key, { body, modifiedMs: state.nowMs })
+      if (state.lostReplies > 0 && state.lostReplies--) return response.destroy()
+    } else if (request.method === 'DELETE') objects.delete(key)
     else {
       const object = objects.get(key)
       if (object === undefined) return fail(404, 'NoSuchKey')
@@ -57,7 +66,7 @@ export async function startMockS3(t: TestContext) {
       env: { ...env, ...more },
       clock: { ...clock, after: (_, run) => clock.after(0, run) },
     })
-  return Object.assign(state, { objects, port, open })
+  return Object.assign(state, { objects, port, env, open })
 }
 
 function listing(keys: readonly string[], query: URLSearchParams, paging: Paging): string {

@@ -1,14 +1,12 @@
-/** Listings, leases, credentials and addressing on servers that differ from AWS. */
+/** Listings, credentials and addressing on servers that differ from AWS. */
 import assert from 'node:assert/strict'
 import dns from 'node:dns'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, test } from 'node:test'
-import { renewLease, requireFreeLease } from '../../tools/backup/lease.ts'
 import { isTemporary } from '../../tools/backup/schedule.ts'
 import { EXIT } from '../../tools/cli/index.ts'
-import { thisProcess } from '../../tools/cli/other-process.ts'
 import { startMockS3 } from './mock-s3.ts'
 
 // The SDK reads the variables of the process. Its only source of credentials must be the file of this test.
@@ -38,24 +36,6 @@ test('a truncated listing continues by token or marker, or fails', async (t) => 
       assert.equal(s3.objects.size, 0)
     }
   }
-})
-
-test("a lease is renewed by a write, and expires by the server's clock", async (t) => {
-  const s3 = await startMockS3(t)
-  const storage = await s3.open()
-  const acquire = (skewMs: number) => requireFreeLease(storage, 'lease', s3.nowMs + skewMs)
-  await storage.write('lease', JSON.stringify({ pid: 1, host: 'another host' }))
-  for (const skewMs of [60_000, -60_000, 0]) {
-    await storage.touch('lease')
-    s3.nowMs += 25_000
-    await assert.rejects(acquire(skewMs), { code: 'OPERATOR_CONFLICT' })
-  }
-  s3.nowMs += 6_000
-  await acquire(-31_000)
-  s3.nowMs -= 3_600_000
-  await acquire(0)
-  await assert.rejects(storage.touch('released'), { code: 'OPERATOR_CONFLICT' })
-  assert.deepEqual(await storage.list(), ['lease'])
 })
 
 test('an expired token is a temporary failure, until the credentials file has a new one', async (t) => {
@@ -102,26 +82,4 @@ test('a custom endpoint is addressed by path, or by host on request', async (t) 
   assert.equal(await urlOf(''), 'localhost/bucket/prod/file')
   assert.equal(await urlOf('virtual'), 'bucket.localhost/prod/file')
   await assert.rejects(urlOf('host'), { exitCode: EXIT.usage })
-})
-
-test('a delayed renewal does not undo a takeover', async (t) => {
-  const s3 = await startMockS3(t)
-  const storage = await s3.open()
-  const lease = (id: string) => Buffer.from(JSON.stringify({ id, ...thisProcess() }))
-  await storage.write('lease', lease('first'))
-  s3.beforePut = () => void s3.objects.set('prod/lease', { body: lease('second'), modifiedMs: s3.nowMs })
-  await assert.rejects(renewLease(storage, 'lease', 'first'), { code: 'OPERATOR_CONFLICT' })
-  await renewLease(storage, 'lease', 'second')
-})
-
-test('a lease is renewed without conditional writes, and expires in a full bucket', async (t) => {
-  const s3 = await startMockS3(t)
-  const storage = await s3.open()
-  await storage.write('lease', JSON.stringify({ pid: 1, host: 'another host' }))
-  s3.beforePut = ({ headers }) => (headers['if-match'] ? [501, 'NotImplemented'] : undefined)
-  s3.nowMs += 5_000
-  await storage.touch('lease')
-  assert.equal(await storage.modifiedMs('lease'), s3.nowMs)
-  s3.beforePut = () => [403, 'QuotaExceeded']
-  await requireFreeLease(storage, 'lease', s3.nowMs + 31_000)
 })

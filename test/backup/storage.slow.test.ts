@@ -36,6 +36,19 @@ async function conformance(t: TestContext, root: Storage, env: Record<string, st
     assert.deepEqual(await state(), [[], undefined])
   })
 
+  await t.test('a conditional write creates only an absent file, and replaces only the expected content', async () => {
+    const folder = root.at('conditional')
+    const writeIf = async (expected: string | undefined, text: string) => {
+      await folder.writeIf('file', expected === undefined ? undefined : Buffer.from(expected), Buffer.from(text))
+      return String(await folder.read('file'))
+    }
+    const [winner, ...others] = await Promise.all(['a', 'b', 'c'].map((text) => writeIf(undefined, text)))
+    assert.deepEqual(others, [winner, winner])
+    assert.deepEqual([await writeIf('other', 'd'), await writeIf(winner, 'e')], [winner, 'e'])
+    assert.deepEqual(await folder.list(), ['file'])
+    assert.deepEqual(await folder.missing(['file', 'absent'].map((name) => ({ name, bytes: 1 }))), ['absent'])
+  })
+
   await t.test('listing and removal cover several pages, but no folder with a longer name', async () => {
     const names = Array.from({ length: 1_010 }, (_, i) => String(10_000 + i))
     await requestAll([...names, 'sub/1', 'sub/2', '../many2/kept'], (name) => root.at('many').write(name, ''))

@@ -29,7 +29,7 @@ test('a running and an interrupted backup both take a new snapshot', async (t) =
   const [interrupted, running] = [temporaryFolder(t), temporaryFolder(t)]
   assertExit(await run([...backup, interrupted], { onSignal: (stop) => stop('SIGINT') }), 130)
   const first = run([...backup, running, '--rate', '1MiB'])
-  await poll('the backup begins', WAIT_MS, () => readdirSync(running).length > 0)
+  await poll('the backup begins', WAIT_MS, () => readdirSync(running).some((name) => name.endsWith('Z')))
   await cluster.kill9(leader)
   for (const ran of await Promise.all([first, run([...backup, interrupted])])) {
     assertExit(ran, 0)

@@ -124,7 +124,8 @@ test('a stalled process does not modify a backup that another has finished', asy
   const { writer, backup } = await slowWriter(t, backups)
   writer.signal('SIGSTOP')
   await poll('another process takes over', WAIT_MS, async () => {
-    utimesSync(path.join(backup, UNFINISHED), 0, 0)
+    for (const lease of [path.join(backup, UNFINISHED), path.join(backups, 'backup-lease.json')])
+      utimesSync(lease, 0, 0)
     return (await run(words('backup', backups, '--rate', '1GiB'))).exitCode === 0
   })
   writer.signal('SIGCONT')

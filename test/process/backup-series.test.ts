@@ -166,7 +166,7 @@ test('a resumed incremental backup restores after its base was deleted', async (
   for (const key of ['33', 'zfourth']) await succeeded(old, 'del', key)
   const isLinked = (): boolean => filesIn(backups).filter((name) => name.endsWith('.gz')).length > 1
   await killed(old, isLinked, 'backup', backups, '--incremental', '--rate', '1MiB')
-  const begun = readdirSync(backups).sort().at(-1)
+  const begun = (await backupsIn(new FolderStorage(backups))).unfinished[0]?.name
   const saved = await incremental(old, backups)
   assert.deepEqual(
     [readdirSync(backups), formatOf(saved), inodeOf(saved), saved.keys],

@@ -37,6 +37,8 @@ test('a write that the majority has lost is reported, saved and restored', () =>
     await load.succeed(50)
     assert.match(await flotilla(1, 'check', 'consistency'), /0-acknowledged.*s2 lacks the key, s3 has revision 1/)
     assert.match(await flotilla(5, 'status'), /replicas-differ.*shard 2 \(s1, s2 \| s3\)/)
+    const backup = await run(['-e', cluster.address('s1'), 'backup', `${cluster.directory('s1')}-backups`])
+    assert.deepEqual([backup.exitCode, /^warning: .*replicas differ/.test(backup.stderr)], [0, true], backup.stderr)
 
     const file = `${cluster.directory('s1')}.ndjson`
     await flotilla(0, 'check', 'consistency', '--repair', '--keep', 's3', '--save', file)

@@ -10,7 +10,7 @@ type Interceptor = (target: string, body: Buffer) => Promise<unknown> | unknown
 
 /**
  * Reports every shard as large, so that each is a range. `intercept` may return `deny`, `corrupt`, `{ status }`,
- * `{ problem }`, or a function that decides whether the response is lost.
+ * `{ problem }`, `{ json }`, or a function that decides whether the response is lost.
  */
 export async function startProxy(t: TestContext, { url }: { readonly url: string }, intercept: Interceptor = () => {}) {
   const targets: string[] = []
@@ -20,6 +20,8 @@ export async function startProxy(t: TestContext, { url }: { readonly url: string
     targets.push(target)
     const action = await intercept(target, body)
     if (Object(action).status !== undefined) return response.writeHead(Object(action).status).end()
+    if (Object(action).json !== undefined)
+      return response.writeHead(200, { 'Request-Id': 'replaced' }).end(JSON.stringify(Object(action).json))
     if (action === 'deny')
       return response
         .writeHead(403, { 'Content-Type': 'application/problem+json' })

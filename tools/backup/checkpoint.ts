@@ -1,13 +1,12 @@
 /**
- * The checkpoint and ownership record of a backup in progress. If the writer dies, another process can resume from the
+ * The checkpoint of a backup in progress, stored in its lease. If the writer dies, another process can resume from the
  * checkpoint while the snapshot still exists. A backup with a live writer is never taken over.
  */
 
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
-import { thisProcess } from '../cli/other-process.ts'
 import type { FileFormat } from '../transfer/bulk/read-chunks.ts'
 import { UNFINISHED } from './folders.ts'
-import { renewLease } from './lease.ts'
+import { type Claimant, Lease } from './lease.ts'
 import type { BackupFile } from './manifest.ts'
 import { readJson } from './metadata-file.ts'
 import type { Storage } from './storage/storage.ts'
@@ -35,17 +34,17 @@ export interface BackupCheckpoint {
 /** Earlier formats belong to releases that name their files differently, so neither resumes the other's backups. */
 const FORMAT = 4
 
-export function writeCheckpoint(backup: Storage, checkpoint: BackupCheckpoint): Promise<void> {
-  return backup.write(UNFINISHED, JSON.stringify({ ...checkpoint, format: FORMAT, ...thisProcess() }))
+/** Creates or takes over the checkpoint. Releases up to 0.5.0 see only this lease, and not that of the folder above. */
+export function claimCheckpoint(backup: Storage, claimant: Claimant, checkpoint: BackupCheckpoint): Promise<Lease> {
+  return Lease.acquire(backup, UNFINISHED, claimant, { ...checkpoint, format: FORMAT })
+}
+
+export function writeCheckpoint(lease: Lease, checkpoint: BackupCheckpoint): Promise<void> {
+  return lease.save({ ...checkpoint, format: FORMAT })
 }
 
 /** Returns undefined if the checkpoint is missing, corrupt or in another format. */
 export async function readCheckpoint(backup: Storage): Promise<BackupCheckpoint | undefined> {
   const document = await readJson<BackupCheckpoint & { readonly format: number }>(backup, UNFINISHED)
   return document?.format === FORMAT ? document : undefined
-}
-
-/** Rejects with CliError if this process no longer owns the backup. */
-export function renewOwnership(backup: Storage): Promise<void> {
-  return renewLease(backup, UNFINISHED)
 }

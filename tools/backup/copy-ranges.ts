@@ -18,10 +18,7 @@ export async function copyRanges(run: CopyRun): Promise<BackupFile[]> {
     }),
   }))
   const allFiles = (): BackupFile[] => ranges.flatMap(({ files }) => files)
-  const checkpoint = serialised(async () => {
-    await run.heartbeat()
-    await writeCheckpoint(backup, { ...state, files: allFiles() })
-  })
+  const checkpoint = serialised(() => writeCheckpoint(run.lease, { ...state, files: allFiles() }))
   await inParallel(run.session, ranges, concurrency, async ({ span, files }, lane, index) => {
     let writer: RecordFileWriter | undefined
     const finishFile = async (): Promise<void> => {

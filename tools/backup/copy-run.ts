@@ -5,7 +5,8 @@ import type { HttpClient, Session } from '../cli/index.ts'
 import { ProgressLine } from '../cli/progress.ts'
 import { pause } from '../cli/retry.ts'
 import { type Chunk, type FileFormat, readChunks } from '../transfer/bulk/read-chunks.ts'
-import { type BackupCheckpoint, renewOwnership } from './checkpoint.ts'
+import type { BackupCheckpoint } from './checkpoint.ts'
+import type { Lease } from './lease.ts'
 import { keysOf } from './manifest.ts'
 import type { Storage } from './storage/storage.ts'
 import { type Pace, throttleDelayMs } from './throttle.ts'
@@ -14,6 +15,7 @@ const ALIVE_EVERY_MS = 1_000
 
 export interface BackupInProgress {
   readonly backup: Storage
+  readonly lease: Lease
   readonly state: BackupCheckpoint
 }
 
@@ -28,6 +30,7 @@ export class CopyRun implements BackupInProgress {
   readonly session: Session
   readonly backup: Storage
   readonly state: BackupCheckpoint
+  readonly lease: Lease
   readonly options: CopyOptions
   readonly progress: ProgressLine
   readonly #total: number | undefined
@@ -38,9 +41,15 @@ export class CopyRun implements BackupInProgress {
   #renewal: Promise<void> | undefined
 
   /** `total` estimates the number of keys in the snapshot. */
-  constructor(session: Session, { backup, state }: BackupInProgress, options: CopyOptions, total: number | undefined) {
+  constructor(
+    session: Session,
+    { backup, lease, state }: BackupInProgress,
+    options: CopyOptions,
+    total: number | undefined,
+  ) {
     this.session = session
     this.backup = backup
+    this.lease = lease
     this.state = state
     this.options = options
     this.#total = total
@@ -53,7 +62,7 @@ export class CopyRun implements BackupInProgress {
   /** Rejects with CliError if another process has taken over. */
   heartbeat(): Promise<void> {
     this.#aliveMs = this.session.context.clock.wallMs()
-    this.#renewal = renewOwnership(this.backup)
+    this.#renewal = this.lease.renew()
     return this.#renewal
   }
 

@@ -42,7 +42,7 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
   }
   const after = done.last === undefined ? undefined : Buffer.from(done.last, 'base64')
   const comparison = new Comparison(backup, done.base, after, keepAlive)
-  const series = new FileSeries(backup, CHANGES_PREFIX, state.files)
+  const series = new FileSeries(backup, CHANGES_PREFIX, state.files, () => run.heartbeat())
   let { keys } = done
   let unsavedBytes = 0
   try {
@@ -53,8 +53,7 @@ async function copyChanges(run: CopyRun, done: NonNullable<BackupCheckpoint['inc
       unsavedBytes += chunk.rawBytes
       if (unsavedBytes < FILE_BYTES) continue
       const files = await series.cut()
-      await run.heartbeat()
-      await writeCheckpoint(backup, { ...state, files, incremental: { ...done, keys, last: chunk.last } })
+      await writeCheckpoint(run.lease, { ...state, files, incremental: { ...done, keys, last: chunk.last } })
       unsavedBytes = 0
     }
     await series.add(comparison.rest())

@@ -13,12 +13,17 @@ export class FileSeries {
   readonly #backup: Storage
   readonly #prefix: string
   readonly #files: BackupFile[]
+  readonly #beforeFile: (() => Promise<void>) | undefined
   #writer: RecordFileWriter | undefined
   #block: string[] = []
   #blockChars = 0
 
-  /** `prefix` starts each file name. `files` lists the files completed by an earlier attempt. */
-  constructor(backup: Storage, prefix: string, files: readonly BackupFile[]) {
+  /**
+   * `prefix` starts each file name. `files` lists the files completed by an earlier attempt. `beforeFile` rejects if a
+   * new file could replace that of another writer.
+   */
+  constructor(backup: Storage, prefix: string, files: readonly BackupFile[], beforeFile?: () => Promise<void>) {
+    this.#beforeFile = beforeFile
     this.#backup = backup
     this.#prefix = prefix
     this.#files = [...files]
@@ -52,6 +57,7 @@ export class FileSeries {
   async #writeBlock(): Promise<void> {
     if (this.#block.length === 0) return
     const name = this.#prefix + fileName(this.#files.length + 1, 'ndjson')
+    if (this.#writer === undefined) await this.#beforeFile?.()
     this.#writer ??= await RecordFileWriter.create(this.#backup, name)
     await this.#writer.write(this.#block)
     this.#block = []

@@ -35,7 +35,10 @@ export async function readMetadata<Fields>(folder: Storage, name: string, type: 
 
 /** Returns undefined if the file is missing or is not JSON. */
 export async function readJson<Fields>(folder: Storage, name: string): Promise<Fields | undefined> {
-  const bytes = await folder.read(name)
+  return parseJson(await folder.read(name))
+}
+
+export function parseJson<Fields>(bytes: Buffer | undefined): Fields | undefined {
   try {
     return JSON.parse(bytes?.toString('utf8') ?? 'null') ?? undefined
   } catch {

@@ -1,5 +1,9 @@
-/** Retention for `backup --keep`. A backup is deleted only in favour of newer backups of the same cluster. */
+/**
+ * Retention for `backup --keep`. A backup is deleted only in favour of a complete backup of the same cluster with a
+ * higher sequence number. Concurrent writers therefore never delete each other's backups, even without a lease.
+ */
 
+import { CliError, EXIT } from '../cli/index.ts'
 import { sharesId } from '../transfer/identity.ts'
 import { backupsIn, type Complete, removeBackup } from './folders.ts'
 import { isEmptyBackup, type Manifest } from './manifest.ts'
@@ -13,11 +17,16 @@ export interface Pruned {
 
 /** Keeps `newest` and the `keep - 1` backups before it, and the full backups that these refer to. */
 export async function prune(folder: Storage, newest: Complete, keep: number): Promise<Pruned> {
-  const { finished, unreadable } = await backupsIn(folder)
+  const { finished, unreadable, unfinished } = await backupsIn(folder)
+  if (!finished.some(({ backup }) => backup.name === newest.backup.name))
+    throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has deleted ${newest.backup.location}`)
+  // Abandoned backups were deleted before this one began, so another writer is active. It may need any backup as its base.
+  if (unfinished.length > 0) return { removed: 0, foreign: [] }
+  const earlier = finished.filter(({ manifest }) => (manifest.sequence ?? 0) < (newest.manifest.sequence ?? 0))
   const own = [newest]
   const foreign = unreadable.map(({ backup }) => backup.location)
   const ids = new Set(newest.manifest.cluster)
-  for (const older of finished.filter(({ backup }) => backup.name !== newest.backup.name).reverse()) {
+  for (const older of earlier.reverse()) {
     if (!isSameCluster(older.manifest, [...ids], newest.manifest.revision)) foreign.push(older.backup.location)
     else {
       own.push(older)

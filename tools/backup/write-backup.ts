@@ -10,17 +10,19 @@ import { programVersion } from '../commands/version.ts'
 import { clusterIds, isReplaced } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
 import { type Base, chooseBase, shareBase, UnusableBase } from './base.ts'
-import { type BackupCheckpoint, readCheckpoint, renewOwnership, writeCheckpoint } from './checkpoint.ts'
+import { type BackupCheckpoint, claimCheckpoint, readCheckpoint, writeCheckpoint } from './checkpoint.ts'
+import { warnIfReplicasDiffer } from './consistency-warning.ts'
 import type { BackupInProgress, CopyOptions } from './copy-run.ts'
 import { copySnapshot, keepSnapshot } from './copy-snapshot.ts'
-import { backupsIn, type Complete, newBackup, nextSequence, removeBackup, UNFINISHED } from './folders.ts'
-import { requireFreeLease } from './lease.ts'
+import { backupsIn, type Complete, newBackup, newestBackup, nextSequence, removeBackup, UNFINISHED } from './folders.ts'
+import { type Claimant, Lease, requireFreeLease } from './lease.ts'
 import { MANIFEST, writeManifest } from './manifest.ts'
 import { chooseCuts } from './ranges.ts'
 import { type Storage, StorageError } from './storage/storage.ts'
 
 /** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
 const SNAPSHOTS_MAX = 3
+const FOLDER_LEASE = 'backup-lease.json'
 
 export interface BackupOptions extends CopyOptions {
   readonly folder: Storage
@@ -30,20 +32,33 @@ export interface BackupOptions extends CopyOptions {
   readonly isFresh?: boolean
 }
 
-export async function writeBackup(session: Session, options: BackupOptions): Promise<Complete> {
+/** Acquires the right to write and delete the backups of a folder. */
+export async function leaseFolder(session: Session, options: BackupOptions, claimant: Claimant): Promise<Lease> {
+  try {
+    return await Lease.acquire(options.folder, FOLDER_LEASE, claimant)
+  } catch (error) {
+    if (!(error instanceof StorageError) || error.code !== 'DISK_FULL') throw error
+    // An abandoned backup may have filled the disk.
+    await findResumable(session, options, claimant)
+    return await Lease.acquire(options.folder, FOLDER_LEASE, claimant)
+  }
+}
+
+/** `scope` is the lease of the folder, or of the log whose bases it holds. */
+export async function writeBackup(session: Session, options: BackupOptions, scope: Lease): Promise<Complete> {
   const warn = (text: string): Promise<void> => write(session.context.stderr, `warning: ${text}\n`)
   let { isIncremental } = options
-  let resumed = await takeOver(session, options)
+  let resumed = await takeOver(session, options, scope)
   for (let lost = 0; ; resumed = undefined) {
     const base = resumed === undefined && isIncremental ? await chooseBase(options.folder, options.format) : undefined
-    const place = resumed ?? (await begin(session, options, base))
+    const place = resumed ?? (await begin(session, options, scope, base))
     try {
-      return await complete(session, base === undefined ? place : await withBase(place, base), options)
+      return await complete(session, base === undefined ? place : await withBase(place, base, options.folder), options)
     } catch (error) {
       const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && ++lost < SNAPSHOTS_MAX)
       if (!mayRestart) throw withResumeCommand(error, options)
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
-      await renewOwnership(place.backup)
+      await place.lease.renew()
       // If the whole cluster is down, no new snapshot can be taken either, and the backup stays resumable.
       const isInDoubt = error instanceof CliError && !isSnapshotLost(error)
       if (isInDoubt && !(await canTakeSnapshot(session))) throw withResumeCommand(error, options)
@@ -52,6 +67,8 @@ export async function writeBackup(session: Session, options: BackupOptions): Pro
         isIncremental = false
       } else await warn('the snapshot was lost; restarting the backup')
       await abandon(session, place.backup, place.state.snapshot)
+    } finally {
+      await place.lease.vacate()
     }
   }
 }
@@ -72,21 +89,30 @@ async function canTakeSnapshot(session: Session): Promise<boolean> {
   }
 }
 
-/** Takes over an unfinished backup of a dead process, and deletes those that cannot be resumed. */
-async function takeOver(session: Session, options: BackupOptions): Promise<BackupInProgress | undefined> {
+async function takeOver(session: Session, options: BackupOptions, scope: Lease): Promise<BackupInProgress | undefined> {
+  const found = await findResumable(session, options, scope.claimant)
+  if (found === undefined) return undefined
+  await scope.verify()
+  return { ...found, lease: await claimCheckpoint(found.backup, scope.claimant, found.state) }
+}
+
+/** Returns an unfinished backup that can be resumed, and deletes the others. Rejects if one has a live writer. */
+async function findResumable(
+  session: Session,
+  options: BackupOptions,
+  claimant: Claimant,
+): Promise<Omit<BackupInProgress, 'lease'> | undefined> {
   const { finished, unfinished } = await backupsIn(options.folder)
-  for (const backup of unfinished) await requireFreeLease(backup, UNFINISHED, session.context.clock.wallMs())
+  for (const backup of unfinished) await requireFreeLease(backup, UNFINISHED, claimant)
+  let found: Omit<BackupInProgress, 'lease'> | undefined
   for (const backup of unfinished) {
     const state = await readCheckpoint(backup)
     const isNewest = state !== undefined && state.sequence > (finished.at(-1)?.manifest.sequence ?? 0)
-    if (isNewest && (await canResume(session, state, options))) {
-      // Take ownership only after checking the snapshot, so that an expired backup is deleted even on a full disk.
-      await writeCheckpoint(backup, state)
-      return { backup, state }
-    }
-    await abandon(session, backup, state?.snapshot)
+    const isCandidate = found === undefined && isNewest && (await backup.missing(state.files)).length === 0
+    if (isCandidate && (await canResume(session, state, options))) found = { backup, state }
+    else await abandon(session, backup, state?.snapshot)
   }
-  return undefined
+  return found
 }
 
 async function canResume(session: Session, state: BackupCheckpoint, options: BackupOptions): Promise<boolean> {
@@ -113,6 +139,7 @@ async function newSnapshot(session: Session): Promise<SnapshotDocument> {
 async function begin(
   session: Session,
   { folder, format }: BackupOptions,
+  scope: Lease,
   base: Base | undefined,
 ): Promise<BackupInProgress> {
   const sequence = await nextSequence(folder)
@@ -131,29 +158,42 @@ async function begin(
       // Record the base before linking it, so that a full backup never resumes in a directory with base files.
       incremental: base && { base: base.files, keys: 0, last: undefined },
     }
+    await scope.verify()
     const backup = await newBackup(folder, nowMs)
-    await writeCheckpoint(backup, state)
-    return { backup, state }
+    return { backup, state, lease: await claimCheckpoint(backup, scope.claimant, state) }
   } catch (error) {
     await closeSnapshot(session, snapshot)
     throw error
   }
 }
 
-async function withBase({ backup, state }: BackupInProgress, base: Base): Promise<BackupInProgress> {
+async function withBase(place: BackupInProgress, base: Base, folder: Storage): Promise<BackupInProgress> {
+  const { backup, lease, state } = place
+  // A writer that completed its backup before this checkpoint existed may be about to prune the base.
+  if ((await newestBackup(folder))?.backup.name !== base.backup.name)
+    throw new UnusableBase(`${base.backup.location} is no longer the newest backup`)
   const shared = { ...state, incremental: { base: await shareBase(base, backup), keys: 0, last: undefined } }
-  await writeCheckpoint(backup, shared)
-  return { backup, state: shared }
+  await writeCheckpoint(lease, shared)
+  return { ...place, state: shared }
 }
 
 async function complete(session: Session, place: BackupInProgress, options: CopyOptions): Promise<Complete> {
-  const { backup } = place
+  const { backup, lease } = place
   const { takenAt, snapshot, sequence, cluster } = place.state
   const contents = await copySnapshot(session, place, options)
   const manifest = { version: programVersion(), sequence, takenAt, revision: snapshot.revision, cluster, ...contents }
   await writeManifest(backup, manifest)
-  await backup.remove(UNFINISHED)
+  // After a stall, the manifest may have recreated a folder that another process had deleted.
+  const [missing] = await backup.missing([...contents.files, ...(contents.changes ?? [])])
+  if (missing !== undefined) {
+    await removeBackup(backup)
+    const message = `another process has changed or deleted ${backup.at(missing).location}`
+    throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', message)
+  }
+  await lease.verify()
+  await lease.release()
   await closeSnapshot(session, snapshot)
+  await warnIfReplicasDiffer(session)
   return { backup, manifest }
 }
 

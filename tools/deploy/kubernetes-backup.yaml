@@ -25,7 +25,7 @@ spec:
         metadata:
           labels: { app.kubernetes.io/name: flotilla-backup }
         spec:
-          # A killed backup resumes if the container restarts within a minute.
+          # A killed backup resumes at a restart 30 to 60 seconds later, when its lease has expired.
           restartPolicy: OnFailure
           securityContext:
             runAsNonRoot: true

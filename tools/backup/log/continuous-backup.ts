@@ -32,7 +32,7 @@ const WARN_EVERY_MS = 60_000
 
 /** Runs until a signal or a permanent failure, and then rejects. */
 export async function runContinuousBackup(session: Session, options: ContinuousOptions): Promise<never> {
-  const log = await LogWriter.open(session, options.repository)
+  const log = await LogWriter.open(session, options.repository, options.copy.interrupted)
   try {
     return await new ContinuousBackup(session, log, options).run()
   } finally {

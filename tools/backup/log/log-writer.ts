@@ -2,15 +2,13 @@
  * Writes a continuous backup: bases, segments and restore points. `takeBase` and `prune` may run beside the other
  * methods, whose calls must not overlap.
  */
-import { randomUUID } from 'node:crypto'
-import type { Timer } from '../../../src/base/index.ts'
 import { CliError, EXIT, type Session } from '../../cli/index.ts'
-import { thisProcess } from '../../cli/other-process.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { clusterIds, isReplaced } from '../../transfer/identity.ts'
+import { newHolder } from '../../transfer/lease-holder.ts'
 import type { CopyOptions } from '../copy-run.ts'
 import { backupsIn, type Complete } from '../folders.ts'
-import { renewLease, requireFreeLease } from '../lease.ts'
+import { Lease } from '../lease.ts'
 import { bytesOf } from '../manifest.ts'
 import type { Storage } from '../storage/storage.ts'
 import { writeBackup } from '../write-backup.ts'
@@ -20,7 +18,6 @@ import { PendingChanges } from './pending-changes.ts'
 import { pruneLog } from './prune-log.ts'
 
 const LEASE = 'writer.json'
-const RENEW_MS = 10_000
 /** These bound the log that a restore replays. A log below `LOG_BYTES_MIN` may be larger than its base. */
 const LOG_BYTES_MIN = 256 * 1024 * 1024
 const LOG_POINTS_MAX = 10_000
@@ -35,7 +32,7 @@ export type Published = Pick<Point, 'sequence' | 'timeMs'> & { readonly changes:
 export class LogWriter {
   readonly #session: Session
   readonly #log: Log
-  readonly #id = randomUUID()
+  readonly #lease: Lease
   #cluster: readonly string[] = []
   #newest: Point | undefined
   #base: LogBase | undefined
@@ -43,23 +40,35 @@ export class LogWriter {
   #running: { readonly stop: AbortController; readonly ended: Promise<unknown> } | undefined
   #retainMs = Number.POSITIVE_INFINITY
   #prunedMs = Number.NEGATIVE_INFINITY
-  #renewal: Timer | undefined
-  #renewing: Promise<void> | undefined
 
-  private constructor(session: Session, log: Log, sequence: number) {
+  private constructor(session: Session, log: Log, lease: Lease, sequence: number) {
+    this.#lease = lease
     this.#session = session
     this.#log = log
     this.#pending = new PendingChanges(log, sequence)
   }
 
   /** Rejects with CliError if the log has a live writer or belongs to another cluster. */
-  static async open(session: Session, repository: Storage): Promise<LogWriter> {
+  static async open(session: Session, repository: Storage, interrupted = (): void => {}): Promise<LogWriter> {
     const log = new Log(repository)
-    await requireFreeLease(log.folder, LEASE, session.context.clock.wallMs())
+    const lease = await Lease.acquire(log.folder, LEASE, {
+      holder: newHolder(),
+      clock: session.context.clock,
+      interrupted,
+    })
+    try {
+      return await LogWriter.#resume(session, log, lease)
+    } catch (error) {
+      await lease.release()
+      throw error
+    }
+  }
+
+  static async #resume(session: Session, log: Log, lease: Lease): Promise<LogWriter> {
     const last = (await log.list()).all.at(-1)
     const newest = last && (await log.read(last.name))
     const { finished } = await backupsIn(log.bases)
-    const writer = new LogWriter(session, log, Math.max(last?.sequence ?? 0, await log.oldestRetained()) + 1)
+    const writer = new LogWriter(session, log, lease, Math.max(last?.sequence ?? 0, await log.oldestRetained()) + 1)
     writer.#cluster = (newest ?? finished.at(-1)?.manifest)?.cluster ?? []
     await writer.#checkCluster()
     // Without its last point or its base, the log continues after a gap.
@@ -68,8 +77,6 @@ export class LogWriter {
       writer.#base = newest?.base
     }
     await writer.#checkFiles()
-    await log.folder.write(LEASE, JSON.stringify({ ...thisProcess(), id: writer.#id }))
-    writer.#scheduleRenewal()
     return writer
   }
 
@@ -117,10 +124,14 @@ export class LogWriter {
 
   async #writeBase(options: CopyOptions, offsetMs: number, previous: Promise<unknown> | undefined): Promise<Complete> {
     await previous
-    await this.#renew()
+    await this.#lease.renew()
     const start = { after: this.#pending.sequence - 1, logBytes: this.#newest?.logBytes ?? 0 }
     const folder = this.#log.bases
-    const made = await writeBackup(this.#session, { ...options, folder, isIncremental: false, isFresh: true })
+    const made = await writeBackup(
+      this.#session,
+      { ...options, folder, isIncremental: false, isFresh: true },
+      this.#lease,
+    )
     options.interrupted()
     const { files, takenAt, cluster = [] } = made.manifest
     this.#requireSameCluster(cluster)
@@ -144,7 +155,7 @@ export class LogWriter {
   async publish({ base, position, revision, timeMs, clockMs }: Cut): Promise<Published> {
     const { sequence, count, rawBytes } = this.#pending
     const segments = await this.#pending.upload()
-    await Promise.all([this.#renew(), this.#checkCluster()])
+    await Promise.all([this.#lease.renew(), this.#checkCluster()])
     this.#newest = await this.#log.writePoint({
       sequence,
       timeMs: Math.ceil(timeMs),
@@ -158,7 +169,8 @@ export class LogWriter {
       position,
     })
     this.#pending = new PendingChanges(this.#log, sequence + 1)
-    return { sequence, timeMs: this.#newest.timeMs, changes: count, bytes: bytesOf(segments) }
+    await this.#lease.verify()
+    return { sequence, timeMs: Math.ceil(timeMs), changes: count, bytes: bytesOf(segments) }
   }
 
   /** Records that history was lost. The next point needs a new base, and has no parent. */
@@ -176,7 +188,7 @@ export class LogWriter {
     this.#retainMs = retainMs
     if (clock.nowMs() - this.#prunedMs < Math.min(PRUNE_EVERY_MS_MAX, retainMs / PRUNES_PER_PERIOD)) return 0
     this.#prunedMs = clock.nowMs()
-    await this.#renew()
+    await this.#lease.renew()
     await this.#checkFiles()
     return await pruneLog(this.#log, clock.wallMs() - retainMs, retainMs)
   }
@@ -185,10 +197,7 @@ export class LogWriter {
   async close(): Promise<void> {
     this.#running?.stop.abort()
     await this.#running?.ended
-    this.#renewal?.cancel()
-    await this.#renew()
-      .then(() => this.#log.folder.remove(LEASE))
-      .catch(ignoreOperational)
+    await this.#lease.release()
   }
 
   /** If a file has disappeared, later points would be unrestorable without a new base. */
@@ -196,22 +205,6 @@ export class LogWriter {
     const newest = this.#newest
     if (newest === undefined || (await this.#log.isComplete(newest))) return
     if (this.#base?.name === newest.base.name) this.#base = undefined
-  }
-
-  /** Concurrent calls share one write, so that none can recreate the lease after `close` has removed it. */
-  #renew(): Promise<void> {
-    this.#renewing ??= renewLease(this.#log.folder, LEASE, this.#id).finally(() => {
-      this.#renewing = undefined
-    })
-    return this.#renewing
-  }
-
-  #scheduleRenewal(): void {
-    this.#renewal = this.#session.context.clock.after(RENEW_MS, () => {
-      this.#scheduleRenewal()
-      // The next `publish` reports a lasting failure.
-      this.#renew().catch(ignoreOperational)
-    })
   }
 
   async #checkCluster(): Promise<void> {
@@ -232,8 +225,4 @@ export class LogWriter {
       'check the endpoint, or use a new location',
     )
   }
-}
-
-function ignoreOperational(error: unknown): void {
-  if (!(error instanceof CliError)) throw error
 }

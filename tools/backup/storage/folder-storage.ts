@@ -1,9 +1,10 @@
 /** The storage adapter for a file system. Shared files are hard links, so each backup folder is self-contained. */
+import { randomUUID } from 'node:crypto'
 import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../../src/base/index.ts'
 import { fileError } from '../../cli/index.ts'
-import { type Storage, StorageError, type Upload } from './storage.ts'
+import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
 
 export class FolderStorage implements Storage {
   readonly location: string
@@ -27,6 +28,13 @@ export class FolderStorage implements Storage {
     return this.#reading(name, (file) => readFile(file))
   }
 
+  async missing(files: readonly StoredFile[]): Promise<string[]> {
+    const names: string[] = []
+    for (const { name, bytes } of files)
+      if ((await this.#reading(name, (file) => stat(file)))?.size !== bytes) names.push(name)
+    return names
+  }
+
   modifiedMs(name: string): Promise<number | undefined> {
     return this.#reading(name, async (file) => (await stat(file)).mtimeMs)
   }
@@ -48,14 +56,24 @@ export class FolderStorage implements Storage {
     return this.#writing(name, async (file) => {
       await createFolder(path.dirname(file))
       const temporary = `${file}.new`
-      const handle = await open(temporary, 'w')
-      try {
-        await handle.writeFile(content)
-        await handle.sync()
-      } finally {
-        await handle.close()
-      }
+      await writeSynced(temporary, content)
       await rename(temporary, file)
+      await syncFolder(path.dirname(file))
+    })
+  }
+
+  /** A hard link creates the file atomically. A file system has no atomic comparison for replacing one. */
+  writeIf(name: string, expected: Buffer | undefined, content: Buffer): Promise<void> {
+    return this.#writing(name, async (file) => {
+      if (expected === undefined) await createFolder(path.dirname(file))
+      const temporary = `${file}.${randomUUID()}.new`
+      try {
+        await writeSynced(temporary, content)
+        const isDecided = expected === undefined && (await linkIfAbsent(temporary, file))
+        if (!isDecided && isSameContent(await this.read(name), expected)) await rename(temporary, file)
+      } finally {
+        await rm(temporary, { force: true })
+      }
       await syncFolder(path.dirname(file))
     })
   }
@@ -115,6 +133,24 @@ function storageError(action: 'read' | 'written', file: string, error: unknown):
   if (fileFailureCode(error) === undefined) return error
   const { exitCode, code, message } = fileError(action, file, error)
   return new StorageError(exitCode, code, message)
+}
+
+async function writeSynced(file: string, content: Buffer | string): Promise<void> {
+  const handle = await open(file, 'w')
+  try {
+    await handle.writeFile(content)
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
+}
+
+/** Returns false if the file system cannot create the link. */
+function linkIfAbsent(source: string, file: string): Promise<boolean> {
+  return link(source, file).then(
+    () => true,
+    (error: unknown) => fileFailureCode(error) === 'EEXIST',
+  )
 }
 
 /** Creates a folder and its parents durably. Returns false if it exists. */

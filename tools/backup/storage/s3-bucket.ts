@@ -10,6 +10,7 @@ const IDLE_MS = 20_000
 const CREDENTIALS_HINT = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, and the bucket policy'
 const ENDPOINT_HINT = 'check that the bucket exists, and the values of AWS_ENDPOINT_URL and AWS_REGION'
 const EXPIRED_CREDENTIALS = ['ExpiredToken', 'ExpiredTokenException', 'TokenRefreshRequired']
+const TRANSIENT_ERRORS = ['RequestTimeout', 'BadDigest', 'NoSuchUpload']
 
 interface S3Object {
   readonly Bucket: string
@@ -69,6 +70,11 @@ export function ignoreMissing(error: Error): undefined {
   return undefined
 }
 
+/** Whether a retry may succeed, although the status is that of a bad request. */
+export function isRetryable({ name }: Error): boolean {
+  return TRANSIENT_ERRORS.includes(name) || EXPIRED_CREDENTIALS.includes(name)
+}
+
 /** Without keys in the environment, the SDK looks for a profile, a web identity, and a container or instance role. */
 function configOf(env: Context['env']): S3ClientConfig & { readonly ignoreCache: boolean } {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN: token } = env
@@ -111,7 +117,7 @@ function storageError(
   if (status === 401 || status === 403 || name === 'CredentialsProviderError')
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
-  return isRejected && !['RequestTimeout', 'BadDigest', 'NoSuchUpload'].includes(name)
+  return isRejected && !TRANSIENT_ERRORS.includes(name)
     ? new StorageError(EXIT.failed, 'INVALID_ARGUMENT', text, [], ENDPOINT_HINT)
     : new StorageError(EXIT.unavailable, 'UNAVAILABLE', text)
 }

@@ -2,8 +2,14 @@ import path from 'node:path'
 import { EXIT } from '../../cli/index.ts'
 import { ignoreMissing, type S3Bucket } from './s3-bucket.ts'
 import { listKeys } from './s3-listing.ts'
-import { abortUploads, putObject, replaceObject, S3Upload } from './s3-upload.ts'
-import { type Storage, StorageError, type Upload } from './storage.ts'
+import { abortUploads, putObject, putObjectIf, S3Upload } from './s3-upload.ts'
+import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
+
+interface StoredObject {
+  readonly content: Buffer
+  readonly etag: string | undefined
+  readonly modifiedMs: number | undefined
+}
 
 export class S3Storage implements Storage {
   readonly location: string
@@ -35,6 +41,14 @@ export class S3Storage implements Storage {
     return (await this.#get(name))?.content
   }
 
+  /** Uploads have unique names and are atomic, so their presence suffices. */
+  async missing(files: readonly StoredFile[]): Promise<string[]> {
+    const present = new Set<string>()
+    for (const folder of new Set(files.map(({ name }) => path.posix.dirname(this.#key(name)))))
+      for (const key of await listKeys(this.#bucket, `${folder}/`)) present.add(key)
+    return files.map(({ name }) => name).filter((name) => !present.has(this.#key(name)))
+  }
+
   /** A response to HEAD has no error code, so it would not reveal an expired token. */
   async modifiedMs(name: string): Promise<number | undefined> {
     return (await this.#get(name))?.modifiedMs
@@ -45,10 +59,13 @@ export class S3Storage implements Storage {
     const object = await this.#get(name)
     if (object === undefined)
       throw new StorageError(EXIT.failed, 'OPERATOR_CONFLICT', `another process has deleted ${this.at(name).location}`)
-    const { content, etag } = object
     // The condition prevents a delayed request from undoing another process's write.
-    if (await replaceObject(this.#bucket, this.#key(name), content, etag)) return
-    if ((await this.read(name))?.equals(content)) await this.write(name, content)
+    await this.#replace(name, object, object.content)
+  }
+
+  async writeIf(name: string, expected: Buffer | undefined, content: Buffer): Promise<void> {
+    const object = expected && (await this.#get(name))
+    if (isSameContent(object?.content, expected)) await this.#replace(name, object, content)
   }
 
   write(name: string, content: Buffer | string): Promise<void> {
@@ -80,13 +97,22 @@ export class S3Storage implements Storage {
     return path.posix.join(this.#prefix, name)
   }
 
+  async #replace(name: string, object: StoredObject | undefined, content: Buffer): Promise<void> {
+    const condition = object === undefined ? { IfNoneMatch: '*' } : { IfMatch: object.etag }
+    // A creation is tried twice, because the object that prevented it may have been deleted since.
+    for (let attempts = object === undefined ? 2 : 1; attempts > 0; attempts--) {
+      if (await putObjectIf(this.#bucket, this.#key(name), content, condition)) return
+      if (!isSameContent(await this.read(name), object?.content)) return
+    }
+    // The server rejects a condition that holds, so it does not support it.
+    await this.write(name, content)
+  }
+
   async #delete(key: string): Promise<void> {
     await this.#bucket.request('deleted', key, (s3, object) => s3.deleteObject(object).catch(ignoreMissing))
   }
 
-  #get(
-    name: string,
-  ): Promise<{ content: Buffer; etag: string | undefined; modifiedMs: number | undefined } | undefined> {
+  #get(name: string): Promise<StoredObject | undefined> {
     return this.#bucket.request('read', this.#key(name), async (s3, object) => {
       const response = await s3.getObject(object).catch(ignoreMissing)
       const bytes = await response?.Body?.transformToByteArray()

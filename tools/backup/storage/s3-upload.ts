@@ -1,8 +1,8 @@
 /** Streams a file to S3 as a multipart upload. It buffers one part, and retries each part separately. */
 import { hash, randomBytes } from 'node:crypto'
 import path from 'node:path'
-import type { CompletedPart } from '@aws-sdk/client-s3'
-import { ignoreMissing, type S3Bucket } from './s3-bucket.ts'
+import type { CompletedPart, PutObjectRequest } from '@aws-sdk/client-s3'
+import { ignoreMissing, isRetryable, type S3Bucket } from './s3-bucket.ts'
 import { StorageError, type Upload } from './storage.ts'
 
 /** All parts but the last have exactly this size, which some servers require. */
@@ -80,13 +80,19 @@ export async function putObject(bucket: S3Bucket, key: string, body: Buffer): Pr
   await bucket.request('written', key, (s3, object) => s3.putObject({ ...object, ...contentOf(body) }))
 }
 
-/** Returns false if the object has changed, or the server does not support the condition. */
-export function replaceObject(bucket: S3Bucket, key: string, body: Buffer, etag: string | undefined): Promise<boolean> {
+/** Returns false if the condition fails, or the server does not support it. */
+export function putObjectIf(
+  bucket: S3Bucket,
+  key: string,
+  body: Buffer,
+  condition: Pick<PutObjectRequest, 'IfMatch' | 'IfNoneMatch'>,
+): Promise<boolean> {
   return bucket.request('written', key, (s3, object) =>
-    s3.putObject({ ...object, ...contentOf(body), IfMatch: etag }).then(
+    s3.putObject({ ...object, ...contentOf(body), ...condition }).then(
       () => true,
-      (error: { $metadata?: { httpStatusCode?: number } }) => {
-        if ([400, 404, 412, 501].includes(error.$metadata?.httpStatusCode ?? 0)) return false
+      (error: Error & { $metadata?: { httpStatusCode?: number } }) => {
+        if ([400, 404, 405, 412, 501].includes(error.$metadata?.httpStatusCode ?? 0) && !isRetryable(error))
+          return false
         throw error
       },
     ),

@@ -1,6 +1,6 @@
 /**
- * The storage port: a folder of backup files, on a file system or in an object store. It has no renames and no
- * conditional writes, so the formats above it use immutable files, and write the file that refers to them last.
+ * The storage port: a folder of backup files, on a file system or in an object store. It has no renames, and a
+ * server may ignore conditions, so the formats above it use immutable files, and write the file that refers to them last.
  */
 import { CliError } from '../../cli/index.ts'
 
@@ -17,12 +17,19 @@ export interface Storage {
   list(): Promise<string[]>
   /** Returns undefined if the file does not exist. */
   read(name: string): Promise<Buffer | undefined>
+  /** Returns the names of those uploaded or shared files that no longer exist in full. */
+  missing(files: readonly StoredFile[]): Promise<string[]>
   /** Returns the time of the last write or `touch` by the storage's clock, or undefined if the file does not exist. */
   modifiedMs(name: string): Promise<number | undefined>
   /** Rewrites a small, non-empty file with its own content. In an object store, this may undo a concurrent change. */
   touch(name: string): Promise<void>
   /** Creates or replaces a file atomically and durably. */
   write(name: string, content: Buffer | string): Promise<void>
+  /**
+   * Writes a small file if it holds `expected` or, without that, is absent. The caller reads the file to learn the
+   * outcome. The comparison is atomic only where the storage supports that.
+   */
+  writeIf(name: string, expected: Buffer | undefined, content: Buffer): Promise<void>
   /** Streams a large file. An earlier upload of the same name, by a stalled process, cannot alter the result. */
   upload(name: string): Promise<Upload>
   /** Makes a file of a sibling folder readable from this one without copying it, and returns its name here. */
@@ -35,6 +42,11 @@ export interface Storage {
   removeAll(): Promise<void>
 }
 
+export interface StoredFile {
+  readonly name: string
+  readonly bytes: number
+}
+
 export interface Upload {
   append(bytes: Uint8Array): Promise<void>
   /** Makes the file durable, and returns its name, which may have gained a suffix before its extensions. */
@@ -45,3 +57,7 @@ export interface Upload {
 
 /** A failure of the storage, as opposed to the cluster or the contents of a file. */
 export class StorageError extends CliError {}
+
+export function isSameContent(one: Buffer | undefined, other: Buffer | undefined): boolean {
+  return one === undefined || other === undefined ? one === other : one.equals(other)
+}

@@ -8,7 +8,6 @@ import { prune } from '../../backup/retention.ts'
 import { parseInterval, runSchedule } from '../../backup/schedule.ts'
 import { openStorage } from '../../backup/storage/open-storage.ts'
 import type { Storage } from '../../backup/storage/storage.ts'
-import { writeBackup } from '../../backup/write-backup.ts'
 import { type Column, csvLine, parseWhole, type Session, shortBytes, UsageError, write } from '../../cli/index.ts'
 import { lowerPriority } from '../../cli/low-priority.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
@@ -85,6 +84,9 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
   const keep = flags.keep === undefined ? undefined : parseWhole('--keep', flags.keep, 1, KEPT_MAX)
   const everyMs = flags.every === undefined ? undefined : parseInterval(flags.every)
   return async (session) => {
+    // Loaded on demand, because they need the storage layer.
+    const { leaseFolder, writeBackup } = await import('../../backup/write-backup.ts')
+    const { newHolder } = await import('../../transfer/lease-holder.ts')
     const folder = await openStorage(location, session.context)
     lowerPriority()
     const stopped =
@@ -92,12 +94,27 @@ function snapshotBackup(location: string, flags: BackupFlags): (session: Session
         ? `the backup to ${location} was interrupted`
         : `scheduled backups to ${location} were stopped`
     const interrupted = onInterruption(session.context, stopped)
+    const claimant = { holder: newHolder(), clock: session.context.clock, interrupted }
+    const backupOptions = { ...options, folder, interrupted }
     let count = 0
     const save = async (): Promise<number> => {
-      const made = await writeBackup(session, { ...options, folder, interrupted })
+      const lease = await leaseFolder(session, backupOptions, claimant)
+      let made: Complete
+      let removed = 0
+      try {
+        made = await writeBackup(session, backupOptions, lease)
+        if (keep !== undefined) {
+          await lease.verify()
+          removed = await removeOld(session, folder, made, keep)
+        }
+        // A successor may have pruned this backup.
+        await lease.verify()
+      } finally {
+        await lease.release()
+      }
       if (isEmptyBackup(made.manifest))
         await write(session.context.stderr, `warning: the cluster has no keys, so ${made.backup.location} is empty\n`)
-      await report(session, made, keep === undefined ? 0 : await removeOld(session, folder, made, keep), count++ === 0)
+      await report(session, made, removed, count++ === 0)
       return Date.parse(made.manifest.takenAt)
     }
     if (everyMs === undefined) await save()

@@ -157,8 +157,8 @@ export const BULK_MUTANTS: readonly Mutant[] = [
   {
     id: 'renew a backup lease unconditionally',
     area: 'backup',
-    file: 'tools/backup/storage/s3-upload.ts',
-    before: 'IfMatch: etag',
+    file: 'tools/backup/storage/s3-storage.ts',
+    before: 'IfMatch: object.etag',
     after: 'IfMatch: undefined',
     breaks: 'a delayed renewal does not undo a takeover',
   },

@@ -46,6 +46,8 @@ export type Area =
   | 'rebuild'
   | 'ingest'
   | 'backup'
+  | 'backup-writers'
+  | 'resume'
   | 'transfer'
   | 'feeds'
   | 'audit'
@@ -116,7 +118,10 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/storage/data-store/overlay-copies.test.ts',
     'test/store/pinned-views.test.ts',
   ],
+  'backup-writers': ['test/backup/lease.test.ts', 'test/backup/writers.slow.test.ts'],
+  resume: ['test/tools/import.test.ts', 'test/transfer/resume-target.slow.test.ts'],
   backup: [
+    'test/backup/lease.test.ts',
     'test/backup/s3.test.ts',
     'test/backup/restore.slow.test.ts',
     'test/backup/restore-jobs.slow.test.ts',

@@ -29,6 +29,7 @@ export const LISTED = {
     'backup/log.slow.',
     'backup/restore.slow.',
     'backup/restore-jobs.slow.',
+    'backup/writers.slow.',
     'executor/module-host.slow.',
     'process/backup-bulk.',
     'raft/random-network.slow.',
@@ -46,6 +47,7 @@ export const LISTED = {
     'transfer/bulk.slow.',
     'transfer/conformance.slow.',
     'transfer/restore.slow.',
+    'transfer/resume-target.slow.',
     'transport/nats-server-conformance.slow.',
     // One test on real processes for each main guarantee.
     'docs/documents.',

@@ -5,9 +5,9 @@
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
 import { CliError, callData, EXIT, printable } from '../../cli/index.ts'
-import { isGone, type ProcessName, thisProcess } from '../../cli/other-process.ts'
 import { pause } from '../../cli/retry.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
+import { isGone, type LeaseHolder, newHolder } from '../lease-holder.ts'
 import { atRevision, type TargetEntry } from '../plan.ts'
 
 export interface MirrorState {
@@ -34,7 +34,7 @@ interface CheckpointDocument extends MirrorState {
   /** A unique id of the process that saved the checkpoint. */
   readonly run: string
   /** Null after a clean stop. */
-  readonly writer: ProcessName | null
+  readonly writer: LeaseHolder | null
   readonly savedAt: string
 }
 
@@ -73,7 +73,7 @@ export function parseCheckpoint({ value, revision }: TargetEntry): Stored | unde
   }
 }
 
-/** Returns whether a mirror holds the checkpoint. For a process on another host, this takes up to `SILENT_MS`. */
+/** Returns whether a mirror holds the checkpoint. Unless it has provably exited, this takes up to `SILENT_MS`. */
 export async function hasLiveWriter(
   cluster: ClusterConnection,
   key: Key,
@@ -97,6 +97,7 @@ export class Checkpoint {
   readonly #key: Key
   /** Identifies this process in each checkpoint that it saves. */
   readonly run = randomUUID()
+  readonly #holder = newHolder()
   #state: MirrorState
   #revision: number
   #savedMs = Number.NEGATIVE_INFINITY
@@ -139,7 +140,7 @@ export class Checkpoint {
   }
 
   /** Saves are serialised, because each one is conditional on the revision of the previous one. */
-  save(writer: ProcessName | null = thisProcess()): Promise<void> {
+  save(writer: LeaseHolder | null = this.#holder): Promise<void> {
     const saving = this.#saving.then(() => this.#write(writer))
     this.#saving = saving.catch(() => {})
     return saving
@@ -168,7 +169,7 @@ export class Checkpoint {
     }
   }
 
-  async #write(writer: ProcessName | null): Promise<void> {
+  async #write(writer: LeaseHolder | null): Promise<void> {
     this.check()
     const { clock } = this.#cluster.session.context
     const sentMs = clock.nowMs()
@@ -213,7 +214,7 @@ export class Checkpoint {
   }
 }
 
-function lostTo(writer: ProcessName | null | undefined): CliError {
+function lostTo(writer: LeaseHolder | null | undefined): CliError {
   const why =
     writer === undefined
       ? 'its checkpoint was deleted from the target'

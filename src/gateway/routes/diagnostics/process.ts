@@ -142,6 +142,7 @@ interface HealthOfCluster {
   readonly ok: boolean | null
   readonly health: string | null
   readonly next: string | null
+  readonly findingCodes?: readonly string[]
 }
 
 async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promise<HealthOfCluster> {
@@ -154,8 +155,10 @@ async function clusterHealth(exchange: Exchange, options: GatewayOptions): Promi
   })
   const status = await Promise.race([pendingStatus, tooLate])
   if (status === undefined) return unknown
-  if (exchange.grant?.isScoped) return summarise((status.findings ?? []).map(tenantFinding))
-  return { ok: status.ok, health: status.health, next: status.next }
+  const { findings = [] } = status
+  const codes = findings.length > 0 && { findingCodes: [...new Set(findings.map(({ code }) => code))] }
+  if (exchange.grant?.isScoped) return { ...summarise(findings.map(tenantFinding)), ...codes }
+  return { ok: status.ok, health: status.health, next: status.next, ...codes }
 }
 
 /** A standalone gateway is never reported as a store. */

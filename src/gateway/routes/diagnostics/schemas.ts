@@ -156,6 +156,7 @@ export const health = z
     ok: z.boolean().nullable().describe('Null if the cluster is unreachable.'),
     health: z.string().nullable(),
     next: z.string().nullable(),
+    findingCodes: z.array(z.string()).optional().describe('The codes of the findings, if there are any.'),
   })
   .meta({ id: 'Health' })
 

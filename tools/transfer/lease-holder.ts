@@ -1,0 +1,57 @@
+/**
+ * The holder of a backup's or mirror's lease, as it is stored. A holder is one run of a command, and has a random id.
+ *
+ * | field | meaning |
+ * |---|---|
+ * | `pid` | The process id |
+ * | `host` | The host name, followed by the random id |
+ * | `owner` | The random `id`, and the `ProcessIdentity`. Absent up to 0.5.0 |
+ *
+ * Releases up to 0.5.0 trust the pid if `host` is their own host name, which is wrong in containers. With the id in
+ * `host`, they wait for the lease to expire. When they take over, they replace `pid` and `host`, but may keep `owner`.
+ */
+import { randomBytes } from 'node:crypto'
+import { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from '../../src/storage/index.ts'
+
+export interface LeaseHolder {
+  readonly pid: number
+  readonly host: string
+  readonly owner?: (ProcessIdentity & { readonly id: string }) | undefined
+}
+
+/** No process has this pid, so earlier releases on the same host also regard the lease as free. */
+const RELEASED_PID = 2 ** 31 - 1
+
+export function newHolder(): LeaseHolder {
+  const owner = { id: randomBytes(8).toString('hex'), ...thisProcess() }
+  return { pid: owner.pid, host: labelOf(owner), owner }
+}
+
+/** Replaces the holder in a file that outlives its lease. */
+export function noHolder(): LeaseHolder {
+  return { pid: RELEASED_PID, host: thisProcess().host, owner: undefined }
+}
+
+export function isSameHolder(stored: LeaseHolder | undefined, own: LeaseHolder): boolean {
+  return stored?.host === own.host
+}
+
+/** True only with proof that the holder has released the lease or exited. */
+export function isGone(holder: LeaseHolder): boolean {
+  const identity = identityOf(holder)
+  return holder.pid === RELEASED_PID || (identity !== undefined && processState(identity) === 'exited')
+}
+
+/** True if an earlier release on this host appears to have exited. It may still be running in another container. */
+export function seemsGone({ pid, host }: LeaseHolder): boolean {
+  const local = parseProcessIdentity({ ...thisProcess(), pid, startTicks: '' })
+  return local !== undefined && local.host === host && processState(local) === 'exited'
+}
+
+function identityOf({ host, owner }: LeaseHolder): ProcessIdentity | undefined {
+  return owner && labelOf(owner) === host ? parseProcessIdentity({ ...owner }) : undefined
+}
+
+function labelOf({ host, id }: NonNullable<LeaseHolder['owner']>): string {
+  return `${host} (run ${id})`
+}
