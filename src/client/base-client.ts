@@ -68,6 +68,8 @@ export interface BaseClientOptions {
   readonly newKey?: (() => string) | undefined
   /** Gives an attempt id, instead of a generated key, to a write whose results cannot be replayed. */
   readonly identifiesAttempts?: boolean
+  /** Returns the error for calls on a client that has closed itself, if it has. */
+  readonly failure?: (() => Error | undefined) | undefined
 }
 
 export class BaseClient implements Client {
@@ -80,9 +82,11 @@ export class BaseClient implements Client {
   #locks: Locks | undefined
   readonly #newKey: (() => string) | undefined
   readonly #identifiesAttempts: boolean
+  readonly #failure: BaseClientOptions['failure']
   #closing: Promise<void> | undefined
 
-  constructor(backend: Backend, { world, newKey, identifiesAttempts = false }: BaseClientOptions) {
+  constructor(backend: Backend, { world, newKey, identifiesAttempts = false, failure }: BaseClientOptions) {
+    this.#failure = failure
     this.#backend = backend
     this.#newKey = newKey
     this.#identifiesAttempts = identifiesAttempts
@@ -304,7 +308,7 @@ export class BaseClient implements Client {
   }
 
   #checkOpen(): void {
-    if (this.#closing !== undefined) throw clientClosed()
+    if (this.#closing !== undefined) throw this.#failure?.() ?? clientClosed()
   }
 }
 

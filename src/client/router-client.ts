@@ -33,8 +33,9 @@ export class RouterClient extends BaseClient {
     world?: ClientWorld,
     newKey?: () => string,
     admin?: SendAdmin,
+    failure?: () => Error | undefined,
   ) {
-    super(new RouterBackend(router, close, tracing, admin), { world, newKey })
+    super(new RouterBackend(router, close, tracing, admin), { world, newKey, failure })
   }
 }
 

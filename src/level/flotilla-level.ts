@@ -1,3 +1,4 @@
+import path from 'node:path'
 import {
   type AbstractBatchOperation,
   type AbstractBatchOptions,
@@ -83,7 +84,7 @@ export class FlotillaLevel<KDefault = string, VDefault = string> extends Abstrac
       rest,
     )
     this.#keys = new KeySpace(typeof prefix === 'string' ? utf8Encode(prefix) : prefix)
-    this.#place = place
+    this.#place = typeof place === 'string' ? path.resolve(place) : place
     // Only an explicit `false` weakens a guarantee.
     this.#atomic = atomic !== false
     this.#hasSnapshots = snapshots !== false

@@ -322,7 +322,7 @@ export class RoutedCall {
 
   #onRejection(error: ErrorValue, shard: Shard, store: StoreId): void {
     const { view, clock } = this.#context
-    if (error.outcome === 'unknown' && this.#target.retry !== undefined) {
+    if (error.outcome === 'unknown' && error.code !== 'CLOSED' && this.#target.retry !== undefined) {
       if (view.leaderOf(shard.id) === store) view.learnLeader(shard.id, undefined)
       this.#onUnknownOutcome(error)
       return

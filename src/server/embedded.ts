@@ -6,7 +6,7 @@ import type { EventBus } from '../observe/index.ts'
 import { PLACEMENT_DEFAULTS } from '../placement/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { createRouter } from '../router/index.ts'
-import { RAFT_SETTINGS_DEFAULT } from '../store/index.ts'
+import { RAFT_SETTINGS_DEFAULT, storeFailed } from '../store/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../transport/index.ts'
 import { type EmbeddedTracer, openEmbeddedTracer, type TracingOptions } from './diagnostics/embedded-tracing.ts'
 import { withSpans } from './diagnostics/event-spans.ts'
@@ -29,6 +29,7 @@ export interface OpenStoreOptions {
    * those within one shard avoid two-phase commit.
    */
   readonly splits?: boolean
+  /** Defaults to the engine of an existing directory, and otherwise to `classic-level`. */
   readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
   readonly logger?: Logger
   /** A bus from `createEvents`. The caller must close it after the store. */
@@ -40,7 +41,8 @@ export interface OpenStoreOptions {
 }
 
 /**
- * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if another process has it open.
+ * Opens or creates a store in a dedicated directory. Rejects with STORE_LOCKED if the directory is in use.
+ * After a fatal error, such as a disk failure, every call and `close` reject with CLOSED, whose `cause` is that error.
  *
  * @example
  * const db = await openStore('./data')
@@ -50,12 +52,13 @@ export interface OpenStoreOptions {
 export async function openStore(dir: string, options: OpenStoreOptions = {}): Promise<Client> {
   checkOptions('openStore', { dir }, { dir: 'string' })
   checkOptions('openStore', options, STORE_OPTIONS)
+  const root = path.resolve(dir)
   const hub = createMemoryHub({ clock: systemClock })
   const bootstrap = { stores: ['s1'], replicas: 1, shards: within('shards', options.shards ?? 1, SHARDS_MAX) }
   const traces = await openTracer('s1', options)
   let node: Node | undefined
   try {
-    node = await openEmbedded(hub, 's1', dir, bootstrap, options, traces)
+    node = await openEmbedded(hub, 's1', root, bootstrap, options, traces)
     await untilReady([node])
   } catch (error) {
     // Closing a node also closes its tracer.
@@ -63,10 +66,20 @@ export async function openStore(dir: string, options: OpenStoreOptions = {}): Pr
     throw error
   }
   const admin = new LocalAdmin(node.router, { storeId: node.id, notReady: node.notReady })
-  const close = (): Promise<void> =>
-    runAll([() => admin.close(), () => node.executor.drain(), () => node.router.close(), () => node.close()])
+  const failure = (): Error | undefined => node.store.failure && storeFailed(node.store.failure)
+  const close = async (): Promise<void> => {
+    const error = failure()
+    const steps = [() => admin.close(), () => node.executor.drain(), () => node.router.close(), () => node.close()]
+    if (error === undefined) return await runAll(steps)
+    // The node closes first, so that pending calls and watches end with its error, which takes precedence over others.
+    await runAll([() => node.close(), ...steps]).catch(() => {})
+    throw error
+  }
   const tracing = { tracer: traces.tracer, clock: systemClock }
-  return new RouterClient(node.router, close, tracing, newClientWorld(), undefined, admin.send)
+  const client = new RouterClient(node.router, close, tracing, newClientWorld(), undefined, admin.send, failure)
+  // The application's own call of `close` receives the error.
+  node.failed.then(() => client.close()).catch(() => {})
+  return client
 }
 
 function openTracer(name: string, { tracing }: OpenStoreOptions): Promise<EmbeddedTracer> {
@@ -106,6 +119,7 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const count = within('stores', options.stores ?? 3, STORES_MAX)
   const replicas = within('replicas', options.replicas ?? DEFAULTS.bootstrap.replicas, STORES_MAX)
   const shards = within('shards', options.shards ?? DEFAULTS.bootstrap.shards, SHARDS_MAX)
+  const root = options.dir === undefined ? undefined : path.resolve(options.dir)
   // The other engines move replicas without workers.
   if (count > 1 && engineOf(options.dir, options) === 'classic-level') await requireSnapshotWorkers('embedded')
   const ids = Array.from({ length: count }, (_, position) => `s${position + 1}`)
@@ -113,7 +127,7 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const hub = options.hub ?? createMemoryHub({ clock: systemClock })
   const nodes = new Map<string, Node>()
   const start = async (id: string): Promise<void> => {
-    const dir = options.dir === undefined ? undefined : path.join(options.dir, id)
+    const dir = root === undefined ? undefined : path.join(root, id)
     const traces = await openTracer(id, options)
     try {
       nodes.set(id, await openEmbedded(hub, id, dir, bootstrap, options, traces))
@@ -239,7 +253,7 @@ async function openEmbedded(
       address: '',
       labels: {},
       dir,
-      engine: engineOf(dir, options),
+      engine: options.engine,
       ...DEFAULTS.storage,
       memoryBytes: defaultMemoryBytes('embedded'),
       bootstrap,
@@ -261,6 +275,12 @@ async function openEmbedded(
           logger,
         }),
     })
+    void node.failed.then(async (error) => {
+      logger.log('error', `the store is closing after a fatal error: ${error.message}`)
+      node.store.fail(error)
+      // A later call of `close` returns the same result.
+      await node.close().catch(() => {})
+    })
     return {
       ...node,
       close: () =>
@@ -278,6 +298,7 @@ async function openEmbedded(
 async function untilReady(nodes: readonly Node[]): Promise<void> {
   const deadlineMs = systemClock.nowMs() + READY_TIMEOUT_MS
   for (;;) {
+    for (const { store } of nodes) if (store.failure !== undefined) throw store.failure
     const reasons = nodes.flatMap((node) => node.notReady())
     if (reasons.length === 0) return
     if (systemClock.nowMs() > deadlineMs) {

@@ -20,7 +20,7 @@ export interface DirectoryInventory {
 /** Rejects with LogStoreError or DataStoreError if the directory is invalid, in use or unreadable. */
 export async function inspectDirectory(directory: string): Promise<DirectoryInventory> {
   const id = storeOf(directory)
-  const engine = existsSync(path.join(directory, 'rocks')) ? 'rocksdb' : 'classic-level'
+  const engine = existsSync(path.join(directory, 'rocks', 'CURRENT')) ? 'rocksdb' : undefined
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger }
   const storage = await openStorage({
     id,

@@ -14,6 +14,7 @@ import {
   type DiskSpace,
   diskSpaceOf,
   ENGINE_DIRECTORIES,
+  engineOfDirectory,
   FileRecord,
   type FormatMark,
   LOG_DIRECTORY,
@@ -31,6 +32,7 @@ import {
   tableBytesFor,
   withLogGeneration,
 } from '../storage/index.ts'
+import { runAll } from './runtime/closers.ts'
 import { uniqueName } from './system.ts'
 
 export interface StorageOptions {
@@ -40,7 +42,8 @@ export interface StorageOptions {
   readonly clusterId?: string
   /** The data directory. If undefined, everything is kept in memory. */
   readonly dir: string | undefined
-  readonly engine: 'classic-level' | 'rocksdb' | 'memory'
+  /** If undefined, the directory's own engine, or LevelDB for a new directory. */
+  readonly engine: 'classic-level' | 'rocksdb' | 'memory' | undefined
   /** Where to keep the Raft log instead of the data directory. */
   readonly logDir?: string | undefined
   /** The defaults of both sizes depend on the disk. */
@@ -69,8 +72,10 @@ export interface NodeStorage {
   readonly audit?: SmallRecord
   /** Reports disk usage. Absent for in-memory storage. */
   readonly space?: () => Promise<DiskSpace | undefined>
-  /** Makes a small durable write. Absent for in-memory storage. */
-  readonly probe?: (disk: DiskRole) => Promise<void>
+  /** Makes a small durable write, and resolves with an error if the directory is lost. Absent for in-memory storage. */
+  readonly probe?: (disk: DiskRole) => Promise<Error | undefined>
+  /** Returns an error if the data directory is lost. Absent for in-memory storage. */
+  readonly checkOwner?: () => Error | undefined
   /** Called once the process has successfully claimed its store id. */
   join?(): void
   /** Called last, after the log and the engine are closed. */
@@ -78,8 +83,8 @@ export interface NodeStorage {
 }
 
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
-  const { dir, engine, id, clusterId, random, logger } = options
-  if (dir === undefined || engine === 'memory') {
+  const { id, clusterId, random, logger } = options
+  if (options.dir === undefined || options.engine === 'memory') {
     return {
       // A restart loses all in-memory data, so it must produce a new incarnation.
       incarnation: uniqueName(),
@@ -90,6 +95,8 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
       release: async () => {},
     }
   }
+  const dir = path.resolve(options.dir)
+  const engine = engineOfDirectory(dir, options.engine)
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)
   const hasData = Object.values(ENGINE_DIRECTORIES).some((name) => existsSync(path.join(dir, name)))
   const logLock = await acquireLogDirectory(directory, options.logDir, hasData).catch(async (error: unknown) => {
@@ -105,27 +112,29 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     logLock !== undefined &&
     (statSync(dir).dev !== statSync(path.join(dir, LOG_DIRECTORY)).dev ||
       dataDisk?.capacityBytes !== logDisk?.capacityBytes)
-  const generations = new FileRecord(dir, 'stamps')
+  const checkOwner = directory.lockFile.check
+  const generations = new FileRecord(dir, 'stamps', checkOwner)
+  const logLockFile = logLock?.file ?? directory.lockFile
   const probes = {
-    log: new DiskProbe(path.resolve(dir, LOG_DIRECTORY)),
-    engine: new DiskProbe(path.resolve(dir, ENGINE_DIRECTORIES[engine])),
+    log: new DiskProbe(path.join(dir, LOG_DIRECTORY), logLockFile),
+    engine: new DiskProbe(path.join(dir, ENGINE_DIRECTORIES[engine]), directory.lockFile),
   }
   return {
     incarnation: directory.incarnation,
-    openLog: () => openSegmentLog({ files: new NodeFiles(dir), segmentBytes, random, logger }),
+    openLog: () => openSegmentLog({ files: new NodeFiles(dir, logLockFile.check), segmentBytes, random, logger }),
     logLimits: { bytes: logBytes },
-    engine: { kind: engine, directory: path.resolve(dir), ...tables },
+    engine: { kind: engine, directory: dir, ...tables },
     formatMark: directory,
-    generations: logLock === undefined ? generations : withLogGeneration(generations, dir),
-    reports: new FileRecord(dir, 'recovery'),
-    audit: new FileRecord(dir, 'audit'),
+    generations: logLock === undefined ? generations : withLogGeneration(generations, dir, checkOwner),
+    reports: new FileRecord(dir, 'recovery', checkOwner),
+    audit: new FileRecord(dir, 'audit', checkOwner),
     space: () => (hasLogDisk ? scarcerSpace(dir) : diskSpaceOf(dir)),
     probe: (disk) => probes[disk].run(),
+    checkOwner,
     join: () => directory.join(),
     release: async () => {
       await Promise.allSettled([probes.log.close(), probes.engine.close()])
-      await logLock?.release()
-      await directory.release()
+      await runAll([() => logLock?.release(), () => directory.release()])
     },
   }
 }

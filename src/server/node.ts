@@ -14,7 +14,14 @@ import {
   openDataStore,
   wasEverWritten,
 } from '../storage/index.ts'
-import { decodeStateRecord, type RaftSettings, RouterPort, Store, type StoreOptions } from '../store/index.ts'
+import {
+  decodeStateRecord,
+  type RaftSettings,
+  RouterPort,
+  StandaloneRouterPort,
+  Store,
+  type StoreOptions,
+} from '../store/index.ts'
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
 import { AuditLog } from './audit/audit-log.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
@@ -126,7 +133,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
       clock,
       transport,
       random: options.random,
-      local: new RouterPort(store),
+      local: options.shared === undefined ? new StandaloneRouterPort(store) : new RouterPort(store),
       memory: store.options.memory,
       anyStore: () => id,
       close: async () => {},
@@ -201,10 +208,16 @@ async function openResources(composition: Composition): Promise<Resources> {
     runKeysMin: options.runKeysMin,
     clock,
     logger: options.logger,
+    checkOwner: storage.checkOwner,
     hasLog: wasEverWritten(log),
     onFatal: fail,
   })
-  closers.add(() => data.close())
+  closers.add(() =>
+    data.close().catch((error: Error) => {
+      // The last flush is unnecessary: the directory is gone, or its next owner has replayed the log.
+      if (storage.checkOwner?.() === undefined) throw error
+    }),
+  )
   const late = shared === undefined ? undefined : new LateTransport(id, (run) => clock.soon(run))
   const transport = late ?? (await options.openTransport(storage.incarnation))
   closers.add(() => transport.close())
@@ -237,7 +250,12 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     createMachine,
     logLimits: storage.logLimits ?? { bytes: logBytesFor() },
     diskSpace: storage.space,
-    probeDisk: storage.probe,
+    probeDisk:
+      storage.probe &&
+      (async (disk) => {
+        const loss = await storage.probe?.(disk)
+        if (loss !== undefined) store.fail(loss)
+      }),
     diskLimits: options.diskLimits ?? DISK_LIMITS_DEFAULT,
     watchHistoryBytes: options.watchHistoryBytes,
     queryDiagnostics: (topic, query) =>

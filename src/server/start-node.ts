@@ -2,6 +2,7 @@ import { invalidArgument } from '../client/index.ts'
 import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
 import { isKeptRangeSetting } from '../protocol/index.ts'
+import { engineOfDirectory } from '../storage/index.ts'
 import { openNatsTransport } from '../transport/index.ts'
 import { acceptsSetting, type Config, type SettingSource } from './config/index.ts'
 import { Certificates } from './diagnostics/certificates.ts'
@@ -49,10 +50,11 @@ export interface RunningNode {
  * set if the store runs inside an application.
  */
 export async function startNode(
-  config: Config,
+  given: Config,
   sources: ReadonlyMap<string, SettingSource> = new Map(),
   host?: Host,
 ): Promise<RunningStore> {
+  const config = withDirectoryEngine(given, sources)
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
   const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
   const kind = host === undefined ? 'dedicated' : 'embedded'
@@ -127,6 +129,12 @@ export async function startNode(
     ]).catch(() => {})
     throw error
   }
+}
+
+/** Unless `storage.engine` is set, an existing directory determines it. */
+function withDirectoryEngine(config: Config, sources: ReadonlyMap<string, SettingSource>): Config {
+  if (sources.get('storage.engine') !== 'default') return config
+  return { ...config, storage: { ...config.storage, engine: engineOfDirectory(config.store.dir) } }
 }
 
 async function startModules(paths: readonly string[], heapBytes: number, host?: Host): Promise<ModuleHost | undefined> {

@@ -23,6 +23,7 @@ export {
   type SpaceContext,
 } from './data-store.ts'
 export { acquireDataDirectory, type DataDirectory, type DirectoryOwner } from './directory/data-directory.ts'
+export { engineOfDirectory } from './directory/directory-engine.ts'
 export { DiskProbe, type DiskRole } from './directory/disk-probe.ts'
 export {
   assessDisk,

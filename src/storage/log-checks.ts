@@ -31,6 +31,7 @@ export function checkNewGroup(group: GroupId, replica: number): void {
 
 /** Builds a fatal log error. `description` names the failed operation. */
 export function diskError(description: string, cause: NodeJS.ErrnoException): LogStoreError {
+  if (cause instanceof LogStoreError) return cause
   const full = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
   const reason = full
     ? 'the disk is full; free space, then start the store again'

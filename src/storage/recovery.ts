@@ -21,7 +21,7 @@ import {
   stateKey,
 } from './layout.ts'
 import type { GroupId } from './log-store.ts'
-import { destroyRange, installRange, type Pause, type Staging } from './snapshot/index.ts'
+import { destroyRange, installRange, isStagedSnapshot, type Pause, type Staging } from './snapshot/index.ts'
 
 export interface Recovered {
   /** The engine, with checksum verification. */
@@ -131,12 +131,16 @@ async function readMarkers(raw: KvStore, kv: ChecksummedKvStore): Promise<Map<Gr
   return markers
 }
 
-/** Returns the next unused staging file number. */
+const STAGING_FILE = /^snapshot-([1-9]\d{0,14})$/
+
+/** Returns the next unused staging file number. Files that the store did not create are kept. */
 async function removeLeftovers(staging: Staging, inUse: ReadonlySet<string>): Promise<number> {
   let largest = 0
   for (const name of await staging.list()) {
-    if (inUse.has(name)) largest = Math.max(largest, Number(name.slice(name.lastIndexOf('-') + 1)))
-    else await staging.remove(name)
+    const number = STAGING_FILE.exec(name)?.[1]
+    if (number === undefined) continue
+    largest = Math.max(largest, Number(number))
+    if (!inUse.has(name) && (await isStagedSnapshot(staging, name))) await staging.remove(name)
   }
   return largest + 1
 }

@@ -92,6 +92,9 @@ export class Store implements RequestContext {
    * the cluster, or the placement driver has registered its incarnation. Until then the store joins no group, because
    * after data loss it could vote twice under its old replica ids.
    */
+  #failure: Error | undefined
+  /** Ends the wait of `stop` for a last write, which a failed log never completes. */
+  #abandonCheckpoint: (() => void) | undefined
   #isConfirmed = false
 
   constructor(options: StoreOptions) {
@@ -220,6 +223,11 @@ export class Store implements RequestContext {
     return this.#state
   }
 
+  /** The fatal error, if there has been one. */
+  get failure(): Error | undefined {
+    return this.#failure
+  }
+
   get id(): string {
     return this.options.info.id
   }
@@ -310,7 +318,11 @@ export class Store implements RequestContext {
     const failed = this.#state === 'failed'
     this.#state = 'stopping'
     const checkpoint = failed ? undefined : this.#placement?.checkpointTime?.()
-    if (checkpoint !== undefined) await checkpoint
+    if (checkpoint !== undefined)
+      await new Promise<void>((resolve) => {
+        this.#abandonCheckpoint = resolve
+        void checkpoint.then(resolve)
+      })
     this.#placement?.stop()
     this.readiness.stop()
     this.#heartbeats.stop()
@@ -411,7 +423,9 @@ export class Store implements RequestContext {
   }
 
   #fail(error: LogStoreError | Error): void {
-    if (this.#state === 'failed') return
+    if (this.#state === 'failed' || this.#state === 'stopped') return
+    this.#failure ??= error
+    this.#abandonCheckpoint?.()
     this.#state = 'failed'
     this.loop.stop()
     const isFull = 'code' in error && error.code === 'DISK_FULL'

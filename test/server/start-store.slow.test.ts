@@ -177,7 +177,6 @@ test('a directory of openStore grows into a replicated cluster, together with a 
 test('a fatal error rejects `closed` and leaves the process running', async (t) => {
   const { root, start } = await setUp(t)
   const store = await start('s1', { cluster: ALONE, storage: { segmentBytes: '4KiB' } })
-  // The log cannot create its next segment.
   rmSync(path.join(root, 's1'), { recursive: true, maxRetries: 5 })
   await assert.rejects(async () => {
     for (;;) await store.put('k', new Uint8Array(4096))

@@ -24,17 +24,18 @@ const KEEP = 4
  */
 export function fileOutput(options: FileOutputOptions): EventOutput {
   const { bytesMax = BYTES_MAX, keep = KEEP } = options
+  const file = path.resolve(options.path)
   let bytes: number | undefined
   return {
-    name: `file ${path.basename(options.path)}`,
+    name: `file ${path.basename(file)}`,
     async write(events): Promise<void> {
-      bytes ??= await begin(options.path)
+      bytes ??= await begin(file)
       const text = events.map((event) => `${JSON.stringify(event)}\n`).join('')
       if (bytes > 0 && bytes + text.length > bytesMax) {
-        await rotate(options.path, keep)
+        await rotate(file, keep)
         bytes = 0
       }
-      await appendFile(options.path, text)
+      await appendFile(file, text)
       bytes += Buffer.byteLength(text)
     },
   }

@@ -175,8 +175,9 @@ export class EventHistory implements EventOutput {
       await appendFile(file, bytes)
       this.#bytes += bytes.length
     } catch (error) {
-      // Prepare for the next write: the directory may have been deleted, or a partial line written.
-      await mkdir(directory, { recursive: true })
+      // Prepare for the next write: the directory may have been deleted, or a partial line written. A data directory
+      // that has been removed is not created again.
+      await mkdir(directory).catch(() => {})
       this.#bytes = await cutTornLine(file)
       throw error
     }

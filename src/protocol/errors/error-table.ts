@@ -315,7 +315,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'Closed',
-    'The client or store was closed before the request completed.',
+    'The client or store was closed before the request completed. If an embedded store closed itself after a fatal error, `cause` is that error.',
     'Open a new client or store.',
   ),
   STORE_LOCKED: meaning(
@@ -323,8 +323,8 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorMeaning>> = {
     1,
     'final',
     'The store is in use by another process',
-    'Another process has this data directory open.',
-    'Stop that process, or choose another directory.',
+    'Another process, or another store in this process, has this data directory open.',
+    'Stop that process or close that store, or choose another directory.',
   ),
   UNAVAILABLE: meaning(
     503,

@@ -18,6 +18,7 @@ export { type LoadOptions, type LoadResult, loadConfig, loadSettings, type Setti
 export { type PatchPlan, planPatch } from './patch.ts'
 export { formatConfig, formatSettings } from './print.ts'
 export { REDACTED, redactConfig } from './redact.ts'
+export { resolvePaths } from './resolve-paths.ts'
 export type { Config } from './schema.ts'
 export { SETTINGS, type Setting } from './settings.ts'
 export { suggest } from './suggest.ts'

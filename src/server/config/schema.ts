@@ -175,7 +175,7 @@ const transport = z.strictObject({
 const storage = z.strictObject({
   engine: setting(
     choice('classic-level', 'rocksdb', 'memory'),
-    'storage engine: `classic-level` (LevelDB), `rocksdb` (requires the npm package `rocksdb-native`) or `memory`. **Warning:** `memory` loses all data when the store stops',
+    'storage engine: `classic-level` (LevelDB), `rocksdb` (requires the npm package `rocksdb-native`) or `memory`. If unset, an existing directory keeps its engine. **Warning:** `memory` loses all data when the store stops',
     { default: 'classic-level' },
   ),
   logDir: setting(

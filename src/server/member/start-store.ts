@@ -1,7 +1,8 @@
 /** Runs a cluster member inside an application, on the same composition root as `flotilla start`. */
 import { checkOptions, invalidArgument, RouterClient, throwIfAborted } from '../../client/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
-import { loadSettings } from '../config/index.ts'
+import { storeFailed } from '../../store/index.ts'
+import { loadSettings, resolvePaths } from '../config/index.ts'
 import { LocalAdmin } from '../local-admin.ts'
 import { keepAlive, publicStartError } from '../runtime/embedding.ts'
 import { type RunningStore, startNode } from '../start-node.ts'
@@ -40,7 +41,7 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
   const release = keepAlive()
   let running: RunningStore | undefined
   try {
-    running = await startNode(loaded.config, loaded.sources, host)
+    running = await startNode(resolvePaths(loaded.config), loaded.sources, host)
     const { node, services } = running.parts
     for (const warning of loaded.warnings) services.logger.log('warn', warning)
     await untilReady(node, loaded.config.cluster.bootstrap.stores, services.logger, signal)
@@ -92,7 +93,8 @@ function toEmbeddedStore(running: RunningStore, release: () => void): EmbeddedSt
     return stopped
   }
   const tracing = { tracer: services.tracing, clock: systemClock }
-  const client = new RouterClient(node.router, stop, tracing, newClientWorld(), undefined, admin.send)
+  const failure = (): Error | undefined => fatal && storeFailed(fatal)
+  const client = new RouterClient(node.router, stop, tracing, newClientWorld(), undefined, admin.send, failure)
   void node.failed.then(async (error) => {
     fatal = error
     services.logger.log('error', `the store is closing after a fatal error: ${error.message}`)

@@ -7,6 +7,7 @@ import { makeDirectory, replaceFile, replaceFileAsync, syncDirectory } from '../
 import { LogStoreError } from '../log-store.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
 import type { FormatMark } from './format-mark.ts'
+import type { LockFile } from './lock-file.ts'
 
 /**
  * The identity and exclusive lock of a data directory. Acquire it before opening the log and the data store, and
@@ -23,6 +24,7 @@ export interface DataDirectory extends FormatMark {
   /** Chosen when the directory is created. Distinguishes stores that have had the same id. */
   readonly incarnation: string
   readonly created: boolean
+  readonly lockFile: LockFile
   /** Binds the directory to the owner's cluster. Throws like `acquireDataDirectory`. */
   join(): void
   /** Releases the lock. Idempotent. */
@@ -105,6 +107,10 @@ class HeldDirectory implements DataDirectory {
       throw asDirectoryError(this.path, error)
     }
     this.#identity = joined
+  }
+
+  get lockFile(): LockFile {
+    return this.#lock.file
   }
 
   get format(): number {

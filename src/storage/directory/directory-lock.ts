@@ -1,19 +1,22 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { KernelLock } from '../engines/level/index.ts'
-import { replaceFile, syncDirectory, writeDraft } from '../files/index.ts'
+import { syncDirectory, writeDraft } from '../files/index.ts'
 import { LogStoreError } from '../log-store.ts'
-import { describeThisProcess, isSeenRunning, isThisProcess, type LockHolder, parseLockHolder } from './lock-holder.ts'
+import { isRenewed, LockFile } from './lock-file.ts'
+import { describeThisProcess, hasLockOpen, hasOwnPid, type LockHolder, parseLockHolder } from './lock-holder.ts'
+import { processState, sharesProcessIds } from './process-identity.ts'
 
 /**
  * The exclusive lock on a data directory.
  *
- *   lock/               the authority: a kernel lock that ends with its process (see `KernelLock`)
+ *   lock/               a kernel lock that ends with its process (see `KernelLock`)
  *   lock.<generation>   JSON that identifies the holder (see `lock-holder.ts`) or marks the lock as released
  *
- * The files name the holder in errors, separate two stores in one process, and exclude older releases, which know only
- * the files. Such a release refuses to start if the holder of the highest generation may be alive. Conversely, a holder
- * without a kernel lock blocks this one while it is seen running or has a data engine open.
+ * A running holder can lose the kernel lock, so whoever gets it also checks the holder of the highest generation: by its
+ * open files within one PID namespace, and otherwise by waiting for it to renew its file. A holder that is displaced
+ * nevertheless stops (see `LockFile`). The oldest releases take no kernel lock. Such a holder blocks this one while its
+ * pid is in use or it has a data engine open.
  *
  * The next generation is created with `link`, which succeeds for only one process. The highest generation is rewritten
  * but never removed. One race remains among older releases: A reads generation 5 and is suspended; B takes 6 and dies;
@@ -27,13 +30,11 @@ const RACES_MAX = 10
 const ENGINES = ['level', 'rocks']
 
 export class DirectoryLock {
-  readonly #root: string
-  readonly #generation: number
+  readonly file: LockFile
   readonly #kernelLock: KernelLock
 
-  private constructor(root: string, generation: number, kernelLock: KernelLock) {
-    this.#root = root
-    this.#generation = generation
+  private constructor(file: LockFile, kernelLock: KernelLock) {
+    this.file = file
     this.#kernelLock = kernelLock
   }
 
@@ -41,9 +42,11 @@ export class DirectoryLock {
   static async take(root: string): Promise<DirectoryLock> {
     // Use the real path, because this process must not open the lock database twice under different names.
     const kernelLock = await KernelLock.take(path.join(fs.realpathSync(root), KERNEL_LOCK))
-    if (kernelLock === undefined) throw inUse(root, readHolder(root, newestGeneration(root)))
+    if (kernelLock === 'this-process') throw openInThisProcess(root)
+    if (kernelLock === 'another-process') throw inUse(root, readHolder(root, newestGeneration(root)))
     try {
-      return new DirectoryLock(root, await takeGeneration(root), kernelLock)
+      const generation = await takeGeneration(root, kernelLock)
+      return new DirectoryLock(new LockFile(path.join(root, lockName(generation))), kernelLock)
     } catch (error) {
       await kernelLock.release()
       throw error
@@ -51,12 +54,11 @@ export class DirectoryLock {
   }
 
   async release(): Promise<void> {
-    // The directory may have been deleted.
-    const name = lockName(this.#generation)
-    if (fs.existsSync(path.join(this.#root, name))) {
-      replaceFile(this.#root, name, `${JSON.stringify({ released: true })}\n`)
+    try {
+      this.file.release()
+    } finally {
+      await this.#kernelLock.release()
     }
-    await this.#kernelLock.release()
   }
 }
 
@@ -78,14 +80,14 @@ function newestGeneration(root: string): number {
   return lockGenerations(root).at(-1) ?? 0
 }
 
-/** The caller must hold the kernel lock. */
-async function takeGeneration(root: string): Promise<number> {
+async function takeGeneration(root: string, kernelLock: KernelLock): Promise<number> {
   for (let race = 0; race < RACES_MAX; race++) {
     const newest = newestGeneration(root)
     const holder = readHolder(root, newest)
-    if (holder !== undefined && (await isInUse(root, holder))) throw inUse(root, holder)
+    if (holder !== undefined && (await isInUse(root, holder, kernelLock)))
+      throw holder.holder !== undefined && hasOwnPid(holder.holder) ? openInThisProcess(root) : inUse(root, holder)
     const generation = newest + 1
-    if (!createLock(root, generation)) continue
+    if (!createLock(root, generation, describeThisProcess(kernelLock))) continue
     const generations = lockGenerations(root)
     if (generations.at(-1) === generation) {
       for (const older of generations) if (older < generation) removeIfPresent(path.join(root, lockName(older)))
@@ -99,7 +101,8 @@ async function takeGeneration(root: string): Promise<number> {
 
 /** The contents and modification time of a lock file. */
 interface Held {
-  readonly since: Date
+  readonly file: string
+  readonly modifiedMs: number
   /** Undefined where the file cannot be read. */
   readonly holder: LockHolder | undefined
 }
@@ -109,7 +112,7 @@ function readHolder(root: string, generation: number): Held | undefined {
   const file = path.join(root, lockName(generation))
   try {
     const holder = parseLockHolder(parseObject(fs.readFileSync(file, 'utf8')))
-    return holder === 'released' ? undefined : { since: fs.statSync(file).mtime, holder }
+    return holder === 'released' ? undefined : { file, modifiedMs: fs.statSync(file).mtimeMs, holder }
   } catch (error) {
     // Another process has replaced this generation. The next attempt finds the newer one.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
@@ -118,29 +121,33 @@ function readHolder(root: string, generation: number): Held | undefined {
 }
 
 /** Whether the directory is in use although this process holds the kernel lock. */
-async function isInUse(root: string, { holder }: Held): Promise<boolean> {
-  if (holder !== undefined && isThisProcess(holder)) return true
-  if (holder?.kernelLock === true) return false
-  if (holder !== undefined && isSeenRunning(holder)) return true
+async function isInUse(root: string, { holder, file, modifiedMs }: Held, kernelLock: KernelLock): Promise<boolean> {
+  if (holder?.session !== undefined || holder?.kernelLock === true) {
+    return hasLockOpen(holder, kernelLock) ?? (holder.session !== undefined && (await isRenewed(file, modifiedMs)))
+  }
+  if (holder !== undefined && sharesProcessIds(holder) && processState(holder) !== 'exited') return true
   for (const engine of ENGINES) if (await KernelLock.isTaken(path.join(root, engine))) return true
   return false
+}
+
+function openInThisProcess(root: string): LogStoreError {
+  return new LogStoreError('STORE_LOCKED', `${root} is already open in this process: use that store, or close it first`)
 }
 
 function inUse(root: string, held: Held | undefined): LogStoreError {
   if (held?.holder === undefined) {
     return new LogStoreError('STORE_LOCKED', `${root} is in use by another process, which does not say its name`)
   }
-  const { holder, since } = held
-  const holderText = `process ${holder.pid} on ${holder.host} started ${holder.started ?? since.toISOString()}`
+  const { pid, host, started = new Date(held.modifiedMs).toISOString() } = held.holder
   return new LogStoreError(
     'STORE_LOCKED',
-    `${root} is in use by ${holderText}, which holds it since ${since.toISOString()}: stop it first`,
+    `${root} is in use by process ${pid} on ${host} started ${started}: stop it first`,
   )
 }
 
 /** Creates the lock file atomically. Returns false if the generation exists. */
-function createLock(root: string, generation: number): boolean {
-  const draft = writeDraft(root, `${JSON.stringify(describeThisProcess())}\n`)
+function createLock(root: string, generation: number, holder: LockHolder): boolean {
+  const draft = writeDraft(root, `${JSON.stringify(holder)}\n`)
   try {
     fs.linkSync(draft, path.join(root, lockName(generation)))
     return true

@@ -1,9 +1,12 @@
 /**
  * Makes a small durable write in a directory, which reveals a hung disk on an idle store. The file is unlinked as soon
- * as it is open, so it is not part of the directory's format.
+ * as it is open, so it is not part of the directory's format. A probe also renews the lock, and detects a
+ * directory that has been lost.
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
+import { isMissing } from '../files/index.ts'
+import { DirectoryLostError, type LockFile } from './lock-file.ts'
 
 /** The log and the engine have separate directories, which may be on different volumes. */
 export type DiskRole = 'log' | 'engine'
@@ -12,24 +15,36 @@ const PAGE = new Uint8Array(4096)
 
 export class DiskProbe {
   readonly #path: string
+  readonly #lockFile: LockFile
   #file: fs.FileHandle | undefined
-  #running = Promise.resolve()
+  #running: Promise<DirectoryLostError | undefined> | undefined
 
-  constructor(directory: string) {
+  /** `lockFile` is on the same disk as `directory`. */
+  constructor(directory: string, lockFile: LockFile) {
     this.#path = path.join(directory, 'probe.tmp')
+    this.#lockFile = lockFile
   }
 
-  /** Resolves when the disk has responded. Calls must not overlap. */
-  run(): Promise<void> {
-    this.#running = this.#write().catch(() => {
-      // An error is a response too. The next real write reports a full or failed disk.
-    })
+  /** Resolves when the disk has responded, with an error if the directory is lost. Calls must not overlap. */
+  run(): Promise<DirectoryLostError | undefined> {
+    this.#running = this.#probe()
     return this.#running
   }
 
   async close(): Promise<void> {
     await this.#running
     await this.#file?.close()
+  }
+
+  async #probe(): Promise<DirectoryLostError | undefined> {
+    const loss = await this.#lockFile.renew()
+    if (loss !== undefined) return loss
+    const directory = path.dirname(this.#path)
+    if (await fs.access(directory).then(() => false, isMissing)) return new DirectoryLostError(directory)
+    await this.#write().catch(() => {
+      // An error is a response too. The next real write reports a full or failed disk.
+    })
+    return undefined
   }
 
   async #write(): Promise<void> {

@@ -1,110 +1,88 @@
+/** The record of the process that holds a directory, and what the operating system can tell about that process. */
 import fs from 'node:fs'
-import os from 'node:os'
+import path from 'node:path'
+import type { KernelLock } from '../engines/level/index.ts'
+import { fileId, fileIdAt } from '../files/index.ts'
+import {
+  type ProcessIdentity,
+  parseProcessIdentity,
+  processState,
+  sharesProcessIds,
+  thisProcess,
+} from './process-identity.ts'
 
-/**
- * Describes the process that holds a data directory, for error messages and for older releases. The kernel lock is
- * authoritative.
- *
- * Releases without `kernelLock` rely on these fields, and can be detected only by them while they recover their log.
- * Process ids are reused and are local to a container, so on Linux the start time, boot id and PID namespace are
- * included.
- */
-export interface LockHolder {
-  readonly pid: number
-  readonly host: string
-  /** The kernel's boot id; empty if unavailable. */
-  readonly boot: string
-  /** The PID namespace; empty if unavailable. */
-  readonly namespace: string
-  /** The process start time in ticks since boot; empty if unavailable. */
-  readonly startTicks: string
+export interface LockHolder extends ProcessIdentity {
   /** The start time in ISO 8601, for messages. */
   readonly started: string | undefined
-  /** The holder also has the kernel lock, so acquiring that proves that it has exited. */
-  readonly kernelLock: boolean
+  /**
+   * Set by earlier releases that take the kernel lock. They ignore the pid of a holder with this flag, even if it has
+   * dropped that lock, so the flag is no longer written.
+   */
+  readonly kernelLock?: boolean
+  /** The properties of the holder's `KernelLock`. Absent before 0.6.0. */
+  readonly fileId: string | undefined
+  readonly session: string | undefined
 }
 
-export function describeThisProcess(): LockHolder {
-  return {
-    pid: process.pid,
-    host: os.hostname(),
-    boot: readText('/proc/sys/kernel/random/boot_id'),
-    namespace: readLink('/proc/self/ns/pid'),
-    startTicks: startTicksOf(process.pid),
-    started: new Date(performance.timeOrigin).toISOString(),
-    kernelLock: true,
-  }
+export function describeThisProcess(lock?: KernelLock): LockHolder {
+  const started = new Date(performance.timeOrigin).toISOString()
+  return { ...thisProcess(), started, fileId: lock?.fileId, session: lock?.session }
 }
 
 /** The holder in a lock file's object, `released`, or undefined when it is neither. */
 export function parseLockHolder(value: Record<string, unknown> | undefined): LockHolder | 'released' | undefined {
   if (value === undefined) return undefined
-  const { released, pid, host, boot, namespace, startTicks, started, kernelLock } = value
-  if (released === true) return 'released'
-  if (typeof pid !== 'number' || !Number.isSafeInteger(pid) || pid <= 0 || typeof host !== 'string') return undefined
-  if (typeof boot !== 'string' || typeof namespace !== 'string' || typeof startTicks !== 'string') return undefined
-  return {
-    pid,
-    host,
-    boot,
-    namespace,
-    startTicks,
-    started: typeof started === 'string' ? started : undefined,
-    kernelLock: kernelLock === true,
-  }
-}
-
-/** Whether the holder is this process, from any thread. */
-export function isThisProcess(holder: LockHolder): boolean {
-  const self = describeThisProcess()
-  return (
-    holder.pid === self.pid &&
-    holder.started === self.started &&
-    holder.boot === self.boot &&
-    holder.namespace === self.namespace
+  if (value.released === true) return 'released'
+  const identity = parseProcessIdentity(value)
+  if (identity === undefined) return undefined
+  const [started, fileId, session] = [value.started, value.fileId, value.session].map((field) =>
+    typeof field === 'string' ? field : undefined,
   )
+  return { ...identity, started, fileId, session, kernelLock: value.kernelLock === true }
 }
 
-/** True if the holder is certainly running. False is inconclusive for another container or machine. */
-export function isSeenRunning(holder: LockHolder): boolean {
-  const self = describeThisProcess()
-  // Without a boot id, process ids are comparable only under the same host name.
-  const sameIds = holder.boot === self.boot && holder.namespace === self.namespace
-  if (!sameIds || (holder.boot === '' && holder.host !== self.host)) return false
-  if (!processExists(holder.pid)) return false
-  return holder.startTicks === '' || startTicksOf(holder.pid) === holder.startTicks
+export function hasOwnPid(holder: LockHolder): boolean {
+  return holder.pid === process.pid && sharesProcessIds(holder)
 }
 
-function processExists(pid: number): boolean {
+/**
+ * Whether the holder still has the file of `lock` open, although the caller has taken that lock. This is false for a copy
+ * of the directory and after the holder's thread has ended, and undefined if the holder cannot be inspected.
+ */
+export function hasLockOpen(holder: LockHolder, lock: KernelLock): boolean | undefined {
+  // Two opens in one process share a session, unless they use different mounts or copies of the LevelDB binding.
+  if (hasOwnPid(holder)) return holder.session === lock.session || countOwnDescriptors(lock) > 1
+  const state = processState(holder)
+  if (state !== 'running') return state === 'exited' ? false : undefined
+  const folder = `/proc/${holder.pid}/fd`
   try {
-    process.kill(pid, 0)
-    return true
+    return fs.readdirSync(folder).some((name) => isLinkTo(path.join(folder, name), lock))
+  } catch {
+    // The descriptors of another user's process are hidden.
+    return holder.fileId === lock.fileId && processState(holder) === 'running'
+  }
+}
+
+function isLinkTo(link: string, lock: KernelLock): boolean {
+  try {
+    // The name is compared first, because other files may be on a disk that hangs.
+    return fs.readlinkSync(link).endsWith('/LOCK') && fileIdAt(link) === lock.fileId
   } catch (error) {
-    // EPERM means that it exists under another user.
-    return (error as NodeJS.ErrnoException).code === 'EPERM'
+    // The descriptor has been closed since it was listed.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    throw error
   }
 }
 
-/** Field 22 of /proc/<pid>/stat; the name in field 2 may hold anything, so count from the last parenthesis. */
-function startTicksOf(pid: number): string {
-  const text = readText(`/proc/${pid}/stat`)
-  return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] ?? ''
-}
-
-function readText(file: string): string {
-  try {
-    return fs.readFileSync(file, 'utf8').trim()
-  } catch {
-    // The file is unsupported here, or the process has exited.
-    return ''
-  }
-}
-
-function readLink(file: string): string {
-  try {
-    return fs.readlinkSync(file)
-  } catch {
-    // As above.
-    return ''
-  }
+/** Returns 0 on systems without /dev/fd. Windows needs no count, because its locks belong to a descriptor. */
+function countOwnDescriptors(lock: KernelLock): number {
+  const names = fs.existsSync('/dev/fd') ? fs.readdirSync('/dev/fd') : []
+  return names.filter((name) => {
+    try {
+      return fileId(fs.fstatSync(Number(name), { bigint: true })) === lock.fileId
+    } catch {
+      // As above.
+      return false
+    }
+  }).length
 }

@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { replaceFile, syncDirectory } from '../files/index.ts'
+import { removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
 import { diskError } from '../log-checks.ts'
 import { LogStoreError } from '../log-store.ts'
 import { LOG_DIRECTORY } from '../segment-log/index.ts'
@@ -14,6 +14,7 @@ import { DirectoryLock, parseObject } from './directory-lock.ts'
 import { logGenerationIn } from './log-generation.ts'
 
 const OWNER_FILE = 'owner.json'
+const LOG_FILE = /^([0-9a-f]{16}\.segment|copy|owner\.json|log-generation\.[01]|probe\.tmp|\.draft-[\d-]+)$/
 
 /**
  * Moves the log to `logDir` if it is still in the data directory, and verifies and locks a separate log. `hasData` means
@@ -27,7 +28,7 @@ export async function acquireLogDirectory(
   const local = path.join(data.path, LOG_DIRECTORY)
   let lock: DirectoryLock | undefined
   try {
-    finishLink(local)
+    await finishLink(local)
     const linked =
       statOf(local)?.isSymbolicLink() === true ? path.resolve(data.path, fs.readlinkSync(local)) : undefined
     // A link that an operator made has no owner file.
@@ -47,7 +48,7 @@ export async function acquireLogDirectory(
     lock = await DirectoryLock.take(path.dirname(target))
     if (statOf(local)?.isDirectory() ?? !hasData) {
       if (isManaged || ownerOf(local) !== undefined) requireOwn(data, local)
-      copyLog(data, local, target)
+      await copyLog(data, local, target)
     } else if (!isManaged && isSameFile(local, target) && ownerOf(target) === undefined) {
       if (!hasData || fs.readdirSync(target).some((name) => name.endsWith('.segment'))) writeOwner(data, target)
     }
@@ -59,7 +60,7 @@ export async function acquireLogDirectory(
       fs.realpathSync(linked) !== fs.realpathSync(target)
     )
       throw mismatch(`the log is still in ${linked}, so ${target} may be outdated: move the log instead of copying it`)
-    if (linked !== target) link(local, target)
+    if (linked !== target) await link(local, target)
     if (!isManaged) replaceFile(data.path, `${LOG_DIRECTORY}.separate`, '')
     if (ownerOf(target)?.path !== path.resolve(data.path)) writeOwner(data, target, path.resolve(data.path))
     return lock
@@ -104,7 +105,7 @@ function requireOwn({ storeId, incarnation, path: dataPath }: DataDirectory, log
 }
 
 /** The copy appears under its name only when it is complete and durable. */
-function copyLog(data: DataDirectory, local: string, target: string): void {
+async function copyLog(data: DataDirectory, local: string, target: string): Promise<void> {
   const { storeId, incarnation } = data
   const partial = `${target}.partial`
   const owner = ownerOf(target)
@@ -114,8 +115,8 @@ function copyLog(data: DataDirectory, local: string, target: string): void {
     throw mismatch(
       `${target} already exists, and is not the current log of store ${storeId}: choose an empty storage.logDir`,
     )
-  fs.rmSync(partial, { recursive: true, force: true })
-  fs.mkdirSync(partial)
+  await removeOwnFiles(partial, { files: LOG_FILE })
+  fs.mkdirSync(partial, { recursive: true })
   for (const name of fs.existsSync(local) ? fs.readdirSync(local) : []) {
     if (statOf(path.join(local, name))?.isDirectory() === true) continue
     fs.copyFileSync(path.join(local, name), path.join(partial, name))
@@ -132,14 +133,15 @@ function copyLog(data: DataDirectory, local: string, target: string): void {
 }
 
 /** A link cannot replace a directory atomically, so `finishLink` also runs at each start. */
-function link(local: string, target: string): void {
+async function link(local: string, target: string): Promise<void> {
   fs.symlinkSync(target, `${local}.link`, 'junction')
   syncDirectory(path.dirname(local))
-  if (statOf(local) !== undefined) fs.renameSync(local, `${local}.moved`)
-  finishLink(local)
+  if (statOf(local)?.isSymbolicLink() === true) fs.unlinkSync(local)
+  else if (statOf(local) !== undefined) fs.renameSync(local, `${local}.moved`)
+  await finishLink(local)
 }
 
-function finishLink(local: string): void {
+async function finishLink(local: string): Promise<void> {
   if (statOf(local) === undefined && statOf(`${local}.link`) !== undefined) {
     fs.renameSync(`${local}.link`, local)
     syncDirectory(path.dirname(local))
@@ -147,7 +149,7 @@ function finishLink(local: string): void {
   if (statOf(`${local}.link`)?.isSymbolicLink() === true) fs.unlinkSync(`${local}.link`)
   if (statOf(local)?.isSymbolicLink() !== true) return
   if (statOf(`${local}.moved`)?.isSymbolicLink() === true) fs.unlinkSync(`${local}.moved`)
-  else fs.rmSync(`${local}.moved`, { recursive: true, force: true })
+  else await removeOwnFiles(`${local}.moved`, { files: LOG_FILE })
 }
 
 function statOf(file: string): fs.Stats | undefined {

@@ -10,7 +10,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { engineError } from '../engines/engine-error.ts'
-import { syncDirectory } from '../files/index.ts'
+import { type OwnerCheck, syncDirectory } from '../files/index.ts'
 
 export interface SmallRecord {
   /** The newest valid text, if any. */
@@ -33,11 +33,13 @@ interface Slot {
 export class FileRecord implements SmallRecord {
   readonly #directory: string
   readonly #name: string
+  readonly #checkOwner: OwnerCheck | undefined
   #order: number
   #newest: string | undefined
 
   /** Keeps `<name>.0` and `<name>.1` in `directory`, which exists. */
-  constructor(directory: string, name: string) {
+  constructor(directory: string, name: string, checkOwner?: OwnerCheck) {
+    this.#checkOwner = checkOwner
     this.#directory = directory
     this.#name = name
     const [newest] = [this.#slot(0), this.#slot(1)]
@@ -65,6 +67,8 @@ export class FileRecord implements SmallRecord {
   }
 
   async #overwrite(file: string, bytes: Uint8Array): Promise<void> {
+    const loss = this.#checkOwner?.()
+    if (loss !== undefined) throw loss
     const isNew = !fs.existsSync(file)
     const handle = await fs.promises.open(file, isNew ? 'w' : 'r+')
     try {

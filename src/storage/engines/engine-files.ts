@@ -4,7 +4,7 @@
  */
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { replaceFile, syncDirectory } from '../files/index.ts'
+import { ENGINE_FILE, type OwnerCheck, removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
 import { CorruptionRecord } from '../integrity/corruption-record.ts'
 import { engineError } from './engine-error.ts'
 
@@ -20,9 +20,11 @@ export class EngineFiles {
   readonly corruption: CorruptionRecord
   readonly #root: string
   readonly #engine: string
+  readonly #checkOwner: OwnerCheck | undefined
 
   /** `root` is the data directory, and `engine` the engine's directory within it. */
-  constructor(root: string, engine: string) {
+  constructor(root: string, engine: string, checkOwner?: OwnerCheck) {
+    this.#checkOwner = checkOwner
     this.#root = path.resolve(root)
     this.#engine = engine
     this.snapshots = path.join(this.#root, 'snapshots')
@@ -66,11 +68,11 @@ export class EngineFiles {
     try {
       const quarantined = (await fs.readdir(this.#root))
         .map((name) => path.join(this.#root, name))
-        .filter((directory) => directory.startsWith(`${this.#engine}.damaged-`))
+        .filter((directory) => directory.replace(/\d+$/, '') === `${this.#engine}.damaged-`)
       if (quarantined.length === 0) return
       for (const directory of quarantined) if (await hasRecords(directory)) return
       this.corruption.forgetLostEngine()
-      for (const directory of quarantined) await fs.rm(directory, { recursive: true })
+      for (const directory of quarantined) await removeOwnFiles(directory, { files: ENGINE_FILE })
     } catch (error) {
       throw engineError(error, 'discard an incomplete data engine')
     }
@@ -86,6 +88,8 @@ export class EngineFiles {
   }
 
   #writeCorruption(text: string | undefined): void {
+    // To a displaced owner, its successor's changes look like corruption.
+    if (this.#checkOwner?.() !== undefined) return
     try {
       if (text !== undefined) {
         replaceFile(this.#root, CORRUPTION_FILE, text)

@@ -1,7 +1,9 @@
 /** File system adapters and helpers. */
 
+export { fileId, fileIdAt, isMissing } from './file-id.ts'
 export { makeDirectory } from './make-directory.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions } from './memory-files.ts'
-export { NodeFiles } from './node-files.ts'
+export { NodeFiles, type OwnerCheck } from './node-files.ts'
+export { ENGINE_FILE, type FolderLayout, removeOwnFiles } from './remove-own-files.ts'
 export { replaceFile, replaceFileAsync, writeDraft } from './replace-file.ts'
 export { syncDirectory, syncDirectoryAsync } from './sync-directory.ts'

@@ -25,10 +25,16 @@ const APPEND_FLAGS = O_RDWR | O_CREAT | (WRITES_ARE_DURABLE ? O_DSYNC : 0)
 /** The preallocation step. It takes about 2 ms, and a larger one would cause noticeable pauses. */
 const PREALLOCATED_BYTES = 1024 * 1024
 
+/** Returns an error if the directory no longer belongs to this process. */
+export type OwnerCheck = () => Error | undefined
+
 export class NodeFiles implements FileSystem {
   readonly root: string
+  readonly #checkOwner: OwnerCheck
 
-  constructor(root: string) {
+  /** `checkOwner` runs before a file is changed, and again before an append is reported as durable. */
+  constructor(root: string, checkOwner: OwnerCheck = () => undefined) {
+    this.#checkOwner = checkOwner
     this.root = path.resolve(root)
   }
 
@@ -42,18 +48,26 @@ export class NodeFiles implements FileSystem {
   }
 
   open(name: string, mode: 'append' | 'read'): File {
-    return new NodeFile(fs.openSync(this.#absolute(name), mode === 'append' ? APPEND_FLAGS : 'r'), mode)
+    if (mode === 'append') this.#requireOwner()
+    return new NodeFile(
+      fs.openSync(this.#absolute(name), mode === 'append' ? APPEND_FLAGS : 'r'),
+      mode,
+      this.#checkOwner,
+    )
   }
 
   remove(name: string): void {
+    this.#requireOwner()
     fs.unlinkSync(this.#absolute(name))
   }
 
   rename(from: string, to: string): void {
+    this.#requireOwner()
     fs.renameSync(this.#absolute(from), this.#absolute(to))
   }
 
   truncate(name: string, bytes: number): void {
+    this.#requireOwner()
     const fd = fs.openSync(this.#absolute(name), 'r+')
     try {
       if (fs.fstatSync(fd).size > bytes) fs.ftruncateSync(fd, bytes)
@@ -64,6 +78,7 @@ export class NodeFiles implements FileSystem {
   }
 
   create(name: string, bytes: Uint8Array): void {
+    this.#requireOwner()
     // Use a new inode, so that pages cached by a failed attempt cannot be reused.
     fs.rmSync(this.#absolute(name), { force: true })
     const fd = fs.openSync(this.#absolute(name), 'wx')
@@ -79,6 +94,11 @@ export class NodeFiles implements FileSystem {
     syncDirectory(this.#absolute(directory))
   }
 
+  #requireOwner(): void {
+    const loss = this.#checkOwner()
+    if (loss !== undefined) throw loss
+  }
+
   #absolute(name: string): string {
     return path.join(this.root, name)
   }
@@ -87,6 +107,7 @@ export class NodeFiles implements FileSystem {
 class NodeFile implements File {
   readonly #fd: number
   readonly #mode: 'append' | 'read'
+  readonly #checkOwner: OwnerCheck
   #size: number
   /** The end of the preallocated zeros. */
   #preallocatedEnd: number
@@ -96,8 +117,9 @@ class NodeFile implements File {
   #remaining = 0
   #done: ((error: NodeJS.ErrnoException | undefined) => void) | undefined
 
-  constructor(fd: number, mode: 'append' | 'read') {
+  constructor(fd: number, mode: 'append' | 'read', checkOwner: OwnerCheck) {
     this.#fd = fd
+    this.#checkOwner = checkOwner
     this.#mode = mode
     this.#size = fs.fstatSync(fd).size
     this.#preallocatedEnd = this.#size
@@ -136,11 +158,19 @@ class NodeFile implements File {
     if (!this.#open) return
     this.#open = false
     assert(this.#done === undefined, 'an append is running')
-    if (this.#preallocatedEnd > this.#size) fs.ftruncateSync(this.#fd, this.#size)
+    if (this.#preallocatedEnd > this.#size && this.#checkOwner() === undefined) fs.ftruncateSync(this.#fd, this.#size)
     fs.closeSync(this.#fd)
   }
 
+  /** Fails the running append if another process may be writing to the file. */
+  #failIfDisplaced(): boolean {
+    const loss = this.#checkOwner()
+    if (loss !== undefined) queueMicrotask(() => this.#finish(loss))
+    return loss !== undefined
+  }
+
   #preallocate(): void {
+    if (this.#failIfDisplaced()) return
     fs.write(
       this.#fd,
       Buffer.alloc(PREALLOCATED_BYTES),
@@ -163,6 +193,7 @@ class NodeFile implements File {
   }
 
   #write(): void {
+    if (this.#failIfDisplaced()) return
     const only = this.#buffers[0]
     if (only !== undefined && this.#buffers.length === 1) {
       fs.write(this.#fd, only, 0, only.length, this.#size, this.#onWritten)
@@ -192,7 +223,7 @@ class NodeFile implements File {
     const done = this.#done
     this.#done = undefined
     this.#buffers = []
-    done?.(error)
+    done?.(error ?? this.#checkOwner())
   }
 }
 

@@ -3,6 +3,7 @@
  * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
  */
 import { DataStoreError } from '../data-store.ts'
+import type { OwnerCheck } from '../files/index.ts'
 import type {
   BriefSnapshot,
   EngineBatch,
@@ -24,6 +25,8 @@ export class ChecksummedKvStore implements KvStore {
   readonly #allowsUnchecksummed: boolean
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly getSync: KvStore['getSync']
+  /** Runs before each write and compaction, which could otherwise overwrite the files of the directory's next owner. */
+  checkOwner: OwnerCheck | undefined
 
   /** `allowsUnchecksummed` permits values of format 1, which have no checksum. */
   constructor(kv: KvStore, allowsUnchecksummed: boolean) {
@@ -64,7 +67,7 @@ export class ChecksummedKvStore implements KvStore {
   }
 
   batch(): EngineBatch {
-    return new ChecksummedBatch(this.#kv.batch(), this.#scratch)
+    return new ChecksummedBatch(this.#kv.batch(), this.#scratch, this.checkOwner)
   }
 
   /** Whether there are values without an envelope. */
@@ -77,11 +80,11 @@ export class ChecksummedKvStore implements KvStore {
   }
 
   compact(range: EngineRange): Promise<void> {
-    return this.#kv.compact(range)
+    return rejectLoss(this.checkOwner) ?? this.#kv.compact(range)
   }
 
   settle(): Promise<void> {
-    return this.#kv.settle()
+    return rejectLoss(this.checkOwner) ?? this.#kv.settle()
   }
 
   close(): Promise<void> {
@@ -126,9 +129,11 @@ export class ChecksummedKvStore implements KvStore {
 export class ChecksummedBatch implements EngineBatch {
   readonly #batch: EngineBatch
   readonly #scratch: Buffer
+  readonly #checkOwner: OwnerCheck | undefined
 
   /** Values are encoded in `scratch`, which the engine copies. */
-  constructor(batch: EngineBatch, scratch: Buffer) {
+  constructor(batch: EngineBatch, scratch: Buffer, checkOwner?: OwnerCheck) {
+    this.#checkOwner = checkOwner
     this.#batch = batch
     this.#scratch = scratch
   }
@@ -144,12 +149,17 @@ export class ChecksummedBatch implements EngineBatch {
   }
 
   write(): Promise<void> {
-    return this.#batch.write()
+    return rejectLoss(this.#checkOwner) ?? this.#batch.write()
   }
 
   discard(): Promise<void> {
     return this.#batch.discard()
   }
+}
+
+function rejectLoss(checkOwner: OwnerCheck | undefined): Promise<never> | undefined {
+  const loss = checkOwner?.()
+  return loss && Promise.reject(new DataStoreError('IO_ERROR', loss.message, { cause: loss }))
 }
 
 /** Omits the key, which is user data. */

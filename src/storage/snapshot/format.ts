@@ -97,6 +97,13 @@ export function chunkLength(head: Uint8Array): number | undefined {
   return length >= CHUNK_HEAD_BYTES && length <= LIMITS.snapshotChunkBytesMax ? length : undefined
 }
 
+/** Whether a file starts with a header chunk, or with what a crash leaves of unsynced data: nothing, or zeros. */
+export function mayBeginSnapshot(head: Uint8Array): boolean {
+  if (head.every((byte) => byte === 0)) return true
+  if (chunkLength(head) === undefined) return false
+  return head[8] === KINDS.indexOf('header') && buffer(head).readUInt32BE(16) === HEADER_BYTES
+}
+
 /** Checks and reads a chunk; throws SNAPSHOT_DAMAGED. The payload is a view. */
 export function decodeChunk(chunk: Uint8Array): Chunk {
   const bytes = buffer(chunk)

@@ -5,7 +5,7 @@
 export { type Destruction, destroyRange, installRange, type Pause } from './range-changer.ts'
 export { InlineRunner, type SnapshotRunner } from './runner.ts'
 export { SnapshotReceiver } from './snapshot-receiver.ts'
-export { FileStaging, type Staging } from './staging.ts'
+export { FileStaging, isStagedSnapshot, type Staging } from './staging.ts'
 export { checkSnapshotWorkers, snapshotWorkersUnavailable } from './worker-pool.ts'
 export { WorkerRunner } from './worker-runner.ts'
 export { WorkerTasks } from './worker-tasks.ts'

@@ -5,7 +5,7 @@ import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { engineError } from '../engines/engine-error.ts'
 import { syncDirectoryAsync } from '../files/index.ts'
-import { CHUNK_HEAD_BYTES, chunkLength, damaged } from './format.ts'
+import { CHUNK_HEAD_BYTES, chunkLength, damaged, mayBeginSnapshot } from './format.ts'
 
 export interface StagingWriter {
   append(bytes: Uint8Array): Promise<void>
@@ -118,6 +118,17 @@ async function translated<T>(action: string, run: () => Promise<T>): Promise<T> 
     return await run()
   } catch (error) {
     throw engineError(error, action)
+  }
+}
+
+/** Judges a file by its content, because a name such as `snapshot-1` could also be a user's. */
+export async function isStagedSnapshot(staging: Staging, name: string): Promise<boolean> {
+  try {
+    const file = await staging.open(name)
+    return mayBeginSnapshot(await file.read(0, CHUNK_HEAD_BYTES).finally(() => file.close()))
+  } catch {
+    // It is a folder, or the store may not read it.
+    return false
   }
 }
 

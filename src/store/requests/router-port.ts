@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import type { Reply, Request, Voucher } from '../../protocol/index.ts'
+import { FlotillaError, type Reply, type Request, type Voucher } from '../../protocol/index.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 
 /** The store's interface for a router in the same process: unencoded requests, and leader hints from local replicas. */
@@ -38,4 +38,27 @@ export class RouterPort {
     if (replica === undefined || replica.isRetired) return undefined
     return replica.followerReads.forward(replica, this.#store.options.clock.nowMs())
   }
+}
+
+/** For a router that has no other store to turn to. After a fatal error, requests fail with it instead of being retried. */
+export class StandaloneRouterPort extends RouterPort {
+  readonly #store: { readonly failure: Error | undefined }
+
+  constructor(store: StoreContext & { readonly failure: Error | undefined }) {
+    super(store)
+    this.#store = store
+  }
+
+  override request(request: Request, timeoutMs: number, done: (reply: Reply) => void): void {
+    super.request(request, timeoutMs, (reply) => {
+      const { failure } = this.#store
+      if (failure === undefined || reply.kind !== 'error') done(reply)
+      else done({ kind: 'error', error: storeFailed(failure, reply.error.outcome) })
+    })
+  }
+}
+
+export function storeFailed(cause: Error, outcome: FlotillaError['outcome'] = 'none'): FlotillaError {
+  const message = `the store has stopped after a fatal error: ${cause.message}`
+  return new FlotillaError({ code: 'CLOSED', message, outcome, retryable: false }, { cause })
 }

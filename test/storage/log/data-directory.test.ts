@@ -95,10 +95,7 @@ test('a directory is marked with the format that it may hold, once its cluster u
 test('one process cannot take it twice', async (context) => {
   const directory = temporaryDirectory(context)
   const held = await acquireDataDirectory(directory, { storeId: 's1' }, () => 'x')
-  const refused = failsWith(
-    'STORE_LOCKED',
-    new RegExp(`in use by process ${process.pid} on ${os.hostname()} started \\d{4}-`),
-  )
+  const refused = failsWith('STORE_LOCKED', /already open in this process/)
   await assert.rejects(
     acquireDataDirectory(directory, { storeId: 's1' }, () => 'x'),
     refused,

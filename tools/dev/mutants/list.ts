@@ -7,6 +7,7 @@ import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
 import { COORDINATION_MUTANTS } from './coordination-mutants.ts'
 import { CORE_MUTANTS } from './core-mutants.ts'
+import { DIRECTORY_MUTANTS } from './directory-mutants.ts'
 import { DISK_PLACEMENT_MUTANTS } from './disk-placement-mutants.ts'
 import { EXECUTOR_MUTANTS } from './executor-mutants.ts'
 import { EXPIRY_INDEX_MUTANTS } from './expiry-index-mutants.ts'
@@ -41,6 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIVENESS_MUTANTS,
   ...STORAGE_MUTANTS,
   ...KEY_VERSION_MUTANTS,
+  ...DIRECTORY_MUTANTS,
   ...SPACE_MUTANTS,
   ...REBUILD_MUTANTS,
   ...LIFETIME_MUTANTS,

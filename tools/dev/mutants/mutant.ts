@@ -21,6 +21,7 @@ export type Area =
   | 'segment log'
   | 'key versions'
   | 'data store'
+  | 'directory'
   | 'machine'
   | 'transport'
   | 'store'
@@ -64,6 +65,12 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   'segment log': ['test/storage/log', 'test/fuzz'],
   'key versions': ['test/storage/data-store/level-snapshots.test.ts', 'test/storage/data-store/version-repair.test.ts'],
   'data store': ['test/storage/data-store', 'test/fuzz'],
+  directory: [
+    'test/server/directory/lock.test.ts',
+    'test/server/directory/contents.test.ts',
+    'test/server/directory/failure.slow.test.ts',
+    'test/server/directory/ownership.slow.test.ts',
+  ],
   machine: ['test/machine', 'test/store', 'test/fuzz'],
   transport: ['test/transport', 'test/fuzz'],
   store: ['test/store', 'test/cluster', 'test/server', 'test/gateway'],

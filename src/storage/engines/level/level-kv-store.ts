@@ -6,10 +6,10 @@
  * ordered against writes by `write-gate.ts`, and long snapshots use `undo/undo-log.ts` instead of LevelDB's own.
  */
 
-import { promises as fs } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert, extended } from '../../../base/index.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
+import { removeOwnFiles } from '../../files/index.ts'
 import type {
   BriefSnapshot,
   EngineBatch,
@@ -27,6 +27,7 @@ import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level
 import { type Level, LevelReads } from './level-reads.ts'
 import { loadClassicLevel } from './load-binding.ts'
 import type { ReadVerifier } from './read-verifier.ts'
+import { UNDO_FILE_LAYOUT } from './undo/undo-file.ts'
 import { UndoLog } from './undo/undo-log.ts'
 import { undoSnapshot } from './undo/undo-snapshot.ts'
 import { LinkServer, RemoteCoordinator, type WorkerLink } from './worker-link.ts'
@@ -109,7 +110,8 @@ export class LevelKvStore implements KvStore {
   static async open(options: LevelOptions, verifier?: ReadVerifier): Promise<LevelKvStore> {
     const Database = await loadClassicLevel()
     // Before the engine opens, which needs free space.
-    if (options.link === undefined) await fs.rm(undoDirectory(options), { recursive: true, force: true })
+    if (options.link === undefined)
+      await removeOwnFiles(undoDirectory(options), { folders: [/^\d+$/, UNDO_FILE_LAYOUT] })
     const level: Level = new Database(options.directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'buffer',

@@ -4,8 +4,11 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
+import { removeOwnFiles } from '../../files/index.ts'
 import { DATA_RANGE } from '../../layout.ts'
 import { type LiveTable, nameOf } from './manifest.ts'
+
+const LINK_NAME = /^\d+$/
 
 export class TableLinks {
   readonly #engine: string
@@ -42,14 +45,14 @@ export class TableLinks {
     const keys = { firstKey: Buffer.from(DATA_RANGE.start), lastKey: Buffer.from(DATA_RANGE.end) }
     const orphans: LiveTable[] = []
     for (const name of await fs.readdir(this.#directory).catch(() => [])) {
-      if (!/^\d+$/.test(name) || live.has(Number(name))) continue
-      const { size } = await fs.stat(path.join(this.#directory, name))
-      orphans.push({ number: Number(name), bytes: size, ...keys })
+      if (!LINK_NAME.test(name) || live.has(Number(name))) continue
+      const stats = await fs.stat(path.join(this.#directory, name))
+      if (stats.isFile()) orphans.push({ number: Number(name), bytes: stats.size, ...keys })
     }
     return orphans
   }
 
   clear(): Promise<void> {
-    return fs.rm(this.#directory, { recursive: true, force: true })
+    return removeOwnFiles(this.#directory, { files: LINK_NAME })
   }
 }

@@ -23,7 +23,10 @@ export async function openRocksKvStore(directory: string, moduleDirectory: strin
     return await openLegacyKvStore(await loadLegacyBinding(require, legacy), directory)
   } catch (error) {
     if (!String(error).includes(GUARD_COLUMN_FAMILY)) throw error
-    throw bindingUnavailable(`the package rocksdb cannot read ${directory}, which rocksdb-native has written`, error)
+    throw bindingUnavailable(
+      `the package rocksdb cannot read ${path.normalize(directory)}, which rocksdb-native has written`,
+      error,
+    )
   }
 }
 

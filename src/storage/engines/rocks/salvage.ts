@@ -5,6 +5,7 @@
 import { promises as fs } from 'node:fs'
 import type { Logger } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
+import { ENGINE_FILE, removeOwnFiles } from '../../files/index.ts'
 import { findUnreadable, readUntilCorrupt } from '../../integrity/unreadable-range.ts'
 import type { EngineEntry, EngineRange, KvStore } from '../../kv-store.ts'
 import { hasOwnKeys, SECTIONS, userPart, WHOLE_ENGINE } from '../../layout.ts'
@@ -27,7 +28,7 @@ export async function openSalvaged(options: SalvageOptions): Promise<KvStore> {
   const { directory, files, open, logger } = options
   const { corruption } = files
   const copy = `${directory}.salvage`
-  const removeCopy = (): Promise<void> => fs.rm(copy, { recursive: true, force: true })
+  const removeCopy = (): Promise<void> => removeOwnFiles(copy, { files: ENGINE_FILE })
   const kv = await open(directory)
   let lost: EngineRange[]
   try {

@@ -14,6 +14,7 @@ import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { DataStoreError } from '../../../data-store.ts'
+import { ENGINE_FILE, type FolderLayout } from '../../../files/index.ts'
 import { ChecksummedKvStore } from '../../../integrity/checksummed-kv-store.ts'
 import { addChecksum, ENVELOPE_BYTES, verifyChecksum } from '../../../integrity/envelope.ts'
 import type { EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
@@ -49,6 +50,8 @@ interface Located extends Version {
   /** Its position in the result. */
   readonly slot: number
 }
+
+export const UNDO_FILE_LAYOUT: FolderLayout = { files: /^values$/, folders: [/^index$/, { files: ENGINE_FILE }] }
 
 export class UndoFile {
   readonly #index: KvStore

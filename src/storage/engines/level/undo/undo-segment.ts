@@ -2,15 +2,16 @@
  * A set of snapshots that share one undo file. It decides which pre-images they need. The file is created for the first
  * of those, and deleted with the last snapshot. If it fails, these snapshots are lost, and the write proceeds.
  */
-import { promises as fs } from 'node:fs'
+
 import { inRange } from '../../../data-keys.ts'
 import { DataStoreError } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
+import { removeOwnFiles } from '../../../files/index.ts'
 import type { EngineKey, EngineRange } from '../../../kv-store.ts'
 import { partitionPoint } from '../partition-point.ts'
 import { currentValues, gapAround, type LiveEngine } from './current-values.ts'
 import { EmptyRanges } from './empty-ranges.ts'
-import { type OpenIndex, type Overwrite, UndoFile, type Version } from './undo-file.ts'
+import { type OpenIndex, type Overwrite, UNDO_FILE_LAYOUT, UndoFile, type Version } from './undo-file.ts'
 
 const APPEND_BYTES = 1024 * 1024
 /** The interval between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
@@ -200,7 +201,7 @@ export class UndoSegment {
     this.#members.clear()
     await Promise.allSettled(this.#operations)
     await this.#file?.close().catch(() => {})
-    if (this.#hasDirectory) await fs.rm(this.#options.directory, { recursive: true, force: true }).catch(() => {})
+    if (this.#hasDirectory) await removeOwnFiles(this.#options.directory, UNDO_FILE_LAYOUT).catch(() => {})
   }
 }
 

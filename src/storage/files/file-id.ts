@@ -1,0 +1,17 @@
+import fs from 'node:fs'
+
+/** Identifies a file on this machine under any of its names. The id can be reused once the file is deleted and closed. */
+export function fileId({ dev, ino }: fs.BigIntStats): string {
+  return `${dev}:${ino}`
+}
+
+/** Throws errors of the file system. */
+export function fileIdAt(file: string): string {
+  return fileId(fs.statSync(file, { bigint: true }))
+}
+
+/** Whether the error proves that a file does not exist, as opposed to a disk that cannot tell. */
+export function isMissing(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENOENT' || code === 'ENOTDIR'
+}

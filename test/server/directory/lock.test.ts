@@ -1,0 +1,120 @@
+/** The checks of ownership, without a running store. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import fs from 'node:fs'
+import path from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { DirectoryLock } from '../../../src/storage/directory/directory-lock.ts'
+import { DirectoryLostError } from '../../../src/storage/directory/lock-file.ts'
+import { EngineFiles } from '../../../src/storage/engines/engine-files.ts'
+import { MemoryKvStore } from '../../../src/storage/engines/memory/index.ts'
+import { DiskProbe, FileRecord, MemoryDisk, NodeFiles, processState, thisProcess } from '../../../src/storage/index.ts'
+import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-kv-store.ts'
+import { temporaryDirectory } from '../../storage/data-store/support.ts'
+
+const ON_LINUX = { skip: process.platform !== 'linux' && 'requires /proc' }
+
+async function hold(t: TestContext) {
+  const root = temporaryDirectory()
+  const lock = await DirectoryLock.take(root)
+  t.after(() => lock.release())
+  return { root, file: lock.file, displace: () => fs.rmSync(path.join(root, 'lock.000001')) }
+}
+
+test('a pid counts only with its start time, boot and namespace', ON_LINUX, () => {
+  const changes = [{}, { startTicks: '1' }, { startTicks: '' }, { boot: 'another' }, { namespace: 'pid:[1]' }]
+  const states = changes.map((change) => processState({ ...thisProcess(), ...change }))
+  assert.deepEqual(states, ['running', 'exited', 'unknown', 'unknown', 'unknown'])
+})
+
+test('a zombie has exited', ON_LINUX, async () => {
+  const child = spawn('true')
+  // The child is not reaped while this thread is busy.
+  while (!fs.readFileSync(`/proc/${child.pid}/stat`, 'utf8').includes(') Z '));
+  assert.equal(processState({ ...thisProcess(), pid: child.pid ?? 0, startTicks: '' }), 'exited')
+  await once(child, 'exit')
+})
+
+test('without /proc, a reused pid does not keep a directory locked, even if the clock was set back', async (t) => {
+  for (const name of ['readFileSync', 'readlinkSync'] as const) {
+    const read: (file: string, encoding: 'utf8') => string = fs[name]
+    t.mock.method(fs, name, (file: string, encoding: 'utf8') =>
+      read(String(file).startsWith('/proc/') ? '' : file, encoding),
+    )
+  }
+  const holder = { ...thisProcess(), pid: process.ppid, session: 'earlier' }
+  assert.deepEqual([holder.boot, processState(holder)], ['', 'unknown'])
+  const file = path.join(temporaryDirectory(), 'lock.000001')
+  fs.writeFileSync(file, JSON.stringify(holder))
+  fs.utimesSync(file, 0, new Date(Date.now() + 86_400_000))
+  await (await DirectoryLock.take(path.dirname(file))).release()
+  assert(!fs.existsSync(file))
+})
+
+test('of 50 simultaneous opens in one process, one succeeds', async () => {
+  const root = temporaryDirectory()
+  const results = await Promise.allSettled(Array.from({ length: 50 }, () => DirectoryLock.take(root)))
+  for (const result of results) {
+    if (result.status === 'fulfilled') await result.value.release()
+    else assert.match(result.reason.message, /in this process/)
+  }
+  assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1)
+})
+
+test('a replaced directory is lost, and does not open while its engine could be shared', async (t) => {
+  const { root, file } = await hold(t)
+  fs.rmSync(root, { recursive: true })
+  fs.mkdirSync(root)
+  fs.writeFileSync(path.join(root, 'lock.000001'), '{"released":true}')
+  assert(file.check() instanceof DirectoryLostError)
+  await assert.rejects(DirectoryLock.take(root), { code: 'STORE_LOCKED' })
+})
+
+test('a disk that fails to answer is not a lost directory', async (t) => {
+  const { root, file } = await hold(t)
+  const fail = (): never => {
+    throw Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })
+  }
+  t.mock.method(fs, 'statSync', fail)
+  for (const name of ['stat', 'access'] as const) t.mock.method(fs.promises, name, async () => fail())
+  const probe = new DiskProbe(root, file)
+  assert.deepEqual([file.check(), await probe.run()], [undefined, undefined])
+  await probe.close()
+})
+
+test('a displaced owner neither completes a running append nor changes a file', async (t) => {
+  const { root, file, displace } = await hold(t)
+  const files = new NodeFiles(root, file.check)
+  const segment = files.open('segment', 'append')
+  const append = () => new Promise((resolve) => segment.appendAndSync([Buffer.from('entry')], resolve))
+  assert.equal(await append(), undefined)
+  const running = append()
+  displace()
+  assert((await running) instanceof DirectoryLostError)
+  const text = 'the entries of the next owner'
+  fs.writeFileSync(path.join(root, 'segment'), text)
+  assert((await append()) instanceof DirectoryLostError)
+  segment.close()
+  assert.throws(() => files.remove('segment'), DirectoryLostError)
+  assert.equal(fs.readFileSync(path.join(root, 'segment'), 'utf8'), text)
+})
+
+test('a displaced owner does not write to its engine', async (t) => {
+  const { file, displace } = await hold(t)
+  const kv = new ChecksummedKvStore(new MemoryKvStore(new MemoryDisk()), false)
+  kv.checkOwner = file.check
+  const batch = kv.batch()
+  batch.put('a', Buffer.from('1'))
+  displace()
+  await assert.rejects(batch.write(), { code: 'IO_ERROR' })
+  assert.deepEqual(await kv.getMany(['a']), [undefined])
+})
+
+test('a displaced owner writes no records', async (t) => {
+  const { root, file, displace } = await hold(t)
+  displace()
+  new EngineFiles(root, path.join(root, 'level'), file.check).corruption.setSuspect(true)
+  await assert.rejects(new FileRecord(root, 'audit', file.check).write('entry'), { code: 'IO_ERROR' })
+  assert.deepEqual(fs.readdirSync(root), ['lock'])
+})

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import path from 'node:path'
+import { createInterface } from 'node:readline'
+import type { TestContext } from 'node:test'
+import { openStore, type StartStoreOptions, startStore } from '../../../src/index.ts'
+import { freePort } from '../../../tools/dev/cluster/ports.ts'
+import { temporaryDirectory } from '../../storage/data-store/support.ts'
+import { program } from '../../support/places.ts'
+
+export const ENGINES = ['classic-level', 'rocksdb'] as const
+
+const UNSHARE = ['--pid', '--kill-child', '--mount-proc']
+export const NO_CONTAINERS =
+  spawnSync('unshare', [...UNSHARE, 'true']).status !== 0 && 'this user may not make namespaces'
+
+export function newDirectory(): string {
+  return path.join(temporaryDirectory(), 'data')
+}
+
+/** Opens the store, increments its counter and closes it. */
+export async function increment(dir: string): Promise<number> {
+  await using db = await openStore(dir)
+  return await db.increment('count')
+}
+
+export async function startMember(dir: string, storage: StartStoreOptions['storage'] = {}) {
+  return await startStore({
+    store: { dir },
+    storage,
+    cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
+    transport: { servers: [`nats://127.0.0.1:${await freePort()}`] },
+    logger: { log: () => {} },
+  })
+}
+
+/** Starts `owner-process.ts`. `library` is the entry file of another release. */
+export function startOwner(
+  t: TestContext,
+  dir: string,
+  { engine = 'classic-level', isContained = false, library = '' } = {},
+) {
+  const node = [process.execPath, ...program('test/server/directory/owner-process'), dir, engine, library]
+  const [command = '', ...args] = isContained ? ['unshare', ...UNSHARE, ...node] : node
+  const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+  const closed = once(child, 'close')
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
+  const next = async (): Promise<unknown> => (await lines.next()).value
+  const send = (line: string): Promise<unknown> => {
+    child.stdin.write(`${line}\n`)
+    return next()
+  }
+  const kill = async (): Promise<void> => {
+    child.kill('SIGKILL')
+    await closed
+  }
+  t.after(kill)
+  return {
+    next,
+    send,
+    kill,
+    async run(...commands: string[]): Promise<void> {
+      for (const line of commands) assert.equal(await send(line), 'ok', line)
+    },
+    async exit(): Promise<void> {
+      child.stdin.end()
+      assert.deepEqual(await closed, [0, null])
+    },
+  }
+}
