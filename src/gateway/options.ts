@@ -71,6 +71,8 @@ export interface GatewayOptions {
   readonly storeId: string
   /** The random id of the local store's data directory. */
   readonly incarnation?: string
+  /** Returns the identity of the cluster, or an empty string while it is unknown. */
+  readonly clusterIdentity?: () => string
   /** False for a standalone gateway. Defaults to true. */
   readonly hasStore?: boolean
   readonly version: string

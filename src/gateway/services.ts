@@ -12,6 +12,8 @@ export interface Services {
   readonly storeId: string
   /** Empty for a standalone gateway. */
   readonly incarnation: string
+  /** Empty while it is unknown. */
+  readonly clusterIdentity: () => string
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

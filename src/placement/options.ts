@@ -1,5 +1,5 @@
 /** The dependencies and startup options of the placement driver. */
-import type { SchedulerName } from '../../shard-map/index.ts'
+import type { SchedulerName, ShardMap } from '../../shard-map/index.ts'
 import type { Clock, EventSink, Logger } from '../base/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import type { Transport } from '../transport/index.ts'
@@ -15,6 +15,8 @@ export interface PlacementOptions {
   readonly defaults?: PlacementDefaults
   /** Validates a change of a dynamic setting. By default, only the driver's own settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
+  /** Chooses the identity of a cluster that has none. If omitted, this store proposes none. */
+  readonly chooseIdentity?: (map: ShardMap) => string
   /** The enabled schedulers. Defaults to all. */
   readonly schedulers?: readonly SchedulerName[]
 }

@@ -9,6 +9,8 @@ import {
 } from '../../shard-map/index.ts'
 import { alignedDelayMs, assert, FORMAT_TTL, type Timer } from '../base/index.ts'
 import {
+  assignIdentity,
+  clusterIdentityIn,
   encodePlacementCommand,
   formatInUse,
   type PlacementCommand,
@@ -63,6 +65,7 @@ export class PlacementService implements PlacementHandler {
   #timer: Timer | undefined
   #leads = false
   #bootstrapping = false
+  #isAssigningIdentity = false
   readonly #reports = new ShardReports()
   readonly #livenessEvents: LivenessEvents
   #reporting = false
@@ -182,6 +185,7 @@ export class PlacementService implements PlacementHandler {
       if (replica.leaderStore !== undefined) this.#driver.follow(replica.leaderStore)
       return
     }
+    this.#assignIdentity(this.#machine(replica))
     if (map.shards.length === 0) {
       this.#bootstrap()
       return
@@ -241,6 +245,16 @@ export class PlacementService implements PlacementHandler {
       if (result?.kind !== 'applied' || result.version === map.version) return
       this.#options.events.emit({ type: 'map_updated', data: { version: result.version } })
       this.#step()
+    })
+  }
+
+  /** In a new cluster, this command precedes the shard map, so no data exists without an identity. */
+  #assignIdentity({ map, config }: PlacementMachine): void {
+    const { chooseIdentity } = this.#options
+    if (chooseIdentity === undefined || this.#isAssigningIdentity || clusterIdentityIn(config) !== '') return
+    this.#isAssigningIdentity = true
+    this.#propose(assignIdentity(config, chooseIdentity(map)), () => {
+      this.#isAssigningIdentity = false
     })
   }
 

@@ -147,3 +147,4 @@ export {
   raiseWithin,
   UNREAD,
 } from './watch/positions.ts'
+export { BEACON_TOPICS, type Beacon, decodeBeacon, encodeBeacon, sharesIncarnation } from './cluster/beacon.ts'

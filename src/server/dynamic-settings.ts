@@ -4,7 +4,7 @@
  */
 import { type EventSink, FINDING_SETTING_PREFIX } from '../base/index.ts'
 import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
-import { FORMATS_SETTING, type JsonValue } from '../machine/index.ts'
+import { FORMATS_SETTING, IDENTITY_SETTING, type JsonValue } from '../machine/index.ts'
 import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
 import type { SettingsCache } from '../store/index.ts'
 import {
@@ -47,7 +47,7 @@ export class DynamicSettings implements SettingsPort {
         version,
         settings: [...settings.keys()]
           .filter(
-            (name) => !isTokenSetting(name) && !isKeptRangeSetting(name) && !name.startsWith(FINDING_SETTING_PREFIX),
+            (name) => name !== IDENTITY_SETTING && !isTokenSetting(name) && !isKeptRangeSetting(name) && !name.startsWith(FINDING_SETTING_PREFIX),
           )
           .sort()
           .join(', '),

@@ -41,6 +41,7 @@ export function nodeSettings(
     diskLimits: storage.disk,
     watchHistoryBytes: watch.historyBytes,
     bootstrap: cluster.bootstrap,
+    join: cluster.join,
     raft: { ...raft, maxUncommittedBytes: LIMITS.uncommittedBytesMax },
     placement: {
       replicas: placement.replicas,

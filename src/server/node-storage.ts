@@ -66,6 +66,8 @@ export interface NodeStorage {
   readonly formatMark: FormatMark
   /** Stores the directory generation. Absent for in-memory storage. */
   readonly generations?: SmallRecord
+  /** Stores the cluster identity. Absent for in-memory storage. */
+  readonly cluster?: SmallRecord
   /** Stores recovery reports. Absent for in-memory storage. */
   readonly reports?: SmallRecord
   /** Stores the audit log. Absent for in-memory storage. */
@@ -128,6 +130,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     generations: logLock === undefined ? generations : withLogGeneration(generations, dir, checkOwner),
     reports: new FileRecord(dir, 'recovery', checkOwner),
     audit: new FileRecord(dir, 'audit', checkOwner),
+    cluster: new FileRecord(dir, 'cluster', checkOwner),
     space: () => (hasLogDisk ? scarcerSpace(dir) : diskSpaceOf(dir)),
     probe: (disk) => probes[disk].run(),
     checkOwner,

@@ -25,9 +25,15 @@ import {
 import { LateTransport, type Transport, type TransportOptions } from '../transport/index.ts'
 import { AuditLog } from './audit/audit-log.ts'
 import { decideBootstrap } from './identity/bootstrap.ts'
+import { untilConnected } from './identity/claim.ts'
 import { IdentityGuard } from './identity/identity-guard.ts'
 import { RecoveryRecords } from './identity/recovery-records.ts'
 import { createMachine } from './machines.ts'
+import { brokerChecks, loneFounderConditions } from './membership/founding.ts'
+import { LocalState } from './membership/local-state.ts'
+import { Membership } from './membership/membership.ts'
+import { BEACON_SUPPORT_ID, PeerGate } from './membership/peer-gate.ts'
+import { surveyAtStartup } from './membership/survey.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from './node-storage.ts'
 import { Closers } from './runtime/closers.ts'
 import { VERSION } from './version.ts'
@@ -53,6 +59,8 @@ export interface NodeOptions extends StorageOptions {
   /** The size of the change history. Uses the configuration default if absent. */
   readonly watchHistoryBytes?: number
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
+  /** Forbids bootstrapping a cluster. */
+  readonly join?: boolean | undefined
   readonly raft: RaftSettings
   /** Placement settings that apply unless overridden cluster-wide. */
   readonly placement?: PlacementDefaults
@@ -88,6 +96,8 @@ export interface SharedId {
   /** The cluster id, for error messages. */
   readonly cluster: string
   readonly processInfo: ProcessInfo
+  /** Whether the broker starts with this process, so that running stores have yet to reconnect. */
+  readonly hostsBroker?: boolean
   /** Opens a transport with a unique temporary address, used to claim the store id. */
   readonly openProbeTransport: () => Promise<Transport>
 }
@@ -95,6 +105,7 @@ export interface SharedId {
 export interface Node {
   readonly id: string
   readonly store: Store
+  readonly membership: Pick<Membership, 'identity'>
   readonly router: Router
   readonly executor: Executor
   readonly log: LogStore
@@ -126,8 +137,8 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
   try {
     const resources = await openResources({ options, storage, closers, fail })
     const { log, data, transport } = resources
-    const identity: Identity = { guard: undefined }
-    const store = await createStore(resources, identity)
+    const { store, identity } = await createStore(resources)
+    const { membership } = identity
     await startStore(resources, store, identity)
     const router = createRouter({
       clock,
@@ -163,7 +174,7 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
     )
     closers.add(async () => executor.close())
     const notReady = (): string[] => store.readiness.reasons()
-    return { id, store, router, executor, log, data, transport, failed, notReady, close: () => closers.closeAll() }
+    return { id, store, membership, router, executor, log, data, transport, failed, notReady, close: () => closers.closeAll() }
   } catch (error) {
     await closers.closeAll()
     throw error
@@ -189,8 +200,10 @@ interface Resources extends Composition {
   readonly probeOpening: Promise<Transport> | undefined
 }
 
-/** A late-bound reference: the store is created before its identity guard, which exists only with identity checks. */
+/** The gate and the guard exist only with identity checks. The guard is created after the store. */
 interface Identity {
+  readonly membership: Membership
+  readonly gate: PeerGate | undefined
   guard: IdentityGuard | undefined
 }
 
@@ -225,7 +238,7 @@ async function openResources(composition: Composition): Promise<Resources> {
 }
 
 /** Creates the store and connects it to its transport, without starting it. */
-async function createStore(resources: Resources, identity: Identity): Promise<Store> {
+async function createStore(resources: Resources): Promise<{ store: Store; identity: Identity }> {
   const { options, storage, log, data, transport, fail } = resources
   const { id, address, labels, bootstrap, clock, random, events, logger, raft, tracer } = options
   const peers = (): StoreId[] =>
@@ -261,23 +274,54 @@ async function createStore(resources: Resources, identity: Identity): Promise<St
     queryDiagnostics: (topic, query) =>
       topic === 'audit' ? audit.query(query) : options.queryDiagnostics?.(topic, query),
     auditDelete: audit.observe,
-    identify: (other) => identity.guard?.identify(other),
+    identify: (other) => identity.guard?.identify(other === BEACON_SUPPORT_ID ? id : other),
+    // Stores of earlier releases send no beacons, but respond to the selector's pings.
+    discovered: () =>
+      [...identity.membership.contacts, ...(transport.selector?.report().peers ?? [])].map((peer) => peer.store),
     onRollback: (setBack) => identity.guard?.recordRollback(setBack),
     recovery: new RecoveryRecords(() => identity.guard, storage.reports),
     onFatal: fail,
   })
   resources.closers.add(() => audit.close())
+  const identity: Identity = connectStore(resources, store)
+  return { store, identity }
+}
+
+/** Routes incoming traffic to the store, unless it comes from another cluster. */
+function connectStore({ options, storage, transport, closers }: Resources, store: Store): Identity {
+  const { id, clock, events, shared, bootstrap, join = false } = options
+  const membership = new Membership({
+    ...options,
+    incarnation: storage.incarnation,
+    cluster: shared?.cluster ?? '',
+    initialMembers: join ? [] : store.options.placementShard.replicas.map((replica) => replica.store),
+    file: storage.cluster,
+    local: new LocalState(store),
+  })
+  closers.add(() => membership.close())
+  store.settings.follow(() => membership.refresh())
+  store.conditions.sources.push(() => membership.conditions())
+  if (!join && bootstrap.stores.join() === id) store.conditions.sources.push(() => loneFounderConditions(store))
+  const gate = shared && new PeerGate(membership, transport, clock, (request) => store.onRequest(request))
+  const identity: Identity = { membership, gate, guard: undefined }
   // The store responds to peers as soon as the transport is open, even before it has any state.
   transport.start({
-    onItems: (from, lane, items, theirs) => store.onItems(from, lane, items, theirs),
-    onRequest: (request) => store.onRequest(request),
+    onItems: (from, lane, items, theirs) => {
+ if (gate?.admitsItems(from, theirs) !== false) store.onItems(from, lane, items, theirs)
+},
+    onRequest: (request) => (gate ?? store).onRequest(request),
     onState: (state) => {
-      if (state === 'open') identity.guard?.connected()
+      if (state === 'open') {
+membership.query()
+identity.guard?.connected()
+}
       events.emit({ type: `transport_${state}` })
     },
-    onAnnouncement: (announcement) => identity.guard?.onAnnouncement(announcement),
+    onAnnouncement: (announcement) => {
+if (gate?.admitsAnnouncement(announcement)) identity.guard?.onAnnouncement(announcement)
+},
   })
-  return store
+  return identity
 }
 
 /** Starts the store, after claiming its id if identity checks are enabled. */
@@ -290,11 +334,12 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     logger,
     events,
     transport,
+    chooseIdentity: (map) => identity.membership.identityToPropose(map),
     ...(defaults === undefined ? {} : { defaults }),
     ...(acceptsSetting === undefined ? {} : { acceptsSetting }),
   })
   const start = async (): Promise<void> => {
-    const found = await mayBootstrap(resources, store)
+    const found = await mayBootstrap(resources, store, identity)
     // Another instance may have superseded this one during the wait.
     if (closers.isClosing || store.state !== 'starting') return
     await store.start(placement, found, identity.guard?.setBack)
@@ -318,10 +363,10 @@ async function startUnderSharedId(
   start: () => Promise<void>,
 ): Promise<void> {
   const { options, closers, fail, probeOpening } = resources
-  const guard = createIdentityGuard(resources, store)
+  const guard = createIdentityGuard(resources, store, identity.membership)
   identity.guard = guard
   const probeTransport = await probeOpening
-  const taken = claimStoreId(resources, guard, probeTransport).then(start)
+  const taken = claimStoreId(resources, identity, guard, probeTransport).then(start)
   closers.add(async () => {
     guard.close()
     await probeTransport.close()
@@ -336,6 +381,7 @@ async function startUnderSharedId(
 function createIdentityGuard(
   { options, shared, storage, log, data, transport }: SharedResources,
   store: Store,
+  membership: Membership,
 ): IdentityGuard {
   const { id, clock, random, logger, bootstrap } = options
   const near = neighboursOnDisk(data)
@@ -349,7 +395,7 @@ function createIdentityGuard(
     record: storage.generations,
     transport,
     registeredAs: (other) => store.map.map.stores.find((each) => each.id === other)?.incarnation,
-    stores: () => [...new Set([...bootstrap.stores, ...near, ...store.map.map.stores.map((each) => each.id)])],
+    stores: () => [...new Set([...(options.join ? [] : bootstrap.stores), ...near, ...membership.contacts.map((each) => each.store), ...store.map.map.stores.map((each) => each.id)])],
     hasData: () => store.replicas.size > 0 || near.length > 0,
     promises: () => log.stats().syncs,
     onSuperseded: (reason) => {
@@ -361,34 +407,41 @@ function createIdentityGuard(
 
 /** Runs the startup sequence of `IdentityGuard`. */
 async function claimStoreId(
-  { options, storage, closers, late }: SharedResources,
+  { options, storage, closers, late, shared }: SharedResources,
+  { membership, gate }: Identity,
   guard: IdentityGuard,
   probeTransport: Transport,
 ): Promise<void> {
-  await guard.claim(probeTransport)
+  const { stage, initialMembers } = membership.self
+  const mayBootstrapAlone = stage === 'empty' && initialMembers === options.id
+  await untilConnected(options.clock, probeTransport, shared.hostsBroker === true && mayBootstrapAlone)
+  await surveyAtStartup(membership, probeTransport, options.clock, shared)
+  await guard.claim(probeTransport, (map) => membership.isForeignMap(map))
   await probeTransport.close()
   if (closers.isClosing) return
   storage.join?.()
   await guard.begin()
-  const instance = { session: guard.session, admit: guard.admit.bind(guard) }
+  const admit: TransportOptions['admit'] = (address, incarnation, session) =>
+    gate?.admitsInstance(address, incarnation) ? guard.admit(address, incarnation, session) : 'never'
+  const instance = { session: guard.session, admit }
   await late.become(await options.openTransport(storage.incarnation, instance))
+  membership.start(late, guard.session)
   await guard.confirmUnique()
   if (!closers.isClosing) guard.startAnnouncing()
 }
 
 /** Returns whether this store may bootstrap the cluster. Rejects if its id is registered with other data. */
 async function mayBootstrap(
-  { options, storage, log, data, transport, fail }: Resources,
+  { options, storage, transport, fail }: Resources,
   store: Store,
+  { membership, gate }: Identity,
 ): Promise<boolean> {
   const { id, clock } = options
   const { incarnation } = storage
   const initialMembers = store.options.placementShard.replicas.map((replica) => replica.store)
-  const isEmpty = [[...data.groups()], [...log.groups()], log.damaged(), data.damaged()].every(
-    (each) => each.length === 0,
-  )
-  if (!initialMembers.includes(id) || !isEmpty) return false
-  const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers })
+  if (options.join || !initialMembers.includes(id) || membership.self.stage !== 'empty') return false
+  const broker = gate && brokerChecks(membership, gate, transport, clock)
+  const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers, broker })
   const verdict = await Promise.race([decision, timeout(clock, BOOTSTRAP_WAIT_MS)])
   if (verdict?.kind === 'refuse') throw new Error(verdict.reason)
   // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
@@ -399,7 +452,7 @@ async function mayBootstrap(
         store.found()
         if (options.startsWithNewestFormat) store.formats.requestNewest()
       }
-    })
+    }, fail)
   return verdict?.kind === 'found'
 }
 

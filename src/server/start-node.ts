@@ -174,6 +174,7 @@ function serviceOptions(
     shared: {
       cluster: config.cluster.id,
       processInfo: processInfo(config),
+      hostsBroker: config.transport.embedded === true,
       openProbeTransport: () =>
         openNatsTransport({ ...connection, address: `asks-${uniqueName()}`, incarnation: '', role: 'client' }),
     },
@@ -224,6 +225,7 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     memory: node.store.options.memory.requests,
     storeId: config.store.id,
     incarnation: node.store.options.info.incarnation,
+    clusterIdentity: () => node.membership.identity,
     version: VERSION,
     commit: COMMIT,
     network,

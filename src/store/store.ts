@@ -248,6 +248,10 @@ export class Store implements RequestContext {
     return this.#maintenance.isSized
   }
 
+  get hasDriver(): boolean {
+    return this.#heartbeats.hasDriver
+  }
+
   get unansweredMs(): number {
     return this.#heartbeats.unansweredMs
   }

@@ -5,9 +5,10 @@
  * States: `connecting -> open <-> reconnecting -> closed`. The transport is open when all its wires are.
  */
 
-import { assert, type Clock, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
+import { assert, type Clock, EMPTY_BYTES, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
 import { authenticateWires } from './authenticated-wire.ts'
 import { CHANNELS, type Channel, CONTROL, channelOfLane, REQUEST } from './channels.ts'
+import { clientIncarnation } from './client-binding.ts'
 import { Counters } from './counters.ts'
 import { FRAME_VERSION, ITEM, REPLY, REQUEST_ENTRY } from './frame.ts'
 import { FrameAuthenticator, type FrameKeys } from './frame-authenticator.ts'
@@ -59,6 +60,8 @@ export function checkTransportOptions(options: TransportOptions): void {
 export class FrameTransport implements Transport {
   readonly address: PeerAddress
   readonly #clusterId: string
+  /** Shared with the sender, which copies the incarnation into every frame. */
+  readonly #identity: { incarnation: string }
   /** Counts `isTaken` calls, to give each a unique reply subject. */
   #queryCount = 0
   readonly #clock: Clock
@@ -102,6 +105,7 @@ export class FrameTransport implements Transport {
     const { session = randomSession(random) } = options
     this.#clusterId = clusterId
     const identity = { address, incarnation, session }
+    this.#identity = identity
     this.#peers = new Peers(clusterId, identity)
     this.#sender = new Sender(identity, clock, this.#wires, this.#peers, this.#pending, this.#counters, () =>
       this.#maintainSoon(),
@@ -128,11 +132,8 @@ export class FrameTransport implements Transport {
       wire.subscribe(subjectOf(clusterId, channel, address), (bytes) => this.#receive(channel, bytes))
     }
     // Only stores can share an address; client addresses are unique.
-    if (options.session !== undefined) {
-      this.#wire(CONTROL).subscribe(announcementSubjectOf(clusterId, address), (announcement) => {
-        if (this.#state !== 'closed') this.#receiver.handlers?.onAnnouncement?.(announcement)
-      })
-    }
+    if (options.session !== undefined)
+      this.listen(address, (announcement) => this.#receiver.handlers?.onAnnouncement?.(announcement))
     // A ping without the cluster key is ignored, and not counted as a malformed frame.
     const secure = (wire: Wire): Wire =>
       (authenticator && authenticateWires([wire], authenticator, () => {})[0]) ?? wire
@@ -191,6 +192,25 @@ export class FrameTransport implements Transport {
 
   announce(to: PeerAddress, announcement: Uint8Array): void {
     this.#wire(CONTROL).publish(announcementSubjectOf(this.#clusterId, to), announcement)
+  }
+
+  listen(topic: string, deliver: (announcement: Uint8Array) => void): void {
+    this.#wire(CONTROL).subscribe(announcementSubjectOf(this.#clusterId, topic), (announcement) => {
+      if (this.#state !== 'closed') deliver(announcement)
+    })
+  }
+
+  async hasListeners(topic: string): Promise<boolean | undefined> {
+    const statusSubject = statusSubjectOf(this.#clusterId, this.address, ++this.#queryCount)
+    return await this.#wire(CONTROL).reaches?.(announcementSubjectOf(this.#clusterId, topic), EMPTY_BYTES, statusSubject)
+  }
+
+  bindToCluster(identity: string): void {
+    const wasBound = this.#identity.incarnation !== ''
+    this.#identity.incarnation = clientIncarnation(identity)
+    if (!wasBound) return
+    for (const stream of this.#pending.waiting().keys()) this.#pending.expireOn(stream)
+    for (const peer of this.#peers.all()) peer.forgetInstance()
   }
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {

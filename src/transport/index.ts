@@ -35,3 +35,4 @@ export type {
 } from './transport.ts'
 export { TransportError, type TransportErrorCode } from './transport-error.ts'
 export type { Wire } from './wire.ts'
+export { expectedIdentity } from './client-binding.ts'

@@ -2,7 +2,7 @@
  * A placeholder for components that are constructed before the process has claimed its address. It stays in state
  * `connecting` and rejects all traffic until it receives the real transport, then delegates to it.
  */
-import { assert } from '../base/index.ts'
+import { assert, present } from '../base/index.ts'
 import { Counters } from './counters.ts'
 import type { RequestDone } from './pending-requests.ts'
 import type { Lane, PeerAddress, Transport, TransportHandlers, TransportStats } from './transport.ts'
@@ -55,6 +55,18 @@ export class LateTransport implements Transport {
 
   announce(to: PeerAddress, announcement: Uint8Array): void {
     this.#real?.announce(to, announcement)
+  }
+
+  listen(topic: string, deliver: (announcement: Uint8Array) => void): void {
+    present(this.#real, 'an open transport').listen(topic, deliver)
+  }
+
+  async hasListeners(topic: string): Promise<boolean | undefined> {
+    return await this.#real?.hasListeners(topic)
+  }
+
+  bindToCluster(identity: string): void {
+    present(this.#real, 'an open transport').bindToCluster(identity)
   }
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {

@@ -26,6 +26,8 @@ export function admitLater(present: number, session: number): Admission {
 export class Peer {
   readonly address: string
   #session = 0
+  /** The last admitted incarnation. A client changes it when it binds to a cluster. */
+  incarnation = ''
   /** When the first frame of the current instance arrived. */
   #firstFrameMs = 0
   readonly #former: number[] = []
@@ -54,6 +56,13 @@ export class Peer {
     return this.#session
   }
 
+  /** Lets any instance take the address, because the sessions of different clusters have no order. */
+  forgetInstance(): void {
+    this.#session = 0
+    this.absence = 'none'
+    for (const stream of this.streams()) stream.restart()
+  }
+
   /** Makes `session` the current instance. */
   begin(session: number, nowMs: number): void {
     if (this.#session !== 0) this.#former.push(this.#session)
@@ -70,7 +79,7 @@ export class Peer {
    */
   admits(session: number, admission: Admission, nowMs: number): boolean {
     if (admission === 'never') return false
-    if (this.#session === 0) return true
+    if (this.#session === 0 || this.#session === session) return true
     const isFormer = this.#former.includes(session)
     // An admitted session with a directory generation is known to be later. A random session is only known to be new,
     // which is not enough to replace one with a generation.

@@ -83,12 +83,13 @@ export class Receiver {
     const { channel } = stream
     const { peer } = stream
     const { session } = reader
-    if (peer.session !== session) {
+    if (peer.session !== session || peer.incarnation !== reader.incarnation) {
       const admission = this.#admit?.(reader.from, reader.incarnation, session) ?? admitLater(peer.session, session)
       if (!peer.admits(session, admission, nowMs)) {
         this.#counters.staleFrames++
         return
       }
+      peer.incarnation = reader.incarnation
     }
     peer.lastFrameMs = nowMs
     stream.lastFrameMs = nowMs

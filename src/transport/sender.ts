@@ -291,6 +291,7 @@ export class Sender {
 
   /** Fills in the per-stream header fields. */
   #fillHeader(stream: Stream, values: unknown[], sent: number): void {
+    values[2] = this.#identity.incarnation
     values[4] = stream.peer.session
     values[5] = sent
     values[6] = stream.nextGrant(this.#peers.windowBytes(stream.channel))

@@ -1,7 +1,7 @@
 /**
  * Subjects have the form `flotilla.<clusterId>.<channel letter>.<address>`. The letter `w` is for broadcasts to an
- * address, and `n` for no-responders replies. Ids must be valid NATS subject tokens. Operators grant permissions on
- * `flotilla.<clusterId>.>`.
+ * address or a topic, and `n` for no-responders replies. Ids must be valid NATS subject tokens. Operators grant
+ * permissions on `flotilla.<clusterId>.>`.
  */
 import { type Channel, channelLetter } from './channels.ts'
 import { TRANSPORT_LIMITS } from './limits.ts'

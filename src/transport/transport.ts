@@ -117,6 +117,12 @@ export interface Transport {
    * `session` subscribe.
    */
   announce(to: PeerAddress, announcement: Uint8Array): void
+  /** Subscribes, once per topic, to the messages that `announce` sends to a topic instead of an address. */
+  listen(topic: string, deliver: (announcement: Uint8Array) => void): void
+  /** Like `isTaken`, for a topic. Its listeners receive an empty message. */
+  hasListeners(topic: string): Promise<boolean | undefined>
+  /** For clients: makes stores of other clusters ignore this transport. Requests to an earlier cluster fail. */
+  bindToCluster(identity: string): void
   /**
    * Whether the broker has a subscriber for this address: true for a paused process, false for a dead one, undefined if
    * unknown.

@@ -5,6 +5,7 @@
 
 import { FINDING_SETTING_PREFIX, TOKEN_SETTING_PREFIX } from '../../base/index.ts'
 import { readSettings } from './command.ts'
+import { IDENTITY_SETTING } from './identity.ts'
 import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './types.ts'
 
 /** The history is short because it is part of every saved state. */
@@ -58,9 +59,9 @@ export class ConfigState {
   }
 }
 
-/** Tokens and findings have their own events, and would displace the changes of settings. */
+/** The identity, tokens and findings have their own events, and would displace the changes of settings. */
 function isRecorded({ settings }: ConfigChange): boolean {
-  return !settings.some(([name]) => name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX))
+  return !settings.some(([name]) => name === IDENTITY_SETTING || name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX))
 }
 
 /** Equal objects with a different property order count as changed, which only costs a version. */

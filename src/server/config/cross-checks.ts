@@ -141,7 +141,7 @@ export function storeWarnings(config: Config): Finding[] {
   const problem = weightProblem(labels)
   if (problem !== undefined)
     findings.push({ name: 'store.labels', message: `has a weight that counts as ${weightOf(labels)}: ${problem}` })
-  if (!bootstrap.stores.includes(config.store.id)) {
+  if (!config.cluster.join && !bootstrap.stores.includes(config.store.id)) {
     const message = `is ${config.store.id}, which is not in cluster.bootstrap.stores, so it joins an existing cluster`
     findings.push({ name: 'store.id', message })
   }

@@ -1,6 +1,6 @@
-import { PLACEMENT_SHARD, type ShardMap, type StoreId } from '../../../shard-map/index.ts'
+import { PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { callStore, type Reply, type Request } from '../../protocol/index.ts'
+import { type Beacon, callStore, type Reply, type Request } from '../../protocol/index.ts'
 import { INITIAL_INDEX, wrongDirectoryMessage } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'
 
@@ -17,6 +17,14 @@ export type BootstrapVerdict =
   /** The store id is registered with a different data directory. */
   | { readonly kind: 'refuse'; readonly reason: string }
 
+/** What the other stores on the broker, which need not be initial members, contribute to the decision. */
+export interface BrokerChecks {
+  /** The verdict, if a cluster has been found. */
+  verdict(): BootstrapVerdict | undefined
+  /** Resolves with true, and commits the store, if no store has a cluster and `quorum` members agree on the group. */
+  confirm(newMembers: readonly StoreId[], quorum: number): Promise<boolean>
+}
+
 const ATTEMPT_TIMEOUT_MS = 500
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 500
@@ -32,17 +40,34 @@ export function decideBootstrap(options: {
   readonly incarnation: string
   /** The initial members of the placement group. */
   readonly initialMembers: readonly StoreId[]
+  /** Omitted if no other store can exist. */
+  readonly broker?: BrokerChecks | undefined
 }): Promise<BootstrapVerdict> {
-  const { clock, transport, id, incarnation, initialMembers } = options
+  const { clock, transport, id, incarnation, initialMembers, broker } = options
+  const quorum = Math.floor(initialMembers.length / 2) + 1
   const newOnes = new Set<StoreId>([id])
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     let isOver = false
+    let isConfirming = false
     const end = (verdict: BootstrapVerdict): void => {
       isOver = true
       resolve(verdict)
     }
     const count = (): void => {
-      if (newOnes.size * 2 > initialMembers.length) end({ kind: 'found' })
+      if (isOver || isConfirming) return
+      const known = broker?.verdict()
+      if (known !== undefined) end(known)
+      if (isOver || newOnes.size < quorum) return
+      isConfirming = true
+      const confirmation = broker?.confirm([...newOnes], quorum) ?? Promise.resolve(true)
+      confirmation.then((isConfirmed) => {
+        isConfirming = false
+        if (isConfirmed) end({ kind: 'found' })
+      }, reject)
+    }
+    const recount = (): void => {
+      count()
+      if (!isOver && broker !== undefined && transport.state !== 'closed') clock.after(PAUSE_MS_MIN, recount)
     }
     const request = (member: StoreId, message: Request, answered: (reply: Reply | undefined) => void): void => {
       callStore(transport, member, message, ATTEMPT_TIMEOUT_MS, (reply, failure) => {
@@ -71,7 +96,7 @@ export function decideBootstrap(options: {
         }
       })
     }
-    count()
+    recount()
     for (const member of initialMembers) if (member !== id) query(member, PAUSE_MS_MIN)
   })
 }
@@ -87,7 +112,7 @@ function isNewMember(reply: Reply | undefined): boolean {
 }
 
 /** Checks a store's incarnation against its registration in the shard map. */
-export function checkRegistration(map: ShardMap, id: StoreId, incarnation: string): BootstrapVerdict {
+export function checkRegistration(map: { readonly stores: Beacon['members'] }, id: StoreId, incarnation: string): BootstrapVerdict {
   const known = map.stores.find((store) => store.id === id)
   if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }
   return { kind: 'refuse', reason: wrongDirectoryMessage(id) }

@@ -1,4 +1,4 @@
-import type { StoreId } from '../../../shard-map/index.ts'
+import type { ShardMap, StoreId } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
 import { callStore, type Reply, type Request, type StoreInstance } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
@@ -20,6 +20,8 @@ export interface ClaimOptions {
   readonly self: StoreInstance
   /** The known peer stores. */
   readonly others: readonly StoreId[]
+  /** Whether a peer's map is that of another cluster, whose registrations say nothing about this directory. */
+  readonly isForeign?: ((map: ShardMap) => boolean) | undefined
 }
 
 export type ClaimVerdict =
@@ -45,11 +47,7 @@ const UNRESPONSIVE_HOLDER_MS = 10_000
 /** Waits for as long as no broker is available. Resolves to `granted` if the transport is closed meanwhile. */
 export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   const { clock, probeTransport, self, others } = options
-  if (probeTransport.state !== 'open') {
-    while (probeTransport.state === 'connecting' || probeTransport.state === 'reconnecting')
-      await pause(clock, PAUSE_MS)
-    await pause(clock, RECONNECT_GRACE_MS)
-  }
+  await untilConnected(clock, probeTransport)
   const holder = checkHolder(options)
   const rest = others.filter((id) => id !== self.store).map((id) => checkWithPeer(options, id))
   const refused = new Promise<ClaimVerdict>((resolve) => {
@@ -59,6 +57,13 @@ export async function claim(options: ClaimOptions): Promise<ClaimVerdict> {
   const early = await Promise.race([holder, refused.then(() => pause(clock, ATTEMPT_MS))])
   if (early?.kind === 'refused') return early
   return await Promise.race([refused, Promise.all([holder, ...rest]).then(mostSevere)])
+}
+
+/** Waits for the broker. If it was down or `isNewBroker` is set, also waits for running stores to reconnect. */
+export async function untilConnected(clock: Clock, probeTransport: Transport, isNewBroker = false): Promise<void> {
+  if (probeTransport.state === 'closed' || (probeTransport.state === 'open' && !isNewBroker)) return
+  while (probeTransport.state === 'connecting' || probeTransport.state === 'reconnecting') await pause(clock, PAUSE_MS)
+  await pause(clock, RECONNECT_GRACE_MS)
 }
 
 function mostSevere(verdicts: readonly ClaimVerdict[]): ClaimVerdict {
@@ -97,7 +102,7 @@ async function checkWithPeer(options: ClaimOptions, store: StoreId): Promise<Cla
   const instance = identity?.kind === 'identity' ? identity.instance : undefined
   if (instance?.incarnation === self.incarnation && isFenced(instance))
     return { kind: 'refused', refusal: fencedError(self, instance) }
-  if (map?.kind === 'map' && map.map !== undefined) {
+  if (map?.kind === 'map' && map.map !== undefined && options.isForeign?.(map.map) !== true) {
     const verdict = checkRegistration(map.map, self.store, self.incarnation)
     if (verdict.kind === 'refuse')
       return { kind: 'refused', refusal: new IdentityError('STORE_MISMATCH', verdict.reason) }

@@ -10,7 +10,7 @@ import {
 import type { SmallRecord } from '../../storage/index.ts'
 import type { DirectoryRollback } from '../../store/index.ts'
 import { type Admission, sessionForGeneration, type Transport } from '../../transport/index.ts'
-import { claim } from './claim.ts'
+import { type ClaimOptions, claim } from './claim.ts'
 import { readGenerations, writeGenerations } from './generation-record.ts'
 import { fencedError, type IdentityError, rollbackReason, rolledBackError, supersededError } from './identity-error.ts'
 import { InstanceRegistry, isAhead, isFenced } from './instance-registry.ts'
@@ -130,9 +130,9 @@ export class IdentityGuard {
   }
 
   /** See `claim.ts`. Rejects with IdentityError. */
-  async claim(probeTransport: Transport): Promise<void> {
+  async claim(probeTransport: Transport, isForeign?: ClaimOptions['isForeign']): Promise<void> {
     const { clock, cluster, random, stores, processInfo } = this.#options
-    const verdict = await claim({ clock, probeTransport, cluster, self: this.self, others: stores() })
+    const verdict = await claim({ clock, probeTransport, cluster, self: this.self, others: stores(), isForeign })
     if (verdict.kind === 'refused') throw verdict.refusal
     if (verdict.kind === 'granted') return
     this.#rollback = { reason: rollbackReason(processInfo, verdict.newest), upTo: undefined }

@@ -44,7 +44,8 @@ export async function startStore(options: StartStoreOptions): Promise<EmbeddedSt
     running = await startNode(resolvePaths(loaded.config), loaded.sources, host)
     const { node, services } = running.parts
     for (const warning of loaded.warnings) services.logger.log('warn', warning)
-    await untilReady(node, loaded.config.cluster.bootstrap.stores, services.logger, signal)
+    const { join, bootstrap } = loaded.config.cluster
+    await untilReady(node, join ? [] : bootstrap.stores, services.logger, signal)
     return toEmbeddedStore(running, release)
   } catch (error) {
     // The cause of the failed start takes precedence over an error during the cleanup.

@@ -19,6 +19,8 @@ export interface StoreOptions extends LoopDependencies {
   readonly info: StoreInfo
   /** The placement group as bootstrapped. Must be identical on every store. */
   readonly placementShard: Shard
+  /** Returns the running stores of the cluster that were found through the broker. */
+  readonly discovered?: () => readonly StoreId[]
   readonly logLimits: LogLimits
   /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark

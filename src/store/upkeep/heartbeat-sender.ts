@@ -61,6 +61,7 @@ export class HeartbeatSender {
   #announced: string | undefined
   #nextInitialMember = 0
   #lastResponseMs: number
+  #wasAcknowledged = false
 
   constructor(store: Host) {
     this.#store = store
@@ -70,6 +71,11 @@ export class HeartbeatSender {
   /** Milliseconds since the last acknowledged heartbeat, or since construction if there was none. */
   get unansweredMs(): number {
     return this.#store.options.clock.nowMs() - this.#lastResponseMs
+  }
+
+  /** Whether a placement driver has acknowledged a recent heartbeat. */
+  get hasDriver(): boolean {
+    return this.#wasAcknowledged && this.unansweredMs < INTERVAL_MS + REQUEST_TIMEOUT_MS
   }
 
   start(): void {
@@ -120,6 +126,7 @@ export class HeartbeatSender {
       if (reply !== undefined && target !== this.#store.id) this.#store.readiness.recordResponse()
       if (reply?.kind === 'store-heartbeat') {
         this.#lastResponseMs = clock.nowMs()
+        this.#wasAcknowledged = true
         this.#announced = undefined
         if (target === this.#disproved) this.#disproved = undefined
         if (target !== undefined) {
@@ -247,7 +254,7 @@ export class HeartbeatSender {
   /**
    * Prefers the leader named by the local replica of group 1, unless it was disproved: a replica that was removed
    * without noticing names its last leader forever. Falls back to a leader hint, and then rotates through the group's
-   * members, or its initial members if there is no map.
+   * members. Without a map, it tries the stores found through the broker, and then the initial members.
    */
   #chooseTarget(): string | undefined {
     const presumedDriver = this.#presumedDriver
@@ -256,8 +263,10 @@ export class HeartbeatSender {
     const announced = this.#announced
     this.#announced = undefined
     if (announced !== undefined) return announced
-    const { replicas } = this.#store.map.map.placement ?? this.#store.options.placementShard
-    const members = replicas.map((replica) => replica.store)
+    const { placement } = this.#store.map.map
+    const { placementShard, discovered } = this.#store.options
+    const listed = (placement ?? placementShard).replicas.map((replica) => replica.store)
+    const members = placement === undefined ? [...new Set([...(discovered?.() ?? []), ...listed])] : listed
     return members[this.#nextInitialMember++ % Math.max(1, members.length)]
   }
 }

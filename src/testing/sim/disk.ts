@@ -35,6 +35,7 @@ export interface DiskCopy {
   readonly data: MemoryDisk
   readonly incarnation: string
   readonly generations: string | undefined
+  readonly cluster: string | undefined
   readonly format: number
 }
 
@@ -63,6 +64,7 @@ export class SimulatedDisk {
   /** Engine writes in flight, in order. */
   #committing: (() => void)[] = []
   #dataError: DiskError | undefined
+  #cluster: string | undefined
   #generations: string | undefined
   /** A generation record that is not durable yet. */
   #pendingGenerations: string | undefined
@@ -103,19 +105,35 @@ export class SimulatedDisk {
   copy(): DiskCopy {
     const data = this.#data.copy({})
     const { incarnation, generations, format } = this
-    return { files: this.#files.copy(), data, incarnation, generations, format }
+    return { files: this.#files.copy(), data, incarnation, generations, cluster: this.#cluster, format }
   }
 
   /** Replaces the disk's contents with a copy. */
-  rollBackTo({ files, data, incarnation, generations, format }: DiskCopy): void {
+  rollBackTo({ files, data, incarnation, generations, cluster, format }: DiskCopy): void {
     assert(this.#process === undefined, 'a disk is replaced while no process uses it')
     this.#files = this.#newFiles()
     for (const path of files.paths()) this.#files.write(path, files.read(path))
     this.#data = data.copy(this.#dataOptions())
     this.#incarnation = incarnation
     this.#generations = generations
+    this.#cluster = cluster
     this.#format = format
     this.isSetBack = true
+  }
+
+  /** The record of the cluster identity as `process` accesses it. */
+  clusterOf(process: SimulatedProcess): SmallRecord {
+    return {
+      read: () => this.#cluster,
+      write: (text) =>
+        new Promise((resolve) => {
+          if (!process.effect()) return
+          process.arrival(this.#latencyUs(), () => {
+            this.#cluster = text
+            resolve()
+          })
+        }),
+    }
   }
 
   /** The generation record as `process` accesses it. */
@@ -198,6 +216,7 @@ export class SimulatedDisk {
     this.#data = this.#newData()
     this.#incarnation = this.#newIncarnation()
     this.#generations = undefined
+    this.#cluster = undefined
     this.#format = FORMAT_FIRST
     this.isDamaged = false
     this.isSetBack = false

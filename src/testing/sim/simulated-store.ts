@@ -21,6 +21,7 @@ const SCARCE_MEMORY_BYTES = 8 * 1024 * 1024
 
 export interface StoreSettings {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
+  readonly join?: boolean
   readonly raft: RaftSettings
   readonly logLimits: LogLimits
   readonly segmentBytes: number
@@ -123,6 +124,7 @@ export class SimulatedStore {
         ...(consistencyIntervalMs !== undefined && { placement: { ...PLACEMENT_DEFAULTS, consistencyIntervalMs } }),
         ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
         bootstrap,
+        join: this.#settings.join,
         raft,
         clock,
         random,
@@ -158,6 +160,7 @@ export class SimulatedStore {
         engine: { kind: 'memory', disk: disk.data },
         formatMark: disk.markOf(process),
         generations: disk.generationsOf(process),
+        cluster: disk.clusterOf(process),
         release: async () => {},
       },
     ).then(

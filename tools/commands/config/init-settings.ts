@@ -10,6 +10,7 @@ export interface InitFlags {
   readonly dir?: string
   readonly label: readonly string[]
   readonly cluster?: string
+  readonly join?: true
   readonly bootstrap?: string
   readonly replicas?: string
   readonly shards?: string
@@ -26,6 +27,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   'store.dir': '--dir',
   'store.labels': '--label',
   'cluster.id': '--cluster',
+  'cluster.join': '--join',
   'cluster.bootstrap.stores': '--bootstrap',
   'cluster.bootstrap.replicas': '--replicas',
   'cluster.bootstrap.shards': '--shards',
@@ -40,14 +42,17 @@ const FLAGS: Readonly<Record<string, string>> = {
 export function textsOf(flags: InitFlags): Readonly<Record<string, string>> {
   const { tokenHash } = flags
   const id = flags.id
+  if (flags.join && (flags.bootstrap ?? flags.shards) !== undefined)
+    throw new UsageError('--join must not be combined with --bootstrap or --shards, which describe a new cluster')
   const values: Readonly<Record<string, string | undefined>> = {
     'store.id': id,
     'store.dir': flags.dir,
     'store.labels':
       flags.label.length === 0 ? undefined : JSON.stringify(Object.fromEntries(flags.label.map(pairOf('--label')))),
     'cluster.id': flags.cluster,
-    'cluster.bootstrap.stores': flags.bootstrap ?? id,
-    'cluster.bootstrap.replicas': flags.replicas,
+    'cluster.join': flags.join && 'true',
+    'cluster.bootstrap.stores': flags.join ? undefined : (flags.bootstrap ?? id),
+    [flags.join ? 'placement.replicas' : 'cluster.bootstrap.replicas']: flags.replicas,
     'cluster.bootstrap.shards': flags.shards,
     'transport.servers': flags.nats,
     'transport.embedded': flags.embedded,
@@ -84,7 +89,7 @@ export function withFlagNames(sentence: string): string {
 export function otherStores({ cluster, store, gateway }: Config, file: string, flags: InitFlags): readonly string[] {
   const { stores } = cluster.bootstrap
   const place = stores.indexOf(store.id)
-  if (place < 0) return []
+  if (place < 0 || cluster.join) return []
   const { host, port, text } = gateway.listen
   const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
   const shared: readonly (readonly [string, string | undefined])[] = [

@@ -17,10 +17,11 @@ Omitted settings use their defaults. List them with: flotilla config show --effe
 
 /** Keyed by setting or section. A comment is written only if its key appears in the file. */
 const COMMENTS: Readonly<Record<string, string>> = {
-  cluster: 'Must be identical on all stores, and cannot change after bootstrap.',
+  cluster: 'The cluster that this store bootstraps or joins.',
+  'cluster.join': 'Find the cluster through the NATS servers, and never bootstrap a new one.',
   'cluster.id': 'Must be unique among clusters that share NATS servers.',
   'cluster.bootstrap.stores':
-    'The initial members. The cluster starts once a majority of them is running. Stores that join later use the same list, without adding themselves.',
+    'The initial members, which need the same list and empty directories. The cluster starts once a majority of them is running. Never change the list: add stores with `flotilla init --join`.',
   'cluster.bootstrap.replicas': 'Replication factor. Three replicas tolerate the loss of one store; five tolerate two.',
   'cluster.bootstrap.shards': 'Initial shard count. Shards split and merge automatically with size and load.',
   store: 'Specific to this store.',
@@ -102,6 +103,7 @@ export function addInit(parent: Command, registry: Registry): void {
     .option('--dir <path>', 'data directory (default: ./data/ID)')
     .option('--label <name=value>', 'store label, such as host=a or zone=z1; may be repeated', repeated, [])
     .option('--cluster <id>', 'cluster id (default: dev)')
+    .option('--join', 'join an existing cluster, and never bootstrap one')
     .option('--bootstrap <ids>', 'initial members, separated by commas (default: only this store)')
     .option('--replicas <n>', 'replication factor (default: 3, or the number of initial members if lower)')
     .option('--shards <n>', 'initial shard count (default: 8)')
@@ -117,6 +119,7 @@ export function addInit(parent: Command, registry: Registry): void {
         'flotilla init                                                          one store on this machine',
         'flotilla init --bootstrap s1,s2,s3                                     the first of three',
         'flotilla init s2.yaml --id s2 --bootstrap s1,s2,s3 --listen 127.0.0.1:8081',
+        'flotilla init s4.yaml --id s4 --join --listen 127.0.0.1:8083           a store for an existing cluster',
         'flotilla init -c /etc/flotilla.yaml --cluster production --bootstrap s1,s2,s3 --nats nats://10.0.0.1:4222 \\',
         '  --embedded false --listen 10.0.0.1:8080 --token-hash sha256:... --label zone=z1 --dir /var/lib/flotilla',
         'flotilla init --dry-run -o raw',
@@ -138,7 +141,7 @@ async function init(
   const { composeFile } = await import('../../../src/server/config/index.ts')
   const composed = composeFile({
     flags: textsOf(flags),
-    always: ALWAYS,
+    always: ALWAYS.filter((name) => !(flags.join && name.startsWith('cluster.bootstrap.'))),
     heading: HEADING,
     comments: COMMENTS,
   })
@@ -191,7 +194,7 @@ function resultOf(
 function report({ file, next, others, secret }: Initialized, config: Config): string {
   const { store, cluster } = config
   const { stores, replicas } = cluster.bootstrap
-  const alone = 'Data is not replicated. Use --bootstrap s1,s2,s3 for a cluster that tolerates the loss of a store.'
+  const alone = 'Data is not replicated. To replicate it later, add two stores with --join --replicas 3. For a new cluster of three empty stores, use --bootstrap s1,s2,s3.'
   return [
     `wrote ${file}: store ${store.id} of cluster ${cluster.id}${secret ? ', readable by its owner only' : ''}`,
     ...(stores.length === 1 && replicas === 1 ? [alone] : []),

@@ -104,7 +104,7 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
       auditLevel: 'debug',
       operationId: 'showIdentity',
       summary: 'Identify the cluster, independently of its name and address',
-      responses: [json(schemas.identity, 'Two responses come from the same cluster if they share an incarnation')],
+      responses: [json(schemas.identity, 'Two responses come from the same cluster if they share the identity or an incarnation')],
     }),
   ]
 }
@@ -195,7 +195,7 @@ export async function showIdentity(exchange: Exchange): Promise<void> {
   const { stores } = await viewMap(exchange)
   const incarnations = stores.map(({ incarnation }) => incarnation).filter((incarnation) => incarnation !== '')
   if (incarnations.length === 0) throw rejection('NOT_READY', 'no store has registered with the cluster yet')
-  exchange.sendJson(200, { incarnations })
+  exchange.sendJson(200, { identity: exchange.services.clusterIdentity() || undefined, incarnations })
 }
 
 export function showMetrics(options: GatewayOptions): Handler {

@@ -1,0 +1,247 @@
+/**
+ * Tracks which cluster this store belongs to, and which stores on the broker share it. The store adopts an identity
+ * once: from its placement replica, or from a peer's beacon if `mayAdopt` allows it. `PeerGate` enforces the result.
+ */
+import type { ShardMap, StoreId } from '../../../shard-map/index.ts'
+import { alignedDelayMs, type Clock, type EventSink, fnv1a, type Logger, type Random, type Timer } from '../../base/index.ts'
+import { BEACON_TOPICS, type Beacon, type Condition, decodeBeacon, encodeBeacon, sharesIncarnation } from '../../protocol/index.ts'
+import type { SmallRecord } from '../../storage/index.ts'
+import type { Transport } from '../../transport/index.ts'
+import { BEACON_INTERVAL_MS, BeaconTable } from './beacon-table.ts'
+import { ClusterRecord } from './cluster-record.ts'
+import { describeConflict, largestCluster } from './conflict.ts'
+import type { LocalState } from './local-state.ts'
+import { hasCluster, mayAdopt, type Relation, relationOf } from './relation.ts'
+
+export interface MembershipOptions {
+  readonly id: StoreId
+  readonly incarnation: string
+  /** The cluster's name, for messages. */
+  readonly cluster: string
+  /** Empty if this store may not bootstrap. */
+  readonly initialMembers: readonly StoreId[]
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly events: EventSink
+  readonly file: SmallRecord | undefined
+  readonly local: Pick<LocalState, 'stage' | 'members' | 'identity' | 'hasDriver'>
+}
+
+/** How often the local state is checked for changes while the store has no placement driver. */
+const EAGER_CHECK_MS = 100
+const CHECK_MS = 1_000
+const FIRST_WAIT_REPORT_MS = 5_000
+const WAIT_REPORT_MS = 60_000
+
+export class Membership {
+  readonly peers: BeaconTable
+  /** Called when the relation to the sender of a beacon, or without one to any peer, may have changed. */
+  onChange: (beacon?: Beacon) => void = () => {}
+  readonly #options: MembershipOptions
+  readonly #record: ClusterRecord
+  /** Undefined until the store id is claimed, and for a store without a broker. */
+  #transport: Transport | undefined
+  #session = 0
+  #sequence = 0
+  #isListedAsMember = false
+  #isOutnumbered = false
+  #hasNotifiedClients = false
+  #broadcastState = ''
+  #broadcastMs = 0
+  #waitReportMs = 0
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(options: MembershipOptions) {
+    this.#options = options
+    this.peers = new BeaconTable(options.clock)
+    this.#record = new ClusterRecord(options.file)
+    // The process ended between its decision to bootstrap and the creation of its replica.
+    if (options.local.stage === 'empty') this.#record.founders = []
+    this.#record.identity ||= options.local.identity
+  }
+
+  /** Empty until the store has adopted one. */
+  get identity(): string {
+    return this.#record.identity
+  }
+
+  get self(): Beacon {
+    const { id: store, incarnation, initialMembers, local } = this.#options
+    const { identity, founders } = this.#record
+    const { stage, members, hasDriver } = local
+    return {
+      store,
+      incarnation,
+      session: this.#session,
+      sequence: this.#sequence,
+      identity,
+      stage: stage === 'empty' && founders.length > 0 ? 'founding' : stage,
+      initialMembers: initialMembers.join(),
+      founders,
+      members,
+      hasDriver,
+      isOutnumbered: this.#isOutnumbered,
+    }
+  }
+
+  /** Undefined if the directory has sent no beacon. */
+  relationTo(incarnation: string): Relation | undefined {
+    const beacon = this.peers.of(incarnation)
+    return beacon && relationOf(this.self, beacon)
+  }
+
+  /** Filters beacons, by default those of the running stores. */
+  related(relation: Relation, beacons = this.peers.running): Beacon[] {
+    const { self } = this
+    return beacons.filter((beacon) => relationOf(self, beacon) === relation)
+  }
+
+  /** The running stores of this store's cluster or, if it has none, of one that it could join. */
+  get contacts(): Beacon[] {
+    const { self } = this
+    return this.peers.running.filter(
+      (beacon) => hasCluster(beacon) && (hasCluster(self) ? relationOf(self, beacon) === 'same' : !beacon.isOutnumbered),
+    )
+  }
+
+  /** Whether a map is not provably that of this store's cluster or, if it has none, is that of a stray store. */
+  isForeignMap({ stores }: ShardMap): boolean {
+    const { self } = this
+    const isOf = ({ members }: Beacon): boolean => sharesIncarnation(members, stores)
+    if (hasCluster(self)) return ![self, ...this.contacts].some(isOf)
+    return this.peers.running.some((beacon) => beacon.isOutnumbered && isOf(beacon))
+  }
+
+  /**
+   * Returns the identity to propose if the placement group has none. An upgraded cluster derives it from its stores, so
+   * that it gets the same one again if a recovery loses the command.
+   */
+  identityToPropose({ stores }: ShardMap): string {
+    const seed = stores.map(({ incarnation }) => incarnation).join('')
+    const word = (salt: string): number => (seed === '' ? this.#options.random.below(2 ** 31) : fnv1a(salt + seed))
+    return this.identity || ['high', 'low'].map((salt) => word(salt).toString(16).padStart(8, '0')).join('')
+  }
+
+  /** Commits this store to a bootstrap. Rejects if that cannot be made durable. */
+  async recordFounders(founders: readonly string[]): Promise<void> {
+    this.#record.founders = founders
+    await this.#record.save()
+    this.refresh()
+  }
+
+  /** Starts exchanging beacons under the store id. */
+  start(transport: Transport, session: number): void {
+    if (this.#isClosed) return
+    this.#transport = transport
+    this.#session = session
+    this.#waitReportMs = this.#options.clock.nowMs() + FIRST_WAIT_REPORT_MS
+    for (const topic of [BEACON_TOPICS.stores, BEACON_TOPICS.replyTo(transport.address)])
+      transport.listen(topic, (bytes) => this.receive(bytes))
+    this.#check()
+    this.query()
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    await this.#record.settled()
+  }
+
+  /** Exchanges beacons with one store, or with all. */
+  query(store?: StoreId): void {
+    const topic = store === undefined ? BEACON_TOPICS.stores : BEACON_TOPICS.replyTo(store)
+    this.#send(topic, BEACON_TOPICS.replyTo(this.#options.id))
+  }
+
+  receive(bytes: Uint8Array): void {
+    const message = decodeBeacon(bytes)
+    if (message === undefined || this.#isClosed) return
+    const { beacon, replyTo } = message
+    if (beacon !== undefined && beacon.incarnation !== this.#options.incarnation) this.#learn(beacon)
+    if (replyTo !== '') this.#send(replyTo)
+  }
+
+  /** Adopts a newly committed identity, and broadcasts any change of the local state. */
+  refresh(): void {
+    if (this.#isClosed) return
+    if (this.identity === '') this.#adopt(this.#options.local.identity)
+    if (this.#transport === undefined) return
+    this.#isOutnumbered = largestCluster(this.related('foreign')).length > this.related('same').length + 1
+    const { self } = this
+    if (!this.#isListedAsMember && hasCluster(self)) {
+      this.#isListedAsMember = true
+      this.#transport.listen(BEACON_TOPICS.members, () => {})
+    }
+    const state = [self.identity, self.stage, self.members.length > 0, self.hasDriver, self.isOutnumbered].join()
+    if (state === this.#broadcastState) return
+    this.#broadcastState = state
+    this.#send(BEACON_TOPICS.stores)
+    if (!this.#hasNotifiedClients && self.hasDriver && self.identity !== '') {
+      this.#hasNotifiedClients = true
+      this.#send(BEACON_TOPICS.clients)
+    }
+    this.onChange()
+  }
+
+  conditions(): Condition[] {
+    const other = largestCluster(this.related('foreign', this.peers.recent))
+    if (other.length === 0) return []
+    const detail = describeConflict(this.#options.cluster, [this.self, ...this.related('same')], other)
+    return [{ code: 'cluster-conflict', detail }]
+  }
+
+  #learn(beacon: Beacon): void {
+    const wasForeign = this.relationTo(beacon.incarnation) === 'foreign'
+    if (!this.peers.record(beacon)) return
+    // A process that may still be refused leaves its directory unchanged.
+    if (this.identity === '' && this.#transport !== undefined && beacon.session !== 0 && mayAdopt(this.self, beacon)) {
+      this.#adopt(beacon.identity)
+      this.refresh()
+    }
+    if (!wasForeign && this.relationTo(beacon.incarnation) === 'foreign') {
+      const data = { identity: this.identity, other: beacon.identity }
+      this.#options.events.emit({ type: 'cluster_conflict', peer: beacon.store, data })
+      this.refresh()
+    }
+    this.onChange(beacon)
+  }
+
+  #adopt(identity: string): void {
+    if (identity === '') return
+    this.#record.identity = identity
+    this.#options.events.emit({ type: 'cluster_identified', data: { identity } })
+    this.#save()
+  }
+
+  #save(): void {
+    this.#record.save().catch((error: unknown) => {
+      this.#options.logger.log('warn', 'could not save the identity of the cluster', { error: String(error) })
+    })
+  }
+
+  #check(): void {
+    const { clock, local, logger, cluster } = this.#options
+    const nowMs = clock.nowMs()
+    this.refresh()
+    const isSearching = this.identity === '' && !local.hasDriver
+    if (nowMs - this.#broadcastMs >= (isSearching ? CHECK_MS : BEACON_INTERVAL_MS)) {
+      if (isSearching) this.query()
+      else this.#send(BEACON_TOPICS.stores)
+      this.#save()
+    }
+    if (!local.hasDriver && local.stage === 'empty' && nowMs >= this.#waitReportMs) {
+      this.#waitReportMs = nowMs + WAIT_REPORT_MS
+      const found = this.contacts.length > 0 ? 'its placement driver has not registered this store' : 'no store with its data responds'
+      logger.log('warn', `waiting to join cluster ${cluster}: ${found}`)
+    }
+    this.#timer = clock.after(alignedDelayMs(clock, local.hasDriver ? CHECK_MS : EAGER_CHECK_MS), () => this.#check())
+  }
+
+  #send(topic: string, replyTo = ''): void {
+    this.#sequence++
+    if (topic === BEACON_TOPICS.stores) this.#broadcastMs = this.#options.clock.nowMs()
+    this.#transport?.announce(topic, encodeBeacon({ replyTo, beacon: this.self }))
+  }
+}

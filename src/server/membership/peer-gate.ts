@@ -1,0 +1,132 @@
+/**
+ * Keeps the traffic of other clusters from a store. A store's frames carry its incarnation, which its beacon ties to a
+ * cluster. A client's frames carry the identity that it expects, or nothing.
+ *
+ * Earlier releases send no beacons. Silence cannot show that, so an unknown store is asked to `identify` a reserved id,
+ * which only releases with beacons know.
+ */
+import type { StoreId } from '../../../shard-map/index.ts'
+import type { Clock } from '../../base/index.ts'
+import { callStore, decodeAnnouncement, decodeRequest } from '../../protocol/index.ts'
+import { expectedIdentity, type IncomingRequest, type Transport } from '../../transport/index.ts'
+import type { Membership } from './membership.ts'
+
+export const BEACON_SUPPORT_ID = '@beacons'
+
+const QUERY_TIMEOUT_MS = 1_000
+const QUERY_PAUSE_MS = 100
+/** Limits for the requests that wait for their sender's beacon. Others are dropped, as if they were lost. */
+const HELD_REQUESTS_MAX = 256
+const HELD_REQUEST_BYTES_MAX = 64 * 1024
+const HELD_MS_MAX = 1_000
+
+export class PeerGate {
+  readonly #membership: Membership
+  readonly #transport: Transport
+  readonly #clock: Clock
+  readonly #deliver: (request: IncomingRequest) => void
+  /** Caches the incarnations whose traffic passes. */
+  readonly #admitted = new Set<string>()
+  /** Stores whose current process runs an earlier release. `Inbox` checks their incarnations. */
+  readonly #earlier = new Set<StoreId>()
+  readonly #querying = new Set<StoreId>()
+  #held: { readonly request: IncomingRequest; readonly untilMs: number }[] = []
+
+  constructor(membership: Membership, transport: Transport, clock: Clock, deliver: (request: IncomingRequest) => void) {
+    this.#membership = membership
+    this.#transport = transport
+    this.#clock = clock
+    this.#deliver = deliver
+    membership.onChange = (beacon) => {
+      if (beacon === undefined) this.#admitted.clear()
+      else this.#admitted.delete(beacon.incarnation)
+      this.#release()
+    }
+  }
+
+  /** Whether a process may become the transport's peer under its address. */
+  admitsInstance(address: string, incarnation: string): boolean {
+    const expected = expectedIdentity(incarnation)
+    if (expected !== undefined) return expected === this.#membership.identity
+    if (this.#membership.relationTo(incarnation) === 'foreign') return false
+    this.#earlier.delete(address)
+    return true
+  }
+
+  /** Whether the sender's Raft messages, snapshots and liveness messages pass. */
+  admitsItems(from: StoreId, incarnation: string): boolean {
+    if (this.#admitted.has(incarnation)) return true
+    const relation = this.#membership.relationTo(incarnation)
+    const isAdmitted =
+      relation === undefined
+        ? this.#isRegistered(incarnation) || this.#earlier.has(from)
+        : relation === 'same' || relation === 'presumed'
+    if (isAdmitted) this.#admitted.add(incarnation)
+    else if (relation !== 'foreign') this.#query(from)
+    return isAdmitted
+  }
+
+  /** A store of another cluster must not supersede one of this cluster that has the same id. */
+  admitsAnnouncement(announcement: Uint8Array): boolean {
+    const instance = decodeAnnouncement(announcement)
+    if (instance === undefined) return false
+    const { store, incarnation, identity } = this.#membership.self
+    const relation = this.#membership.relationTo(instance.incarnation)
+    if (relation !== undefined) return relation === 'same' || identity === '' ? relation !== 'foreign' : !instance.hasData
+    return instance.store !== store || instance.incarnation === incarnation || identity === '' || !instance.hasData
+  }
+
+  onRequest(request: IncomingRequest): void {
+    if (this.#admitsRequest(request)) {
+      this.#deliver(request)
+      return
+    }
+    if (request.body.length > HELD_REQUEST_BYTES_MAX || this.#membership.relationTo(request.incarnation) === 'foreign') return
+    const decoded = decodeRequest(request.body)
+    const untilMs = this.#clock.nowMs() + Math.min(HELD_MS_MAX, request.timeoutMs)
+    if (decoded.ok && decoded.value.kind === 'identify') this.#deliver(request)
+    else if (this.#held.length < HELD_REQUESTS_MAX) this.#held.push({ request, untilMs })
+  }
+
+  /** Returns false, and starts to find out, if that is not known. */
+  runsEarlierRelease(store: StoreId): boolean {
+    if (!this.#earlier.has(store)) this.#query(store)
+    return this.#earlier.has(store)
+  }
+
+  #admitsRequest({ from, incarnation }: IncomingRequest): boolean {
+    if (incarnation === '' || this.#admitted.has(incarnation)) return true
+    // The transport has checked a client through `admitsInstance`.
+    if (expectedIdentity(incarnation) !== undefined) {
+      this.#admitted.add(incarnation)
+      return true
+    }
+    return this.#membership.relationTo(incarnation) === 'joining' || this.admitsItems(from, incarnation)
+  }
+
+  #isRegistered(incarnation: string): boolean {
+    return this.#membership.self.members.some((member) => member.incarnation === incarnation)
+  }
+
+  #query(store: StoreId): void {
+    if (this.#querying.has(store)) return
+    this.#querying.add(store)
+    this.#membership.query(store)
+    callStore(this.#transport, store, { kind: 'identify', store: BEACON_SUPPORT_ID }, QUERY_TIMEOUT_MS, (reply, failure) => {
+      if (failure === 'closed') return
+      const isUnknownRequest = reply?.kind === 'error' && !reply.error.retryable
+      if (isUnknownRequest || (reply?.kind === 'identity' && reply.instance === undefined)) this.#earlier.add(store)
+      this.#release()
+      this.#clock.after(QUERY_PAUSE_MS, () => this.#querying.delete(store))
+    })
+  }
+
+  #release(): void {
+    const nowMs = this.#clock.nowMs()
+    for (const held of this.#held.splice(0)) {
+      if (held.untilMs < nowMs) continue
+      if (this.#admitsRequest(held.request)) this.#deliver(held.request)
+      else this.#held.push(held)
+    }
+  }
+}

@@ -1,0 +1,52 @@
+/** Decides from two beacons whether their stores belong to one cluster. See docs/internals/cluster-identity.md. */
+import { type Beacon, sharesIncarnation } from '../../protocol/index.ts'
+
+export type Relation =
+  /** Provably one cluster. A store without an identity adopts that of the other. */
+  | 'same'
+  /** Provably two clusters. */
+  | 'foreign'
+  /** Both have data from an earlier release, and at least one has no shard map. They communicate as in that release. */
+  | 'presumed'
+  /** Neither has an identity, and one is empty. Requests pass, but Raft messages do not. */
+  | 'joining'
+  /** Nothing passes until one of them learns more. */
+  | 'undecided'
+
+/** The relation is symmetric. */
+export function relationOf(one: Beacon, other: Beacon): Relation {
+  if (one.identity !== '' && other.identity !== '') return one.identity === other.identity ? 'same' : 'foreign'
+  if (sharesIncarnation(knownStores(one), knownStores(other))) return 'same'
+  if (one.founders.some((founder) => other.founders.includes(founder))) return 'same'
+  const both = [one, other]
+  const hasIdentity = both.some(({ identity }) => identity !== '')
+  if (both.some(isUncommitted)) return hasIdentity ? 'undecided' : 'joining'
+  if (awaits(one, other) || awaits(other, one)) return 'same'
+  if (both.some(({ hasDriver }) => hasDriver) || both.every(({ members }) => members.length > 0)) return 'foreign'
+  return hasIdentity || both.some(({ founders }) => founders.length > 0) ? 'undecided' : 'presumed'
+}
+
+/** Whether `self`, which has no identity, may adopt that of `peer`. */
+export function mayAdopt(self: Beacon, peer: Beacon): boolean {
+  if (peer.identity === '') return false
+  if (relationOf(self, peer) === 'same') return true
+  return isUncommitted(self) && !peer.isOutnumbered && (peer.hasDriver || awaits(peer, self))
+}
+
+/** Whether the store is still free to join any cluster. */
+export function isUncommitted({ identity, stage }: Beacon): boolean {
+  return identity === '' && stage === 'empty'
+}
+
+export function hasCluster({ identity, stage }: Beacon): boolean {
+  return identity !== '' || stage === 'data'
+}
+
+function knownStores({ store, incarnation, members }: Beacon): Beacon['members'] {
+  return [{ id: store, incarnation }, ...members]
+}
+
+/** Whether `late` is an initial member that has never registered with the cluster of `member`, and has no entries. */
+function awaits(member: Beacon, late: Beacon): boolean {
+  return !hasCluster(late) && member.members.some(({ id, incarnation }) => id === late.store && incarnation === '')
+}

@@ -1,0 +1,57 @@
+/** Asks the whole broker for the stores that have a cluster of this name. */
+import type { Clock } from '../../base/index.ts'
+import { BEACON_TOPICS, encodeBeacon, type ProcessInfo } from '../../protocol/index.ts'
+import type { Transport } from '../../transport/index.ts'
+import { conflictError, largestCluster } from './conflict.ts'
+import type { Membership } from './membership.ts'
+import { hasCluster } from './relation.ts'
+
+const POLL_MS = 5
+const REPEAT_MS = 250
+/** The wait for responses at startup, and on a broker that cannot report whether a topic has subscribers. */
+const SILENCE_MS = 750
+/** A subscriber that never responds is a frozen store, or an application with a wildcard subscription. */
+const UNRESPONSIVE_MS = 10_000
+/** One stray store must not keep the stores of a cluster from starting. */
+const REFUSING_STORES_MIN = 2
+
+/** Runs before the store id is claimed. Rejects with IdentityError if only another cluster is running. */
+export async function surveyAtStartup(
+  membership: Membership,
+  probeTransport: Transport,
+  clock: Clock,
+  { cluster, processInfo }: { readonly cluster: string; readonly processInfo: ProcessInfo },
+): Promise<void> {
+  probeTransport.listen(BEACON_TOPICS.replyTo(probeTransport.address), (bytes) => membership.receive(bytes))
+  if (await survey(membership, probeTransport, clock, SILENCE_MS, () => membership.contacts.length > 0)) return
+  const other = largestCluster(membership.related('foreign'))
+  if (other.length >= REFUSING_STORES_MIN) throw conflictError(cluster, processInfo, membership.self, other)
+}
+
+/** Resolves with whether any running store has a cluster. It takes one round trip if none has. */
+export function findsCluster(membership: Membership, transport: Transport, clock: Clock): Promise<boolean> {
+  return survey(membership, transport, clock, UNRESPONSIVE_MS, () => membership.peers.within(SILENCE_MS).some(hasCluster))
+}
+
+/** Queries all stores until `isFound` holds, no member is connected, or a connected one has had `waitMs` to respond. */
+async function survey(membership: Membership, transport: Transport, clock: Clock, waitMs: number, isFound: () => boolean): Promise<boolean> {
+  const replyTo = BEACON_TOPICS.replyTo(transport.address)
+  const broker: { hasMembers?: boolean | undefined } = {}
+  let sinceMs = clock.nowMs()
+  let repeatMs = sinceMs
+  while (transport.state !== 'closed' && !isFound() && broker.hasMembers !== false) {
+    const nowMs = clock.nowMs()
+    // Time without a broker does not count.
+    if (transport.state !== 'open') sinceMs = nowMs
+    else if (nowMs - sinceMs >= (broker.hasMembers ? waitMs : SILENCE_MS)) break
+    if (nowMs >= repeatMs) {
+      repeatMs = nowMs + REPEAT_MS
+      transport.announce(BEACON_TOPICS.stores, encodeBeacon({ replyTo, beacon: membership.self }))
+      void transport.hasListeners(BEACON_TOPICS.members).then((hasMembers) => {
+        broker.hasMembers = hasMembers
+      })
+    }
+    await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
+  }
+  return isFound()
+}
