@@ -67,7 +67,10 @@ export const EVENT_CATALOGUE = {
   }),
   broker_hosted: row('process', 'info', 'This process hosts the embedded broker.', { url: 'text' }),
   cluster_identified: row('process', 'info', 'The store adopted the identity of its cluster.', { identity: 'text' }),
-  cluster_conflict: row('process', 'error', 'The peer belongs to another cluster with the same name, and is ignored.', { identity: 'text', other: 'text' }),
+  cluster_conflict: row('process', 'error', 'The peer belongs to another cluster with the same name, and is ignored.', {
+    identity: 'text',
+    other: 'text',
+  }),
   store_failed: row('process', 'error', 'The store had a fatal error and the process is exiting.', { error: 'text' }),
 
   // The Raft core.

@@ -57,3 +57,6 @@ export interface Backend extends Reader {
   /** `begin` must be called in the iterator's first step, so that validation errors reject that step. */
   watch(begin: () => readonly [WatchRequest, CallContext]): AsyncIterableIterator<WatchEvent>
 }
+
+/** A backend serves one cluster. `replace` receives the backend of each cluster that replaces it. */
+export type OpenBackend = (replace: (successor: Backend) => void) => Backend

@@ -3,6 +3,7 @@
 import { EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
+import { clusterReplaced, FlotillaError } from '../protocol/error-api/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
 import {
   clientClosed,
@@ -15,7 +16,7 @@ import {
   toRange,
   toWatchedRange,
 } from './arguments.ts'
-import type { Backend, CallContext, Reader, SnapshotReader } from './backend.ts'
+import type { Backend, CallContext, OpenBackend, Reader, SnapshotReader } from './backend.ts'
 import { leaseLost, leaseOf } from './internals.ts'
 import { CLIENT_SCOPE, type ClientScope } from './locking/client-scope.ts'
 import type { SendOperation } from './locking/leader-operations.ts'
@@ -23,6 +24,7 @@ import { Locks } from './locking/locks.ts'
 import { checkInstanceKey, toJsonText, toMachineName } from './machines.ts'
 import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } from './operations.ts'
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
+import type { TxClient } from './transactions.ts'
 import { type ClientWorld, transact } from './transactions.ts'
 import { supportsIdempotencyKey, toTxn } from './txn.ts'
 import type {
@@ -77,7 +79,7 @@ export class BaseClient implements Client {
     this.#checkOpen()
     return await this.#backend.admin(request)
   })
-  readonly #backend: Backend
+  #backend: Backend
   readonly #world: ClientWorld | undefined
   #locks: Locks | undefined
   readonly #newKey: (() => string) | undefined
@@ -85,9 +87,12 @@ export class BaseClient implements Client {
   readonly #failure: BaseClientOptions['failure']
   #closing: Promise<void> | undefined
 
-  constructor(backend: Backend, { world, newKey, identifiesAttempts = false, failure }: BaseClientOptions) {
+  constructor(open: OpenBackend, { world, newKey, identifiesAttempts = false, failure }: BaseClientOptions) {
     this.#failure = failure
-    this.#backend = backend
+    this.#backend = open((successor) => {
+      this.#backend = successor
+      this.#locks?.clusterReplaced()
+    })
     this.#newKey = newKey
     this.#identifiesAttempts = identifiesAttempts
     this.#world = world
@@ -95,16 +100,28 @@ export class BaseClient implements Client {
 
   async get(key: Bytes, options: ReadOptions = {}): Promise<OwnedBytes | undefined> {
     const call = this.#begin('get', options)
-    return await this.#backend.get(toKey(key), call)
+    try {
+      return await this.#backend.get(toKey(key), call)
+    } catch (error) {
+      return await this.#successorAfter(error).get(toKey(key), call)
+    }
   }
 
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryOf | undefined> {
     const call = this.#begin('getEntry', options)
-    return await this.#backend.getEntry(toKey(key), call)
+    try {
+      return await this.#backend.getEntry(toKey(key), call)
+    } catch (error) {
+      return await this.#successorAfter(error).getEntry(toKey(key), call)
+    }
   }
 
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(OwnedBytes | undefined)[]> {
-    return await getMany(this.#backend, keys, this.#begin('getMany', options))
+    try {
+      return await getMany(this.#backend, keys, this.#begin('getMany', options))
+    } catch (error) {
+      return await getMany(this.#successorAfter(error), keys, this.#begin('getMany', options))
+    }
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
@@ -161,7 +178,15 @@ export class BaseClient implements Client {
 
   async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
     this.#checkOpen()
-    return await transact(this, present(this.#world, 'the clock of this client'), run, options)
+    const backend = this.#backend
+    const client: TxClient = {
+      batch: this.batch.bind(this),
+      scan: this.scan.bind(this),
+      // The revisions that it has read could recur in another cluster.
+      txn: (...call) =>
+        backend === this.#backend ? this.txn(...call) : Promise.reject(new FlotillaError(clusterReplaced())),
+    }
+    return await transact(client, present(this.#world, 'the clock of this client'), run, options)
   }
 
   scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
@@ -174,7 +199,11 @@ export class BaseClient implements Client {
 
   async count(options: CountOptions = {}): Promise<number> {
     const call = this.#begin('count', options)
-    return await this.#backend.count(toRange(options), call)
+    try {
+      return await this.#backend.count(toRange(options), call)
+    } catch (error) {
+      return await this.#successorAfter(error).count(toRange(options), call)
+    }
   }
 
   async deleteRange(options: DeleteRangeOptions, extra?: never): Promise<number> {
@@ -305,6 +334,12 @@ export class BaseClient implements Client {
       consistency,
       idempotencyKey,
     }
+  }
+
+  /** Returns the backend on which to repeat a read that was sent to a replaced cluster. Throws any other error. */
+  #successorAfter(error: unknown): Backend {
+    if (error instanceof FlotillaError && error.reason === 'cluster-replaced') return this.#backend
+    throw error
   }
 
   #checkOpen(): void {

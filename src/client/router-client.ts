@@ -7,6 +7,7 @@ import { FlotillaError } from '../protocol/error-api/index.ts'
 import type { Found, MachineCommand } from '../protocol/index.ts'
 import type {
   BatchItemResponse,
+  FollowingRouter,
   GetResponse,
   Router,
   ScanRequest,
@@ -16,7 +17,7 @@ import type {
   WriteCallOptions,
 } from '../router/index.ts'
 import type { SendAdmin } from './admin/index.ts'
-import type { Backend, CallContext, Operation, ScanRange, SnapshotReader } from './backend.ts'
+import type { Backend, CallContext, OpenBackend, Operation, ScanRange, SnapshotReader } from './backend.ts'
 import { BaseClient } from './base-client.ts'
 import { entryOf, ownBytes, withStaleness } from './entries.ts'
 import { type ClientTracing, tracedCall } from './request-trace.ts'
@@ -27,7 +28,7 @@ import { WatchIterator } from './watch-iterator.ts'
 export class RouterClient extends BaseClient {
   /** `close` releases the resources opened for this client. Without `tracing`, its calls start no spans. */
   constructor(
-    router: Router,
+    router: Router | Pick<FollowingRouter, 'current' | 'onReplaced'>,
     close: () => Promise<void>,
     tracing?: ClientTracing,
     world?: ClientWorld,
@@ -35,7 +36,13 @@ export class RouterClient extends BaseClient {
     admin?: SendAdmin,
     failure?: () => Error | undefined,
   ) {
-    super(new RouterBackend(router, close, tracing, admin), { world, newKey, failure })
+    const backendOf = (current: Router): Backend => new RouterBackend(current, close, tracing, admin)
+    const open: OpenBackend = (replace) => {
+      if (!('current' in router)) return backendOf(router)
+      router.onReplaced = (next) => replace(backendOf(next))
+      return backendOf(router.current)
+    }
+    super(open, { world, newKey, failure })
   }
 }
 

@@ -25,7 +25,7 @@ const OLD_CALL_PAUSE_MS_MAX = 4
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
 
-type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
+export type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
 
 /** See `Client.transact`. */
 export async function transact<T>(

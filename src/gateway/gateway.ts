@@ -95,7 +95,13 @@ class RunningGateway implements Gateway {
     const limiter = new LoadLimiter(options.clock, limits)
     const routes = routeTable(options, set, limiter, (call) => direct.run(call))
     this.#authentication = new Authentication(services, options)
-    const middleware = createMiddleware(services, limiter, this.#authentication, options.cors?.origins)
+    const middleware = createMiddleware(
+      services,
+      limiter,
+      this.#authentication,
+      options.cors?.origins,
+      () => options.readiness().ready,
+    )
     this.#app = createApp(routes, middleware)
     const direct: HotRoutes = new HotRoutes(routes, middleware)
     const hot = options.fastPath === false ? undefined : direct

@@ -67,6 +67,7 @@ export { pack, unpack } from './msgpack.ts'
 export { encodePlacementCommand, readSettings } from './placement/command.ts'
 export { clearFindings, inconsistentShards, recordFinding, type SettingChanges } from './placement/findings.ts'
 export { FORMATS_SETTING, formatInUse, raiseFormat } from './placement/formats.ts'
+export { assignIdentity, clusterIdentityIn, IDENTITY_SETTING } from './placement/identity.ts'
 export { shardsOf, startedStepCount } from './placement/operator-table.ts'
 export type {
   OperatorEnd,
@@ -79,4 +80,3 @@ export { PlacementMachine } from './placement/placement-machine.ts'
 export { shardsChangedBy } from './placement/range-changes.ts'
 export type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './placement/types.ts'
 export { UnreadableStateError } from './unreadable-state.ts'
-export { assignIdentity, clusterIdentityIn, IDENTITY_SETTING } from './placement/identity.ts'

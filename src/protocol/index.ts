@@ -1,5 +1,6 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
 export { callStore } from './call-store.ts'
+export { BEACON_TOPICS, type Beacon, decodeBeacon, encodeBeacon, sharesIncarnation } from './cluster/beacon.ts'
 export {
   CHECKPOINT_ID_MAX,
   type ComparedPage,
@@ -76,7 +77,7 @@ export {
   staleEpoch,
   timeout,
 } from './errors/error-values.ts'
-export { type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors/errors.ts'
+export { clusterReplaced, type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors/errors.ts'
 export { incrementFailed } from './errors/increment-error.ts'
 export { isProcessErrorCode, PROCESS_ERRORS } from './errors/process-errors.ts'
 export { type DeleteOrigin, ORIGIN_CHARS_MAX } from './kv/delete-origin.ts'
@@ -147,4 +148,3 @@ export {
   raiseWithin,
   UNREAD,
 } from './watch/positions.ts'
-export { BEACON_TOPICS, type Beacon, decodeBeacon, encodeBeacon, sharesIncarnation } from './cluster/beacon.ts'

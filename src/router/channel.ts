@@ -1,7 +1,10 @@
 import type { ShardId, StoreId } from '../../shard-map/index.ts'
 import {
+  clusterReplaced,
   decodeReply,
+  type ErrorValue,
   encodeVouched,
+  errorValue,
   isLinearizableRead,
   type Reply,
   type Request,
@@ -46,6 +49,9 @@ export class Channel {
    */
   onLeaderMissed: () => void = () => {}
 
+  /** Set once the transport serves another cluster. Every request then fails with `closed`. */
+  isRetired = false
+
   constructor(transport: Transport, local: LocalStore | undefined, anyStore: () => StoreId) {
     this.#transport = transport
     this.#local = local
@@ -55,6 +61,11 @@ export class Channel {
   /** A target for when no leader is known: the local store, or else a different store each time. */
   get anyStore(): StoreId {
     return this.#local?.id ?? this.#anyStore()
+  }
+
+  /** The error for a request that failed with `closed`. */
+  get closedError(): ErrorValue {
+    return this.isRetired ? clusterReplaced() : errorValue('CLOSED', 'the client is closed', { retryable: false })
   }
 
   /** The transport address of this process. */
@@ -132,11 +143,15 @@ export class Channel {
     timeoutMs: number,
     done: (reply: Reply | RequestFailure) => void,
   ): void {
+    if (this.isRetired) {
+      void Promise.resolve().then(() => done('closed'))
+      return
+    }
     this.#transport.request(store, encodeVouched(request, voucher), timeoutMs, (response) => {
       if (typeof response === 'string') {
         // The map refresher handles the failures of its own requests.
         if (response !== 'closed' && (request.kind !== 'map' || request.isConfirmed === true)) this.onLeaderMissed()
-        done(response)
+        done(this.isRetired && response === 'no-answer' ? 'closed' : response)
         return
       }
       const reply = decodeReply(response)

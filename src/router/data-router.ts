@@ -380,6 +380,12 @@ export class DataRouter implements StoreRouter {
     return this.#watches.size
   }
 
+  /** Fails all calls, watches and snapshots, because another cluster has replaced this router's. */
+  retire(): void {
+    this.#context.channel.isRetired = true
+    this.#watches.close()
+  }
+
   close(): Promise<void> {
     this.#watches.close()
     return this.#close()

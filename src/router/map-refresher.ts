@@ -23,6 +23,8 @@ const DISCOVERY_PAUSE_MS = 3_000
 export type Discover = () => Promise<{ readonly stores: readonly StoreId[] }>
 
 export class MapRefresher {
+  /** Called when a store does not respond to a fetch. */
+  onFailure: (() => void) | undefined
   readonly #clock: Clock
   readonly #view: ClusterView
   readonly #channel: Channel
@@ -82,6 +84,7 @@ export class MapRefresher {
           this.#refreshedMs = this.#clock.nowMs()
         }
       } else if (reply !== 'closed') {
+        this.onFailure?.()
         if (++this.#failures >= FAILURES_MAX) void this.#discoverStores()
         else if (this.#waiting.size === 0) this.#fetch()
       }
@@ -128,7 +131,8 @@ export class MapRefresher {
           return
         }
         const leftMs = deadlineMs - this.#clock.nowMs()
-        if (leftMs <= 0) reject(noMap(this.#channel.localId))
+        if (this.#channel.isRetired) reject(new FlotillaError(this.#channel.closedError))
+        else if (leftMs <= 0) reject(noMap(this.#channel.localId))
         else this.refresh(leftMs, () => this.#clock.after(Math.min(RETRY_MS, leftMs), check))
       }
       check()

@@ -112,6 +112,10 @@ export class RoutedCall {
   #attempt(): void {
     if (this.#isSettled) return
     const { clock, channel } = this.#context
+    if (channel.isRetired) {
+      this.#failClosed('none')
+      return
+    }
     const nowMs = clock.nowMs()
     const remainingMs = this.#deadlineMs - nowMs
     if (remainingMs <= 0) {
@@ -289,7 +293,7 @@ export class RoutedCall {
   }
 
   #failClosed(outcome: 'none' | 'unknown'): void {
-    this.#fail({ code: 'CLOSED', message: 'the client is closed', outcome, retryable: false })
+    this.#fail({ ...this.#context.channel.closedError, outcome })
   }
 
   /** Handles an unknown outcome. An idempotent write is retried; any other fails. */

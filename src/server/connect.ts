@@ -8,7 +8,7 @@ import {
   toGatewayUrls,
 } from '../client/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/index.ts'
-import { createRouter } from '../router/index.ts'
+import { FollowingRouter } from '../router/index.ts'
 import { discoverCluster, openNatsTransport, TransportError, type TransportErrorCode } from '../transport/index.ts'
 import { withoutCredentials } from './config/address.ts'
 import { LocalAdmin } from './local-admin.ts'
@@ -198,7 +198,7 @@ async function connectOverNats(url: string, options: ConnectOptions): Promise<Cl
     random: systemRandom,
   })
   let next = 0
-  const router = createRouter({
+  const following = new FollowingRouter({
     clock: systemClock,
     random: systemRandom,
     transport,
@@ -206,7 +206,9 @@ async function connectOverNats(url: string, options: ConnectOptions): Promise<Cl
     discover: () => discoverCluster({ ...broker, clock: systemClock, clusterId: found.clusterId }),
     close: () => transport.close(),
   })
+  await following.follower.started
+  const { router } = following
   const admin = new LocalAdmin(router)
   const close = (): Promise<void> => admin.close().finally(() => router.close())
-  return new RouterClient(router, close, undefined, newClientWorld(), newKeyOf(options), admin.send)
+  return new RouterClient(following, close, undefined, newClientWorld(), newKeyOf(options), admin.send)
 }

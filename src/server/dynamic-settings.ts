@@ -47,7 +47,11 @@ export class DynamicSettings implements SettingsPort {
         version,
         settings: [...settings.keys()]
           .filter(
-            (name) => name !== IDENTITY_SETTING && !isTokenSetting(name) && !isKeptRangeSetting(name) && !name.startsWith(FINDING_SETTING_PREFIX),
+            (name) =>
+              name !== IDENTITY_SETTING &&
+              !isTokenSetting(name) &&
+              !isKeptRangeSetting(name) &&
+              !name.startsWith(FINDING_SETTING_PREFIX),
           )
           .sort()
           .join(', '),

@@ -174,7 +174,19 @@ export async function composeNode(options: ComposeOptions, storage: NodeStorage)
     )
     closers.add(async () => executor.close())
     const notReady = (): string[] => store.readiness.reasons()
-    return { id, store, membership, router, executor, log, data, transport, failed, notReady, close: () => closers.closeAll() }
+    return {
+      id,
+      store,
+      membership,
+      router,
+      executor,
+      log,
+      data,
+      transport,
+      failed,
+      notReady,
+      close: () => closers.closeAll(),
+    }
   } catch (error) {
     await closers.closeAll()
     throw error
@@ -307,19 +319,19 @@ function connectStore({ options, storage, transport, closers }: Resources, store
   // The store responds to peers as soon as the transport is open, even before it has any state.
   transport.start({
     onItems: (from, lane, items, theirs) => {
- if (gate?.admitsItems(from, theirs) !== false) store.onItems(from, lane, items, theirs)
-},
+      if (gate?.admitsItems(from, theirs) !== false) store.onItems(from, lane, items, theirs)
+    },
     onRequest: (request) => (gate ?? store).onRequest(request),
     onState: (state) => {
       if (state === 'open') {
-membership.query()
-identity.guard?.connected()
-}
+        membership.query()
+        identity.guard?.connected()
+      }
       events.emit({ type: `transport_${state}` })
     },
     onAnnouncement: (announcement) => {
-if (gate?.admitsAnnouncement(announcement)) identity.guard?.onAnnouncement(announcement)
-},
+      if (gate?.admitsAnnouncement(announcement)) identity.guard?.onAnnouncement(announcement)
+    },
   })
   return identity
 }
@@ -395,7 +407,14 @@ function createIdentityGuard(
     record: storage.generations,
     transport,
     registeredAs: (other) => store.map.map.stores.find((each) => each.id === other)?.incarnation,
-    stores: () => [...new Set([...(options.join ? [] : bootstrap.stores), ...near, ...membership.contacts.map((each) => each.store), ...store.map.map.stores.map((each) => each.id)])],
+    stores: () => [
+      ...new Set([
+        ...(options.join ? [] : bootstrap.stores),
+        ...near,
+        ...membership.contacts.map((each) => each.store),
+        ...store.map.map.stores.map((each) => each.id),
+      ]),
+    ],
     hasData: () => store.replicas.size > 0 || near.length > 0,
     promises: () => log.stats().syncs,
     onSuperseded: (reason) => {

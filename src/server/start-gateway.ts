@@ -6,7 +6,7 @@ import { hostname } from 'node:os'
 import { MemoryBudget, silentLogger } from '../base/index.ts'
 import { type Gateway, startGateway } from '../gateway/index.ts'
 import { createLogger, createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
-import { createRouter, type Router } from '../router/index.ts'
+import { FollowingRouter, type Router } from '../router/index.ts'
 import { SettingsCache } from '../store/index.ts'
 import { discoverCluster, openNatsTransport, type Transport } from '../transport/index.ts'
 import { ClusterContact } from './cluster-contact.ts'
@@ -44,6 +44,7 @@ interface Telemetry {
 interface Connection {
   readonly transport: Transport
   readonly router: Router
+  readonly following: FollowingRouter
   readonly contact: ClusterContact
   readonly memory: MemoryBudget
 }
@@ -75,11 +76,11 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   }
   try {
     reach = await connectToStores(config, telemetry)
-    const { contact, router } = reach
+    const { contact, router, following } = reach
     const settingsCache = new SettingsCache()
     const settings = followSettings({ config, sources }, settingsCache, telemetry)
-    settingsReader = new SettingsReader(clock, router.admin, settingsCache)
-    contact.start(router.admin, settingsReader)
+    settingsReader = new SettingsReader(clock, following.admin, settingsCache)
+    contact.start(following.admin, settingsReader)
     let isStopping = false
     const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
     let feeds: Feeds | undefined
@@ -151,7 +152,7 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     likely: config.cluster.bootstrap.stores,
   })
   const memory = new MemoryBudget(clock, config.store.memoryBytes ?? defaultMemoryBytes('dedicated'))
-  const router = createRouter({
+  const following = new FollowingRouter({
     memory,
     clock,
     random,
@@ -161,7 +162,8 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     close: () => transport.close(),
     tracer: tracing,
   })
-  return { transport, router, contact, memory }
+  await following.follower.started
+  return { transport, router: following.router, following, contact, memory }
 }
 
 /** Applies cluster-wide settings as they change. */
@@ -219,6 +221,7 @@ async function openGateway(parts: {
     router,
     storeId: config.store.id,
     hasStore: false,
+    clusterIdentity: () => reach.following.follower.identity,
     conditions: () => certificates.conditions(),
     memory: memory.requests,
     version: VERSION,

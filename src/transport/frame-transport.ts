@@ -5,7 +5,16 @@
  * States: `connecting -> open <-> reconnecting -> closed`. The transport is open when all its wires are.
  */
 
-import { assert, type Clock, EMPTY_BYTES, LIMITS, type Logger, type Random, silentLogger, type Timer } from '../base/index.ts'
+import {
+  assert,
+  type Clock,
+  EMPTY_BYTES,
+  LIMITS,
+  type Logger,
+  type Random,
+  silentLogger,
+  type Timer,
+} from '../base/index.ts'
 import { authenticateWires } from './authenticated-wire.ts'
 import { CHANNELS, type Channel, CONTROL, channelOfLane, REQUEST } from './channels.ts'
 import { clientIncarnation } from './client-binding.ts'
@@ -62,7 +71,7 @@ export class FrameTransport implements Transport {
   readonly #clusterId: string
   /** Shared with the sender, which copies the incarnation into every frame. */
   readonly #identity: { incarnation: string }
-  /** Counts `isTaken` calls, to give each a unique reply subject. */
+  /** Counts the queries for subscribers, to give each a unique reply subject. */
   #queryCount = 0
   readonly #clock: Clock
   readonly #logger: Logger
@@ -201,14 +210,17 @@ export class FrameTransport implements Transport {
   }
 
   async hasListeners(topic: string): Promise<boolean | undefined> {
-    const statusSubject = statusSubjectOf(this.#clusterId, this.address, ++this.#queryCount)
-    return await this.#wire(CONTROL).reaches?.(announcementSubjectOf(this.#clusterId, topic), EMPTY_BYTES, statusSubject)
+    const statusSubject = this.#nextStatusSubject()
+    return await this.#wire(CONTROL).reaches?.(
+      announcementSubjectOf(this.#clusterId, topic),
+      EMPTY_BYTES,
+      statusSubject,
+    )
   }
 
-  bindToCluster(identity: string): void {
-    const wasBound = this.#identity.incarnation !== ''
+  bindToCluster(identity: string, isReplacement: boolean): void {
     this.#identity.incarnation = clientIncarnation(identity)
-    if (!wasBound) return
+    if (!isReplacement) return
     for (const stream of this.#pending.waiting().keys()) this.#pending.expireOn(stream)
     for (const peer of this.#peers.all()) peer.forgetInstance()
   }
@@ -217,8 +229,12 @@ export class FrameTransport implements Transport {
     const wire = this.#wire(REQUEST)
     if (wire.isOpen !== true || wire.reaches === undefined) return undefined
     const { subject } = this.#streamTo(address, REQUEST)
-    const statusSubject = statusSubjectOf(this.#clusterId, this.address, ++this.#queryCount)
+    const statusSubject = this.#nextStatusSubject()
     return await wire.reaches(subject, this.#sender.encodeProbe(), statusSubject)
+  }
+
+  #nextStatusSubject(): string {
+    return statusSubjectOf(this.#clusterId, this.address, ++this.#queryCount)
   }
 
   isAbsent(peer: PeerAddress): boolean {

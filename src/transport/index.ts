@@ -1,5 +1,6 @@
 /** Messaging between the processes of a cluster: the port and its adapters. Independent of Raft, shards and HTTP. */
 export type { ChannelName } from './channels.ts'
+export { expectedIdentity } from './client-binding.ts'
 export { CONNECTIONS } from './connections.ts'
 export { type FrameEntry, readFrame } from './frame.ts'
 export { type FrameKeys, findUnusableKey } from './frame-authenticator.ts'
@@ -35,4 +36,3 @@ export type {
 } from './transport.ts'
 export { TransportError, type TransportErrorCode } from './transport-error.ts'
 export type { Wire } from './wire.ts'
-export { expectedIdentity } from './client-binding.ts'

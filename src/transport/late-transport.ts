@@ -65,8 +65,8 @@ export class LateTransport implements Transport {
     return await this.#real?.hasListeners(topic)
   }
 
-  bindToCluster(identity: string): void {
-    present(this.#real, 'an open transport').bindToCluster(identity)
+  bindToCluster(identity: string, isReplacement: boolean): void {
+    present(this.#real, 'an open transport').bindToCluster(identity, isReplacement)
   }
 
   async isTaken(address: PeerAddress): Promise<boolean | undefined> {

@@ -121,8 +121,8 @@ export interface Transport {
   listen(topic: string, deliver: (announcement: Uint8Array) => void): void
   /** Like `isTaken`, for a topic. Its listeners receive an empty message. */
   hasListeners(topic: string): Promise<boolean | undefined>
-  /** For clients: makes stores of other clusters ignore this transport. Requests to an earlier cluster fail. */
-  bindToCluster(identity: string): void
+  /** For clients: makes stores of other clusters ignore this transport. A replacement fails all pending requests. */
+  bindToCluster(identity: string, isReplacement: boolean): void
   /**
    * Whether the broker has a subscriber for this address: true for a paused process, false for a dead one, undefined if
    * unknown.

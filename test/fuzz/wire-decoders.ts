@@ -7,6 +7,7 @@ import { parseConnectOptions } from '../../src/broker/connect-options.ts'
 import { ProtocolParser } from '../../src/broker/parser.ts'
 import {
   decodeAnnouncement,
+  decodeBeacon,
   decodeChanges,
   decodeRaftMessage,
   decodeReply,
@@ -15,6 +16,7 @@ import {
   decodeSupportItem,
   decodeTraceNote,
   encodeAnnouncement,
+  encodeBeacon,
   encodeChange,
   encodeRaftMessage,
   encodeReply,
@@ -315,6 +317,16 @@ export const WIRE_DECODERS: readonly Decoder[] = [
     ],
     decode: (bytes) => decodeAnnouncement(bytes) !== undefined,
     seeds: samples(life, encodeAnnouncement),
+  },
+  {
+    name: 'beacon',
+    covers: ['src/protocol/cluster/beacon.ts#decodeBeacon'],
+    decode: (bytes) => decodeBeacon(bytes) !== undefined,
+    seeds: samples(life, ({ store: id, incarnation, session, generation: sequence, hasData: hasDriver }) => {
+      const sender = { store: 's1', incarnation, session, sequence, identity: '0f', stage: 'data' } as const
+      const cluster = { initialMembers: id, founders: [incarnation], members: [{ id, incarnation }], hasDriver }
+      return encodeBeacon({ replyTo: '@to-s1', beacon: { ...sender, ...cluster, isOutnumbered: false } })
+    }),
   },
   {
     name: 'reply',

@@ -49,6 +49,11 @@ export async function upgradeFrom(commit: string): Promise<void> {
         await load.succeed(100)
       }
       assert.equal(upgraded.size, cluster.ids.length)
+      await poll('one identity on all stores', 30_000, async () => {
+        const documents = await Promise.all(cluster.ids.map((id) => cluster.json(id, '/identity')))
+        const identities = new Set(documents.map((document) => (document as { identity?: string }).identity))
+        return identities.size === 1 && !identities.has(undefined)
+      })
       await load.verify(cluster.readers())
     })
   } finally {

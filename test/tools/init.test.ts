@@ -40,7 +40,7 @@ test('by default, writes a valid, commented single-store configuration and print
   assert.deepEqual([ran.exitCode, ran.stderr], [0, ''])
   assert.ok(ran.stdout.endsWith(`Next:\n  flotilla start -c ${file}\n`), ran.stdout)
   const { cluster, store, transport, gateway } = configOf(file)
-  assert.deepEqual(cluster, { id: 'dev', bootstrap: { stores: ['s1'], replicas: 1, shards: 8 } })
+  assert.deepEqual(cluster, { id: 'dev', join: false, bootstrap: { stores: ['s1'], replicas: 1, shards: 8 } })
   assert.deepEqual(store, { id: 's1', dir: './data/s1', labels: {}, memoryBytes: undefined })
   assert.deepEqual([transport.servers, transport.embedded], [['nats://127.0.0.1:4222'], 'auto'])
   assert.equal(gateway.listen.text, '127.0.0.1:8080')
@@ -50,6 +50,16 @@ test('by default, writes a valid, commented single-store configuration and print
   for (const line of [/^# .*flotilla config validate/m, /^ +# .+\n +replicas:/m, /^# .+\ngateway:/m])
     assert.match(text, line)
   assert.equal(statSync(file).mode & 0o077 & ~process.umask(), 0o044 & ~process.umask())
+})
+
+test('--join writes no bootstrap section, and rejects the flags of a new cluster', async (t) => {
+  const file = path.join(folderOf(t), 's2.yaml')
+  assert.equal((await run(['init', file, '--join', '--bootstrap', 's1'])).exitCode, 2)
+  const ran = await run(['init', file, '--join', '--id', 's2', '--replicas', '3'])
+  assert.deepEqual([ran.exitCode, ran.stderr, JSON.parse(ran.stdout).others], [0, '', []])
+  const { cluster, placement } = configOf(file)
+  assert.deepEqual([cluster.join, placement.replicas], [true, 3])
+  assert.doesNotMatch(readFileSync(file, 'utf8'), /^ +bootstrap:/m)
 })
 
 test('flags become settings, -c names the file, and --set takes precedence', async (t) => {
@@ -68,7 +78,11 @@ test('flags become settings, -c names the file, and --set takes precedence', asy
   assert.equal(answer.others.length, 2)
   assert.match(answer.others[0], /^flotilla init '.*' --id s1 --cluster shop .* --listen HOST:PORT$/)
   const { cluster, store, transport, gateway, raft, placement } = configOf(file)
-  assert.deepEqual(cluster, { id: 'shop', bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 32 } })
+  assert.deepEqual(cluster, {
+    id: 'shop',
+    join: false,
+    bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 32 },
+  })
   assert.deepEqual(store, {
     id: 's2',
     dir: '/var/lib/x',

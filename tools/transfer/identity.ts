@@ -21,10 +21,11 @@ export function isReplaced(before: Identity, now: Identity): boolean {
   return before.revision !== undefined && now.revision !== undefined && now.revision < before.revision
 }
 
-/** Returns the ids of a Flotilla cluster, which are the incarnations of its stores. Empty before release 0.3.0. */
+/** Returns the ids of a Flotilla cluster: its stores' incarnations, and its identity. Empty before release 0.3.0. */
 export async function clusterIds(session: Session, untilMs?: number): Promise<readonly string[]> {
   try {
-    return (await session.getJson<{ readonly incarnations: string[] }>('/identity', untilMs)).document.incarnations
+    const { document } = await session.getJson<{ identity?: string; incarnations: string[] }>('/identity', untilMs)
+    return document.incarnations.concat(document.identity ?? [])
   } catch (error) {
     if (error instanceof CliError && error.code === 'ROUTE_NOT_FOUND') return []
     throw error

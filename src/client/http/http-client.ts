@@ -36,6 +36,7 @@ import {
   toFailure,
 } from './requests.ts'
 import {
+  ClusterBinding,
   fetchWire,
   type HttpResponse,
   HttpTransport,
@@ -83,13 +84,21 @@ export interface JsonPage {
 export class HttpClient extends BaseClient {
   /** `urls` are base URLs such as `http://127.0.0.1:8080`. */
   constructor(urls: string | readonly string[], options: HttpClientOptions = {}) {
-    super(openBackend(typeof urls === 'string' ? [urls] : urls, options), options)
+    super((replace) => openBackend(typeof urls === 'string' ? [urls] : urls, options, replace), options)
   }
 }
 
-function openBackend(endpoints: readonly string[], options: HttpClientOptions): Backend {
+function openBackend(
+  endpoints: readonly string[],
+  options: HttpClientOptions,
+  replace: (successor: Backend) => void,
+  identity?: string,
+): Backend {
   const { token, headers, wire = fetchWire(), maxConnections } = options
-  const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, timers: webTimers })
+  const follow = (next: string): void => replace(openBackend(endpoints, { ...options, wire }, replace, next))
+  // An existing CORS configuration may not allow the header.
+  const binding = wire.isBrowser ? undefined : new ClusterBinding(follow, identity)
+  const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, binding, timers: webTimers })
   const sender = new CallSender(transport, webTimers)
   const sendDirect = (request: CallRequest) => transport.send({ ...request, abandonIf: ['not-ready'] })
   return new HttpBackend(

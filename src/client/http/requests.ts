@@ -60,6 +60,7 @@ export async function sendIdempotent(channel: Channel, request: CallRequest): Pr
     const response = result instanceof FlotillaError ? undefined : result
     if (isSuccess(result)) return lost === undefined ? { response: result } : { response: result, lost }
     const error = failureOf(channel, request, result)
+    if (error.reason === 'cluster-replaced') throw lost === undefined ? error : withUnknownOutcome(error)
     const isReplaced =
       response !== undefined && channel.transport.wasAuthorised && mayHideOutage(response, lostAttempts)
     if (lost === undefined) {

@@ -55,6 +55,7 @@ export async function* watchOverHttp(transport: HttpTransport, watch: HttpWatch)
     if (transport.closed.aborted) throw clientClosed()
     throwIfAborted(signal)
     const error = watchError(failure)
+    if (error.reason === 'cluster-replaced') throw error
     if (error.retryable && isDeferral(error)) {
       const delayMs = hasStarted ? RETRY_MS : backoffMs(backoffs++)
       if (!hasStarted && webTimers.nowMs() + delayMs >= admissionDeadlineMs) throw error

@@ -2,7 +2,7 @@ import { CLOCK_RATE_RATIO_MAX } from '../../base/index.ts'
 import { shownKey } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { transient } from '../arguments.ts'
-import { LEASE, type Lease } from '../internals.ts'
+import { LEASE, type Lease, leaseLost } from '../internals.ts'
 import type { Bytes, Client, Lock, Signal } from '../types.ts'
 import { type CleanUpTimers, cleanUp } from './clean-up.ts'
 
@@ -27,6 +27,8 @@ export interface HeldLockOptions {
   readonly nowMs: () => number
   /** The polling interval. */
   readonly pollMs: number
+  /** If so, the token must not be sent, because it may be that of another holder in the new cluster. */
+  readonly isClusterReplaced: () => boolean
   /** Called once when the lock is lost or released. */
   readonly ended: (lock: HeldLock) => void
 }
@@ -61,6 +63,7 @@ export class HeldLock implements Lock {
   }
 
   get [LEASE](): Lease {
+    if (this.#options.isClusterReplaced()) throw leaseLost()
     const forget = (): void => {
       this.#released ??= Promise.resolve()
       this.end('it was released')
@@ -155,9 +158,10 @@ export class HeldLock implements Lock {
   async #release(): Promise<void> {
     // Abort the signal before another client can acquire the lock.
     this.end('it was released')
-    const { client, key, timers, ttlSeconds, handOver } = this.#options
+    const { client, key, timers, ttlSeconds, handOver, isClusterReplaced } = this.#options
     const release = async (timeout: number) =>
-      (await handOver?.(timeout)) ?? (await client.del(key, { ifRevision: this.token, timeout }))
+      isClusterReplaced() ||
+      ((await handOver?.(timeout)) ?? (await client.del(key, { ifRevision: this.token, timeout })))
     await cleanUp(timers, ttlSeconds, release)
   }
 }

@@ -26,6 +26,8 @@ export class Locks {
   readonly #suspendAwareClock: SuspendAwareClock
   readonly #held = new Set<HeldLock>()
   #timer: Timer | undefined
+  /** Counts the clusters that have been replaced. */
+  #replacements = 0
 
   /** Without `send`, only the client-side protocol is used. */
   constructor(client: Client, world: LocksOptions, send?: SendOperation) {
@@ -64,6 +66,7 @@ export class Locks {
     sentMs: number,
     handOver?: (timeout: number) => Promise<unknown>,
   ): HeldLock {
+    const replacements = this.#replacements
     const lock = new HeldLock({
       client: this.#client,
       timers: this.#world,
@@ -75,11 +78,17 @@ export class Locks {
       handOver,
       nowMs: this.nowMs,
       pollMs: POLL_MS,
+      isClusterReplaced: () => replacements !== this.#replacements,
       ended: (ended) => this.#held.delete(ended),
     })
     this.#held.add(lock)
     this.#arm()
     return lock
+  }
+
+  clusterReplaced(): void {
+    this.#replacements++
+    for (const lock of [...this.#held]) lock.end('its cluster has been replaced')
   }
 
   /** Marks all locks as lost. If callers were waiting, returns a promise for their withdrawal. */

@@ -8,7 +8,10 @@ export const FINDINGS = {
     'critical',
     "Ask another store with `flotilla status -e ADDRESS`, and check this host's network and the brokers' routes.",
   ],
-  'cluster-conflict': ['critical', 'Both clusters keep their data. Stop the stores of the unwanted one, move their directories aside, and start them with `cluster.join: true`. See docs/operations/cluster-identity.md.'],
+  'cluster-conflict': [
+    'critical',
+    'Both clusters keep their data. Stop the stores of the unwanted one, move their directories aside, and start them with `cluster.join: true`. See docs/operations/cluster-identity.md.',
+  ],
   'lone-founder': ['warning', "Set `cluster.join: true` in that store's configuration, and restart it."],
   'store-unreachable': ['warning', 'Start the store again, with its existing data.'],
   'shard-leaderless': ['critical', "Start a majority of the shard's stores."],

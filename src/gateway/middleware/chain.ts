@@ -5,6 +5,7 @@ import type { RouteDefinition } from '../openapi/route-definition.ts'
 import type { Services } from '../services.ts'
 import { admission } from './admission.ts'
 import type { Authentication } from './authentication.ts'
+import { clusterCheck } from './cluster-check.ts'
 import { cors } from './cors.ts'
 import type { LoadLimiter } from './load-limiter.ts'
 import { checkQueryNames } from './query-names.ts'
@@ -20,10 +21,11 @@ export function createMiddleware(
   limiter: LoadLimiter,
   authentication: Authentication,
   origins: readonly string[] | undefined,
+  isReady: () => boolean,
 ): Middleware {
   return {
     beforeRouting: origins === undefined ? [deadline] : [cors(origins), deadline],
-    beforeHandler: [authentication.check, admission(services.clock, limiter), checkQueryNames],
+    beforeHandler: [authentication.check, clusterCheck(isReady), admission(services.clock, limiter), checkQueryNames],
   }
 }
 

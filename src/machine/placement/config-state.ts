@@ -61,7 +61,10 @@ export class ConfigState {
 
 /** The identity, tokens and findings have their own events, and would displace the changes of settings. */
 function isRecorded({ settings }: ConfigChange): boolean {
-  return !settings.some(([name]) => name === IDENTITY_SETTING || name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX))
+  return !settings.some(
+    ([name]) =>
+      name === IDENTITY_SETTING || name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX),
+  )
 }
 
 /** Equal objects with a different property order count as changed, which only costs a version. */

@@ -59,6 +59,7 @@ export type ErrorCode =
  * - `machine-fault`: a command was rejected because of a bug in its machine, such as a `TypeError` or an endless loop.
  * - `lease-lost`: a write required a lock or a job's delivery that is no longer held.
  * - `rate-limit`: the token has exceeded its rate.
+ * - `cluster-replaced`: the call began in a cluster that another one has since replaced.
  */
 export const ERROR_REASONS = [
   'upgrade-required',
@@ -70,6 +71,7 @@ export const ERROR_REASONS = [
   'machine-fault',
   'lease-lost',
   'rate-limit',
+  'cluster-replaced',
 ] as const
 
 export type ErrorReason = (typeof ERROR_REASONS)[number]
@@ -156,4 +158,16 @@ export class FlotillaError extends Error implements ErrorValue {
 /** Whether the reason of an error says that the request needs a newer release or cluster format. */
 export function needsUpgrade(reason: unknown): boolean {
   return reason === 'upgrade-required' || reason === 'format-pending'
+}
+
+/** Not retryable, because only the application knows whether its call makes sense in the other cluster. */
+export function clusterReplaced(): ErrorValue {
+  return {
+    code: 'UNAVAILABLE',
+    reason: 'cluster-replaced',
+    message: 'the cluster has been replaced by another one',
+    outcome: 'none',
+    retryable: false,
+    hint: 'new calls go to the new cluster; revisions, locks and resume tokens of the old one are not valid there',
+  }
 }

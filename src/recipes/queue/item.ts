@@ -37,6 +37,8 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
     lease.forget()
   }
   const send = async (name: Ending, fields: Return): Promise<boolean> => {
+    // Throws if the cluster has been replaced, where the receipt could match another job.
+    leaseOf(lock)
     try {
       const result = receipt === undefined ? undefined : await link.tryCall(name, { receipt, ...fields })
       if (result !== undefined) return result.ok
@@ -96,7 +98,7 @@ export function itemOf(delivery: Delivery, link: QueueLink, keys: Layout, fallba
       if (tx === undefined || hooks === undefined)
         throw invalidArgument('the argument of doneIn must be the transaction of a call to transact')
       for (const key of keysOf(keys, delivery)) tx.del(link.within(tx, key))
-      const isCurrent = hooks.requireLease(lease, { key: link.absolute(keys.items + number), revision })
+      const isCurrent = hooks.requireLease(leaseOf(lock), { key: link.absolute(keys.items + number), revision })
       hooks.defer(isCurrent)
       hooks.afterCommit.push(finished)
       return isCurrent

@@ -251,7 +251,7 @@ export class PinnedSnapshot implements Snapshot {
       if (reply.error.code === 'SNAPSHOT_LOST') this.#lost = new FlotillaError(reply.error)
       return namingOlderStore(reply.error, store)
     }
-    if (reply === 'closed') return errorValue('CLOSED', 'the client is closed', { retryable: false })
+    if (reply === 'closed') return this.#context.channel.closedError
     const silentMs = this.#context.clock.nowMs() - (this.#confirmedMs.get(store) ?? 0)
     if (silentMs <= LIMITS.pinnedViewIdleMsMax) return errorValue('TIMEOUT', `store ${store} did not respond`)
     // Even if the store is alive, its view has exceeded the idle timeout.

@@ -232,8 +232,13 @@ function rejectionIn(
   return first
 }
 
-function unanswered({ view }: RoutingContext, store: StoreId, shards: readonly Shard[], isClosed: boolean): Refusal {
-  if (isClosed) return { error: errorValue('CLOSED', 'the client is closed'), isFinal: true, usedBarrier: false }
+function unanswered(
+  { view, channel }: RoutingContext,
+  store: StoreId,
+  shards: readonly Shard[],
+  isClosed: boolean,
+): Refusal {
+  if (isClosed) return { error: channel.closedError, isFinal: true, usedBarrier: false }
   for (const { id } of shards) if (view.leaderOf(id) === store) view.learnLeader(id, undefined)
   const error = errorValue('NO_LEADER', `store ${store} did not respond`)
   return { error, isFinal: false, usedBarrier: false }

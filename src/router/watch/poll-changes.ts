@@ -110,7 +110,7 @@ class LongPoll {
   #onReply(reply: Reply | 'not-sent' | 'no-answer' | 'closed', store: StoreId): void {
     const { view } = this.#context
     if (reply === 'closed') {
-      this.#done({ kind: 'failed', error: errorValue('CLOSED', 'the client is closed') })
+      this.#done({ kind: 'failed', error: this.#context.channel.closedError })
     } else if (typeof reply === 'string') {
       if (view.leaderOf(this.#shard.id) === store) view.learnLeader(this.#shard.id, undefined)
       this.#retry(errorValue('NO_LEADER', `store ${store} did not respond`, { shard: this.#shard.id }))

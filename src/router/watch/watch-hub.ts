@@ -130,9 +130,9 @@ export class WatchHub {
     return watcher
   }
 
-  /** Fails all watches with CLOSED. */
+  /** Fails all watches. */
   close(): void {
-    for (const watcher of [...this.#watches.keys()]) watcher.fail(errorValue('CLOSED', 'the client is closed'))
+    for (const watcher of [...this.#watches.keys()]) watcher.fail(this.#context.channel.closedError)
     this.#timer?.cancel()
   }
 

@@ -103,7 +103,11 @@ const cluster = z.strictObject({
     'cluster id, unique among clusters that share a broker. A data directory is bound to the cluster that created it',
     { default: 'dev' },
   ),
-  join: setting(flag(), 'only join an existing cluster, and never bootstrap one. `cluster.bootstrap` is then not needed. Set it on every store once the cluster exists', { default: false }),
+  join: setting(
+    flag(),
+    'only join an existing cluster, and never bootstrap one. `cluster.bootstrap` is then not needed. Set it on every store once the cluster exists',
+    { default: false },
+  ),
   bootstrap: z.strictObject({
     stores: setting(identifiers(), 'ids of the initial members; must be identical on all stores', {
       default: ['s1', 's2', 's3'],

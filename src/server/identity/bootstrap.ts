@@ -112,7 +112,11 @@ function isNewMember(reply: Reply | undefined): boolean {
 }
 
 /** Checks a store's incarnation against its registration in the shard map. */
-export function checkRegistration(map: { readonly stores: Beacon['members'] }, id: StoreId, incarnation: string): BootstrapVerdict {
+export function checkRegistration(
+  map: { readonly stores: Beacon['members'] },
+  id: StoreId,
+  incarnation: string,
+): BootstrapVerdict {
   const known = map.stores.find((store) => store.id === id)
   if (known === undefined || known.incarnation === '' || known.incarnation === incarnation) return { kind: 'join' }
   return { kind: 'refuse', reason: wrongDirectoryMessage(id) }

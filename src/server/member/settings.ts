@@ -14,6 +14,7 @@ type Section<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | undefi
 export interface StoreSettings {
   readonly cluster?: Section<{
     id: string
+    join: boolean
     bootstrap: Section<{ stores: readonly string[]; replicas: number; shards: number }>
   }>
   readonly store?: Section<{ id: string; dir: string; labels: Readonly<Record<string, string>>; memoryBytes: Size }>

@@ -15,7 +15,12 @@ export function describeConflict(name: string, own: readonly Beacon[], other: re
   return `two clusters are named ${name}: ${describe(own)}, and ${describe(other)}`
 }
 
-export function conflictError(name: string, { directory }: ProcessInfo, self: Beacon, other: readonly Beacon[]): IdentityError {
+export function conflictError(
+  name: string,
+  { directory }: ProcessInfo,
+  self: Beacon,
+  other: readonly Beacon[],
+): IdentityError {
   const message =
     `${describeConflict(name, [self], other)}. Store ${self.store} is exiting, and keeps its data in ${directory}. ` +
     `To continue with this data, stop ${storesOf(other)}, move their directories aside, and start this store again; if it then lacks a quorum, run flotilla recover. ` +

@@ -21,8 +21,10 @@ export function brokerChecks(membership: Membership, gate: PeerGate, transport: 
   }
   return {
     verdict() {
-      const stores = membership.contacts.find(({ members }) => members.length > 0)?.members
-      if (stores !== undefined) return checkRegistration({ stores }, id, incarnation)
+      // The verdict is final, so the store does not bootstrap if that cluster stops responding.
+      const { contacts } = membership
+      const stores = contacts.find(({ members }) => members.length > 0)?.members ?? []
+      if (contacts.length > 0) return checkRegistration({ stores }, id, incarnation)
       return isUncommitted(membership.self) ? undefined : { kind: 'join' }
     },
     async confirm(newMembers, quorum) {
@@ -38,6 +40,7 @@ export function brokerChecks(membership: Membership, gate: PeerGate, transport: 
 /** For a store that is its own only initial member. */
 export function loneFounderConditions(store: Store): Condition[] {
   if (store.map.map.stores.every(({ id, state }) => id === store.id || state === 'gone')) return []
-  const detail = 'without cluster.join, it would bootstrap a second cluster if it lost its data while the others are down'
+  const detail =
+    'without cluster.join, it would bootstrap a second cluster if it lost its data while the others are down'
   return [{ code: 'lone-founder', detail }]
 }

@@ -3,8 +3,23 @@
  * once: from its placement replica, or from a peer's beacon if `mayAdopt` allows it. `PeerGate` enforces the result.
  */
 import type { ShardMap, StoreId } from '../../../shard-map/index.ts'
-import { alignedDelayMs, type Clock, type EventSink, fnv1a, type Logger, type Random, type Timer } from '../../base/index.ts'
-import { BEACON_TOPICS, type Beacon, type Condition, decodeBeacon, encodeBeacon, sharesIncarnation } from '../../protocol/index.ts'
+import {
+  alignedDelayMs,
+  type Clock,
+  type EventSink,
+  fnv1a,
+  type Logger,
+  type Random,
+  type Timer,
+} from '../../base/index.ts'
+import {
+  BEACON_TOPICS,
+  type Beacon,
+  type Condition,
+  decodeBeacon,
+  encodeBeacon,
+  sharesIncarnation,
+} from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { BEACON_INTERVAL_MS, BeaconTable } from './beacon-table.ts'
@@ -102,7 +117,8 @@ export class Membership {
   get contacts(): Beacon[] {
     const { self } = this
     return this.peers.running.filter(
-      (beacon) => hasCluster(beacon) && (hasCluster(self) ? relationOf(self, beacon) === 'same' : !beacon.isOutnumbered),
+      (beacon) =>
+        hasCluster(beacon) && (hasCluster(self) ? relationOf(self, beacon) === 'same' : !beacon.isOutnumbered),
     )
   }
 
@@ -233,7 +249,10 @@ export class Membership {
     }
     if (!local.hasDriver && local.stage === 'empty' && nowMs >= this.#waitReportMs) {
       this.#waitReportMs = nowMs + WAIT_REPORT_MS
-      const found = this.contacts.length > 0 ? 'its placement driver has not registered this store' : 'no store with its data responds'
+      const found =
+        this.contacts.length > 0
+          ? 'its placement driver has not registered this store'
+          : 'no store with its data responds'
       logger.log('warn', `waiting to join cluster ${cluster}: ${found}`)
     }
     this.#timer = clock.after(alignedDelayMs(clock, local.hasDriver ? CHECK_MS : EAGER_CHECK_MS), () => this.#check())

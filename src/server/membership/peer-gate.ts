@@ -72,7 +72,8 @@ export class PeerGate {
     if (instance === undefined) return false
     const { store, incarnation, identity } = this.#membership.self
     const relation = this.#membership.relationTo(instance.incarnation)
-    if (relation !== undefined) return relation === 'same' || identity === '' ? relation !== 'foreign' : !instance.hasData
+    if (relation !== undefined)
+      return relation === 'same' || identity === '' ? relation !== 'foreign' : !instance.hasData
     return instance.store !== store || instance.incarnation === incarnation || identity === '' || !instance.hasData
   }
 
@@ -81,7 +82,8 @@ export class PeerGate {
       this.#deliver(request)
       return
     }
-    if (request.body.length > HELD_REQUEST_BYTES_MAX || this.#membership.relationTo(request.incarnation) === 'foreign') return
+    if (request.body.length > HELD_REQUEST_BYTES_MAX || this.#membership.relationTo(request.incarnation) === 'foreign')
+      return
     const decoded = decodeRequest(request.body)
     const untilMs = this.#clock.nowMs() + Math.min(HELD_MS_MAX, request.timeoutMs)
     if (decoded.ok && decoded.value.kind === 'identify') this.#deliver(request)
@@ -112,13 +114,19 @@ export class PeerGate {
     if (this.#querying.has(store)) return
     this.#querying.add(store)
     this.#membership.query(store)
-    callStore(this.#transport, store, { kind: 'identify', store: BEACON_SUPPORT_ID }, QUERY_TIMEOUT_MS, (reply, failure) => {
-      if (failure === 'closed') return
-      const isUnknownRequest = reply?.kind === 'error' && !reply.error.retryable
-      if (isUnknownRequest || (reply?.kind === 'identity' && reply.instance === undefined)) this.#earlier.add(store)
-      this.#release()
-      this.#clock.after(QUERY_PAUSE_MS, () => this.#querying.delete(store))
-    })
+    callStore(
+      this.#transport,
+      store,
+      { kind: 'identify', store: BEACON_SUPPORT_ID },
+      QUERY_TIMEOUT_MS,
+      (reply, failure) => {
+        if (failure === 'closed') return
+        const isUnknownRequest = reply?.kind === 'error' && !reply.error.retryable
+        if (isUnknownRequest || (reply?.kind === 'identity' && reply.instance === undefined)) this.#earlier.add(store)
+        this.#release()
+        this.#clock.after(QUERY_PAUSE_MS, () => this.#querying.delete(store))
+      },
+    )
   }
 
   #release(): void {

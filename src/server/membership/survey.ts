@@ -30,11 +30,19 @@ export async function surveyAtStartup(
 
 /** Resolves with whether any running store has a cluster. It takes one round trip if none has. */
 export function findsCluster(membership: Membership, transport: Transport, clock: Clock): Promise<boolean> {
-  return survey(membership, transport, clock, UNRESPONSIVE_MS, () => membership.peers.within(SILENCE_MS).some(hasCluster))
+  return survey(membership, transport, clock, UNRESPONSIVE_MS, () =>
+    membership.peers.within(SILENCE_MS).some(hasCluster),
+  )
 }
 
 /** Queries all stores until `isFound` holds, no member is connected, or a connected one has had `waitMs` to respond. */
-async function survey(membership: Membership, transport: Transport, clock: Clock, waitMs: number, isFound: () => boolean): Promise<boolean> {
+async function survey(
+  membership: Membership,
+  transport: Transport,
+  clock: Clock,
+  waitMs: number,
+  isFound: () => boolean,
+): Promise<boolean> {
   const replyTo = BEACON_TOPICS.replyTo(transport.address)
   const broker: { hasMembers?: boolean | undefined } = {}
   let sinceMs = clock.nowMs()

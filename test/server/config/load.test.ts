@@ -10,7 +10,7 @@ const MiB = 1024 * 1024
 
 test('the defaults match the documentation', () => {
   assert.deepEqual(configOf({}), {
-    cluster: { id: 'dev', bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 8 } },
+    cluster: { id: 'dev', join: false, bootstrap: { stores: ['s1', 's2', 's3'], replicas: 3, shards: 8 } },
     store: { id: 's1', dir: './data/s1', labels: {}, memoryBytes: undefined },
     transport: {
       servers: ['nats://127.0.0.1:4222'],

@@ -194,7 +194,8 @@ function resultOf(
 function report({ file, next, others, secret }: Initialized, config: Config): string {
   const { store, cluster } = config
   const { stores, replicas } = cluster.bootstrap
-  const alone = 'Data is not replicated. To replicate it later, add two stores with --join --replicas 3. For a new cluster of three empty stores, use --bootstrap s1,s2,s3.'
+  const alone =
+    'Data is not replicated. To replicate it later, add two stores with --join --replicas 3. For a new cluster of three empty stores, use --bootstrap s1,s2,s3.'
   return [
     `wrote ${file}: store ${store.id} of cluster ${cluster.id}${secret ? ', readable by its owner only' : ''}`,
     ...(stores.length === 1 && replicas === 1 ? [alone] : []),

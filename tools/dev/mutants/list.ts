@@ -20,6 +20,7 @@ import { LIFETIME_MUTANTS } from './lifetime-mutants.ts'
 import { LIVENESS_MUTANTS } from './liveness-mutants.ts'
 import { LOAD_MUTANTS } from './load-mutants.ts'
 import { LOCK_MUTANTS } from './lock-mutants.ts'
+import { MEMBERSHIP_MUTANTS } from './membership-mutants.ts'
 import { MEMORY_MUTANTS } from './memory-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { ONCE_MUTANTS } from './once-mutants.ts'
@@ -48,6 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIFETIME_MUTANTS,
   ...EXPIRY_INDEX_MUTANTS,
   ...SERVICE_MUTANTS,
+  ...MEMBERSHIP_MUTANTS,
   ...PLACEMENT_MUTANTS,
   ...DISK_PLACEMENT_MUTANTS,
   ...TOLERANCE_MUTANTS,

@@ -27,6 +27,7 @@ export type Area =
   | 'store'
   | 'placement'
   | 'growth'
+  | 'cluster identity'
   | 'comparisons'
   | 'findings'
   | 'load'
@@ -84,6 +85,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   comparisons: ['test/consistency/comparison.test.ts'],
   findings: ['test/consistency/findings.test.ts', 'test/consistency/first-checks.test.ts'],
+  'cluster identity': ['test/server/membership'],
   growth: ['test/shard-map/plan-growth.test.ts'],
   load: [
     'test/shard-map/plan-load.test.ts',

@@ -117,9 +117,9 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'keep the map when no replica responds',
     area: 'router',
-    file: 'src/router/index.ts',
-    before: '() => refresher.revalidate()',
-    after: '() => {}',
+    file: 'src/router/create-router.ts',
+    before: '    refresher.revalidate()\n',
+    after: '',
     breaks: 'every call finds the replacements of dead replicas',
   },
   {

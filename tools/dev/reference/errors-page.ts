@@ -10,6 +10,7 @@ const REASONS: Readonly<Record<NonNullable<ErrorValue['reason']>, string>> = {
   'out-of-range': 'an increment would exceed its bounds.',
   memory: "the store's memory budget is in use.",
   'machine-fault': 'an application state machine has a programming error.',
+  'cluster-replaced': 'the call began in a cluster that another one has since replaced.',
   'lease-lost': 'the caller no longer holds its lock or job.',
   'rate-limit': 'the token has exceeded its rate.',
 }

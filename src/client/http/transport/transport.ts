@@ -8,6 +8,7 @@ import { createParser } from 'eventsource-parser'
 import { Cancellation, type CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
+import { CLUSTER_HEADER, type ClusterBinding } from './cluster-binding.ts'
 import { EndpointHealth } from './endpoint-health.ts'
 import { hedge } from './hedge.ts'
 import {
@@ -38,6 +39,8 @@ export interface HttpTransportOptions {
   readonly token: string | undefined
   /** Limits concurrent requests. Event streams and their readiness probes are not counted. */
   readonly maxConnections: number | undefined
+  /** If omitted, requests go to whichever cluster is at the address. */
+  readonly binding?: ClusterBinding | undefined
   /** Added to every request. Names are lower-case. */
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
@@ -84,6 +87,7 @@ export class HttpTransport {
   readonly #maxConnections: number | undefined
   readonly #timers: Timers
   readonly #headers: Readonly<Record<string, string>>
+  readonly #binding: ClusterBinding | undefined
   readonly #pool: RequestPool
   readonly #health: EndpointHealth
   readonly #closing = new Cancellation()
@@ -93,7 +97,8 @@ export class HttpTransport {
   /** Whether the client's credentials have ever been accepted. */
   wasAuthorised = false
 
-  constructor({ endpoints, wire, timers, token, headers, maxConnections }: HttpTransportOptions) {
+  constructor({ endpoints, wire, timers, token, headers, maxConnections, binding }: HttpTransportOptions) {
+    this.#binding = binding
     this.wire = wire
     this.#timers = timers
     this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token}` }
@@ -366,6 +371,7 @@ export class HttpTransport {
     const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
     const headers: Record<string, string> = Object.assign({}, this.#headers, request.headers)
     headers['flotilla-timeout-ms'] ??= String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX))
+    if (this.#binding !== undefined) headers[CLUSTER_HEADER] = this.#binding.identity
     // CSRF middleware takes a request without a type for a form.
     if (method !== 'GET') headers['content-type'] ??= method === 'PUT' ? 'application/octet-stream' : 'application/json'
     const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
@@ -374,6 +380,7 @@ export class HttpTransport {
       const response = await this.wire.request({ endpoint, method, path, headers, body, signal: controller })
       // A proxy may map the readiness route to another health check.
       if (path !== PROBE.path) rejectMisdirected(endpoint, request, response)
+      this.#binding?.learn(response)
       return await consume(endpoint, response)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
@@ -415,7 +422,8 @@ export class HttpTransport {
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
   #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): HttpResponse {
-    const response = attempts.findLast(isResponse)
+    const responses = attempts.filter(isResponse)
+    const response = this.#binding?.findReplacement(responses) ?? responses.at(-1)
     if (response !== undefined && request.signal?.aborted !== true) return response
     throw this.#error(
       request,

@@ -104,7 +104,9 @@ function identityRoutes(options: GatewayOptions): RouteDefinition[] {
       auditLevel: 'debug',
       operationId: 'showIdentity',
       summary: 'Identify the cluster, independently of its name and address',
-      responses: [json(schemas.identity, 'Two responses come from the same cluster if they share the identity or an incarnation')],
+      responses: [
+        json(schemas.identity, 'Two responses come from the same cluster if they share the identity or an incarnation'),
+      ],
     }),
   ]
 }

@@ -2,7 +2,13 @@
 import { z } from 'zod'
 
 export const identity = z
-  .looseObject({ identity: z.string().optional().describe('Unique to one bootstrap. Absent until a store of release 0.6.0 or later has led the placement group.'), incarnations: z.array(z.string()).describe("The random id of each store's data directory.") })
+  .looseObject({
+    identity: z
+      .string()
+      .optional()
+      .describe('Unique to one bootstrap. Absent until a store of release 0.6.0 or later has led the placement group.'),
+    incarnations: z.array(z.string()).describe("The random id of each store's data directory."),
+  })
   .meta({ id: 'Identity' })
 
 export const event = z

@@ -1,0 +1,65 @@
+/** Wires together the components of a router. */
+import { type Clock, FLOW, MemoryBudget, MemoryPool, type Random, silentTracer, type Tracer } from '../base/index.ts'
+import type { Transport } from '../transport/index.ts'
+import { Channel, type LocalStore } from './channel.ts'
+import { ClusterView } from './cluster-view.ts'
+import { DataRouter } from './data-router.ts'
+import { ClusterTimeEstimate } from './idempotent-retry.ts'
+import { type Discover, MapRefresher } from './map-refresher.ts'
+import type { RoutingContext } from './routing-context.ts'
+import { StoreProbes } from './store-probes.ts'
+import { ContendedKeys } from './transactions/contended-keys.ts'
+import { RouterLockResolver } from './transactions/lock-resolver.ts'
+import type { StoreRouter } from './types.ts'
+
+/** `anyStore` supplies a store to contact before a map is known. `local` is the store in this process, if any. */
+export interface RouterOptions {
+  readonly clock: Clock
+  readonly random: Random
+  readonly transport: Transport
+  readonly local?: LocalStore
+  readonly anyStore: () => string
+  /** Used without a local store, when the known stores do not respond. */
+  readonly discover?: Discover
+  readonly close: () => Promise<void>
+  /** The budget of the process. A client has a private one. */
+  readonly memory?: MemoryBudget
+  /** Tracing is disabled if omitted. */
+  readonly tracer?: Tracer
+  /** Called when a request, or a fetch of the map, reaches no store that can serve it. */
+  readonly onLeaderMissed?: () => void
+}
+
+export function createRouter(options: RouterOptions): StoreRouter {
+  return composeRouter(options).router
+}
+
+export function composeRouter(options: RouterOptions): { router: DataRouter; context: RoutingContext } {
+  const view = new ClusterView()
+  const channel = new Channel(options.transport, options.local, options.anyStore)
+  const refresher = new MapRefresher(options.clock, view, channel, options.discover)
+  channel.onLeaderMissed = () => {
+    refresher.revalidate()
+    options.onLeaderMissed?.()
+  }
+  refresher.onFailure = options.onLeaderMissed
+  const stats = { calls: 0, attempts: 0, failures: 0 }
+  const time = new ClusterTimeEstimate(options.clock)
+  const lockResolver: RouterLockResolver = new RouterLockResolver(() => context)
+  const context: RoutingContext = {
+    clock: options.clock,
+    random: options.random,
+    memory: (options.memory ?? new MemoryBudget(options.clock)).requests,
+    retryWindow: new MemoryPool(FLOW.retryWindowBytes, options.clock),
+    contended: new ContendedKeys(),
+    view,
+    channel,
+    refresher,
+    probes: new StoreProbes(options.clock, options.transport, channel),
+    stats,
+    time,
+    resolveConflict: (lock) => lockResolver.resolveConflict(lock),
+    tracer: options.tracer ?? silentTracer,
+  }
+  return { router: new DataRouter(context, lockResolver, options.close), context }
+}

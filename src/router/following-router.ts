@@ -1,0 +1,49 @@
+/**
+ * The router of a process without a store, whose cluster may be bootstrapped again. Each cluster gets a router of its
+ * own, so no cached map, retry, transaction, watch or snapshot carries over to the next.
+ */
+import type { Beacon } from '../protocol/index.ts'
+import { ClusterFollower } from './cluster-follower.ts'
+import { composeRouter, type RouterOptions } from './create-router.ts'
+import type { AdminRouter, Router } from './types.ts'
+
+export class FollowingRouter {
+  /** Forward each call to the router of the current cluster. */
+  readonly router: Router = forwardingTo(() => this.current)
+  readonly admin: AdminRouter = forwardingTo(() => this.current.admin)
+  readonly follower: ClusterFollower
+  onReplaced: (router: Router) => void = () => {}
+  readonly #options: RouterOptions
+  #composed: ReturnType<typeof composeRouter>
+
+  constructor(options: RouterOptions) {
+    this.#options = { ...options, onLeaderMissed: () => this.follower.suspect() }
+    this.#composed = composeRouter(this.#options)
+    this.follower = new ClusterFollower({
+      ...options,
+      map: () => this.#composed.context.view.map,
+      onReplaced: (by) => this.#replace(by),
+    })
+  }
+
+  get current(): Router {
+    return this.#composed.router
+  }
+
+  #replace({ store }: Beacon): void {
+    this.#composed.router.retire()
+    // If that store fails before it has sent a map, discovery finds another.
+    this.#composed = composeRouter({ ...this.#options, anyStore: () => store })
+    this.onReplaced(this.current)
+  }
+}
+
+function forwardingTo<Target extends object>(current: () => Target): Target {
+  return new Proxy({} as Target, {
+    get(_, name) {
+      const target = current()
+      const value: unknown = Reflect.get(target, name)
+      return typeof value === 'function' ? value.bind(target) : value
+    },
+  })
+}
