@@ -1,5 +1,5 @@
 /**
- * The simulated network, with NATS semantics: at most once, and ordered per connection and subject. It can also
+ * The simulated network, with NATS semantics: at most once, and ordered per connection and address. It can also
  * duplicate and reorder frames, which must not affect safety. Everything above the `Wire` port is production code.
  */
 
@@ -42,8 +42,8 @@ interface Link {
   readonly from: string
   readonly to: string
   readonly subject: string
-  /** The earliest arrival time that preserves order. */
-  busyUntilUs: number
+  /** The earliest arrival time that preserves order. An address's subjects share it, which joined frames rely on. */
+  readonly order: { busyUntilUs: number }
 }
 
 interface Subscription {
@@ -207,8 +207,8 @@ export class Network {
       dueUs += random.below(20_000)
       this.#counts.add('frame-reordered')
     } else {
-      dueUs = Math.max(dueUs, link.busyUntilUs)
-      link.busyUntilUs = dueUs
+      dueUs = Math.max(dueUs, link.order.busyUntilUs)
+      link.order.busyUntilUs = dueUs
     }
     const detail = crc32(bytes)
     this.#carry(wire, link, bytes, dueUs, detail)
@@ -308,7 +308,9 @@ export class SimulatedWire implements Wire {
     if (!this.process.effect()) return true
     let link = this.#links.get(subject)
     if (link === undefined) {
-      link = { from: this.address, to: subject.slice(subject.lastIndexOf('.') + 1), subject, busyUntilUs: 0 }
+      const to = subject.slice(subject.lastIndexOf('.') + 1)
+      const order = [...this.#links.values()].find((each) => each.to === to)?.order ?? { busyUntilUs: 0 }
+      link = { from: this.address, to, subject, order }
       this.#links.set(subject, link)
     }
     this.#network.publish(this, link, Buffer.from(bytes))
