@@ -18,7 +18,7 @@ const EXPORTS_MAX = 8
 /** Ingestion that would wait longer is rejected and retried, so that abandoned reservations cannot pile up. */
 const BACKLOG_MS_MAX = 1_000
 /** Under load, short pages let requests interleave, and short replies do not delay the Raft messages behind them. */
-const LOADED = { pageItems: 128, chunkBytes: CHUNK_BYTES / 8 }
+const LOADED = { pageItems: 256, chunkBytes: CHUNK_BYTES / 4 }
 const IDLE = { pageItems: 2_000, chunkBytes: CHUNK_BYTES }
 /** A store that applies more entries than this between two sweeps is busy as a follower. */
 const IDLE_ENTRIES_MAX = 20
