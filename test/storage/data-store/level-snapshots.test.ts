@@ -12,6 +12,7 @@ import { UndoFile } from '../../../src/storage/engines/level/undo/undo-file.ts'
 import { RemoteCoordinator } from '../../../src/storage/engines/level/worker-link.ts'
 import { WriteGate } from '../../../src/storage/engines/level/write-gate.ts'
 import type { EngineRange, EngineSnapshot, KvStore } from '../../../src/storage/kv-store.ts'
+import { poll } from '../../../tools/dev/cluster/poll.ts'
 import { scaled } from '../../support/scale.ts'
 import { bytes, temporaryDirectory, text, withCode } from './support.ts'
 
@@ -236,6 +237,17 @@ test('without disk space, the snapshot is lost and the write succeeds', async (t
   const small = kv.snapshot([ALL])
   await write(kv, records(4, undefined))
   assert.deepEqual(await scan(small, ALL), records(4, 'new'))
+})
+
+test('a snapshot releases its space if the disk fills up while nothing is written', async (t) => {
+  const { kv, undo } = await open(t)
+  await write(kv, records(4, 'old'.padEnd(MiB)))
+  const snapshot = kv.snapshot([ALL])
+  await write(kv, records(4, 'new'))
+  assert.ok(savedBytes(undo) > 4 * MiB)
+  kv.undoLog.freeBytesMin = Number.POSITIVE_INFINITY
+  await poll('the segment is deleted', 30_000, () => readdirSync(undo).length === 0)
+  await assert.rejects(snapshot.getMany(['10003']), withCode('IO_ERROR'))
 })
 
 test('a snapshot leaves the space that the next compaction needs', async (t) => {

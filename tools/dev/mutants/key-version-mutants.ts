@@ -131,6 +131,14 @@ export const KEY_VERSION_MUTANTS: readonly Mutant[] = [
     breaks: 'a repair never overrides a later write',
   },
   {
+    id: 'check the free space only while saving',
+    area: 'key versions',
+    file: 'src/storage/engines/level/undo/undo-segment.ts',
+    before: 'this.#watchSpace().catch(this.#onFailure)',
+    after: 'Promise.resolve()',
+    breaks: 'an open view does not fill the disk',
+  },
+  {
     id: 'overlook a split key in the MANIFEST',
     area: 'key versions',
     file: 'src/storage/engines/level/table-scrubber.ts',

@@ -3,6 +3,7 @@
  * of those, and deleted with the last snapshot. If it fails, these snapshots are lost, and the write proceeds.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inRange } from '../../../data-keys.ts'
 import { DataStoreError } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
@@ -14,8 +15,9 @@ import { EmptyRanges } from './empty-ranges.ts'
 import { type OpenIndex, type Overwrite, UNDO_FILE_LAYOUT, UndoFile, type Version } from './undo-file.ts'
 
 const APPEND_BYTES = 1024 * 1024
-/** The interval between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
+/** The intervals between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
 const CHECK_BYTES = 2 * 1024 * 1024
+const CHECK_MS = 50
 /** The size of an index entry, without its key. */
 const INDEX_BYTES = 32
 /** The insertions between two searches for an empty range. A search may walk over tombstones, so their number doubles. */
@@ -51,19 +53,22 @@ export class UndoSegment {
   garbageBytes = 0
   readonly #options: SegmentOptions
   readonly #space: UndoSpace
+  readonly #onFailure: (error: DataStoreError) => void
   /** By snapshot number, in ascending order. */
   readonly #members = new Map<number, Member>()
   readonly #operations = new Set<Promise<unknown>>()
   #file: UndoFile | undefined
   #hasDirectory = false
   #uncheckedBytes = 0
+  #spaceWatch: Promise<void> | undefined
   /** The keys that were added outside the known empty ranges. */
   #inserts = 0
   #nextSearchAt = SEARCH_INSERTS_MIN
   /** Why the segment has ended. */
   #end: DataStoreError | undefined
 
-  constructor(options: SegmentOptions, space: UndoSpace) {
+  constructor(options: SegmentOptions, space: UndoSpace, onFailure: (error: DataStoreError) => void) {
+    this.#onFailure = onFailure
     this.#space = space
     this.#options = options
   }
@@ -176,7 +181,20 @@ export class UndoSegment {
     this.#uncheckedBytes += bytes
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
-    const [disk] = await Promise.all([diskSpaceOf(this.#options.directory), file.writeBack()])
+    await Promise.all([this.#requireSpace(bytes), file.writeBack()])
+    this.#spaceWatch ??= this.#watchSpace().catch(this.#onFailure)
+  }
+
+  /** Compactions and other files use up the disk even while nothing is saved. */
+  async #watchSpace(): Promise<void> {
+    while (this.#end === undefined) {
+      await this.#track(this.#requireSpace(0))
+      await sleep(CHECK_MS, undefined, { ref: false })
+    }
+  }
+
+  async #requireSpace(bytes: number): Promise<void> {
+    const disk = await diskSpaceOf(this.#options.directory)
     const freeBytesMin = Math.max(this.#space.freeBytesMin, this.#options.compactionBytes())
     if (disk !== undefined && disk.availableBytes - bytes < freeBytesMin)
       throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
