@@ -202,9 +202,10 @@ test('differing replicas make the cluster unhealthy, and so does not knowing whe
     return (await h.ask('/admin/status')).json()
   }
   assert.equal((await statusWith(() => ({ ...CONSISTENCY, findings: [] }))).ok, true)
-  const { ok, findings, health, consistency } = await statusWith(() => CONSISTENCY)
+  const { ok, findings, health, consistency, tolerance } = await statusWith(() => CONSISTENCY)
   assert.deepEqual([ok, findings?.[0]?.code, consistency], [false, 'replicas-differ', CONSISTENCY])
   assert.match(health, /shard 2 \(s1, s2 \| s3\) and shard 3 .*no longer on s2/)
+  assert.match(tolerance?.summary ?? '', /only right copy/)
   const unknown = await statusWith(() => {
     throw new FlotillaError(errorValue('TIMEOUT', 'no response'))
   })
