@@ -15,6 +15,8 @@ import { type SnapshotClaim, StateEquality } from './state-equality.ts'
 import type { LeaseView, MapView, Problem, ReplicaView, ResourceView } from './views.ts'
 
 export class ClusterChecks {
+  /** Whether a difference between the states of replicas has been planted. */
+  mayDiverge = false
   readonly #leaders = new OneLeader()
   readonly #ledger = new CommittedLedger()
   readonly #logs = new LogMatching()
@@ -32,7 +34,7 @@ export class ClusterChecks {
       this.#logs.observe(view) ??
       this.#ledger.observe(view) ??
       this.#epochs.observe(view) ??
-      this.#states.observe(view)
+      (this.mayDiverge ? undefined : this.#states.observe(view))
     )
   }
 
@@ -46,7 +48,7 @@ export class ClusterChecks {
   }
 
   observeSnapshot(claim: SnapshotClaim): Problem {
-    return this.#states.observeSnapshot(claim)
+    return this.mayDiverge ? undefined : this.#states.observeSnapshot(claim)
   }
 
   observeLease(lease: LeaseView): Problem {

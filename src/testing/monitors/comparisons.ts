@@ -7,6 +7,7 @@ import { present } from '../../base/index.ts'
 import type { World } from '../sim/world.ts'
 import { retryUntilSuccess } from '../workloads/retry.ts'
 import { DIFFERENCES, plantDifference } from './planted-difference.ts'
+import { checkRepair } from './repair.ts'
 
 const WAIT_MS_MAX = 120_000
 const POLL_MS = 100
@@ -23,14 +24,15 @@ export async function checkComparisons(world: World): Promise<void> {
   const before = equal()
   while (equal() === before && hasTime()) await world.sleep(POLL_MS)
   if (equal() === before) world.fail('no comparison of replicas completes')
-  world.hasPlantedDifference = true
+  world.allowDivergence()
   const isFound = (): boolean => world.counts.get('(comparisons different)') > 0
   let isPlanted = (): boolean => false
   while (!isFound() && hasTime()) {
     if (!isPlanted()) isPlanted = await plant(world)
     await world.sleep(POLL_MS)
   }
-  if (!isFound()) world.fail('the comparisons of replicas miss a planted difference', undefined, [KEY])
+  if (isFound()) await checkRepair(world, KEY)
+  else world.fail('the comparisons of replicas miss a planted difference', undefined, [KEY])
 }
 
 /** Returns a check that the difference still exists, because a move or a Raft snapshot can discard it. */

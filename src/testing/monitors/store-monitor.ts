@@ -71,6 +71,8 @@ export class StoreMonitor {
     for (const replica of node.store.replicas.values()) {
       let watch = seen.replicas.get(replica.group)
       if (watch?.replicaSeen !== replica) {
+        // A rebuild restarts the replica from an earlier index. Its term and vote must survive, as in a crash.
+        if (this.checks.mayDiverge && watch?.replica === replica.id) this.checks.crashed(store)
         const state = this.#watchState(store, node, replica)
         watch = new ReplicaMonitor(store, replica, () => node.log.dirty || isWriting(), state)
         seen.replicas.set(replica.group, watch)

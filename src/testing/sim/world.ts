@@ -53,8 +53,6 @@ export class World {
   #isOver = false
   /** True during the fault phase. */
   hasFaults = false
-  /** Until this is set, replicas must never differ. */
-  hasPlantedDifference = false
   readonly #duplicates = new Set<SimulatedStore>()
   #duplicatesStarted = 0
 
@@ -217,6 +215,11 @@ export class World {
 
   later(ms: number, run: () => void): void {
     this.timeline.schedule(ms * 1000, 'world', undefined, run)
+  }
+
+  /** Until this is called, replicas must never differ. */
+  allowDivergence(): void {
+    this.#watch.checks.mayDiverge = true
   }
 
   end(): void {
@@ -449,7 +452,7 @@ export class World {
   /** Even an unconfirmed difference is a failure, because the second round would hide a rare false alarm. */
   #checkComparison({ group, data }: EventRecord & { readonly type: 'replicas_compared' }): void {
     this.counts.add(`(comparisons ${data?.result})`)
-    if (data?.rounds !== 1 && !this.hasPlantedDifference)
+    if (data?.rounds !== 1 && !this.#watch.checks.mayDiverge)
       this.fail(`the replicas of group ${group} have different hashes`, group)
   }
 
