@@ -1,7 +1,7 @@
 /**
  * Makes the engines compact under open views: checked writes to a data set, beside one backup after another. The run
- * fails on a wrong read or backup, on a key that is split across tables, and unless every store has compacted since the
- * first backup began.
+ * fails on a wrong read or backup, on a key that LevelDB splits across tables, and unless every store has compacted
+ * since the first backup began.
  */
 import path from 'node:path'
 import { present, type SeededRandom } from '../../../../src/base/index.ts'
@@ -103,7 +103,8 @@ export class StorageLoad {
     this.#backups.remove()
     return [...this.#histories].map(([id, history]) => {
       const { compactions, deepestLevel, splitKeys } = history.finish()
-      if (splitKeys.length > 0)
+      // RocksDB may split a key, because it compacts the tables that share one together.
+      if (splitKeys.length > 0 && this.#chaos.engineOf(id) !== 'rocksdb')
         this.#chaos.fail(`${id} split keys across tables: ${JSON.stringify(splitKeys.slice(0, 5))}`)
       return `${id} (${this.#chaos.engineOf(id)}): ${this.#sinceFirstBackup(id, compactions)} compactions, down to level ${deepestLevel}, ${splitKeys.length} split keys`
     })
