@@ -79,8 +79,8 @@ export class UndoLog implements UndoSpace {
     const garbageBytesMax = GARBAGE_BYTES_MAX * 2 ** Math.max(0, this.#segments.size - 2)
     if (newest !== undefined && newest.garbageBytes < garbageBytesMax) return newest
     const directory = path.join(this.#options.directory, String(snapshot))
-    const segment: UndoSegment = new UndoSegment({ ...this.#options, directory }, this, (error) =>
-      this.#destroy(segment, error),
+    const segment: UndoSegment = new UndoSegment({ ...this.#options, directory }, this, (reason) =>
+      this.#destroy(segment, reason),
     )
     this.#segments.add(segment)
     return segment
