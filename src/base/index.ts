@@ -69,6 +69,7 @@ export {
   ownerOfRow,
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
+export { POLICY_SETTING, type Policy, recordedPolicy, toPolicy } from './policy-record.ts'
 export { revisionFloor } from './revision-floor.ts'
 export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'

@@ -17,16 +17,14 @@ import {
 } from '../../shard-map/index.ts'
 import { present, type Timer } from '../base/index.ts'
 import {
-  type ClusterConfig,
   type OperatorRecord,
   type PlacementCommand,
   type PlacementMachine,
   type PlacementResult,
   shardsOf,
 } from '../machine/index.ts'
-import { CHECKPOINT_ID_MAX, callStore, errorValue, type OperateRequest } from '../protocol/index.ts'
+import { CHECKPOINT_ID_MAX, errorValue, type OperateRequest } from '../protocol/index.ts'
 import { type Call, notLeader, type RequestContext, respondWithError } from '../store/index.ts'
-import type { Transport } from '../transport/index.ts'
 import { operate } from './admin/operate.ts'
 import { type LedGroup, refreshGroups } from './admin/refresh-groups.ts'
 import { ConsistencyChecker } from './consistency/consistency-checker.ts'
@@ -38,13 +36,13 @@ import { HeatCopy } from './heat/heat-copy.ts'
 import { HeatHistory } from './heat/heat-history.ts'
 import { HotKeyEvents } from './heat/hot-key-events.ts'
 import { LeaderCalls } from './leader-calls.ts'
-import { type Liveness, SUSPECT_AFTER_MS } from './liveness.ts'
+import type { Liveness } from './liveness.ts'
 import type { PlacementOptions } from './options.ts'
+import type { ClusterPolicy } from './policy/cluster-policy.ts'
 import { Movements } from './progress/movements.ts'
 import { Scheduling } from './scheduling.ts'
-import { type DriverSettings, driverSettings, isDriverSetting, PLACEMENT_DEFAULTS } from './settings.ts'
-
-const PUSH_TIMEOUT_MS = 1_000
+import { isDriverSetting } from './settings.ts'
+import type { SettingsPublisher } from './settings-publisher.ts'
 
 /**
  * The control loop of the placement driver: runs the schedulers and the operator executor, and serves admin requests.
@@ -54,6 +52,8 @@ const PUSH_TIMEOUT_MS = 1_000
 export interface DriverContext {
   readonly options: PlacementOptions
   readonly liveness: Liveness
+  readonly policy: ClusterPolicy
+  readonly publisher: SettingsPublisher
   /** Undefined while this store does not lead group 1. */
   readonly machine: () => PlacementMachine | undefined
   readonly propose: (command: PlacementCommand, done: (result: PlacementResult | undefined) => void) => void
@@ -66,7 +66,6 @@ const WARM_UP_MS = 3_000
 const ROUND_MS = 1_000
 /** The interval between batches of leadership transfers. Each takes milliseconds, and thousands may be needed. */
 const TRANSFERS_EVERY_MS = 50
-const ANNOUNCE_INTERVAL_MS = 1_000
 /** Long enough for a leadership transfer, a split or the move of a small replica. */
 const MANUAL_WAIT_MS_MAX = 2_000
 const MANUAL_RETRY_MS = 50
@@ -82,18 +81,11 @@ export class Driver {
   readonly #heatCopy: HeatCopy
   readonly #hotKeys: HotKeyEvents
   readonly #consistency: ConsistencyChecker
-  #settings: { readonly version: number; readonly value: DriverSettings } | undefined
   #store: RequestContext | undefined
   #roundAtMs = 0
   #warmAtMs = 0
-  /**
-   * Planning pauses until this time after the replication factor was lowered. A store that failed just before would
-   * still count as up, and working voters could be removed instead of its own.
-   */
-  #livenessKnownAtMs = 0
   /** Triggers an early round after a batch of leadership transfers, an urgent copy or the move of an empty shard. */
   #earlyRound: Timer | undefined
-  #announceAtMs = 0
   #starting = false
   /** Decommissioning stores that had no operator in the previous round. */
   #abandoned: ReadonlySet<StoreId> = new Set()
@@ -152,7 +144,7 @@ export class Driver {
       },
       replicas: () => {
         const current = machine()
-        return current === undefined ? bootstrap.replicas : this.settings(current).plan.replicas
+        return current === undefined ? bootstrap.replicas : this.#context.policy.settings(current).plan.replicas
       },
       hasInherited: (split, shards) => {
         const current = machine()
@@ -181,7 +173,7 @@ export class Driver {
       propose,
       livenessOf: (id) => this.#livenessOf(id),
       newId: () => CHECKPOINT_ID_MAX - present(this.#store, 'a started store').options.random.below(2 ** 31),
-      intervalMs: (current) => this.settings(current).consistencyIntervalMs,
+      intervalMs: (current) => this.#context.policy.settings(current).consistencyIntervalMs,
     })
   }
 
@@ -214,24 +206,13 @@ export class Driver {
     this.#roundAtMs = this.#warmAtMs
   }
 
-  settings({ config }: PlacementMachine): DriverSettings {
-    if (this.#settings?.version !== config.version) {
-      const { bootstrap, defaults = PLACEMENT_DEFAULTS } = this.#context.options
-      const value = driverSettings(config, defaults, bootstrap.replicas, bootstrap.shards)
-      if (value.plan.replicas < (this.#settings?.value.plan.replicas ?? 0))
-        this.#livenessKnownAtMs = this.#context.options.clock.nowMs() + SUSPECT_AFTER_MS
-      this.#settings = { version: config.version, value }
-    }
-    return this.#settings.value
-  }
-
   /** Advances the running operators and runs a scheduling round if one is due. */
   act(machine: PlacementMachine): void {
     this.#cancelUnsafeOperators(machine)
     this.#executor.tick()
     this.#consistency.tick(machine)
     const nowMs = this.#context.options.clock.nowMs()
-    this.#announceLeader(machine, nowMs)
+    this.#context.publisher.announceLeader(machine)
     const { liveness } = this.#context
     this.#heat.sample(machine.map.shards, liveness.ledNow(nowMs), nowMs, this.#wallMs(), liveness.ledRevision)
     // This precedes the round, in which repair would remove an unrecorded learner.
@@ -240,7 +221,7 @@ export class Driver {
     this.#roundAtMs = nowMs + ROUND_MS
     const atMs = this.#wallMs()
     const index = this.#refreshIndex(machine)
-    if (nowMs < this.#livenessKnownAtMs) return
+    if (this.#context.policy.delaysPlanning) return
     const planned = this.#scheduling.run(index, atMs, this.#paused(machine, atMs))
     this.#startOperators([...this.#resumeDecommissions(machine), ...planned], atMs)
   }
@@ -379,46 +360,20 @@ export class Driver {
       scheduling: this.#scheduling,
       executor: this.#executor,
       movements: this.#context.options.clock.nowMs() < this.#warmAtMs ? undefined : this.#movements,
-      snapshotBytesPerSecond: this.settings(machine).snapshotBytesPerSecond,
-      repairBytesPerSecond: this.settings(machine).repairBytesPerSecond,
+      snapshotBytesPerSecond: this.#context.policy.settings(machine).snapshotBytesPerSecond,
+      repairBytesPerSecond: this.#context.policy.settings(machine).repairBytesPerSecond,
       heat: this.#heat,
       consistency: this.#consistency,
       ledNow: () => this.#context.liveness.ledNow(this.#context.options.clock.nowMs()),
       wallMs,
-      replicas: this.settings(machine).plan.replicas,
+      replicas: this.#context.policy.settings(machine).plan.replicas,
       paused: this.#paused(machine, wallMs),
       propose: this.#context.propose,
       acceptsSetting: this.#context.options.acceptsSetting ?? isDriverSetting,
       isLive: (id: StoreId) => this.#isLive(id),
-      spread: (done: (unreached: readonly StoreId[]) => void) => this.spread(machine, done),
+      spread: (done: (unreached: readonly StoreId[]) => void) => this.#context.publisher.publish(machine, done),
     }
     operate(request, context, (answer) => call.respond({ kind: 'operate', answer }))
-  }
-
-  /** Pushes the cluster settings to all members, even those that seem down, and reports those that did not acknowledge. */
-  spread({ map, config }: PlacementMachine, done: (unreached: readonly StoreId[]) => void): void {
-    const store = this.#store
-    if (store === undefined) {
-      done([])
-      return
-    }
-    const members = map.stores.filter(({ incarnation, state }) => incarnation !== '' && state !== 'gone')
-    const ids = members.map(({ id }) => id)
-    pushSettings({ transport: this.#context.options.transport, store }, ids, config, done)
-  }
-
-  /**
-   * Announces this leader to stores that send no heartbeats. A restarted store knows only the bootstrap members, so it
-   * cannot find the leader by itself if group 1 has moved off all of them.
-   */
-  #announceLeader({ map, config }: PlacementMachine, nowMs: number): void {
-    const store = this.#store
-    if (store === undefined || nowMs < this.#announceAtMs) return
-    this.#announceAtMs = nowMs + ANNOUNCE_INTERVAL_MS
-    const silent = map.stores.map(({ id }) => id).filter((id) => id !== store.id && !this.#isLive(id))
-    if (silent.length === 0) return
-    // A store that receives this sends its next heartbeat here.
-    pushSettings({ transport: this.#context.options.transport, store }, silent, config, () => {})
   }
 
   #livenessOf(id: StoreId): ReturnType<Liveness['state']> {
@@ -428,13 +383,11 @@ export class Driver {
 
   #downAfterMs(): number {
     const machine = this.#context.machine()
-    return machine === undefined ? Number.POSITIVE_INFINITY : this.settings(machine).downAfterMs
+    return machine === undefined ? Number.POSITIVE_INFINITY : this.#context.policy.settings(machine).downAfterMs
   }
 
-  /** Whether the store has sent a recent heartbeat, independent of `placement.downAfter`. */
   #isLive(id: StoreId): boolean {
-    const { liveness, options } = this.#context
-    return liveness.state(id, options.clock.nowMs(), Number.POSITIVE_INFINITY) === 'up'
+    return this.#context.liveness.isLive(id, this.#context.options.clock.nowMs())
   }
 
   /** Starts the cooldown after a failed operator. */
@@ -449,7 +402,7 @@ export class Driver {
 
   #refreshIndex(machine: PlacementMachine): PlacementIndex {
     const { map, operators } = machine
-    const { plan: settings, downAfterMs } = this.settings(machine)
+    const { plan: settings, downAfterMs } = this.#context.policy.settings(machine)
     const nowMs = this.#context.options.clock.nowMs()
     const { liveness } = this.#context
     const onShardRemoved = (shard: ShardId): void => {
@@ -514,33 +467,4 @@ function isEmptyMove({ plan, state }: OperatorRecord): boolean {
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */
 function isBatchedTransfer({ plan }: OperatorRecord): boolean {
   return plan.kind === 'transfer-leader' && (plan.scheduler === 'balance-leaders' || plan.scheduler === 'drain')
-}
-
-/**
- * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
- * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
- * current placement leader to the store.
- *
- * After all replies or timeouts, calls `done` with the stores that did not acknowledge.
- */
-function pushSettings(
-  { transport, store }: { readonly transport: Transport; readonly store: RequestContext },
-  stores: readonly StoreId[],
-  config: ClusterConfig,
-  done: (unreached: readonly StoreId[]) => void,
-): void {
-  store.settings.acceptPush(config)
-  const others = stores.filter((id) => id !== store.id)
-  const unreached: StoreId[] = []
-  let open = others.length
-  if (open === 0) done([])
-  const request = { kind: 'learn-settings', config } as const
-  for (const id of others) {
-    callStore(transport, id, request, PUSH_TIMEOUT_MS, (reply) => {
-      if (reply?.kind !== 'done') unreached.push(id)
-      open--
-      if (open === 0) done(unreached.sort())
-    })
-  }
-  transport.flush()
 }

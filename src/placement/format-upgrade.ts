@@ -179,6 +179,6 @@ export class FormatUpgrade {
 }
 
 /** A bootstrap member holds replicas before it has registered. */
-function mayHoldReplicas({ id, state, incarnation }: StoreInfo, map: ShardMap): boolean {
+export function mayHoldReplicas({ id, state, incarnation }: StoreInfo, map: ShardMap): boolean {
   return state !== 'gone' && (incarnation !== '' || shardsOnStore(map, id).length > 0)
 }

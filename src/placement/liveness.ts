@@ -308,6 +308,11 @@ export class Liveness {
     return silentMs >= SUSPECT_AFTER_MS ? 'suspect' : 'up'
   }
 
+  /** Whether the store has sent a recent heartbeat, independent of `placement.downAfter`. */
+  isLive(id: StoreId, nowMs: number): boolean {
+    return this.state(id, nowMs, Number.POSITIVE_INFINITY) === 'up'
+  }
+
   /** The leader updates for the response to this heartbeat. */
   leadersFor({ info, full }: StoreHeartbeat, nowMs: number): Record<ShardId, StoreId> {
     return this.#leaderUpdates.take(info.id, full, nowMs)

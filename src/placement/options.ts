@@ -7,11 +7,13 @@ import type { PlacementDefaults } from './settings.ts'
 
 export interface PlacementOptions {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
+  /** True if `cluster.join` is set, so that `bootstrap` does not describe the cluster. */
+  readonly joins?: boolean | undefined
   readonly clock: Clock
   readonly logger: Logger
   readonly events: EventSink
   readonly transport: Transport
-  /** Values from the process configuration. Dynamic cluster settings override them. */
+  /** Values from the process configuration. They apply once the cluster has recorded them. */
   readonly defaults?: PlacementDefaults
   /** Validates a change of a dynamic setting. By default, only the driver's own settings are accepted. */
   readonly acceptsSetting?: (name: string, value: JsonValue) => boolean

@@ -7,7 +7,7 @@ import {
   type StoreId,
   type StoreInfo,
 } from '../../shard-map/index.ts'
-import { alignedDelayMs, assert, FORMAT_TTL, type Timer } from '../base/index.ts'
+import { alignedDelayMs, assert, FORMAT_TTL, type Policy, type Timer } from '../base/index.ts'
 import {
   assignIdentity,
   clusterIdentityIn,
@@ -39,8 +39,10 @@ import { rejectAsNonLeader, whenConfirmed } from './leadership.ts'
 import { Liveness } from './liveness.ts'
 import { LivenessEvents } from './liveness-events.ts'
 import type { PlacementOptions } from './options.ts'
+import { ClusterPolicy } from './policy/cluster-policy.ts'
 import { isRepairing } from './progress/movements.ts'
 import { Registration } from './registration.ts'
+import { SettingsPublisher } from './settings-publisher.ts'
 import { changesFor, isMergedAway, ShardReports } from './shard-reports.ts'
 import { TimeKeeper } from './time-keeper.ts'
 
@@ -58,6 +60,8 @@ export class PlacementService implements PlacementHandler {
   readonly #options: PlacementOptions
   readonly #liveness = new Liveness()
   readonly #driver: Driver
+  readonly #policy: ClusterPolicy
+  readonly #publisher: SettingsPublisher
   readonly #formats: FormatUpgrade
   readonly #time: TimeKeeper
   readonly #registration: Registration
@@ -76,9 +80,13 @@ export class PlacementService implements PlacementHandler {
     this.#time = new TimeKeeper(options.clock)
     this.#formats = new FormatUpgrade(options, (command, done) => this.#propose(command, done))
     this.#registration = new Registration(options, (command, done) => this.#propose(command, done))
+    this.#policy = new ClusterPolicy(options, this.#liveness, (command, done) => this.#propose(command, done))
+    this.#publisher = new SettingsPublisher(options, this.#liveness)
     this.#driver = new Driver({
       options,
       liveness: this.#liveness,
+      policy: this.#policy,
+      publisher: this.#publisher,
       machine: () => {
         const replica = this.#replica()
         return replica?.isLeader === true ? this.#machine(replica) : undefined
@@ -88,8 +96,13 @@ export class PlacementService implements PlacementHandler {
     })
   }
 
+  get startupSettings(): Policy {
+    return this.#policy.own
+  }
+
   start(store: RequestContext): void {
     this.#store = store
+    this.#publisher.start(store)
     this.#driver.start(store)
     this.#arm()
   }
@@ -107,6 +120,7 @@ export class PlacementService implements PlacementHandler {
     this.#liveness.reset(this.#options.clock.nowMs())
     this.#reports.reset()
     this.#formats.reset()
+    this.#policy.reset()
     this.#time.begin()
     this.#livenessEvents.reset()
     const term = replica.raft.term
@@ -193,6 +207,7 @@ export class PlacementService implements PlacementHandler {
     this.#reportLiveness(map, replica)
     this.#reports.record(replica.shard, map)
     this.#takeReports(map)
+    if (replica.appliedTerm === replica.raft.term) this.#policy.record(this.#machine(replica))
     this.#driver.act(this.#machine(replica))
     const timeMs = formatInUse(this.#machine(replica).config) < FORMAT_TTL ? undefined : this.#time.takeCheckpoint()
     if (timeMs !== undefined) this.#propose({ kind: 'note-time', ms: timeMs }, () => {})
@@ -230,7 +245,7 @@ export class PlacementService implements PlacementHandler {
   }
 
   #reportLiveness(map: ShardMap, replica: Replica): void {
-    const { downAfterMs } = this.#driver.settings(this.#machine(replica))
+    const { downAfterMs } = this.#policy.settings(this.#machine(replica))
     const nowMs = this.#options.clock.nowMs()
     for (const { id } of map.stores) this.#livenessEvents.record(id, this.#liveness.state(id, nowMs, downAfterMs))
   }
@@ -286,10 +301,11 @@ export class PlacementService implements PlacementHandler {
     // With the whole log applied, no registration can be pending, not even from a proposal that timed out.
     const isSettled = replica.appliedIndex === replica.raft.lastIndex && !this.#registration.isBusy
     const formats = this.#formats.onHeartbeat(heartbeat, machine, { isCaughtUp, isSettled }, () =>
-      this.#driver.spread(machine, () => {}),
+      this.#publisher.publish(machine, () => {}),
     )
     const isRemoved = (shard: Shard): boolean => isMergedAway(shard, map)
     const complete = this.#liveness.onHeartbeat(heartbeat, this.#options.clock.nowMs(), isRemoved)
+    this.#policy.onHeartbeat(heartbeat)
     if (map.shards.length > 0) {
       const isAdmitted = (): boolean => isCaughtUp && this.#formats.admits(heartbeat.info.id)
       this.#registration.register(heartbeat.info, map, isAdmitted, () => this.#step())
@@ -297,7 +313,7 @@ export class PlacementService implements PlacementHandler {
       for (const { shard } of heartbeat.led) hasChanged = this.#reports.record(shard, map) || hasChanged
       if (hasChanged) this.#takeReports(map)
     }
-    const { snapshotBytesPerSecond, repairBytesPerSecond } = this.#driver.settings(machine)
+    const { snapshotBytesPerSecond, repairBytesPerSecond } = this.#policy.settings(machine)
     call.respond({
       kind: 'store-heartbeat',
       answer: {
@@ -333,7 +349,7 @@ export class PlacementService implements PlacementHandler {
   }
 
   #status(replica: Replica): PlacementStatus {
-    const { downAfterMs, plan } = this.#driver.settings(this.#machine(replica))
+    const { downAfterMs, plan } = this.#policy.settings(this.#machine(replica))
     const nowMs = this.#options.clock.nowMs()
     const map = this.#map(replica)
     return {
@@ -341,6 +357,7 @@ export class PlacementService implements PlacementHandler {
       leader: this.#store?.id ?? '',
       map,
       replicas: plan.replicas,
+      differingSettings: this.#policy.differences(this.#machine(replica)),
       leaders: this.#leaders(),
       stores: map.stores.map(({ id, state }) => {
         const report = this.#liveness.store(id)

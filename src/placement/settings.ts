@@ -1,10 +1,10 @@
 import { PLAN_SETTINGS_DEFAULT, type PlanSettings } from '../../shard-map/index.ts'
-import { DEFAULTS } from '../base/index.ts'
+import { DEFAULTS, type Policy, toPolicy } from '../base/index.ts'
 import type { ClusterConfig } from '../machine/index.ts'
 import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
 
 /**
- * The placement driver's effective settings: dynamic cluster settings override the process configuration. Sizes are in
+ * The placement driver's effective settings: dynamic cluster settings override the policy record. Sizes are in
  * bytes and durations in milliseconds.
  */
 export interface PlacementDefaults {
@@ -65,6 +65,13 @@ const NAMES = {
 } as const satisfies Readonly<Record<string, keyof PlacementDefaults>>
 
 const LEADER_ZONE = 'placement.leaderZone'
+const SPLIT_RATE = 'placement.split.opsPerSecond'
+export const REPLICAS = 'placement.replicas'
+export const BOOTSTRAP_REPLICAS = 'cluster.bootstrap.replicas'
+export const BOOTSTRAP_SHARDS = 'cluster.bootstrap.shards'
+/** The settings of the policy record. */
+export const POLICY_NAMES: readonly string[] = [...Object.keys(NAMES), LEADER_ZONE, BOOTSTRAP_SHARDS]
+
 const SNAPSHOT_BYTES_PER_SECOND_MIN = 64 * 1024
 /** See `PlanSettings`. With even load, each of the 8 initial shards on 3 stores has 0.375 of a store's share. */
 const EXEMPT_STORE_SHARE = 0.5
@@ -74,28 +81,39 @@ export function isDriverSetting(name: string): boolean {
   return name === LEADER_ZONE || Object.hasOwn(NAMES, name) || isKeptRangeSetting(name)
 }
 
-/** `shardsMin` is the bootstrap shard count. Automatic merges never go below it. */
-export function driverSettings(
-  config: ClusterConfig,
-  defaults: PlacementDefaults,
-  replicas: number,
-  shardsMin: number,
-): DriverSettings {
+/** The settings that a store reports for the policy record. Those with their default value are omitted. */
+export function startupSettings(
+  configured: PlacementDefaults = PLACEMENT_DEFAULTS,
+  bootstrap?: { readonly replicas: number; readonly shards: number },
+): Policy {
+  const chosen = Object.entries(NAMES).filter(
+    ([name, field]) =>
+      configured[field] !== PLACEMENT_DEFAULTS[field] || (name === SPLIT_RATE && configured.isSplitOpsSet),
+  )
+  return toPolicy([
+    ...chosen.map(([name, field]) => [name, configured[field]] as const),
+    [LEADER_ZONE, configured.leaderZone],
+    [BOOTSTRAP_REPLICAS, bootstrap?.replicas],
+    [BOOTSTRAP_SHARDS, bootstrap?.shards],
+  ])
+}
+
+export function driverSettings(config: ClusterConfig, policy: Policy): DriverSettings {
+  const inForce = (name: string): unknown => config.settings.get(name) ?? policy.get(name)
   const values: Record<(typeof NAMES)[keyof typeof NAMES], number> = {
-    ...defaults,
-    replicas: defaults.replicas ?? replicas,
+    ...PLACEMENT_DEFAULTS,
+    replicas: DEFAULTS.bootstrap.replicas,
   }
-  for (const [name, index] of Object.entries(NAMES)) {
-    const value = config.settings.get(name)
-    if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[index] = value
+  for (const [name, field] of Object.entries(NAMES)) {
+    const value = inForce(name)
+    if (typeof value === 'number' && Number.isFinite(value) && value >= 0) values[field] = value
   }
-  const zone = config.settings.get(LEADER_ZONE)
+  const zone = inForce(LEADER_ZONE)
+  // Automatic merges never go below the initial shard count.
+  const shardsMin = Number(policy.get(BOOTSTRAP_SHARDS) ?? DEFAULTS.bootstrap.shards)
   const base = PLAN_SETTINGS_DEFAULT
   // An explicitly configured rate applies to every shard, without the exemption.
-  const isRateChosen =
-    defaults.isSplitOpsSet === true ||
-    config.settings.has('placement.split.opsPerSecond') ||
-    values.splitOpsPerSecond !== base.split.opsPerSecond
+  const isRateChosen = inForce(SPLIT_RATE) !== undefined
   const exemption = isRateChosen ? {} : { sparedStoreShare: EXEMPT_STORE_SHARE }
   // The lower bound ensures that snapshots complete with any setting.
   const snapshotBytesPerSecond = Math.max(SNAPSHOT_BYTES_PER_SECOND_MIN, values.snapshotBytesPerSecond)
@@ -107,7 +125,7 @@ export function driverSettings(
     plan: {
       ...base,
       replicas: Math.max(1, values.replicas),
-      leaderZone: typeof zone === 'string' ? zone : defaults.leaderZone,
+      leaderZone: typeof zone === 'string' ? zone : undefined,
       split: { ...base.split, ...exemption, bytes: values.splitBytes, opsPerSecond: values.splitOpsPerSecond },
       merge: {
         ...base.merge,

@@ -42,6 +42,7 @@ export type {
   Load,
   PlacementStatus,
   ReplicaDescription,
+  SettingDifference,
   ShardDescription,
   ShardStats,
   SilentMember,

@@ -2,7 +2,7 @@
  * Tracks a process's effective configuration as cluster-wide settings change, and notifies subscribers. The changes
  * themselves are made by a gateway through the placement driver.
  */
-import { type EventSink, FINDING_SETTING_PREFIX } from '../base/index.ts'
+import { type EventSink, FINDING_SETTING_PREFIX, POLICY_SETTING } from '../base/index.ts'
 import { isTokenSetting, type SettingsPlan, type SettingsPort } from '../gateway/index.ts'
 import { FORMATS_SETTING, IDENTITY_SETTING, type JsonValue } from '../machine/index.ts'
 import { isKeptRangeSetting, keptRangesIn } from '../protocol/index.ts'
@@ -48,6 +48,7 @@ export class DynamicSettings implements SettingsPort {
         settings: [...settings.keys()]
           .filter(
             (name) =>
+              name !== POLICY_SETTING &&
               name !== IDENTITY_SETTING &&
               !isTokenSetting(name) &&
               !isKeptRangeSetting(name) &&

@@ -221,3 +221,25 @@ test('findings stay visible while the placement driver runs an older release', a
   const { ok, findings }: StatusDocument = await (await h.ask('/admin/status')).json()
   assert.deepEqual([ok, findings?.[0]?.code], [false, 'replicas-differ'])
 })
+
+test('stores are named as lost only if they block a quorum and have no usable replica', () => {
+  const advice = (ids: string, shards: readonly number[]): string => {
+    const state = stateOf(['abc', 'abc'], 'abc', shards)
+    const conditions = [{ code: 'replica-corrupt', detail: '', shards }]
+    const stores = state.stores.map((store) => (ids.includes(store.id) ? { ...store, conditions } : store))
+    return evaluateHealth({ ...state, stores }).next ?? ''
+  }
+  assert.match(advice('s-b s-c', [1, 2, 3]), /stop s-b, s-c, .*recover apply --lost s-b,s-c$/)
+  assert.match(advice('s-b s-c', [2]), /recover plan/)
+  assert.match(advice('s-a s-b s-c', [1, 2, 3]), /recover plan/)
+  assert.doesNotMatch(advice('s-b', [1, 2, 3]), /recover/)
+})
+
+test('differing configurations are a finding that does not block a rolling restart', () => {
+  const driver = { differingSettings: [{ name: 'placement.replicas', stores: ['s-c'] }] }
+  const { ok, findings } = evaluateHealth({ ...stateOf(['abc'], 'abc', []), driver })
+  assert.deepEqual(
+    [ok, ...findings.map(({ code, subject }) => [code, subject])],
+    [true, ['settings-differ', 'placement.replicas']],
+  )
+})

@@ -1,7 +1,7 @@
 /** An explicit split rate applies to every shard. Only the default exempts evenly distributed load. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { driverSettings, PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
+import { driverSettings, startupSettings } from '../../src/placement/settings.ts'
 import { loadConfig } from '../../src/server/config/index.ts'
 import { nodeSettings } from '../../src/server/node-settings.ts'
 
@@ -10,9 +10,9 @@ const RATE = 'placement.split.opsPerSecond'
 function spares(flags: Record<string, string>, live: Record<string, number> = {}, knowsSources = true): boolean {
   const loaded = loadConfig({ env: {}, flags })
   assert.ok(loaded.ok)
-  const { placement = PLACEMENT_DEFAULTS } = nodeSettings(loaded.config, knowsSources ? loaded.sources : new Map())
+  const { placement } = nodeSettings(loaded.config, knowsSources ? loaded.sources : new Map())
   const config = { version: 1, settings: new Map(Object.entries(live)) }
-  return driverSettings(config, placement, 3, 8).plan.split.sparedStoreShare !== undefined
+  return driverSettings(config, startupSettings(placement)).plan.split.sparedStoreShare !== undefined
 }
 
 test('busy shards are exempt from splitting only with the default rate', () => {

@@ -412,6 +412,10 @@ export const coldRequest: fc.Arbitrary<Request> = fc.oneof(
         fc.record({ reads: fc.nat(), marked: fc.nat(), wanted: fc.option(fc.nat(), { nil: undefined }) }),
         { nil: undefined },
       ),
+      startupSettings: fc.option(
+        fc.oneof(fc.nat(), fc.string()).map((value) => new Map([['placement.name', value]])),
+        { nil: undefined },
+      ),
       isLogDisk: fc.option(fc.boolean(), { nil: undefined }),
       syncMs: fc.option(fc.float({ min: 0, max: 1e6, noNaN: true }), { nil: undefined }),
       time: fc.option(
@@ -691,6 +695,7 @@ export const coldReply: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({
     kind: fc.constant('placement-status' as const),
     status: fc.record({
+      differingSettings: fc.array(fc.record({ name: fc.string(), stores: fc.array(fc.string()) })),
       term: u48,
       leader: fc.string(),
       map: fc.option(map, { nil: undefined }),

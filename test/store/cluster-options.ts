@@ -2,7 +2,7 @@
 
 import type { EventSink } from '../../src/base/index.ts'
 import type { AnyMachine } from '../../src/client/index.ts'
-import type { PlacementOptions } from '../../src/placement/index.ts'
+import type { PlacementDefaults, PlacementOptions } from '../../src/placement/index.ts'
 import type { DiskSpace, MemoryDiskOptions } from '../../src/storage/index.ts'
 import type { RaftSettings } from '../../src/store/index.ts'
 
@@ -34,4 +34,6 @@ export interface TestClusterOptions {
   readonly events?: EventSink
   /** Most tests change shards themselves, so by default only leaders are balanced, and only in virtual time. */
   readonly placement?: Pick<PlacementOptions, 'schedulers' | 'defaults'>
+  /** The configured placement settings of each store, read at each start. */
+  readonly placementOf?: (store: string) => PlacementDefaults
 }

@@ -220,6 +220,7 @@ export class TestCluster {
       events,
       transport,
       ...this.#placement,
+      ...(this.#options.placementOf && { defaults: this.#options.placementOf(id) }),
     })
     const router = createRouter({
       clock,

@@ -1,9 +1,10 @@
 /** The findings about unreachable stores, leaders and replica counts. */
 import { PLACEMENT_SHARD, type Shard, type ShardId, type StoreId } from '../../../shard-map/index.ts'
 import type { FindingDocument } from '../documents/index.ts'
-import { allShards, type ClusterState, isVoter } from './cluster-state.ts'
+import { allShards, type ClusterState, isVoter, majorityOf } from './cluster-state.ts'
 import { finding } from './findings.ts'
 import { listed, ranges } from './phrases.ts'
+import { stopAndRecover } from './recovery-advice.ts'
 
 /** Advice for permanent quorum loss. */
 const LOST_FOR_GOOD = 'If they are permanently lost, see docs/operations/recovery.md and run `flotilla recover plan`.'
@@ -27,7 +28,7 @@ export function availabilityOf(state: ClusterState): Availability {
     .map(({ id }) => id)
   const withoutLeader = new Set(leaderless)
   const waiting = shards.filter(({ id }) => withoutLeader.has(id))
-  const outage = waiting.length === 0 ? undefined : outageAdvice(waiting, missing, present)
+  const outage = waiting.length === 0 ? undefined : outageAdvice(state, waiting, missing, present)
   const unserved = leaderless.filter((id) => id !== PLACEMENT_SHARD)
   const short = underReplicated.filter((id) => !withoutLeader.has(id))
   const findings: FindingDocument[] = []
@@ -63,7 +64,12 @@ function leaderlessWords(ids: readonly number[], total: number): string {
   return `${ids.length === total ? `all ${total}` : `${ids.length} of ${total}`} shards (${ranges(ids)}) have no leader`
 }
 
-function outageAdvice(waiting: readonly Shard[], missing: readonly StoreId[], present: ReadonlySet<StoreId>): string {
+function outageAdvice(
+  state: ClusterState,
+  waiting: readonly Shard[],
+  missing: readonly StoreId[],
+  present: ReadonlySet<StoreId>,
+): string {
   const wanted = missing.filter((store) =>
     waiting.some(({ replicas }) => replicas.some((each) => isVoter(each) && each.store === store)),
   )
@@ -75,7 +81,34 @@ function outageAdvice(waiting: readonly Shard[], missing: readonly StoreId[], pr
         : ''
     return `${startAgain(listed(wanted))}${rest} ${LOST_FOR_GOOD}`
   }
-  return `An election takes a few seconds: look again. If it lasts, \`flotilla shard show ${waiting[0]?.id}\` and the events of its stores say why.`
+  return (
+    corruptionAdvice(state, waiting) ??
+    `An election takes a few seconds: look again. If it lasts, \`flotilla shard show ${waiting[0]?.id}\` and the events of its stores say why.`
+  )
+}
+
+/** Returns undefined unless corrupt or rolled-back replicas prevent an election. */
+function corruptionAdvice({ map, stores }: ClusterState, waiting: readonly Shard[]): string | undefined {
+  const corrupt = new Map(
+    stores.map(({ id, conditions }) => [
+      id,
+      new Set(conditions.find(({ code }) => code === 'replica-corrupt')?.shards),
+    ]),
+  )
+  const isUsable = (store: StoreId, shard: ShardId): boolean => corrupt.get(store)?.has(shard) !== true
+  const blocking = waiting.flatMap(({ id, replicas }) => {
+    const voters = replicas.filter(isVoter).map(({ store }) => store)
+    const unusable = voters.filter((store) => !isUsable(store, id))
+    return voters.length - unusable.length < majorityOf(voters.length) ? unusable : []
+  })
+  const ids = [...new Set(blocking)].sort()
+  if (ids.length === 0) return undefined
+  const canSpareThem = allShards(map).every(({ id, replicas }) => {
+    const usable = replicas.filter(({ store }) => isUsable(store, id))
+    return usable.length > 0 && usable.every(({ store }) => !ids.includes(store))
+  })
+  if (canSpareThem) return stopAndRecover(ids)
+  return `Rolled-back or corrupt replicas on ${listed(ids)} leave no quorum. See docs/operations/recovery.md and run \`flotilla recover plan\`.`
 }
 
 function startAgain(stores: string): string {

@@ -1,6 +1,6 @@
 /** The input of the health model: what one process could learn about the cluster. */
 import type { Replica, Shard, ShardId, ShardMap, StoreId } from '../../../shard-map/index.ts'
-import type { Condition, ConsistencyDocument } from '../../protocol/index.ts'
+import type { Condition, ConsistencyDocument, PlacementStatus } from '../../protocol/index.ts'
 import type {
   BackupDocument,
   FeedDocument,
@@ -16,7 +16,7 @@ export interface ClusterState {
   /** May include the placement group. */
   readonly leaderless: readonly ShardId[]
   /** Undefined if the placement driver did not respond. */
-  readonly driver: { readonly replicas?: number } | undefined
+  readonly driver: Pick<PlacementStatus, 'replicas' | 'differingSettings'> | undefined
   /** The value of `placement.leaderZone` in this process. */
   readonly leaderZone?: string | undefined
   readonly network: readonly StoreNetworkDocument[]

@@ -3,7 +3,7 @@
  * the metrics and the alert rules all render its result.
  */
 import { isBelowReserve } from '../../base/index.ts'
-import type { Condition } from '../../protocol/index.ts'
+import type { Condition, SettingDifference } from '../../protocol/index.ts'
 import type { FeedDocument, FindingDocument, MovementDocument } from '../documents/index.ts'
 import { availabilityOf } from './availability.ts'
 import { backupFindings } from './backups.ts'
@@ -32,6 +32,7 @@ export function evaluateHealth(state: ClusterState) {
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
     ...labelFindings(state),
+    ...(state.driver?.differingSettings ?? []).map(settingFinding),
   ]
   return {
     ...summarise(findings),
@@ -102,6 +103,10 @@ function networkFindings({ network }: ClusterState): FindingDocument[] {
     if (cut.length > 0) findings.push(finding('peer-unreachable', store, `${store} does not reach ${listed(cut)}`))
     return findings
   })
+}
+
+function settingFinding({ name, stores }: SettingDifference): FindingDocument {
+  return finding('settings-differ', name, `${name} in the configuration of ${listed(stores)} is not the value in force`)
 }
 
 function decommissionFindings({ store, obstacle, running }: MovementDocument): FindingDocument[] {

@@ -29,6 +29,10 @@ export const FINDINGS = {
     'info',
     'Correct the setting, or label the stores with `flotilla store label STORE zone=ZONE`.',
   ],
+  'settings-differ': [
+    'info',
+    '`flotilla config get NAME` shows the value in force. Give every store the same value, and restart those that change.',
+  ],
   'weight-invalid': ['info', 'Correct the label with `flotilla store label STORE weight=NUMBER`.'],
   'disk-stalled': [
     'critical',

@@ -3,7 +3,7 @@
  * the proposer validates them.
  */
 
-import { FINDING_SETTING_PREFIX, TOKEN_SETTING_PREFIX } from '../../base/index.ts'
+import { FINDING_SETTING_PREFIX, POLICY_SETTING, TOKEN_SETTING_PREFIX } from '../../base/index.ts'
 import { readSettings } from './command.ts'
 import { IDENTITY_SETTING } from './identity.ts'
 import type { ClusterConfig, ConfigChange, JsonValue, PlacementCommand, PlacementResult } from './types.ts'
@@ -59,11 +59,14 @@ export class ConfigState {
   }
 }
 
-/** The identity, tokens and findings have their own events, and would displace the changes of settings. */
+/** The identity, the policy record, tokens and findings would displace the changes of settings. */
 function isRecorded({ settings }: ConfigChange): boolean {
   return !settings.some(
     ([name]) =>
-      name === IDENTITY_SETTING || name.startsWith(TOKEN_SETTING_PREFIX) || name.startsWith(FINDING_SETTING_PREFIX),
+      name === IDENTITY_SETTING ||
+      name === POLICY_SETTING ||
+      name.startsWith(TOKEN_SETTING_PREFIX) ||
+      name.startsWith(FINDING_SETTING_PREFIX),
   )
 }
 

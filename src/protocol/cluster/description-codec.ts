@@ -12,7 +12,7 @@
  *   load              [readsPerSecond, writesPerSecond]
  *   disk              [capacityBytes, availableBytes, reserveBytes, state]; omitted by older stores
  *   placement-status  [term, leader, map or null, [shard id, leader, ...], [store status, ...],
- *                      replication factor or null]
+ *                      replication factor or null, [[differing setting, [store id, ...]], ...] or null]
  *   store status      [store id, liveness, lastHeartbeatAgoMs, replicas, bytes, load, uptimeSeconds, disk or null]
  */
 import { mapFromPlain, mapToPlain, shardToPlain, storeToPlain } from '../../../shard-map/index.ts'
@@ -165,6 +165,7 @@ export function placementStatusToPlain(status: PlacementStatusReply): readonly u
       diskToPlain(disk),
     ]),
     status.replicas ?? null,
+    status.differingSettings?.map(({ name, stores }) => [name, stores]) ?? null,
   ]
 }
 
@@ -185,7 +186,10 @@ export function readPlacementStatus(fields: FieldReader): Reply & { kind: 'place
     disk: readDisk(store),
   }))
   const target = fields.optional(() => ({ replicas: fields.count() }))
-  return { kind: 'placement-status', status: { term, leader, map, leaders, stores, ...target } }
+  const differing = fields.optional(() => ({
+    differingSettings: fields.list((each) => ({ name: each.text(), stores: each.flat(1, (ids) => ids.text()) })),
+  }))
+  return { kind: 'placement-status', status: { term, leader, map, leaders, stores, ...target, ...differing } }
 }
 
 function diskToPlain(disk: DiskStats | undefined): readonly number[] | null {

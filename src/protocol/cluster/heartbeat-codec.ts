@@ -4,7 +4,7 @@
  *   heartbeat  [store, sequence, full, mapVersion, replicas, bytes, uptimeSeconds, [led, ...],
  *               [id of a shard no longer led, ...], snapshots, capacityBytes, availableBytes,
  *               [corrupt shard id, ...], configVersion, reserveBytes, diskState, formats, time, syncMs or null,
- *               isLogDisk or null]
+ *               isLogDisk or null, [[startup setting, value], ...] or null]
  *   formats    [newest supported, marked in the directory, requested or null]
  *   time       [isUsed] or [isUsed, low, high]
  *   led        [shard, term, bytes, keys, readsPerSecond, writesPerSecond, [key, hits, ...],
@@ -19,7 +19,7 @@
 
 import type { StoreId } from '../../../shard-map/index.ts'
 import { mapFromPlain, mapToPlain, shardToPlain, storeToPlain } from '../../../shard-map/index.ts'
-import { DISK_STATES } from '../../base/index.ts'
+import { DISK_STATES, toPolicy } from '../../base/index.ts'
 import { type ClusterConfig, readSettings } from '../../machine/index.ts'
 import type { FieldReader } from '../encoding/field-reader.ts'
 import type { FormatsResponse, StoreFormats, StoreHeartbeat, StoreHeartbeatResponse, StoreTime } from './reports.ts'
@@ -77,6 +77,7 @@ export function heartbeatToPlain(heartbeat: StoreHeartbeat): readonly unknown[] 
     timeToPlain(heartbeat.time),
     heartbeat.syncMs ?? null,
     heartbeat.isLogDisk ?? null,
+    heartbeat.startupSettings === undefined ? null : [...heartbeat.startupSettings],
   ]
 }
 
@@ -142,6 +143,7 @@ export function readHeartbeat(fields: FieldReader): StoreHeartbeat {
     time: fields.optional(() => fields.nested(readTime)),
     syncMs: fields.optional(() => fields.measure()),
     isLogDisk: fields.optional(() => fields.flag()),
+    startupSettings: fields.optional(() => toPolicy(readSettingList(fields))),
   }
 }
 

@@ -1,6 +1,6 @@
 /** The state that stores and the placement driver report: descriptions, heartbeats and placement status. */
 import type { Key, KeySample, Shard, ShardId, ShardMap, StoreId, StoreInfo } from '../../../shard-map/index.ts'
-import type { DiskState, DiskStats } from '../../base/index.ts'
+import type { DiskState, DiskStats, Policy } from '../../base/index.ts'
 import type { ClusterConfig } from '../../machine/index.ts'
 
 export interface Load {
@@ -103,6 +103,8 @@ export interface StoreHeartbeat {
   readonly diskState?: DiskState
   /** True if the disk figures describe a separate disk for the Raft log. */
   readonly isLogDisk?: boolean | undefined
+  /** The placement settings of the store's configuration. Only in full heartbeats, and omitted by older releases. */
+  readonly startupSettings?: Policy | undefined
   /** Omitted by older releases. */
   readonly formats?: StoreFormats | undefined
   /** Omitted by older releases. */
@@ -189,7 +191,15 @@ export interface FormatsResponse {
   readonly blockedReason: string | undefined
 }
 
+/** A placement setting, and the stores whose configuration differs from its value in force. */
+export interface SettingDifference {
+  readonly name: string
+  readonly stores: readonly StoreId[]
+}
+
 export interface PlacementStatus {
+  /** Omitted by older releases. */
+  readonly differingSettings?: readonly SettingDifference[]
   /** The configured replication factor. Omitted by older releases. */
   readonly replicas?: number
   readonly term: number

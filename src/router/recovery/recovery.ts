@@ -209,9 +209,8 @@ function checkPreconditions({ inventory, awaited, shards }: RecoveryView, lost: 
   const alive = lost.filter((store) => inventory.inventories.has(store))
   if (alive.length > 0) {
     const message = `${names(alive)} ${alive.length === 1 ? 'is' : 'are'} reachable and therefore not lost`
-    throw new FlotillaError(
-      errorValue('INVALID_ARGUMENT', message, { hint: 'flotilla recover plan lists the reachable stores' }),
-    )
+    const hint = `if flotilla recover plan advises it, stop ${names(alive)} and retry`
+    throw new FlotillaError(errorValue('INVALID_ARGUMENT', message, { hint }))
   }
   // Accept stores that an earlier recovery removed, so that the command is idempotent.
   const isKnown = (store: StoreId): boolean =>

@@ -1,7 +1,9 @@
 /**
  * Computes the effective configuration by overlaying cluster-wide settings on the startup configuration. Cluster-wide
- * settings take precedence, because they are the only source that is identical on all stores.
+ * settings take precedence, because they are the only source that is identical on all stores. For placement settings,
+ * the policy record comes next.
  */
+import { type Policy, recordedPolicy } from '../../base/index.ts'
 import { dependentDefaults } from './dependent-defaults.ts'
 import type { SettingSource } from './load.ts'
 import { parseSetting } from './parse-setting.ts'
@@ -37,15 +39,28 @@ export interface ShownSetting {
 export function effectiveConfig(started: StartedWith, cluster: ClusterSettings): Effective {
   const tree: Tree = {}
   const sources = new Map<string, SettingSource | 'cluster'>()
+  const policy = recordedPolicy(cluster)
   for (const [name, setting] of SETTINGS) {
-    const clusterValue = setting.dynamic ? cluster.get(name) : undefined
-    const parsed = clusterValue === undefined ? undefined : parseSetting(setting, clusterValue)
-    const isClusters = parsed?.ok === true
-    setAt(tree, name, isClusters ? parsed.value : getAt(started.config, name))
+    const override = setting.dynamic ? validValue(setting, cluster.get(name)) : undefined
+    const recorded = policy === undefined ? undefined : recordedValue(setting, policy)
+    const own = getAt(started.config, name)
+    const implied = name === 'placement.replicas' ? (own ?? started.config.cluster.bootstrap.replicas) : own
+    const isClusters = override !== undefined || (recorded !== undefined && recorded.value !== implied)
+    setAt(tree, name, (override ?? recorded ?? { value: own }).value)
     sources.set(name, isClusters ? 'cluster' : (started.sources.get(name) ?? 'default'))
   }
   // The cast is safe, because every setting of the schema was copied or parsed.
   return { config: tree as Config, sources }
+}
+
+function validValue(setting: Setting, value: unknown): { readonly value: unknown } | undefined {
+  const parsed = value === undefined ? undefined : parseSetting(setting, value)
+  return parsed?.ok === true ? parsed : undefined
+}
+
+function recordedValue(setting: Setting, policy: Policy): { readonly value: unknown } | undefined {
+  if (policy.has(setting.name)) return validValue(setting, policy.get(setting.name))
+  return setting.name.startsWith('placement.') ? { value: setting.default } : undefined
 }
 
 /** Returns whether this release accepts a value for a cluster-wide setting. Null removes the setting. */

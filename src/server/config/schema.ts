@@ -271,7 +271,7 @@ const raft = z.strictObject({
 const placement = z.strictObject({
   replicas: setting(
     optional(whole(1, 9)),
-    'changes the replication factor of a running cluster. Defaults to `cluster.bootstrap.replicas`. Set it cluster-wide, or identically on all stores',
+    'changes the replication factor of a running cluster. Defaults to `cluster.bootstrap.replicas`. The highest value of any store applies. To lower it, set it cluster-wide, or identically on all stores',
     { dynamic: true },
   ),
   leaderZone: setting(

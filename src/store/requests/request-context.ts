@@ -1,4 +1,5 @@
 /** The store components that request handlers need in addition to `StoreContext`. */
+import type { Policy } from '../../base/index.ts'
 import type { ExecuteRequest } from '../../protocol/index.ts'
 import type { ReplicaHasher } from '../consistency/replica-hasher.ts'
 import type { StoreRecovery } from '../lifecycle/recovery.ts'
@@ -42,6 +43,8 @@ export interface CommandExecutor {
 
 /** The store's interface to the placement driver, which serves requests while this store leads group 1. */
 export interface PlacementHandler {
+  /** The placement settings of this store's configuration, for its heartbeats. */
+  readonly startupSettings?: Policy
   start(store: RequestContext): void
   /** Saves the cluster clock before a shutdown. Returns a promise if the store should wait for the commit. */
   checkpointTime?(): Promise<void> | undefined

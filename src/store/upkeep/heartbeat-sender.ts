@@ -1,5 +1,5 @@
 import { isRegistered, PLACEMENT_SHARD, type StoreId } from '../../../shard-map/index.ts'
-import { alignedDelayMs, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type Policy, type Timer } from '../../base/index.ts'
 import { callStore, type Reply, type Request, type ShardStats, type StoreHeartbeat } from '../../protocol/index.ts'
 import type { IdFence } from '../lifecycle/id-fence.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -26,6 +26,7 @@ const REQUEST_TIMEOUT_MS = 2_000
 interface Host extends StoreContext {
   readonly disk: Pick<DiskMonitor, 'figures' | 'state' | 'isLogDisk'>
   readonly settings: SettingsCache
+  readonly placement: { readonly startupSettings?: Policy } | undefined
   readonly formats: Formats
   readonly time: ClusterClock
   readonly fence: Pick<IdFence, 'requestIfNeeded'>
@@ -229,6 +230,7 @@ export class HeartbeatSender {
       formats: store.formats.report,
       time: store.time.report,
       syncMs: this.#takeSyncMs(),
+      startupSettings: this.#full ? store.placement?.startupSettings : undefined,
     }
   }
 

@@ -4,7 +4,10 @@ import { runTurns } from './turns.ts'
 import type { World } from './world.ts'
 
 /** Resolves when `script` ends the run or the run fails. */
-export async function playWorld(world: World, script: () => Promise<void>): Promise<void> {
+export async function playWorld(
+  world: Pick<World, 'timeline' | 'isOver' | 'later' | 'onError'>,
+  script: () => Promise<void>,
+): Promise<void> {
   const openRealWorld = closeRealWorld()
   const stopListening = captureRejections((error) => world.onError(world.timeline.current, error))
   try {

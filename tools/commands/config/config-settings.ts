@@ -135,7 +135,7 @@ function addSet(config: Command, registry: Registry): void {
     .command('set')
     .description('change a cluster-wide setting at run time')
     .argument('<name>', 'setting name, such as placement.downAfter')
-    .argument('<value>', "new value, written as in a file; null restores each store's startup value")
+    .argument('<value>', 'new value, written as in a file; null removes the override')
     .option('--dry-run', 'show the result without applying it')
     .addHelpText(
       'after',

@@ -150,7 +150,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
   ],
   rebuild: ['test/store/rebuild.test.ts', 'test/tools/check-consistency.slow.test.ts'],
   tenants: ['test/store/token-shares.test.ts', 'test/gateway/tenants.test.ts'],
-  settings: ['test/server/token-confirmation.test.ts'],
+  settings: ['test/placement/policy.test.ts', 'test/server/token-confirmation.test.ts'],
   audit: ['test/server/audit-table.test.ts', 'test/server/audit-log.test.ts'],
   feeds: ['test/server/feed-delivery.slow.test.ts'],
   coordination: [

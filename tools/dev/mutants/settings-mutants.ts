@@ -3,6 +3,38 @@ import type { Mutant } from './mutant.ts'
 
 export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
+    id: "policy: use the leader's configuration",
+    area: 'settings',
+    file: 'src/placement/policy/cluster-policy.ts',
+    before: 'driverSettings(config, policy)',
+    after: 'driverSettings(config, this.own)',
+    breaks: 'no policy changes because another store leads',
+  },
+  {
+    id: 'policy: count the report of a stopped store',
+    area: 'settings',
+    file: 'src/placement/policy/cluster-policy.ts',
+    before: 'isLive && report',
+    after: 'report',
+    breaks: 'an absent store never lowers the replication factor',
+  },
+  {
+    id: 'policy: forget the recorded factor',
+    area: 'settings',
+    file: 'src/placement/policy/reconcile.ts',
+    before: 'Math.max(current, ...factors)',
+    after: 'Math.max(1, ...factors)',
+    breaks: 'a default never lowers the replication factor',
+  },
+  {
+    id: 'policy: ignore the replicas of an upgraded cluster',
+    area: 'settings',
+    file: 'src/placement/policy/reconcile.ts',
+    before: 'Math.max(medianVoters(map), ...factors)',
+    after: 'Math.max(1, ...factors)',
+    breaks: 'an upgrade deletes no replica',
+  },
+  {
     id: 'accept a stored token from an unconfirmed list',
     area: 'settings',
     file: 'src/gateway/middleware/authentication.ts',
@@ -29,9 +61,10 @@ export const SETTINGS_MUTANTS: readonly Mutant[] = [
   {
     id: 'omit stopped stores from the unreached ones',
     area: 'settings',
-    file: 'src/placement/driver.ts',
+    file: 'src/placement/settings-publisher.ts',
     before: 'const ids = members.map(({ id }) => id)',
-    after: 'const ids = members.map(({ id }) => id).filter((id) => this.#isLive(id))',
+    after:
+      'const ids = members.map(({ id }) => id).filter((id) => this.#liveness.isLive(id, this.#options.clock.nowMs()))',
     breaks: 'a revocation names each store that has not confirmed it',
   },
   {

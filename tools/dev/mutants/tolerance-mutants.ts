@@ -45,7 +45,7 @@ export const TOLERANCE_MUTANTS: readonly Mutant[] = [
   {
     id: 'remove voters before a failure is known',
     area: 'placement',
-    file: 'src/placement/driver.ts',
+    file: 'src/placement/policy/cluster-policy.ts',
     before: 'nowMs() + SUSPECT_AFTER_MS',
     after: 'nowMs() - SUSPECT_AFTER_MS',
     breaks: 'a lower replication factor removes the voters of stores that have just failed',

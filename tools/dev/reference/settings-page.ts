@@ -40,7 +40,8 @@ gateway:
 - **Encoding:** UTF-8 or UTF-16.
 - **Live settings** can be changed cluster-wide, without a restart, by \`flotilla config set NAME VALUE\` or
   \`PATCH /admin/config\` on any store. The placement driver stores them. They override all other sources, including on
-  stores that start or join later. Setting \`null\` restores each process's startup value.
+  stores that start or join later. Setting \`null\` restores each process's startup value, or the
+  [recorded value](../operations/scaling.md#placement-settings) of a placement setting.
 - \`flotilla config show --effective\` lists each setting's value, default and source. \`flotilla config history\` lists
   changes and their authors.`
 

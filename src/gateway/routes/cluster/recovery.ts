@@ -4,6 +4,7 @@ import { PLACEMENT_SHARD } from '../../../../shard-map/index.ts'
 import type { RecoveryView, ShardPlan } from '../../../router/index.ts'
 import type { RecoveryDocument } from '../../documents/index.ts'
 import { percentEncode } from '../../encoding/percent.ts'
+import { recoverCommand, stopAndRecover } from '../../health/recovery-advice.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { dryRunParameter, json, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
@@ -65,18 +66,15 @@ async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<R
   return documentOf(await router.admin.inspectLosses(lost), lost, clock.wallMs())
 }
 
-function documentOf(
-  { inventory, shards, awaited }: RecoveryView,
-  lost: readonly string[],
-  wallMs: number,
-): RecoveryDocument {
+function documentOf(view: RecoveryView, lost: readonly string[], wallMs: number): RecoveryDocument {
+  const { inventory, shards, awaited } = view
   const unserved = shards.filter(({ state }) => state !== 'served')
   const living = [...inventory.inventories.keys()].sort()
   const reports = new Set([...inventory.inventories.values()].flatMap((store) => store.reports))
   return {
     ok: unserved.length === 0,
     summary: summaryOf(shards, unserved),
-    next: adviceFor(unserved, awaited, lost),
+    next: adviceFor(view, lost),
     stores: { living, lost, silent: awaited },
     shards: { total: shards.length, served: shards.length - unserved.length },
     lost: unserved.map((plan) => shardOf(plan, wallMs)),
@@ -113,13 +111,15 @@ function summaryOf(shards: readonly ShardPlan[], unserved: readonly ShardPlan[])
   return `${unserved.length} of ${shards.length} shards have lost the majority of their replicas${rest}`
 }
 
-function adviceFor(unserved: readonly ShardPlan[], awaited: readonly string[], lost: readonly string[]): string | null {
+function adviceFor({ inventory, shards, awaited }: RecoveryView, lost: readonly string[]): string | null {
+  const unserved = shards.filter(({ state }) => state !== 'served')
   if (unserved.length === 0) return null
-  const named = [...lost, ...awaited].join(',')
   const isOver = unserved.every(({ state, shard }) => state === 'gone' && shard.id !== PLACEMENT_SHARD)
   if (awaited.length > 0)
-    return `Restart ${awaited.join(', ')} if at all possible. Only if the loss is permanent: flotilla recover apply --lost ${named}`
-  if (isOver)
-    return `No replica survives. To recreate these ranges empty: flotilla recover apply --lost ${named} --begin-empty`
-  return `flotilla recover apply --lost ${named}`
+    return `Restart ${awaited.join(', ')} if at all possible. Only if the loss is permanent: ${recoverCommand([...lost, ...awaited])}`
+  if (isOver) return `No replica survives. To recreate these ranges empty: ${recoverCommand(lost)} --begin-empty`
+  // A store with any working replica is not named, because fencing it would discard that replica too.
+  const missing = new Set(unserved.flatMap((plan) => (plan.state === 'lost' ? plan.missing : [])))
+  const unusable = [...missing].filter((store) => inventory.inventories.get(store)?.replicas.length === 0).sort()
+  return unusable.length === 0 ? recoverCommand(lost) : stopAndRecover(unusable, lost)
 }
