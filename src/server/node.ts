@@ -346,6 +346,7 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     logger,
     events,
     transport,
+    joins: options.join,
     chooseIdentity: (map) => identity.membership.identityToPropose(map),
     ...(defaults === undefined ? {} : { defaults }),
     ...(acceptsSetting === undefined ? {} : { acceptsSetting }),

@@ -4,7 +4,7 @@
  */
 
 import { type EventRecord, type EventSink, silentLogger } from '../../base/index.ts'
-import { PLACEMENT_DEFAULTS } from '../../placement/index.ts'
+import { PLACEMENT_DEFAULTS, type PlacementDefaults } from '../../placement/index.ts'
 import { composeNode, type Node } from '../../server/index.ts'
 import { type LogLimits, openSegmentLog } from '../../storage/index.ts'
 import type { RaftSettings } from '../../store/index.ts'
@@ -22,6 +22,7 @@ const SCARCE_MEMORY_BYTES = 8 * 1024 * 1024
 export interface StoreSettings {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
   readonly join?: boolean
+  readonly placement?: Partial<PlacementDefaults>
   readonly raft: RaftSettings
   readonly logLimits: LogLimits
   readonly segmentBytes: number
@@ -121,7 +122,11 @@ export class SimulatedStore {
         machines: machinesOf(process.number),
         overlayBytes,
         runKeysMin: 1,
-        ...(consistencyIntervalMs !== undefined && { placement: { ...PLACEMENT_DEFAULTS, consistencyIntervalMs } }),
+        placement: {
+          ...PLACEMENT_DEFAULTS,
+          ...this.#settings.placement,
+          ...(consistencyIntervalMs !== undefined && { consistencyIntervalMs }),
+        },
         ...(process.number % 3 === 0 && { memoryBytes: SCARCE_MEMORY_BYTES }),
         bootstrap,
         join: this.#settings.join,

@@ -38,6 +38,7 @@ export const LISTED = {
     'server/directory/ownership.slow.',
     'server/feed-delivery.slow.',
     'sim/leases.slow.',
+    'sim/life-cycle.slow.',
     'sim/scenarios.slow.',
     'storage/data-store/corrupt-reads.slow.',
     'storage/data-store/level-damage.slow.',
@@ -54,6 +55,7 @@ export const LISTED = {
     'transport/nats-server-conformance.slow.',
     // One test on real processes for each main guarantee.
     'docs/documents.',
+    'docs/growing.',
     'process/backup.',
     'process/consistency-repair.',
     'process/gateway-access.',
