@@ -52,11 +52,19 @@ async function differencesOf(
   if (other !== undefined && right !== undefined) {
     return compare(right, (await fileSettings(other, registry, {})).document)
   }
-  const { document } = await getSettings(session)
-  if (right !== undefined) return compare(document, right)
+  const document = withImpliedFactor((await getSettings(session)).document)
+  if (right !== undefined) return compare(document, withImpliedFactor(right))
   return Object.entries(document).flatMap(([name, { default: from, value: to, source, unit }]) =>
     isSame(from, to) ? [] : [{ name, from, to, source, ...(unit === undefined ? {} : { unit }) }],
   )
+}
+
+/** A store shows the replication factor in force, even if its configuration only implies it. */
+function withImpliedFactor(settings: ShownSettings): ShownSettings {
+  const factor = settings['placement.replicas']
+  if (factor === undefined) return settings
+  const implied = settings['cluster.bootstrap.replicas']?.value ?? null
+  return { ...settings, 'placement.replicas': { ...factor, value: factor.value ?? implied, default: implied } }
 }
 
 /** Secrets are redacted on both sides, so only a change in their number is detected. */
