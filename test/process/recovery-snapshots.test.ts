@@ -12,7 +12,7 @@ const WAIT_MS = 60_000
 const PROCEDURE = /stop s2, s3, then .*: flotilla (recover apply --lost s2,s3)$/
 
 test('the advised procedure recovers the newest snapshot, and the other stores rejoin', async () => {
-  await withCluster({ broker: ANY_BROKER, expectedErrors: [/rolled back/] }, async (cluster) => {
+  await withCluster({ broker: ANY_BROKER, expectedErrors: [/is an older copy/] }, async (cluster) => {
     const values = await fill(cluster)
     const snapshotOf = (id: string): string => `${cluster.directory(id)}-snapshot`
     for (const id of ['s3', 's2']) {
@@ -56,6 +56,7 @@ test('the advised procedure recovers the newest snapshot, and the other stores r
       cluster.wipe(id)
     }
     await Promise.all(['s2', 's3'].map((id) => cluster.restart(id)))
+    await cluster.resumeScheduler('repair')
     await poll('a healthy cluster', WAIT_MS, async () => (await flotilla(cluster, 'status')).exitCode === 0)
     await cluster.stop('s1')
     for (const [key, value] of values)
