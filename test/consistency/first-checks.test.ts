@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Decision } from '../../shard-map/index.ts'
+import type { Decision, Shard } from '../../shard-map/index.ts'
+import type { Comparison } from '../../src/placement/consistency/comparison.ts'
+import { FirstChecks } from '../../src/placement/consistency/first-checks.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { errorValue } from '../../src/protocol/index.ts'
+import { systemClock } from '../../src/server/system.ts'
 import { ask, votersOf } from '../placement/admin.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { inconsistent, plant, SHARD, setIntervalMs } from './support.ts'
@@ -130,3 +133,15 @@ test('a store that sends heartbeats but ignores comparisons delays a move only f
     await sleep(130_000)
     assert.deepEqual(await votersOf(cluster, SHARD), MOVED)
   }))
+
+test('occasional timeouts among responses do not exempt a store', () => {
+  let nowMs = 0
+  const clock = { ...systemClock, nowMs: () => nowMs }
+  const checks = new FirstChecks({ clock, liveness: { led: new Map() }, livenessOf: () => 'up' })
+  for (; nowMs <= 300_000; nowMs += 5_000) {
+    const shard = { id: SHARD + nowMs, replicas: FOUNDERS.map((store) => ({ store })) } as unknown as Shard
+    assert.ok(checks.request([shard]), `a shard is exempt at ${nowMs} ms`)
+    const skipped = nowMs % 50_000 === 0 ? [{ store: 's3', reason: 'unreachable' }] : []
+    checks.record({ options: { shard }, hasVerdict: true, skipped } as unknown as Comparison)
+  }
+})

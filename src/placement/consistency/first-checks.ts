@@ -66,7 +66,9 @@ export class FirstChecks {
   }
 
   record({ options, skipped, hasVerdict }: Comparison): void {
-    const { id } = options.shard
+    const { id, replicas } = options.shard
+    const silent = skipped.filter(({ reason }) => reason === 'unreachable').map(({ store }) => store)
+    for (const { store } of replicas) if (!silent.includes(store)) this.#silences.delete(store)
     if (!this.#requested.has(id)) return
     const missing = skipped.filter(({ store }) => !this.#isDown(store))
     const unable = missing.filter(({ store, reason }) =>
