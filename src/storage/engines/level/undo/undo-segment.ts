@@ -181,22 +181,22 @@ export class UndoSegment {
     this.#uncheckedBytes += bytes
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
-    await Promise.all([this.#requireSpace(bytes), file.writeBack()])
+    const freeBytesMin = Math.max(this.#space.freeBytesMin, this.#options.compactionBytes())
+    await Promise.all([this.#requireSpace(freeBytesMin + bytes), file.writeBack()])
     this.#spaceWatch ??= this.#watchSpace().catch(this.#onFailure)
   }
 
-  /** Compactions and other files use up the disk even while nothing is saved. */
+  /** Compactions and other files use up the disk even while nothing is saved. They may use the space kept for them. */
   async #watchSpace(): Promise<void> {
     while (this.#end === undefined) {
-      await this.#track(this.#requireSpace(0))
+      await this.#track(this.#requireSpace(this.#space.freeBytesMin))
       await sleep(CHECK_MS, undefined, { ref: false })
     }
   }
 
   async #requireSpace(bytes: number): Promise<void> {
     const disk = await diskSpaceOf(this.#options.directory)
-    const freeBytesMin = Math.max(this.#space.freeBytesMin, this.#options.compactionBytes())
-    if (disk !== undefined && disk.availableBytes - bytes < freeBytesMin)
+    if (disk !== undefined && disk.availableBytes < bytes)
       throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
   }
 
