@@ -30,7 +30,7 @@ export function toleranceOf(state: ClusterState): NonNullable<StatusDocument['to
   const hasZones = state.stores.some(({ labels }) => labels.zone !== undefined)
   let summary = `tolerates the loss of ${anyStores}${hasZones ? ', but not of a zone' : ''}`
   if (zone) summary = `tolerates the loss of any one zone${stores > 1 ? `, or of ${anyStores}` : ''}`
-  if ((state.consistency?.findings.length ?? 0) > 0)
+  if ((state.consistency?.findings ?? []).length > 0)
     summary += '; however, a loss could discard the only right copy of a shard'
   return { stores, zone, summary: stores === 0 ? 'does not tolerate the loss of a store' : summary }
 }
