@@ -39,6 +39,8 @@ export interface SnapshotReader extends Reader {
 }
 
 export interface Backend extends Reader {
+  /** True if it learns of a new cluster only when that rejects a call. */
+  readonly followsOnRejection?: boolean
   get(key: Key, call: CallContext): Promise<OwnedBytes | undefined>
   getEntry(key: Key, call: CallContext): Promise<EntryOf | undefined>
   put(operation: Operation<'put'>, call: CallContext): Promise<{ readonly revision: number }>

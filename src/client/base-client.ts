@@ -127,14 +127,28 @@ export class BaseClient implements Client {
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
     const call = this.#begin('put', options, true)
     const put = toPut(key, value, options)
-    if (options.ifHolding === undefined) return await this.#backend.put(put, call)
+    if (options.ifHolding === undefined) {
+      const backend = this.#backend
+      try {
+        return await backend.put(put, call)
+      } catch (error) {
+        return await this.#successorForWrite(backend, error, options).put(put, call)
+      }
+    }
     return { revision: present((await this.#fenced([put], options.ifHolding, call))[0]?.revision, 'a revision') }
   }
 
   async increment(key: Bytes, delta = 1, options: IncrementOptions = {}): Promise<number> {
     const call = this.#begin('increment', options, true)
     const increment = toIncrement(key, delta, options)
-    if (options.ifHolding === undefined) return await this.#backend.increment(increment, call)
+    if (options.ifHolding === undefined) {
+      const backend = this.#backend
+      try {
+        return await backend.increment(increment, call)
+      } catch (error) {
+        return await this.#successorForWrite(backend, error, options).increment(increment, call)
+      }
+    }
     return present((await this.#fenced([increment], options.ifHolding, call))[0]?.number, 'a sum')
   }
 
@@ -149,7 +163,14 @@ export class BaseClient implements Client {
   async del(key: Bytes, options: WriteOptions = {}): Promise<boolean> {
     const call = this.#begin('del', options, true)
     const deletion = { kind: 'delete', key: toKey(key), condition: toCondition(options) } as const
-    if (options.ifHolding === undefined) return await this.#backend.delete(deletion, call)
+    if (options.ifHolding === undefined) {
+      const backend = this.#backend
+      try {
+        return await backend.delete(deletion, call)
+      } catch (error) {
+        return await this.#successorForWrite(backend, error, options).delete(deletion, call)
+      }
+    }
     return (await this.#fenced([deletion], options.ifHolding, call))[0]?.deleted === 1
   }
 
@@ -340,6 +361,14 @@ export class BaseClient implements Client {
   #successorAfter(error: unknown): Backend {
     if (error instanceof FlotillaError && error.reason === 'cluster-replaced') return this.#backend
     throw error
+  }
+
+  /** The same for a write that had no effect and depends on nothing. A caller's key may belong to an earlier attempt. */
+  #successorForWrite(backend: Backend, error: unknown, options: WriteOptions): Backend {
+    const isIndependent = toCondition(options).kind === 'none' && options.idempotencyKey === undefined
+    const hadNoEffect = error instanceof FlotillaError && error.outcome === 'none'
+    if (!(backend.followsOnRejection && backend !== this.#backend && isIndependent && hadNoEffect)) throw error
+    return this.#successorAfter(error)
   }
 
   #checkOpen(): void {

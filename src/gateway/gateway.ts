@@ -73,6 +73,7 @@ class RunningGateway implements Gateway {
       router: options.router,
       storeId: options.storeId,
       incarnation: options.incarnation ?? '',
+      isOutnumbered: options.isOutnumbered ?? (() => false),
       clusterIdentity: options.clusterIdentity ?? (() => ''),
       clock: options.clock,
       random: options.random,

@@ -73,6 +73,8 @@ export interface GatewayOptions {
   readonly incarnation?: string
   /** Returns the identity of the cluster, or an empty string while it is unknown. */
   readonly clusterIdentity?: () => string
+  /** Whether another cluster of this name has more stores. */
+  readonly isOutnumbered?: () => boolean
   /** False for a standalone gateway. Defaults to true. */
   readonly hasStore?: boolean
   readonly version: string

@@ -14,6 +14,7 @@ export interface Services {
   readonly incarnation: string
   /** Empty while it is unknown. */
   readonly clusterIdentity: () => string
+  readonly isOutnumbered: () => boolean
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

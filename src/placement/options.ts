@@ -7,8 +7,8 @@ import type { PlacementDefaults } from './settings.ts'
 
 export interface PlacementOptions {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
-  /** True if `cluster.join` is set, so that `bootstrap` does not describe the cluster. */
-  readonly joins?: boolean | undefined
+  /** The values of `bootstrap` that describe the cluster. Defaults to all. */
+  readonly reportedBootstrap?: Partial<PlacementOptions['bootstrap']>
   readonly clock: Clock
   readonly logger: Logger
   readonly events: EventSink

@@ -84,7 +84,7 @@ export function isDriverSetting(name: string): boolean {
 /** The settings that a store reports for the policy record. Those with their default value are omitted. */
 export function startupSettings(
   configured: PlacementDefaults = PLACEMENT_DEFAULTS,
-  bootstrap?: { readonly replicas: number; readonly shards: number },
+  bootstrap?: { readonly replicas?: number; readonly shards?: number },
 ): Policy {
   const chosen = Object.entries(NAMES).filter(
     ([name, field]) =>

@@ -1,6 +1,13 @@
 /** The internal wire protocol: requests, replies, Raft messages, errors and their codecs. Decoders never throw. */
 export { callStore } from './call-store.ts'
-export { BEACON_TOPICS, type Beacon, decodeBeacon, encodeBeacon, sharesIncarnation } from './cluster/beacon.ts'
+export {
+  BEACON_TOPICS,
+  type Beacon,
+  decodeBeacon,
+  encodeBeacon,
+  provisionalIdentity,
+  sharesIncarnation,
+} from './cluster/beacon.ts'
 export {
   CHECKPOINT_ID_MAX,
   type ComparedPage,
@@ -79,6 +86,7 @@ export {
   timeout,
 } from './errors/error-values.ts'
 export { clusterReplaced, type ErrorCode, type ErrorValue, FlotillaError, type Outcome } from './errors/errors.ts'
+export { IdentityError } from './errors/identity-error.ts'
 export { incrementFailed } from './errors/increment-error.ts'
 export { isProcessErrorCode, PROCESS_ERRORS } from './errors/process-errors.ts'
 export { type DeleteOrigin, ORIGIN_CHARS_MAX } from './kv/delete-origin.ts'

@@ -1,10 +1,19 @@
 /**
  * Binds a client's transport to one cluster identity. The client stays with that cluster while any of its stores
- * responds, and otherwise follows another cluster of the same name that has a placement driver.
+ * responds, and otherwise follows another cluster of the same name that has a placement driver, unless it has seen the
+ * two run side by side. It returns to the cluster that it left if that outnumbers the one that it followed.
  */
 import type { ShardMap } from '../../shard-map/index.ts'
 import type { Clock, Timer } from '../base/index.ts'
-import { BEACON_TOPICS, type Beacon, decodeBeacon, encodeBeacon, sharesIncarnation } from '../protocol/index.ts'
+import {
+  BEACON_TOPICS,
+  type Beacon,
+  callStore,
+  decodeBeacon,
+  encodeBeacon,
+  provisionalIdentity,
+  sharesIncarnation,
+} from '../protocol/index.ts'
 import type { Transport } from '../transport/index.ts'
 
 export interface FollowerOptions {
@@ -22,6 +31,7 @@ const SILENT_ROUNDS = 5
 /** Every store answers a query, so a client with failing requests pauses between them. */
 const PAUSE_MS = 1_000
 const UNBOUND_PAUSE_MS = 5_000
+const RIVALS_MAX = 64
 
 export class ClusterFollower {
   /** Empty until a store has sent one. */
@@ -32,8 +42,15 @@ export class ClusterFollower {
   #onStarted: () => void = () => {}
   #timer: Timer | undefined
   #queriedMs = Number.NEGATIVE_INFINITY
+  /** The identity that the client has left. */
+  #former = ''
+  /** The identities that have run beside the client's own. */
+  #rivals: string[] = []
   /** The results of the current round. */
   #hasOwnResponded = false
+  #isOutnumbered = false
+  readonly #strangers = new Set<string>()
+  #formerBeacon: Beacon | undefined
   #candidate: Beacon | undefined
   #silentRounds = 0
   #isQuerying = false
@@ -55,14 +72,29 @@ export class ClusterFollower {
     if (!this.#isQuerying && this.#options.clock.nowMs() - this.#queriedMs >= PAUSE_MS) this.#query()
   }
 
+  /** Keeps the requests for a cluster without an identity from reaching another. Called for each new map. */
+  bindToMap(): void {
+    if (this.identity !== '') return
+    const { transport, map } = this.#options
+    const member = map().stores.find(({ state, incarnation }) => state === 'up' && incarnation !== '')
+    if (member !== undefined) transport.bindToCluster(provisionalIdentity(member.incarnation), false)
+  }
+
   #receive(beacon: Beacon | undefined): void {
     if (beacon === undefined) return
+    const { identity, hasDriver, isOutnumbered } = beacon
     if (this.#isOwn(beacon)) {
+      if (!this.#isQuerying && isOutnumbered && this.#former !== '') this.#query()
       this.#hasOwnResponded = true
-      if (this.identity === '' && beacon.identity !== '') this.#bind(beacon, false)
-    } else if (beacon.identity !== '' && beacon.hasDriver && !beacon.isOutnumbered) {
-      if (!this.#isQuerying && !this.#isOwnActive(PAUSE_MS)) this.#query()
-      this.#candidate = beacon
+      this.#isOutnumbered = isOutnumbered
+      if (this.identity === '' && identity !== '') this.#bind(beacon, false)
+    } else if (identity !== '' && hasDriver) {
+      const isRival = this.#rivals.includes(identity)
+      if (!this.#isQuerying && (!isRival || identity === this.#former)) this.#query()
+      if (!isRival) this.#strangers.add(identity)
+      if (isOutnumbered) return
+      if (!isRival) this.#candidate = beacon
+      if (identity === this.#former) this.#formerBeacon = beacon
     }
   }
 
@@ -73,13 +105,17 @@ export class ClusterFollower {
   }
 
   /** Stores of earlier releases send no beacons. Other clusters send a bound client no frames. */
-  #isOwnActive(withinMs: number): boolean {
-    const { clock, transport, map } = this.#options
-    const sinceMs = clock.nowMs() - withinMs
-    return (
-      this.identity !== '' &&
-      map().stores.some(({ id }) => transport.lastFrameMs(id) > sinceMs && !transport.isAbsent(id))
-    )
+  #isOwnActive(): boolean {
+    const { transport, map } = this.#options
+    return map().stores.some(({ id }) => transport.lastFrameMs(id) >= this.#queriedMs && !transport.isAbsent(id))
+  }
+
+  /** Makes the known stores send a frame, even if the client is idle. */
+  #probeOwn(): void {
+    const { transport, map } = this.#options
+    const { stores, version } = map()
+    for (const { id, state } of stores)
+      if (state !== 'gone') callStore(transport, id, { kind: 'map', since: version }, ROUND_MS, () => {})
   }
 
   #query(): void {
@@ -88,26 +124,39 @@ export class ClusterFollower {
     this.#isQuerying = true
     this.#queriedMs = clock.nowMs()
     this.#hasOwnResponded = false
+    this.#isOutnumbered = false
     this.#candidate = undefined
+    this.#formerBeacon = undefined
+    const strangers = [...this.#strangers]
+    this.#strangers.clear()
+    if (strangers.length > 0) this.#probeOwn()
     const replyTo = BEACON_TOPICS.replyTo(transport.address)
     transport.announce(BEACON_TOPICS.stores, encodeBeacon({ replyTo, beacon: undefined }))
     this.#timer?.cancel()
-    this.#timer = clock.after(ROUND_MS, () => this.#endRound())
+    this.#timer = clock.after(ROUND_MS, () => this.#endRound(strangers))
   }
 
-  #endRound(): void {
-    const candidate = this.#hasOwnResponded || this.#isOwnActive(ROUND_MS) ? undefined : this.#candidate
+  /** `strangers` were running before the round began. */
+  #endRound(strangers: readonly string[]): void {
+    const isOwnRunning = this.#hasOwnResponded || this.#isOwnActive()
+    if (isOwnRunning) this.#rivals = [...this.#rivals, ...strangers].slice(-RIVALS_MAX)
+    for (const rival of this.#rivals) this.#strangers.delete(rival)
+    const successor = isOwnRunning ? undefined : this.#candidate
+    const candidate = this.#isOutnumbered ? this.#formerBeacon : successor
     this.#isQuerying = false
     this.#onStarted()
     if (candidate === undefined) {
       this.#silentRounds = 0
-      if (this.identity === '') this.#timer = this.#options.clock.after(UNBOUND_PAUSE_MS, () => this.#query())
+      if (isOwnRunning && this.#strangers.size > 0) this.#query()
+      else if (this.identity === '') this.#timer = this.#options.clock.after(UNBOUND_PAUSE_MS, () => this.#query())
     } else if (++this.#silentRounds < SILENT_ROUNDS) this.#query()
     else this.#bind(candidate, true)
   }
 
   #bind(beacon: Beacon, isReplacement: boolean): void {
     const { transport, onReplaced } = this.#options
+    this.#former = beacon.identity === this.#former ? '' : this.identity
+    this.#strangers.delete(beacon.identity)
     this.identity = beacon.identity
     this.#silentRounds = 0
     if (isReplacement) onReplaced(beacon)

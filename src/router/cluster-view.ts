@@ -15,6 +15,7 @@ import { MapCache } from '../protocol/index.ts'
  * current leader or descriptors, which the router records here before it retries.
  */
 export class ClusterView {
+  onMap: (() => void) | undefined
   readonly #cache = new MapCache()
 
   get map(): ShardMap {
@@ -28,6 +29,7 @@ export class ClusterView {
   learn(map: ShardMap | undefined, leaders: Readonly<Record<ShardId, StoreId>>): void {
     if (map !== undefined) this.#cache.update(map)
     this.#cache.learnLeaders(leaders)
+    if (map !== undefined) this.onMap?.()
   }
 
   /** Clears the cache after the cluster was bootstrapped again. */

@@ -24,6 +24,7 @@ export class FollowingRouter {
       map: () => this.#composed.context.view.map,
       onReplaced: (by) => this.#replace(by),
     })
+    this.#composed.context.view.onMap = () => this.follower.bindToMap()
   }
 
   get current(): Router {

@@ -27,6 +27,7 @@ export function nodeSettings(
   { store, cluster, gateway, storage, watch, placement, raft }: Config,
   sources: ReadonlyMap<string, SettingSource>,
 ): Settings {
+  const isSet = (name: string): boolean => (sources.get(name) ?? 'default') !== 'default'
   return {
     id: store.id,
     clusterId: cluster.id,
@@ -42,13 +43,16 @@ export function nodeSettings(
     watchHistoryBytes: watch.historyBytes,
     bootstrap: cluster.bootstrap,
     join: cluster.join,
+    explicitBootstrap: Object.fromEntries(
+      Object.entries(cluster.bootstrap).filter(([name]) => isSet(`cluster.bootstrap.${name}`)),
+    ),
     raft: { ...raft, maxUncommittedBytes: LIMITS.uncommittedBytesMax },
     placement: {
       replicas: placement.replicas,
       leaderZone: placement.leaderZone,
       splitBytes: placement.split.bytes,
       splitOpsPerSecond: placement.split.opsPerSecond,
-      isSplitOpsSet: (sources.get('placement.split.opsPerSecond') ?? 'default') !== 'default',
+      isSplitOpsSet: isSet('placement.split.opsPerSecond'),
       mergeBytes: placement.merge.bytes,
       mergeAfterSplitMs: placement.merge.afterSplit,
       downAfterMs: placement.downAfter,

@@ -3,7 +3,7 @@ import { type Clock, type EventSink, MemoryBudget, type RpcRecorder, type Tracer
 import { Executor, type IsolatedHost, type MachineTable } from '../executor/index.ts'
 import type { JsonValue } from '../machine/index.ts'
 import { type PlacementDefaults, PlacementService } from '../placement/index.ts'
-import type { ProcessInfo } from '../protocol/index.ts'
+import { IdentityError, type ProcessInfo } from '../protocol/index.ts'
 import { createRouter, type Router } from '../router/index.ts'
 import {
   type DataStore,
@@ -61,6 +61,8 @@ export interface NodeOptions extends StorageOptions {
   readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
   /** Forbids bootstrapping a cluster. */
   readonly join?: boolean | undefined
+  /** The values of `bootstrap` that are not defaults. With `join`, only these describe the cluster. */
+  readonly explicitBootstrap?: Partial<NodeOptions['bootstrap']>
   readonly raft: RaftSettings
   /** Placement settings that apply unless overridden cluster-wide. */
   readonly placement?: PlacementDefaults
@@ -105,7 +107,7 @@ export interface SharedId {
 export interface Node {
   readonly id: string
   readonly store: Store
-  readonly membership: Pick<Membership, 'identity'>
+  readonly membership: Pick<Membership, 'identity' | 'isOutnumbered'>
   readonly router: Router
   readonly executor: Executor
   readonly log: LogStore
@@ -346,7 +348,7 @@ async function startStore(resources: Resources, store: Store, identity: Identity
     logger,
     events,
     transport,
-    joins: options.join,
+    reportedBootstrap: options.join ? (options.explicitBootstrap ?? {}) : bootstrap,
     chooseIdentity: (map) => identity.membership.identityToPropose(map),
     ...(defaults === undefined ? {} : { defaults }),
     ...(acceptsSetting === undefined ? {} : { acceptsSetting }),
@@ -460,14 +462,14 @@ async function mayBootstrap(
   const { incarnation } = storage
   const initialMembers = store.options.placementShard.replicas.map((replica) => replica.store)
   if (options.join || !initialMembers.includes(id) || membership.self.stage !== 'empty') return false
-  const broker = gate && brokerChecks(membership, gate, transport, clock)
+  const broker = gate && brokerChecks(membership, gate, transport, options)
   const decision = decideBootstrap({ clock, transport, id, incarnation, initialMembers, broker })
   const verdict = await Promise.race([decision, timeout(clock, BOOTSTRAP_WAIT_MS)])
-  if (verdict?.kind === 'refuse') throw new Error(verdict.reason)
+  if (verdict?.kind === 'refuse') throw new IdentityError('STORE_MISMATCH', verdict.reason)
   // No majority has responded yet. Keep waiting in the background, so that probes can report why it is not ready.
   if (verdict === undefined)
     decision.then((late) => {
-      if (late.kind === 'refuse') fail(new Error(late.reason))
+      if (late.kind === 'refuse') fail(new IdentityError('STORE_MISMATCH', late.reason))
       else if (late.kind === 'found') {
         store.found()
         if (options.startsWithNewestFormat) store.formats.requestNewest()

@@ -226,15 +226,18 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
     storeId: config.store.id,
     incarnation: node.store.options.info.incarnation,
     clusterIdentity: () => node.membership.identity,
+    isOutnumbered: () => node.membership.isOutnumbered,
     version: VERSION,
     commit: COMMIT,
     network,
     feeds: metered.feeds,
     stats: () => ({ ...window.stats }),
     readiness: () => {
-      const causes = phase.isStopping
+      const causes: { code: string; message: string }[] = phase.isStopping
         ? [{ code: 'not-running', message: 'the store is stopping' }]
         : node.store.readiness.causes()
+      if (node.membership.isOutnumbered)
+        causes.push({ code: 'outnumbered', message: 'another cluster of this name has more stores' })
       return { ready: causes.length === 0, reasons: causes.map(({ message }) => message), causes }
     },
     clock,

@@ -1,6 +1,6 @@
 import { PLACEMENT_SHARD, type Shard, type ShardMap } from '../../shard-map/index.ts'
 import { assert } from '../base/index.ts'
-import { MapCache, type Reply, type Request } from '../protocol/index.ts'
+import { IdentityError, MapCache, type Reply, type Request } from '../protocol/index.ts'
 import type { LogStoreError } from '../storage/index.ts'
 import type { IncomingRequest, Lane, PeerAddress } from '../transport/index.ts'
 import { ReplicaHasher } from './consistency/replica-hasher.ts'
@@ -388,7 +388,7 @@ export class Store implements RequestContext {
     const self = map.stores.find((store) => store.id === this.id)
     if (self === undefined) return
     if (self.incarnation !== '' && self.incarnation !== this.options.info.incarnation) {
-      this.#fail(new Error(wrongDirectoryMessage(this.id)))
+      this.#fail(new IdentityError('STORE_MISMATCH', wrongDirectoryMessage(this.id)))
       return
     }
     // Not registered yet. Another process with this id could still register first.

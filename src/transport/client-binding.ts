@@ -1,6 +1,6 @@
 /**
- * A client has no incarnation, so that field of its frames carries `@` and the identity of the cluster that it expects.
- * Earlier releases ignore the field in requests.
+ * A client has no incarnation, so that field of its frames carries `@` and the identity of the cluster that it expects,
+ * or a `provisionalIdentity`. Earlier releases ignore the field in requests.
  */
 const PREFIX = '@'
 

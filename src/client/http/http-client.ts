@@ -110,6 +110,7 @@ function openBackend(
 
 /** The methods beyond `Backend` serve the CLI's transfers, which resume scans and snapshots and copy TTLs. */
 export class HttpBackend implements Backend {
+  readonly followsOnRejection = true
   readonly #transport: HttpTransport
   readonly #batched: Channel
   /** For the routes that `POST /calls` does not serve. */

@@ -30,7 +30,7 @@ export class ClusterPolicy {
     this.#options = options
     this.#liveness = liveness
     this.#propose = propose
-    this.own = startupSettings(options.defaults, options.joins === true ? undefined : options.bootstrap)
+    this.own = startupSettings(options.defaults, options.reportedBootstrap ?? options.bootstrap)
   }
 
   /**

@@ -17,6 +17,8 @@ export const BEACON_TOPICS = {
   stores: '@stores',
   /** Only stores that have a cluster subscribe, so the broker can report that there is none. */
   members: '@members',
+  /** Only a wildcard subscription matches it. */
+  unused: '@unused',
   clients: '@clients',
   replyTo: (address: string) => `@to-${address}`,
 } as const
@@ -45,7 +47,7 @@ export interface Beacon {
   readonly members: readonly Pick<StoreInfo, 'id' | 'incarnation'>[]
   /** Whether a placement driver has responded recently, so that `members` is current. */
   readonly hasDriver: boolean
-  /** Whether more stores of another cluster with this name are running. */
+  /** Whether more stores of another cluster with this name are running, or were until recently. */
   readonly isOutnumbered: boolean
 }
 
@@ -95,4 +97,9 @@ function readBeacon(fields: FieldReader): Beacon {
 export function sharesIncarnation(one: Beacon['members'], other: Beacon['members']): boolean {
   const known = new Set(one.map(({ incarnation }) => incarnation))
   return other.some(({ incarnation }) => incarnation !== '' && known.has(incarnation))
+}
+
+/** Stands for the identity of a cluster that has none, by naming the incarnation of one of its stores. */
+export function provisionalIdentity(incarnation: string): string {
+  return `+${incarnation}`
 }

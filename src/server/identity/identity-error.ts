@@ -1,18 +1,7 @@
-import type { ProcessInfo, StoreInstance } from '../../protocol/index.ts'
+/** The messages describe both processes of a conflict, so that the operator can find the unexpected one. */
+import { IdentityError, type ProcessInfo, type StoreInstance } from '../../protocol/index.ts'
 
-/**
- * A fatal store identity conflict. Messages describe both processes, so that the operator can find the unexpected one.
- */
-export class IdentityError extends Error {
-  override readonly name = 'IdentityError'
-  /** STORE_LOCKED: another instance is running. STORE_MISMATCH: the directory is not the store's current data. */
-  readonly code: 'STORE_LOCKED' | 'STORE_MISMATCH'
-
-  constructor(code: 'STORE_LOCKED' | 'STORE_MISMATCH', message: string) {
-    super(message)
-    this.code = code
-  }
-}
+export { IdentityError }
 
 const ONE_ID_EACH =
   'Stop one of them, or use a different store.id. Clusters that share a broker must have different cluster.id values'

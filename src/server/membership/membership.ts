@@ -82,6 +82,10 @@ export class Membership {
     return this.#record.identity
   }
 
+  get isOutnumbered(): boolean {
+    return this.#isOutnumbered
+  }
+
   get self(): Beacon {
     const { id: store, incarnation, initialMembers, local } = this.#options
     const { identity, founders } = this.#record
@@ -184,17 +188,27 @@ export class Membership {
     if (this.#isClosed) return
     if (this.identity === '') this.#adopt(this.#options.local.identity)
     if (this.#transport === undefined) return
-    this.#isOutnumbered = largestCluster(this.related('foreign')).length > this.related('same').length + 1
+    // An outage of the larger cluster must not hand its clients to this one.
+    const foreign = this.related('foreign', this.#isOutnumbered ? this.peers.recent : this.peers.running)
+    this.#isOutnumbered = largestCluster(foreign).length > this.related('same').length + 1
     const { self } = this
     if (!this.#isListedAsMember && hasCluster(self)) {
       this.#isListedAsMember = true
       this.#transport.listen(BEACON_TOPICS.members, () => {})
     }
-    const state = [self.identity, self.stage, self.members.length > 0, self.hasDriver, self.isOutnumbered].join()
+    const hasConflict = foreign.length > 0
+    const state = [
+      self.identity,
+      self.stage,
+      self.members.length > 0,
+      self.hasDriver,
+      self.isOutnumbered,
+      hasConflict,
+    ].join()
     if (state === this.#broadcastState) return
     this.#broadcastState = state
     this.#send(BEACON_TOPICS.stores)
-    if (!this.#hasNotifiedClients && self.hasDriver && self.identity !== '') {
+    if ((hasConflict || !this.#hasNotifiedClients) && self.hasDriver && self.identity !== '') {
       this.#hasNotifiedClients = true
       this.#send(BEACON_TOPICS.clients)
     }

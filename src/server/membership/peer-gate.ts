@@ -10,6 +10,7 @@ import type { Clock } from '../../base/index.ts'
 import { callStore, decodeAnnouncement, decodeRequest } from '../../protocol/index.ts'
 import { expectedIdentity, type IncomingRequest, type Transport } from '../../transport/index.ts'
 import type { Membership } from './membership.ts'
+import { isExpected } from './relation.ts'
 
 export const BEACON_SUPPORT_ID = '@beacons'
 
@@ -47,7 +48,7 @@ export class PeerGate {
   /** Whether a process may become the transport's peer under its address. */
   admitsInstance(address: string, incarnation: string): boolean {
     const expected = expectedIdentity(incarnation)
-    if (expected !== undefined) return expected === this.#membership.identity
+    if (expected !== undefined) return isExpected(this.#membership.self, expected)
     if (this.#membership.relationTo(incarnation) === 'foreign') return false
     this.#earlier.delete(address)
     return true

@@ -1,5 +1,5 @@
 /** Decides from two beacons whether their stores belong to one cluster. See docs/internals/cluster-identity.md. */
-import { type Beacon, sharesIncarnation } from '../../protocol/index.ts'
+import { type Beacon, provisionalIdentity, sharesIncarnation } from '../../protocol/index.ts'
 
 export type Relation =
   /** Provably one cluster. A store without an identity adopts that of the other. */
@@ -31,6 +31,14 @@ export function mayAdopt(self: Beacon, peer: Beacon): boolean {
   if (peer.identity === '') return false
   if (relationOf(self, peer) === 'same') return true
   return isUncommitted(self) && !peer.isOutnumbered && (peer.hasDriver || awaits(peer, self))
+}
+
+/** Whether the store belongs to the cluster that a client expects. */
+export function isExpected(self: Beacon, expected: string): boolean {
+  if (!expected.startsWith(provisionalIdentity(''))) return expected === self.identity
+  // An upgraded store that has no map yet cannot tell, and serves the client as its earlier release did.
+  if (self.identity === '' && self.stage === 'data' && self.founders.length + self.members.length === 0) return true
+  return knownStores(self).some(({ incarnation }) => provisionalIdentity(incarnation) === expected)
 }
 
 /** Whether the store is still free to join any cluster. */

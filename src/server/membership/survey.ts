@@ -1,5 +1,5 @@
 /** Asks the whole broker for the stores that have a cluster of this name. */
-import type { Clock } from '../../base/index.ts'
+import type { Clock, Logger } from '../../base/index.ts'
 import { BEACON_TOPICS, encodeBeacon, type ProcessInfo } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { conflictError, largestCluster } from './conflict.ts'
@@ -23,16 +23,28 @@ export async function surveyAtStartup(
   { cluster, processInfo }: { readonly cluster: string; readonly processInfo: ProcessInfo },
 ): Promise<void> {
   probeTransport.listen(BEACON_TOPICS.replyTo(probeTransport.address), (bytes) => membership.receive(bytes))
-  if (await survey(membership, probeTransport, clock, SILENCE_MS, () => membership.contacts.length > 0)) return
+  const hasContact = (): boolean => membership.contacts.length > 0
+  if ((await survey(membership, probeTransport, clock, SILENCE_MS, hasContact)) === 'found') return
   const other = largestCluster(membership.related('foreign'))
   if (other.length >= REFUSING_STORES_MIN) throw conflictError(cluster, processInfo, membership.self, other)
 }
 
-/** Resolves with whether any running store has a cluster. It takes one round trip if none has. */
-export function findsCluster(membership: Membership, transport: Transport, clock: Clock): Promise<boolean> {
-  return survey(membership, transport, clock, UNRESPONSIVE_MS, () =>
-    membership.peers.within(SILENCE_MS).some(hasCluster),
+/** Resolves with whether any connected store has a cluster. It takes one round trip if none has. */
+export async function findsCluster(
+  membership: Membership,
+  transport: Transport,
+  clock: Clock,
+  logger: Logger,
+): Promise<boolean> {
+  const isFound = (): boolean => membership.peers.within(SILENCE_MS).some(hasCluster)
+  const result = await survey(membership, transport, clock, UNRESPONSIVE_MS, isFound)
+  if (result !== 'silent') return result === 'found'
+  if (await transport.hasListeners(BEACON_TOPICS.unused)) return isFound()
+  logger.log(
+    'warn',
+    'not bootstrapping: a store of this cluster is connected to the broker, but does not respond. Resume or stop it',
   )
+  return true
 }
 
 /** Queries all stores until `isFound` holds, no member is connected, or a connected one has had `waitMs` to respond. */
@@ -42,7 +54,7 @@ async function survey(
   clock: Clock,
   waitMs: number,
   isFound: () => boolean,
-): Promise<boolean> {
+): Promise<'found' | 'silent' | 'none'> {
   const replyTo = BEACON_TOPICS.replyTo(transport.address)
   const broker: { hasMembers?: boolean | undefined } = {}
   let sinceMs = clock.nowMs()
@@ -61,5 +73,6 @@ async function survey(
     }
     await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
   }
-  return isFound()
+  if (isFound()) return 'found'
+  return broker.hasMembers && transport.state !== 'closed' ? 'silent' : 'none'
 }

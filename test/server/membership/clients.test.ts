@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Site, stop, THREE } from './site.ts'
+import { ready, Site, stop, THREE } from './site.ts'
 
 const REPLACED = { code: 'UNAVAILABLE', reason: 'cluster-replaced' }
 
@@ -42,7 +42,7 @@ test('a client follows a new cluster, and nothing of the old one carries over', 
     assert.equal(await db.count({ prefix: 'carried/' }), 0)
   }))
 
-test('an idle client stays with its cluster while one of its stores responds', () =>
+test('an idle client stays with its cluster and never follows one that has run beside it', () =>
   Site.run(async (site) => {
     site.isPartitioned = true
     const [own] = await site.startAll(['s1'])
@@ -56,5 +56,46 @@ test('an idle client stays with its cluster while one of its stores responds', (
     await sleep(10_000)
     assert.equal(await db.text().get('key'), 'own')
     await stop(own)
+    await assert.rejects(db.get('key', { timeout: 20_000 }))
+  }))
+
+test('an idle client stays with stores that send no beacons', () =>
+  Site.run(async (site) => {
+    site.hasBeacons = false
+    await site.startAll(['s1'])
+    site.hasBeacons = true
+    const db = await site.client()
+    await db.put('key', 'own')
+    await site.startAll(['s9'])
+    await sleep(20_000)
+    assert.equal(await db.text().get('key'), 'own')
+  }))
+
+test('a write for a cluster without a known identity does not reach its successor', () =>
+  Site.run(async (site) => {
+    site.hasBeacons = false
+    const old = await site.startAll(['s1'])
+    site.hasBeacons = true
+    const db = await site.client()
+    await db.put('key', 'old')
+    await stop(...old)
+    await Promise.all([assert.rejects(db.put('key', 'carried', { timeout: 30_000 }), REPLACED), site.startAll(['s1'])])
     assert.equal(await db.get('key'), undefined)
   }))
+
+for (const outage of ['restart', 'partition'])
+  test(`a client returns to its cluster after a ${outage}, if that outnumbers the one that it followed`, () =>
+    Site.run(async (site) => {
+      const own = await site.startAll(THREE)
+      const db = await site.client()
+      for (let count = 0; count < 100; count++) await db.put('key', 'own')
+      if (outage === 'restart') await stop(...own)
+      else site.unreachable = THREE
+      await site.startAll(['s9'])
+      assert.equal(await db.get('key'), undefined)
+      site.unreachable = []
+      if (outage === 'restart')
+        await ready(...(await Promise.all(own.map(({ id, disk }) => site.start(id, THREE, disk)))))
+      await sleep(15_000)
+      assert.equal(await db.text().get('key'), 'own')
+    }))

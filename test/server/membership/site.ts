@@ -4,6 +4,7 @@ import { SeededRandom, silentEvents, silentLogger } from '../../../src/base/inde
 import { RouterClient } from '../../../src/client/index.ts'
 import { FollowingRouter } from '../../../src/router/index.ts'
 import { composeNode, type Node } from '../../../src/server/index.ts'
+import type { NodeOptions } from '../../../src/server/node.ts'
 import type { NodeStorage } from '../../../src/server/node-storage.ts'
 import { systemClock as clock, newClientWorld, uniqueName } from '../../../src/server/system.ts'
 import {
@@ -25,6 +26,7 @@ export const THREE = ['s1', 's2', 's3']
 export const WAIT_MS = 30_000
 
 interface Connection {
+  readonly address: string
   readonly side: number
   readonly subjects: Map<string, (bytes: Uint8Array) => void>
 }
@@ -35,6 +37,14 @@ export class Site {
   /** The side of the broker to which new processes connect. */
   side = 0
   isPartitioned = false
+  /** Whether new processes exchange beacons, which those of earlier releases do not. */
+  hasBeacons = true
+  hasWildcardSubscriber = false
+  /** The stores that respond to the pings of new processes. */
+  pinged: readonly string[] = []
+  options: Partial<NodeOptions> = {}
+  /** The addresses that are cut off from all others. */
+  unreachable: readonly string[] = []
   drops: (subject: string) => boolean = () => false
   readonly #failures: Error[] = []
   readonly #random = new SeededRandom(TEST_SEED)
@@ -64,12 +74,13 @@ export class Site {
         random: this.#random,
         logger: silentLogger,
         events: silentEvents,
-        openTransport: async (incarnation, instance) => this.#connect(id, { incarnation, ...instance }),
+        openTransport: async (incarnation, instance) => this.connect(id, { incarnation, ...instance }),
         shared: {
           cluster: 'shop',
           processInfo: { host: id, directory: `/data/${id}`, pid: 1, sinceMs: 0 },
-          openProbeTransport: async () => this.#connect(uniqueName()),
+          openProbeTransport: async () => this.connect(uniqueName()),
         },
+        ...this.options,
       },
       disk,
     )
@@ -85,7 +96,7 @@ export class Site {
   }
 
   async client(): Promise<RouterClient> {
-    const transport = this.#connect(uniqueName())
+    const transport = this.connect(uniqueName())
     const close = (): Promise<void> => transport.close()
     const following = new FollowingRouter({ clock, random: this.#random, transport, anyStore: () => 's1', close })
     await following.follower.started
@@ -106,29 +117,36 @@ export class Site {
     }
   }
 
-  #connect(address: string, options: Partial<TransportOptions> = {}): FrameTransport {
-    const own: Connection = { side: this.side, subjects: new Map() }
+  connect(address: string, options: Partial<TransportOptions> = {}): FrameTransport {
+    const own: Connection = { address, side: this.side, subjects: new Map() }
     this.#connections.add(own)
     const listeners = (subject: string) =>
       [...this.#connections]
         .filter(({ side }) => !this.isPartitioned || side === own.side)
+        .filter((other) => this.unreachable.includes(other.address) === this.unreachable.includes(address))
         .flatMap(({ subjects }) => subjects.get(subject) ?? [])
+    const { hasBeacons } = this
+    const isKnown = (subject: string): boolean => hasBeacons || !subject.includes('@')
     const wire: Wire = {
       isOpen: true,
       payloadBytesMax: 1 << 20,
       publish: (subject, bytes) => {
-        if (!this.drops(subject)) for (const deliver of listeners(subject)) setImmediate(deliver, Buffer.from(bytes))
+        if (isKnown(subject) && !this.drops(subject))
+          for (const deliver of listeners(subject)) setImmediate(deliver, Buffer.from(bytes))
         return true
       },
-      reaches: async (subject) => listeners(subject).length > 0,
-      subscribe: (subject, deliver) => void own.subjects.set(subject, deliver),
+      reaches: async (subject) => this.hasWildcardSubscriber || listeners(subject).length > 0,
+      subscribe: (subject, deliver) => void (isKnown(subject) && own.subjects.set(subject, deliver)),
       watch: () => {},
       close: async () => void this.#connections.delete(own),
     }
-    return new FrameTransport(
+    const transport = new FrameTransport(
       { clusterId: 'shop', address, incarnation: '', clock, random: this.#random, ...options },
       CHANNELS.map(() => wire),
     )
+    const peers = this.pinged.map((store) => ({ store, reachable: true, rttMs: 0 }))
+    const selector = { suspect: () => {}, close: () => {}, rttMs: () => 0, report: () => ({ peers }) }
+    return peers.length === 0 ? transport : Object.assign(transport, { selector })
   }
 }
 

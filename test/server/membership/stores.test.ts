@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { recordedPolicy } from '../../../src/base/index.ts'
+import { encodeReply } from '../../../src/protocol/index.ts'
 import { conditionOf, memoryRecord, ready, Site, type Started, stop, THREE } from './site.ts'
 
 function identitiesOf(...nodes: readonly Started[]): string[] {
@@ -143,4 +145,55 @@ test('a store that has lost its record of the identity regains it', () =>
     )
     await ready(...restarted)
     assert.equal(identitiesOf(s1, ...restarted).length, 1)
+  }))
+
+test('a stray store stays outnumbered during an outage of the other cluster, until it is restarted', () =>
+  Site.run(async (site) => {
+    const larger = await site.startAll(THREE)
+    site.unreachable = THREE
+    const [stray] = await site.startAll(['s9'])
+    site.unreachable = []
+    await sleep(10_000)
+    await stop(...larger)
+    await sleep(30_000)
+    assert.equal(stray.membership.isOutnumbered, true)
+    await stop(stray)
+    await site.start('s9', 'join', stray.disk)
+    assert.equal(identitiesOf(stray, ...(await site.startAll(['s4'], 'join'))).length, 1)
+  }))
+
+test('a silent member prevents a bootstrap, but a wildcard subscriber does not', () =>
+  Site.run(async (site) => {
+    const frozen = site.connect('s2')
+    frozen.listen('@members', () => {})
+    const s1 = await site.start('s1', ['s1'])
+    await sleep(30_000)
+    assert.equal(s1.store.replicas.size, 0)
+    site.hasWildcardSubscriber = true
+    await frozen.close()
+    await ready(s1)
+  }))
+
+test('the map of a discovered store without beacons prevents a bootstrap, and refuses a registered id', () =>
+  Site.run(async (site) => {
+    const [s2] = await site.startAll(['s2'])
+    const reply = encodeReply({ kind: 'map', map: s2.store.map.map, leaders: {} })
+    await stop(s2)
+    site.connect('s4').start({ onItems: () => {}, onState: () => {}, onRequest: (request) => request.reply(reply) })
+    site.pinged = ['s4']
+    await assert.rejects(site.start('s2', ['s2']), { code: 'STORE_MISMATCH' })
+    const s1 = await site.start('s1', ['s1'])
+    await sleep(20_000)
+    assert.equal(s1.store.replicas.size, 0)
+  }))
+
+test('a store with cluster.join reports only its explicit bootstrap values', () =>
+  Site.run(async (site) => {
+    const [s1] = await site.startAll(['s1'])
+    await stop(s1)
+    site.options = { bootstrap: { stores: THREE, replicas: 3, shards: 16 }, explicitBootstrap: { shards: 16 } }
+    const { store } = await site.start('s1', 'join', s1.disk)
+    await sleep(10_000)
+    const policy = recordedPolicy(store.settings.config.settings)
+    assert.deepEqual([policy?.get('cluster.bootstrap.shards'), policy?.get('placement.replicas')], [16, 1])
   }))

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { type EventRecord, SeededRandom } from '../../../src/base/index.ts'
 import { FlotillaError } from '../../../src/protocol/index.ts'
 import type { Node } from '../../../src/server/index.ts'
-import { wrongDirectoryMessage } from '../../../src/store/index.ts'
 import { FaultCounts } from '../../../src/testing/nemesis/fault-counts.ts'
 import { SimulatedDisk } from '../../../src/testing/sim/disk.ts'
 import { Network } from '../../../src/testing/sim/network.ts'
@@ -110,8 +109,7 @@ export class Site {
         onExit: (_, reason) => {
           this.log(`${id} exits: ${String(reason).slice(0, 160)}`)
           // No disk fails here, so a store may only refuse its directory.
-          const { name, message } = reason as Error
-          if (name !== 'IdentityError' && message !== wrongDirectoryMessage(id)) this.onError(undefined, reason)
+          if (!(reason instanceof Error && reason.name === 'IdentityError')) this.onError(undefined, reason)
         },
       },
     )

@@ -79,6 +79,7 @@ const CONNECTIONS_DEFAULT = 512
 const BROWSER_CONNECTIONS = 5
 /** With the grace period, the timeout allows for a new connection to a distant gateway. */
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
+const IDENTITY_PROBE = { path: '/identity', timeoutMs: 2_000 }
 /** The longest wait before a readiness probe, or a read with a `firstEndpoint`, is hedged. */
 const EARLY_HEDGE_MS = 1_000
 
@@ -322,7 +323,7 @@ export class HttpTransport {
       if ('chunks' in result) return result
       attempts.push(result)
     }
-    throw new StreamRejectedError(this.#lastResponse(request, attempts))
+    throw new StreamRejectedError(await this.#lastResponse(request, attempts))
   }
 
   async *#parse(
@@ -421,9 +422,10 @@ export class HttpTransport {
   }
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
-  #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): HttpResponse {
+  async #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): Promise<HttpResponse> {
     const responses = attempts.filter(isResponse)
-    const response = this.#binding?.findReplacement(responses) ?? responses.at(-1)
+    const probe = (endpoint: string): Promise<Attempt> => this.probe(endpoint, IDENTITY_PROBE)
+    const response = (await this.#binding?.choose(responses, probe)) ?? responses.at(-1)
     if (response !== undefined && request.signal?.aborted !== true) return response
     throw this.#error(
       request,

@@ -1,0 +1,47 @@
+/** An HTTP client whose address leads to gateways of two clusters. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { HttpClient } from '../../../src/client/http/http-client.ts'
+import { fetchWire } from '../../../src/client/http/transport/index.ts'
+import { checkProblem, startHarness } from '../../gateway/harness.ts'
+
+test('a client stays with its cluster behind a load balancer that also has a stray gateway', async (context) => {
+  const own = await startHarness(context, { clusterIdentity: () => 'own' })
+  const stray = await startHarness(context, { clusterIdentity: () => 'stray' })
+  let strayRequests = 0
+  const wire = fetchWire()
+  const send = wire.request.bind(wire)
+  wire.request = (request) =>
+    send({ ...request, endpoint: `http://127.0.0.1:${(strayRequests-- > 0 ? stray : own).gateway.port}` })
+  const db = new HttpClient(`http://127.0.0.1:${own.gateway.port}`, { wire })
+  context.after(() => db.close())
+  await db.put('key', 'own')
+  strayRequests = 3
+  await assert.rejects(db.put('key', 'lost'), { code: 'NOT_READY', outcome: 'none', retryable: true })
+  assert.equal(await db.text().get('key'), 'own')
+})
+
+test('an outnumbered gateway gains no clients, and still serves its own and the CLI', async (context) => {
+  const stray = await startHarness(context, { clusterIdentity: () => 'stray', isOutnumbered: () => true })
+  const expecting = (identity: string) => stray.ask('/kv', { headers: { 'flotilla-cluster': identity } })
+  for (const identity of ['*', 'other']) checkProblem(await expecting(identity), 503, 'NOT_READY')
+  assert.equal((await expecting('stray')).status, 200)
+  assert.equal((await stray.ask('/kv')).status, 200)
+})
+
+test('the first write to a new cluster proceeds only if it depends on nothing', async (context) => {
+  let bootstraps = 0
+  const { gateway } = await startHarness(context, { clusterIdentity: () => `c${bootstraps}` })
+  const db = new HttpClient(`http://127.0.0.1:${gateway.port}`)
+  context.after(() => db.close())
+  const { revision } = await db.put('key', 'old')
+  for (const options of [{ ifRevision: revision }, { ifAbsent: true }, { idempotencyKey: 'sent' }]) {
+    bootstraps++
+    await assert.rejects(db.put('key', 'carried', options), { reason: 'cluster-replaced' })
+  }
+  bootstraps++
+  await db.put('key', 'new')
+  assert.equal(await db.text().get('key'), 'new')
+  bootstraps++
+  assert.equal(await db.del('key'), true)
+})
