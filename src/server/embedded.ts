@@ -66,19 +66,30 @@ export async function openStore(dir: string, options: OpenStoreOptions = {}): Pr
     throw error
   }
   const admin = new LocalAdmin(node.router, { storeId: node.id, notReady: node.notReady })
-  const failure = (): Error | undefined => node.store.failure && storeFailed(node.store.failure)
+  /** Unlike `store.failure`, it is also set after the store has stopped. */
+  let fatal: Error | undefined
+  const failure = (): Error | undefined => {
+    const cause = node.store.failure ?? fatal
+    return cause && storeFailed(cause)
+  }
   const close = async (): Promise<void> => {
-    const error = failure()
     const steps = [() => admin.close(), () => node.executor.drain(), () => node.router.close(), () => node.close()]
-    if (error === undefined) return await runAll(steps)
-    // The node closes first, so that pending calls and watches end with its error, which takes precedence over others.
-    await runAll([() => node.close(), ...steps]).catch(() => {})
-    throw error
+    // A failed node closes first, so that pending calls and watches end with its error.
+    if (failure() !== undefined) steps.unshift(() => node.close())
+    await runAll(steps).finally(() => {
+      const error = failure()
+      if (error !== undefined) throw error
+    })
   }
   const tracing = { tracer: traces.tracer, clock: systemClock }
   const client = new RouterClient(node.router, close, tracing, newClientWorld(), undefined, admin.send, failure)
   // The application's own call of `close` receives the error.
-  node.failed.then(() => client.close()).catch(() => {})
+  node.failed
+    .then((error) => {
+      fatal = error
+      return client.close()
+    })
+    .catch(() => {})
   return client
 }
 

@@ -25,6 +25,7 @@ import {
   MemoryFormatMark,
   MemoryLog,
   NodeFiles,
+  type Ownership,
   openSegmentLog,
   reserveBytes,
   type SmallRecord,
@@ -76,8 +77,10 @@ export interface NodeStorage {
   readonly space?: () => Promise<DiskSpace | undefined>
   /** Makes a small durable write, and resolves with an error if the directory is lost. Absent for in-memory storage. */
   readonly probe?: (disk: DiskRole) => Promise<Error | undefined>
-  /** Returns an error if the data directory is lost. Absent for in-memory storage. */
-  readonly checkOwner?: () => Error | undefined
+  /** Like probing both disks, but without a write. Absent for in-memory storage. */
+  readonly findLoss?: () => Promise<Error | undefined>
+  /** Absent for in-memory storage. */
+  readonly ownership?: Ownership
   /** Called once the process has successfully claimed its store id. */
   join?(): void
   /** Called last, after the log and the engine are closed. */
@@ -114,26 +117,28 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     logLock !== undefined &&
     (statSync(dir).dev !== statSync(path.join(dir, LOG_DIRECTORY)).dev ||
       dataDisk?.capacityBytes !== logDisk?.capacityBytes)
-  const checkOwner = directory.lockFile.check
-  const generations = new FileRecord(dir, 'stamps', checkOwner)
+  const ownership = directory.lockFile
+  const generations = new FileRecord(dir, 'stamps', ownership)
   const logLockFile = logLock?.file ?? directory.lockFile
+  const files = new NodeFiles(dir, logLockFile)
   const probes = {
-    log: new DiskProbe(path.join(dir, LOG_DIRECTORY), logLockFile),
+    log: new DiskProbe(path.join(dir, LOG_DIRECTORY), logLockFile, files),
     engine: new DiskProbe(path.join(dir, ENGINE_DIRECTORIES[engine]), directory.lockFile),
   }
   return {
     incarnation: directory.incarnation,
-    openLog: () => openSegmentLog({ files: new NodeFiles(dir, logLockFile.check), segmentBytes, random, logger }),
+    openLog: () => openSegmentLog({ files, segmentBytes, random, logger }),
     logLimits: { bytes: logBytes },
     engine: { kind: engine, directory: dir, ...tables },
     formatMark: directory,
-    generations: logLock === undefined ? generations : withLogGeneration(generations, dir, checkOwner),
-    reports: new FileRecord(dir, 'recovery', checkOwner),
-    audit: new FileRecord(dir, 'audit', checkOwner),
-    cluster: new FileRecord(dir, 'cluster', checkOwner),
+    generations: logLock === undefined ? generations : withLogGeneration(generations, dir, ownership),
+    reports: new FileRecord(dir, 'recovery', ownership),
+    audit: new FileRecord(dir, 'audit', ownership),
+    cluster: new FileRecord(dir, 'cluster', ownership),
     space: () => (hasLogDisk ? scarcerSpace(dir) : diskSpaceOf(dir)),
     probe: (disk) => probes[disk].run(),
-    checkOwner,
+    ownership,
+    findLoss: async () => (await probes.engine.findLoss()) ?? (await probes.log.findLoss()),
     join: () => directory.join(),
     release: async () => {
       await Promise.allSettled([probes.log.close(), probes.engine.close()])

@@ -235,16 +235,17 @@ async function openResources(composition: Composition): Promise<Resources> {
     runKeysMin: options.runKeysMin,
     clock,
     logger: options.logger,
-    checkOwner: storage.checkOwner,
+    ownership: storage.ownership,
     hasLog: wasEverWritten(log),
     onFatal: fail,
   })
-  closers.add(() =>
-    data.close().catch((error: Error) => {
-      // The last flush is unnecessary: the directory is gone, or its next owner has replayed the log.
-      if (storage.checkOwner?.() === undefined) throw error
-    }),
-  )
+  closers.add(async () => {
+    const [closed] = await Promise.allSettled([data.close()])
+    const loss = await storage.findLoss?.()
+    // A lost directory also explains a failure of the last flush.
+    if (loss !== undefined) fail(loss)
+    else if (closed.status === 'rejected') throw closed.reason
+  })
   const late = shared === undefined ? undefined : new LateTransport(id, (run) => clock.soon(run))
   const transport = late ?? (await options.openTransport(storage.incarnation))
   closers.add(() => transport.close())

@@ -46,7 +46,16 @@ export { ENGINE_DIRECTORIES } from './engines/engine-files.ts'
 export { MemoryDisk, type MemoryDiskOptions } from './engines/memory/index.ts'
 // The shared log.
 export type { File, FileSystem } from './file-system.ts'
-export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions, makeDirectory, NodeFiles } from './files/index.ts'
+export {
+  ENGINE_FILE,
+  type FaultyOperation,
+  MemoryFiles,
+  type MemoryFilesOptions,
+  makeDirectory,
+  NodeFiles,
+  type Ownership,
+  removeOwnFiles,
+} from './files/index.ts'
 export { RowHash } from './integrity/row-hash.ts'
 export { SCRUB_BYTES_PER_SECOND_DEFAULT } from './integrity/scrubber.ts'
 export {

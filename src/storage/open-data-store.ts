@@ -20,7 +20,7 @@ import {
 } from './engines/level/index.ts'
 import { type MemoryDisk, MemoryKvStore, MemoryStaging } from './engines/memory/index.ts'
 import { createRevocablePath, openRocksKvStore, openSalvaged } from './engines/rocks/index.ts'
-import type { OwnerCheck } from './files/index.ts'
+import type { Ownership } from './files/index.ts'
 import type { ChecksummedKvStore } from './integrity/checksummed-kv-store.ts'
 import { CorruptionRecord } from './integrity/corruption-record.ts'
 import { RecordScrubber } from './integrity/record-scrubber.ts'
@@ -69,7 +69,7 @@ export interface DataStoreOptions {
   /** Limits the table data that is verified before the store serves. */
   readonly startupCheckBytes?: number
   /** Set by a caller that holds the directory's lock. */
-  readonly checkOwner?: OwnerCheck | undefined
+  readonly ownership?: Ownership | undefined
   /** Called once, when durability is lost. The process must stop acknowledging and end. */
   readonly onFatal: (error: DataStoreError) => void
 }
@@ -116,7 +116,7 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     location.corruption.loseEngine('the files of the data engine are gone')
   location.scrubber.setRate(SCRUB_BYTES_PER_SECOND_DEFAULT)
   const recovered = await recoverEngine(location, options.hasLog === false, pause)
-  recovered.kv.checkOwner = options.checkOwner
+  recovered.kv.ownership = options.ownership
   const { lostEngine, quarantined } = location.corruption
   const lost = lostEngine === undefined ? [] : [{ group: UNKNOWN_GROUP, reason: lostEngine }]
   const found = new Set(recovered.damaged.map(({ group }) => group))
@@ -179,7 +179,7 @@ function locationOf(options: DataStoreOptions): EngineLocation {
         writeBufferBytes: engine.writeBufferBytes ?? 2 * tableBytes,
         tableBytes,
       }
-      const files = new EngineFiles(engine.directory, database.directory, options.checkOwner)
+      const files = new EngineFiles(engine.directory, database.directory, options.ownership)
       const { corruption } = files
       const scrubber = new TableScrubber({ directory: database.directory, corruption, clock, startupCheckBytes })
       let opened: LevelKvStore | undefined
@@ -209,11 +209,11 @@ function locationOf(options: DataStoreOptions): EngineLocation {
     }
     case 'rocksdb': {
       const directory = path.resolve(engine.directory, ENGINE_DIRECTORIES[engine.kind])
-      const files = new EngineFiles(engine.directory, directory, options.checkOwner)
+      const files = new EngineFiles(engine.directory, directory, options.ownership)
       const staging = new FileStaging(files.snapshots)
       let revocable: ((entry: string) => string) | undefined
       const open = async (at: string): Promise<KvStore> => {
-        if (options.checkOwner !== undefined) revocable ??= await createRevocablePath(path.dirname(directory))
+        if (options.ownership !== undefined) revocable ??= await createRevocablePath(path.dirname(directory))
         return await openRocksKvStore(revocable?.(at) ?? at, engine.moduleDirectory)
       }
       return {

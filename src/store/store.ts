@@ -92,10 +92,10 @@ export class Store implements RequestContext {
    * the cluster, or the placement driver has registered its incarnation. Until then the store joins no group, because
    * after data loss it could vote twice under its old replica ids.
    */
+  #isConfirmed = false
   #failure: Error | undefined
   /** Ends the wait of `stop` for a last write, which a failed log never completes. */
   #abandonCheckpoint: (() => void) | undefined
-  #isConfirmed = false
 
   constructor(options: StoreOptions) {
     this.options = options

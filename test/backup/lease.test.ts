@@ -95,27 +95,8 @@ test('a lease is free for its own run, after it was vacated, and when it expires
   await requireFreeLease(storage, 'lease', claimant({ wallMs: () => s3.nowMs + 31_000 }))
 })
 
-test('a pid frees a lease only in its own namespace', async (t) => {
-  const { acquire, store, stored } = await setUp(t)
-  const holder = newHolder()
-  const exited = { ...holder, owner: { ...holder.owner, pid: UNUSED_PID } }
-  const earlierRelease = { pid: process.pid, host: hostname() }
-  for (const held of [
-    { ...exited, owner: { ...exited.owner, namespace: 'another' } },
-    earlierRelease,
-    { ...exited, ...earlierRelease },
-  ]) {
-    store(held)
-    await assert.rejects(acquire(), CONFLICT)
-  }
-  store(exited)
-  await acquire()
-  assert.notEqual(stored().host, hostname(), 'earlier releases must not test the pid')
-})
-
-test('the lease of an earlier release whose pid is unused is awaited until it is renewed or expires', async (t) => {
-  const { s3, storage, claimant, store } = await setUp(t)
-  const renew = () => store({ pid: UNUSED_PID, host: hostname() })
+test('a pid frees a lease only in its own namespace; otherwise a renewal or the expiry is awaited', async (t) => {
+  const { s3, storage, claimant, acquire, store, stored } = await setUp(t)
   const wait = (meanwhile: () => void) => {
     const after = (delayMs: number, run: () => void) => {
       s3.nowMs += delayMs
@@ -124,9 +105,51 @@ test('the lease of an earlier release whose pid is unused is awaited until it is
     }
     return requireFreeLease(storage, 'lease', claimant({ after }))
   }
-  renew()
-  await assert.rejects(wait(renew), CONFLICT)
-  await wait(() => {})
+  const holder = newHolder()
+  const exited = { ...holder, owner: { ...holder.owner, pid: UNUSED_PID } }
+  const earlierRelease = { pid: process.pid, host: hostname() }
+  for (const held of [
+    { ...exited, owner: { ...exited.owner, namespace: 'another' } },
+    earlierRelease,
+    { ...earlierRelease, pid: UNUSED_PID },
+    { ...exited, ...earlierRelease },
+  ]) {
+    store(held)
+    await assert.rejects(
+      wait(() => store(held)),
+      CONFLICT,
+    )
+    const killedMs = s3.nowMs
+    s3.nowMs += 28_000
+    await wait(() => {})
+    assert.equal(s3.nowMs - killedMs, 31_000)
+  }
+  store({ pid: 1, host: 'another' })
+  await assert.rejects(wait(assert.fail), CONFLICT)
+  store(exited)
+  await acquire()
+  assert.notEqual(stored().host, hostname(), 'earlier releases must not test the pid')
+})
+
+test('a lease is released and expires in a bucket that denies deletions, and one probe remains', async (t) => {
+  const { s3, acquire } = await setUp(t)
+  s3.isDenied = (method) => method === 'DELETE'
+  await (await acquire()).release()
+  await acquire()
+  await assert.rejects(acquire(), CONFLICT)
+  s3.nowMs += 31_000
+  await acquire()
+  assert.deepEqual([...s3.objects.keys()], ['prod/lease', 'prod/clock-shared'])
+})
+
+test('a denied read counts as a missing file only if a listing confirms that', async (t) => {
+  const { s3, storage, acquire } = await setUp(t)
+  s3.isDenied = (method, key) => method === 'GET' && key !== '' && !s3.objects.has(key)
+  await acquire()
+  s3.isDenied = (_, key) => key !== ''
+  await assert.rejects(storage.read('lease'), { code: 'PERMISSION_DENIED' })
+  s3.isDenied = () => true
+  await assert.rejects(storage.read('absent'), { code: 'PERMISSION_DENIED' })
 })
 
 test('pruning spares concurrent and later backups, and the possible bases of a running one', async (t) => {

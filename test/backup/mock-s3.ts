@@ -19,6 +19,7 @@ export async function startMockS3(t: TestContext) {
     nowMs: 1e12,
     paging: 'token' as Paging,
     isExpired: (_request: IncomingMessage): boolean => false,
+    isDenied: (_method: string | undefined, _key: string): boolean => false,
     lastUrl: '',
     conditions: 'honoured' as 'honoured' | 'ignored' | 'rejected',
     /** The number of further writes that are applied without a reply. */
@@ -34,6 +35,7 @@ export async function startMockS3(t: TestContext) {
     const fail = (status: number, code: string) =>
       response.writeHead(status).end(element('Error', element('Code', code)))
     if (state.isExpired(request)) return fail(400, 'ExpiredToken')
+    if (state.isDenied(request.method, key)) return fail(403, 'AccessDenied')
     if (key === '') return response.end(listing([...objects.keys()], url.searchParams, state.paging))
     // A copy keeps the time of its source.
     if (request.headers['x-amz-copy-source']) return response.end(element('CopyObjectResult', ''))

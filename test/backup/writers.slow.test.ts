@@ -61,6 +61,29 @@ test('the writers of a backup folder', async (t) => {
       assertExit(await run(['backup-verify', BUCKET], { env: s3.env }), lost === '.ndjson.gz' ? 3 : 0)
     })
 
+  await t.test('a stalled run withdraws its manifest, and keeps what its successor has resumed', async (t) => {
+    const s3 = await startMockS3(t)
+    const successor = { body: Buffer.from(JSON.stringify(newHolder())), modifiedMs: s3.nowMs }
+    s3.beforePut = ({ url }) => {
+      if (url?.includes('manifest'))
+        for (const key of s3.objects.keys()) {
+          if (key.endsWith('.json')) s3.objects.set(key, successor)
+          else s3.objects.delete(key)
+        }
+      return undefined
+    }
+    assertConflict(await toS3(s3))
+    assert.deepEqual([...s3.objects.values()], [successor, successor])
+  })
+
+  await t.test('backups succeed in a bucket that denies deletions and reads of missing keys', async (t) => {
+    const s3 = await startMockS3(t)
+    s3.isDenied = (method, key) => method === 'DELETE' || (method === 'GET' && key !== '' && !s3.objects.has(key))
+    assertExit(await toS3(s3), 0)
+    assertExit(await toS3(s3), 0)
+    assertExit(await run(['backup-verify', BUCKET], { env: s3.env }), 0)
+  })
+
   await t.test('an incremental backup becomes a full one if another is completed while it begins', async (t) => {
     const folder = temporaryFolder(t)
     const { backup } = JSON.parse((await run(['-e', source.url, 'backup', folder])).stdout)

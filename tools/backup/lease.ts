@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../src/base/index.ts'
 import { CliError, EXIT, printable } from '../cli/index.ts'
 import { pause } from '../cli/retry.ts'
-import { isGone, isSameHolder, type LeaseHolder, noHolder, seemsGone } from '../transfer/lease-holder.ts'
+import { isGone, isSameHolder, type LeaseHolder, mayBeGone, noHolder } from '../transfer/lease-holder.ts'
 import { parseJson } from './metadata-file.ts'
 import { type Storage, StorageError } from './storage/storage.ts'
 
@@ -77,16 +77,23 @@ export class Lease {
     })
   }
 
-  /** Deletes the file. If that fails, the lease expires. */
+  /** Deletes the file. If that fails, the lease is vacated, or else it expires. */
   release(): Promise<void> {
-    return this.#end(() => this.folder.remove(this.#name))
+    return this.#end((stored) =>
+      this.folder.remove(this.#name).catch((error: unknown) => {
+        ignoreOperational(error)
+        return this.#clearHolder(stored)
+      }),
+    )
   }
 
   /** Releases the lease, but keeps the fields for the next holder. */
   vacate(): Promise<void> {
-    return this.#end((stored) =>
-      this.folder.writeIf(this.#name, stored, encode({ ...parseJson<object>(stored) }, noHolder())),
-    )
+    return this.#end((stored) => this.#clearHolder(stored))
+  }
+
+  #clearHolder(stored: Buffer): Promise<void> {
+    return this.folder.writeIf(this.#name, stored, encode({ ...parseJson<object>(stored) }, noHolder()))
   }
 
   async #end(work: (stored: Buffer) => Promise<void>): Promise<void> {
@@ -126,8 +133,8 @@ export async function requireFreeLease(folder: Storage, name: string, claimant: 
     const holder = parseJson<LeaseHolder>(stored)
     if (holder === undefined || isSameHolder(holder, claimant.holder) || isGone(holder)) return stored
     if (await hasExpired(folder, name, claimant.clock.wallMs())) return stored
-    if (!seemsGone(holder)) throw heldError(folder, holder)
-    // An earlier release leaves its lease behind when it is interrupted, so wait for its expiry or its next renewal.
+    if (!mayBeGone(holder)) throw heldError(folder, holder)
+    // Wait for a renewal or the expiry. The snapshot of a killed backup outlives its lease, so it can still resume.
     const renewedMs = await folder.modifiedMs(name)
     firstRenewalMs ??= renewedMs
     if (renewedMs !== firstRenewalMs || waitedMs > LEASE_MS) throw heldError(folder, holder)
@@ -154,16 +161,19 @@ async function hasExpired(folder: Storage, name: string, localMs: number): Promi
 
 /** Returns the time of a new, empty file. The `Date` header of a response may come from a proxy. */
 async function storageTimeMs(folder: Storage, localMs: number): Promise<number> {
-  const probe = `clock-${randomUUID()}`
-  try {
-    await folder.write(probe, '')
-  } catch (error) {
-    // An abandoned backup that has filled the disk must remain deletable.
-    if (error instanceof StorageError && error.code === 'DISK_FULL') return localMs
-    throw error
+  const unique = `clock-${randomUUID()}`
+  // A bucket may deny deletions, so its writers share a probe. If another writer deletes that, deletions work.
+  for (const probe of folder.isLocal ? [unique] : ['clock-shared', unique]) {
+    try {
+      await folder.write(probe, '')
+    } catch (error) {
+      // An abandoned backup that has filled the disk must remain deletable.
+      if (error instanceof StorageError && error.code === 'DISK_FULL') return localMs
+      throw error
+    }
+    const timeMs = await folder.modifiedMs(probe).finally(() => folder.remove(probe).catch(ignoreOperational))
+    if (timeMs !== undefined) return timeMs
   }
-  const timeMs = await folder.modifiedMs(probe).finally(() => folder.remove(probe))
-  if (timeMs !== undefined) return timeMs
   throw new StorageError(EXIT.unavailable, 'UNAVAILABLE', `${folder.location} reports no time for a new file`)
 }
 

@@ -16,7 +16,7 @@ import type { BackupInProgress, CopyOptions } from './copy-run.ts'
 import { copySnapshot, keepSnapshot } from './copy-snapshot.ts'
 import { backupsIn, type Complete, newBackup, newestBackup, nextSequence, removeBackup, UNFINISHED } from './folders.ts'
 import { type Claimant, Lease, requireFreeLease } from './lease.ts'
-import { MANIFEST, writeManifest } from './manifest.ts'
+import { MANIFEST, readManifest, writeManifest } from './manifest.ts'
 import { chooseCuts } from './ranges.ts'
 import { type Storage, StorageError } from './storage/storage.ts'
 
@@ -66,6 +66,7 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
         await warn(`${error.message}; this backup will be a full one`)
         isIncremental = false
       } else await warn('the snapshot was lost; restarting the backup')
+      await place.lease.verify()
       await abandon(session, place.backup, place.state.snapshot)
     } finally {
       await place.lease.vacate()
@@ -110,7 +111,11 @@ async function findResumable(
     const isNewest = state !== undefined && state.sequence > (finished.at(-1)?.manifest.sequence ?? 0)
     const isCandidate = found === undefined && isNewest && (await backup.missing(state.files)).length === 0
     if (isCandidate && (await canResume(session, state, options))) found = { backup, state }
-    else await abandon(session, backup, state?.snapshot)
+    else {
+      // If these checks stalled, another process may have resumed the backup.
+      await requireFreeLease(backup, UNFINISHED, claimant)
+      await abandon(session, backup, state?.snapshot)
+    }
   }
   return found
 }
@@ -182,10 +187,13 @@ async function complete(session: Session, place: BackupInProgress, options: Copy
   const { takenAt, snapshot, sequence, cluster } = place.state
   const contents = await copySnapshot(session, place, options)
   const manifest = { version: programVersion(), sequence, takenAt, revision: snapshot.revision, cluster, ...contents }
+  await lease.verify()
   await writeManifest(backup, manifest)
   // After a stall, the manifest may have recreated a folder that another process had deleted.
   const [missing] = await backup.missing([...contents.files, ...(contents.changes ?? [])])
   if (missing !== undefined) {
+    await withdrawManifest(backup)
+    await lease.renew()
     await removeBackup(backup)
     const message = `another process has changed or deleted ${backup.at(missing).location}`
     throw new CliError(EXIT.failed, 'OPERATOR_CONFLICT', message)
@@ -195,6 +203,13 @@ async function complete(session: Session, place: BackupInProgress, options: Copy
   await closeSnapshot(session, snapshot)
   await warnIfReplicasDiffer(session)
   return { backup, manifest }
+}
+
+/** Deletes a manifest that lists missing files. It is read again, because a successor may have completed the backup. */
+async function withdrawManifest(backup: Storage): Promise<void> {
+  if ((await backup.modifiedMs(MANIFEST)) === undefined) return
+  const { files, changes = [] } = await readManifest(backup)
+  if ((await backup.missing([...files, ...changes])).length > 0) await backup.remove(MANIFEST)
 }
 
 async function abandon(session: Session, backup: Storage, snapshot: SnapshotDocument | undefined): Promise<void> {

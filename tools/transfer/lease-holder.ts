@@ -42,10 +42,11 @@ export function isGone(holder: LeaseHolder): boolean {
   return holder.pid === RELEASED_PID || (identity !== undefined && processState(identity) === 'exited')
 }
 
-/** True if an earlier release on this host appears to have exited. It may still be running in another container. */
-export function seemsGone({ pid, host }: LeaseHolder): boolean {
-  const local = parseProcessIdentity({ ...thisProcess(), pid, startTicks: '' })
-  return local !== undefined && local.host === host && processState(local) === 'exited'
+/** True if the holder has this host name and is not known to run, as after the restart of a container. */
+export function mayBeGone(holder: LeaseHolder): boolean {
+  const identity = identityOf(holder)
+  if ((identity ?? holder).host !== thisProcess().host) return false
+  return identity === undefined || processState(identity) === 'unknown'
 }
 
 function identityOf({ host, owner }: LeaseHolder): ProcessIdentity | undefined {

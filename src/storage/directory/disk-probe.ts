@@ -5,7 +5,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { isMissing } from '../files/index.ts'
+import { isMissing, type NodeFiles } from '../files/index.ts'
 import { DirectoryLostError, type LockFile } from './lock-file.ts'
 
 /** The log and the engine have separate directories, which may be on different volumes. */
@@ -16,11 +16,13 @@ const PAGE = new Uint8Array(4096)
 export class DiskProbe {
   readonly #path: string
   readonly #lockFile: LockFile
+  readonly #files: NodeFiles | undefined
   #file: fs.FileHandle | undefined
   #running: Promise<DirectoryLostError | undefined> | undefined
 
-  /** `lockFile` is on the same disk as `directory`. */
-  constructor(directory: string, lockFile: LockFile) {
+  /** `lockFile` is on the same disk as `directory`, and `files` appends to the log in it. */
+  constructor(directory: string, lockFile: LockFile, files?: NodeFiles) {
+    this.#files = files
     this.#path = path.join(directory, 'probe.tmp')
     this.#lockFile = lockFile
   }
@@ -36,11 +38,18 @@ export class DiskProbe {
     await this.#file?.close()
   }
 
-  async #probe(): Promise<DirectoryLostError | undefined> {
+  /** Returns an error if the directory, its lock or the active log segment is lost. Never rejects. */
+  async findLoss(): Promise<DirectoryLostError | undefined> {
     const loss = await this.#lockFile.renew()
     if (loss !== undefined) return loss
     const directory = path.dirname(this.#path)
-    if (await fs.access(directory).then(() => false, isMissing)) return new DirectoryLostError(directory)
+    const isLost = (await fs.access(directory).then(() => false, isMissing)) || (await this.#files?.hasLostFile())
+    return isLost ? new DirectoryLostError(directory) : undefined
+  }
+
+  async #probe(): Promise<DirectoryLostError | undefined> {
+    const loss = await this.findLoss()
+    if (loss !== undefined) return loss
     await this.#write().catch(() => {
       // An error is a response too. The next real write reports a full or failed disk.
     })

@@ -5,12 +5,20 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileId, fileIdAt, isMissing, replaceFile } from '../files/index.ts'
+import {
+  fileIdAt,
+  isOnLocalFileSystem,
+  isUnlinked,
+  isUnlinkedSync,
+  type Ownership,
+  replaceFile,
+} from '../files/index.ts'
 import { LogStoreError } from '../log-store.ts'
 
 /** A store renews the lock every second, or every two seconds with a separate log. */
 const RENEWAL_WAIT_MS = 2_500
 const POLL_MS = 50
+const SLOW_CHECK_MS = 500
 
 export class DirectoryLostError extends LogStoreError {
   constructor(directory: string) {
@@ -18,45 +26,58 @@ export class DirectoryLostError extends LogStoreError {
   }
 }
 
-export class LockFile {
+export class LockFile implements Ownership {
   readonly #path: string
   /** Prevents the reuse of the file's id. */
   readonly #fd: number
   readonly #id: string
+  readonly #isLocal: boolean
+  #lastCheck: Promise<unknown> | undefined
   #loss: DirectoryLostError | undefined
 
   constructor(file: string) {
     this.#path = file
     this.#id = fileIdAt(file)
+    this.#isLocal = isOnLocalFileSystem(file)
     this.#fd = fs.openSync(file, 'r')
   }
 
-  /** Returns an error once the directory is lost. The kernel normally answers from its cache, without the disk. */
-  readonly check = (): DirectoryLostError | undefined => {
-    try {
-      if (fileIdAt(this.#path) !== this.#id) this.#lose()
-    } catch (error) {
-      if (isMissing(error)) this.#lose()
-    }
+  checkSync(): DirectoryLostError | undefined {
+    if (isUnlinkedSync(this.#path, this.#id)) this.#lose()
     return this.#loss
+  }
+
+  /** A local file system answers in microseconds, which is less than a trip to the thread pool. */
+  check(): DirectoryLostError | undefined | Promise<DirectoryLostError | undefined> {
+    if (this.#isLocal) return this.checkSync()
+    const checked = Promise.all([this.#lastCheck, this.#detectLoss()]).then(() => this.#loss)
+    this.#lastCheck = checked
+    return checked
   }
 
   /** Like `check`, and shows other containers that the owner is alive. It has no time limit, and never rejects. */
   async renew(): Promise<DirectoryLostError | undefined> {
-    try {
-      const now = new Date()
-      if (fileId(await fs.promises.stat(this.#path, { bigint: true })) !== this.#id) this.#lose()
-      else await fs.promises.utimes(this.#path, now, now)
-    } catch (error) {
-      if (isMissing(error)) this.#lose()
-    }
+    const now = new Date()
+    if (await isUnlinked(this.#path, this.#id)) this.#lose()
+    else
+      await fs.promises.utimes(this.#path, now, now).catch(() => {
+        // The next check detects a missing file, and the next write a failed disk.
+      })
     return this.#loss
   }
 
   release(): void {
-    const isOwner = this.check() === undefined
+    const isOwner = this.checkSync() === undefined
     fs.closeSync(this.#fd)
     if (isOwner) replaceFile(path.dirname(this.#path), path.basename(this.#path), '{"released":true}\n')
+  }
+
+  /** A late answer is confirmed, because the event loop may have been blocked for long enough to allow a takeover. */
+  async #detectLoss(): Promise<void> {
+    const startMs = performance.now()
+    let isLost = await isUnlinked(this.#path, this.#id)
+    if (performance.now() - startMs > SLOW_CHECK_MS) isLost ||= await isUnlinked(this.#path, this.#id)
+    if (isLost) this.#lose()
   }
 
   #lose(): void {

@@ -3,7 +3,7 @@
  * a counter. The log's is written first, so it is never the lower one.
  */
 import path from 'node:path'
-import type { OwnerCheck } from '../files/index.ts'
+import type { Ownership } from '../files/index.ts'
 import { LOG_DIRECTORY } from '../segment-log/index.ts'
 import { FileRecord, type SmallRecord } from './small-record.ts'
 
@@ -14,11 +14,11 @@ export function logGenerationIn(directory: string): number {
 }
 
 /** Returns a record that also advances both counters with each write. */
-export function withLogGeneration(record: SmallRecord, dataPath: string, checkOwner?: OwnerCheck): SmallRecord {
+export function withLogGeneration(record: SmallRecord, dataPath: string, ownership?: Ownership): SmallRecord {
   const log = path.join(dataPath, LOG_DIRECTORY)
-  const inLog = new FileRecord(log, NAME, checkOwner)
+  const inLog = new FileRecord(log, NAME, ownership)
   // Both of the log's files are written, so that corruption of one does not look like a rollback.
-  const counters = [inLog, inLog, new FileRecord(dataPath, NAME, checkOwner)]
+  const counters = [inLog, inLog, new FileRecord(dataPath, NAME, ownership)]
   let generation = logGenerationIn(log)
   return {
     read: () => record.read(),

@@ -10,7 +10,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { engineError } from '../engines/engine-error.ts'
-import { type OwnerCheck, syncDirectory } from '../files/index.ts'
+import { type Ownership, syncDirectory } from '../files/index.ts'
 
 export interface SmallRecord {
   /** The newest valid text, if any. */
@@ -33,13 +33,13 @@ interface Slot {
 export class FileRecord implements SmallRecord {
   readonly #directory: string
   readonly #name: string
-  readonly #checkOwner: OwnerCheck | undefined
+  readonly #ownership: Ownership | undefined
   #order: number
   #newest: string | undefined
 
   /** Keeps `<name>.0` and `<name>.1` in `directory`, which exists. */
-  constructor(directory: string, name: string, checkOwner?: OwnerCheck) {
-    this.#checkOwner = checkOwner
+  constructor(directory: string, name: string, ownership?: Ownership) {
+    this.#ownership = ownership
     this.#directory = directory
     this.#name = name
     const [newest] = [this.#slot(0), this.#slot(1)]
@@ -67,7 +67,7 @@ export class FileRecord implements SmallRecord {
   }
 
   async #overwrite(file: string, bytes: Uint8Array): Promise<void> {
-    const loss = this.#checkOwner?.()
+    const loss = await this.#ownership?.check()
     if (loss !== undefined) throw loss
     const isNew = !fs.existsSync(file)
     const handle = await fs.promises.open(file, isNew ? 'w' : 'r+')

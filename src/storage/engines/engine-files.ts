@@ -4,7 +4,7 @@
  */
 import { existsSync, promises as fs, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { ENGINE_FILE, type OwnerCheck, removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
+import { ENGINE_FILE, type Ownership, removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
 import { CorruptionRecord } from '../integrity/corruption-record.ts'
 import { engineError } from './engine-error.ts'
 
@@ -13,18 +13,18 @@ export const ENGINE_DIRECTORIES = { 'classic-level': 'level', rocksdb: 'rocks' }
 
 const CORRUPTION_FILE = 'damage.json'
 /** The tables, blobs and write-ahead logs of both engines. */
-const RECORD_FILE = /^[0-9]+\.(ldb|sst|blob|log)$/
+export const RECORD_FILE = /^[0-9]+\.(ldb|sst|blob|log)$/
 
 export class EngineFiles {
   readonly snapshots: string
   readonly corruption: CorruptionRecord
   readonly #root: string
   readonly #engine: string
-  readonly #checkOwner: OwnerCheck | undefined
+  readonly #ownership: Ownership | undefined
 
   /** `root` is the data directory, and `engine` the engine's directory within it. */
-  constructor(root: string, engine: string, checkOwner?: OwnerCheck) {
-    this.#checkOwner = checkOwner
+  constructor(root: string, engine: string, ownership?: Ownership) {
+    this.#ownership = ownership
     this.#root = path.resolve(root)
     this.#engine = engine
     this.snapshots = path.join(this.#root, 'snapshots')
@@ -89,7 +89,7 @@ export class EngineFiles {
 
   #writeCorruption(text: string | undefined): void {
     // To a displaced owner, its successor's changes look like corruption.
-    if (this.#checkOwner?.() !== undefined) return
+    if (this.#ownership?.checkSync() !== undefined) return
     try {
       if (text !== undefined) {
         replaceFile(this.#root, CORRUPTION_FILE, text)

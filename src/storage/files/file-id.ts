@@ -15,3 +15,16 @@ export function isMissing(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENOENT' || code === 'ENOTDIR'
 }
+
+/** True only with proof that the name no longer leads to the file with this id. */
+export function isUnlinked(file: string, id: string): Promise<boolean> {
+  return fs.promises.stat(file, { bigint: true }).then((stats) => fileId(stats) !== id, isMissing)
+}
+
+export function isUnlinkedSync(file: string, id: string): boolean {
+  try {
+    return fileIdAt(file) !== id
+  } catch (error) {
+    return isMissing(error)
+  }
+}

@@ -1,9 +1,11 @@
 /** File system adapters and helpers. */
 
-export { fileId, fileIdAt, isMissing } from './file-id.ts'
+export { fileId, fileIdAt, isMissing, isUnlinked, isUnlinkedSync } from './file-id.ts'
+export { isOnLocalFileSystem } from './local-file-system.ts'
 export { makeDirectory } from './make-directory.ts'
 export { type FaultyOperation, MemoryFiles, type MemoryFilesOptions } from './memory-files.ts'
-export { NodeFiles, type OwnerCheck } from './node-files.ts'
+export { NodeFiles } from './node-files.ts'
+export { afterCheck, type Ownership } from './ownership.ts'
 export { ENGINE_FILE, type FolderLayout, removeOwnFiles } from './remove-own-files.ts'
 export { replaceFile, replaceFileAsync, writeDraft } from './replace-file.ts'
 export { syncDirectory, syncDirectoryAsync } from './sync-directory.ts'

@@ -3,6 +3,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { assert } from '../../base/index.ts'
 import type { File, FileSystem } from '../file-system.ts'
+import { fileIdAt, isUnlinked, isUnlinkedSync } from './file-id.ts'
+import { afterCheck, type Ownership } from './ownership.ts'
 import { syncDirectory } from './sync-directory.ts'
 
 /**
@@ -25,16 +27,16 @@ const APPEND_FLAGS = O_RDWR | O_CREAT | (WRITES_ARE_DURABLE ? O_DSYNC : 0)
 /** The preallocation step. It takes about 2 ms, and a larger one would cause noticeable pauses. */
 const PREALLOCATED_BYTES = 1024 * 1024
 
-/** Returns an error if the directory no longer belongs to this process. */
-export type OwnerCheck = () => Error | undefined
-
 export class NodeFiles implements FileSystem {
   readonly root: string
-  readonly #checkOwner: OwnerCheck
+  readonly #ownership: Ownership | undefined
+  /** The file that was last opened for appending. */
+  #active: { readonly path: string; readonly id: string } | undefined
+  #hasLostFile = false
 
-  /** `checkOwner` runs before a file is changed, and again before an append is reported as durable. */
-  constructor(root: string, checkOwner: OwnerCheck = () => undefined) {
-    this.#checkOwner = checkOwner
+  /** `ownership` is checked before a file is changed, and again before an append is reported as durable. */
+  constructor(root: string, ownership?: Ownership) {
+    this.#ownership = ownership
     this.root = path.resolve(root)
   }
 
@@ -48,16 +50,26 @@ export class NodeFiles implements FileSystem {
   }
 
   open(name: string, mode: 'append' | 'read'): File {
-    if (mode === 'append') this.#requireOwner()
-    return new NodeFile(
-      fs.openSync(this.#absolute(name), mode === 'append' ? APPEND_FLAGS : 'r'),
-      mode,
-      this.#checkOwner,
-    )
+    const file = this.#absolute(name)
+    if (mode === 'read') return new NodeFile(fs.openSync(file, 'r'), mode, undefined)
+    this.#requireOwner()
+    // A rollover must not hide the loss of the previous file.
+    this.#hasLostFile ||= this.#active !== undefined && isUnlinkedSync(this.#active.path, this.#active.id)
+    const fd = fs.openSync(file, APPEND_FLAGS)
+    this.#active = { path: file, id: fileIdAt(file) }
+    return new NodeFile(fd, mode, this.#ownership)
+  }
+
+  /** Whether another process has removed or replaced a file that was being appended to. Never rejects. */
+  async hasLostFile(): Promise<boolean> {
+    const active = this.#active
+    const isLost = active !== undefined && (await isUnlinked(active.path, active.id))
+    return this.#hasLostFile || (isLost && active === this.#active)
   }
 
   remove(name: string): void {
     this.#requireOwner()
+    if (this.#active?.path === this.#absolute(name)) this.#active = undefined
     fs.unlinkSync(this.#absolute(name))
   }
 
@@ -95,7 +107,7 @@ export class NodeFiles implements FileSystem {
   }
 
   #requireOwner(): void {
-    const loss = this.#checkOwner()
+    const loss = this.#ownership?.checkSync()
     if (loss !== undefined) throw loss
   }
 
@@ -107,7 +119,7 @@ export class NodeFiles implements FileSystem {
 class NodeFile implements File {
   readonly #fd: number
   readonly #mode: 'append' | 'read'
-  readonly #checkOwner: OwnerCheck
+  readonly #ownership: Ownership | undefined
   #size: number
   /** The end of the preallocated zeros. */
   #preallocatedEnd: number
@@ -117,9 +129,9 @@ class NodeFile implements File {
   #remaining = 0
   #done: ((error: NodeJS.ErrnoException | undefined) => void) | undefined
 
-  constructor(fd: number, mode: 'append' | 'read', checkOwner: OwnerCheck) {
+  constructor(fd: number, mode: 'append' | 'read', ownership: Ownership | undefined) {
     this.#fd = fd
-    this.#checkOwner = checkOwner
+    this.#ownership = ownership
     this.#mode = mode
     this.#size = fs.fstatSync(fd).size
     this.#preallocatedEnd = this.#size
@@ -150,7 +162,8 @@ class NodeFile implements File {
     for (const buffer of buffers) this.#remaining += buffer.length
     const needsPreallocation = this.#size + this.#remaining > this.#preallocatedEnd
     // A large append amortises its own metadata update, so preallocation would only double its cost.
-    if (needsPreallocation && this.#preallocates && this.#remaining * 4 < PREALLOCATED_BYTES) this.#preallocate()
+    if (needsPreallocation && this.#preallocates && this.#remaining * 4 < PREALLOCATED_BYTES)
+      this.#ifOwner(() => this.#preallocate())
     else this.#write()
   }
 
@@ -158,19 +171,20 @@ class NodeFile implements File {
     if (!this.#open) return
     this.#open = false
     assert(this.#done === undefined, 'an append is running')
-    if (this.#preallocatedEnd > this.#size && this.#checkOwner() === undefined) fs.ftruncateSync(this.#fd, this.#size)
+    if (this.#preallocatedEnd > this.#size && this.#ownership?.checkSync() === undefined)
+      fs.ftruncateSync(this.#fd, this.#size)
     fs.closeSync(this.#fd)
   }
 
-  /** Fails the running append if another process may be writing to the file. */
-  #failIfDisplaced(): boolean {
-    const loss = this.#checkOwner()
-    if (loss !== undefined) queueMicrotask(() => this.#finish(loss))
-    return loss !== undefined
+  /** Continues the running append, or fails it if another process may be writing to the file. */
+  #ifOwner(next: () => void): void {
+    void afterCheck(this.#ownership, (loss) => {
+      if (loss === undefined) next()
+      else queueMicrotask(() => this.#finish(loss))
+    })
   }
 
   #preallocate(): void {
-    if (this.#failIfDisplaced()) return
     fs.write(
       this.#fd,
       Buffer.alloc(PREALLOCATED_BYTES),
@@ -193,7 +207,10 @@ class NodeFile implements File {
   }
 
   #write(): void {
-    if (this.#failIfDisplaced()) return
+    this.#ifOwner(() => this.#writeBuffers())
+  }
+
+  #writeBuffers(): void {
     const only = this.#buffers[0]
     if (only !== undefined && this.#buffers.length === 1) {
       fs.write(this.#fd, only, 0, only.length, this.#size, this.#onWritten)
@@ -211,19 +228,20 @@ class NodeFile implements File {
     if (this.#remaining > 0) {
       this.#buffers = skipBytes(this.#buffers, written)
       this.#write()
-    } else if (WRITES_ARE_DURABLE) this.#finish(undefined)
+    } else if (WRITES_ARE_DURABLE) this.#onSynced(null)
     else fs.fdatasync(this.#fd, this.#onSynced)
   }
 
   readonly #onSynced = (error: NodeJS.ErrnoException | null): void => {
-    this.#finish(error ?? undefined)
+    if (error === null) this.#ifOwner(() => this.#finish(undefined))
+    else this.#finish(error)
   }
 
   #finish(error: NodeJS.ErrnoException | undefined): void {
     const done = this.#done
     this.#done = undefined
     this.#buffers = []
-    done?.(error ?? this.#checkOwner())
+    done?.(error)
   }
 }
 

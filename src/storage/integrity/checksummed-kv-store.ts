@@ -3,7 +3,7 @@
  * rejects with DAMAGED. All engine access goes through it, so no read path can skip verification.
  */
 import { DataStoreError } from '../data-store.ts'
-import type { OwnerCheck } from '../files/index.ts'
+import { afterCheck, type Ownership } from '../files/index.ts'
 import type {
   BriefSnapshot,
   EngineBatch,
@@ -25,8 +25,8 @@ export class ChecksummedKvStore implements KvStore {
   readonly #allowsUnchecksummed: boolean
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly getSync: KvStore['getSync']
-  /** Runs before each write and compaction, which could otherwise overwrite the files of the directory's next owner. */
-  checkOwner: OwnerCheck | undefined
+  /** Checked before each write and compaction, which could otherwise overwrite the files of the directory's next owner. */
+  ownership: Ownership | undefined
 
   /** `allowsUnchecksummed` permits values of format 1, which have no checksum. */
   constructor(kv: KvStore, allowsUnchecksummed: boolean) {
@@ -67,7 +67,7 @@ export class ChecksummedKvStore implements KvStore {
   }
 
   batch(): EngineBatch {
-    return new ChecksummedBatch(this.#kv.batch(), this.#scratch, this.checkOwner)
+    return new ChecksummedBatch(this.#kv.batch(), this.#scratch, this.ownership)
   }
 
   /** Whether there are values without an envelope. */
@@ -80,15 +80,16 @@ export class ChecksummedKvStore implements KvStore {
   }
 
   compact(range: EngineRange): Promise<void> {
-    return rejectLoss(this.checkOwner) ?? this.#kv.compact(range)
+    return ifOwner(this.ownership, () => this.#kv.compact(range))
   }
 
   settle(): Promise<void> {
-    return rejectLoss(this.checkOwner) ?? this.#kv.settle()
+    return ifOwner(this.ownership, () => this.#kv.settle())
   }
 
   close(): Promise<void> {
-    return this.#kv.close()
+    // Writes that are waiting for their checks reach the engine first.
+    return afterCheck(this.ownership, () => this.#kv.close())
   }
 
   #opened(iterator: EngineIterator): EngineIterator {
@@ -129,11 +130,11 @@ export class ChecksummedKvStore implements KvStore {
 export class ChecksummedBatch implements EngineBatch {
   readonly #batch: EngineBatch
   readonly #scratch: Buffer
-  readonly #checkOwner: OwnerCheck | undefined
+  readonly #ownership: Ownership | undefined
 
   /** Values are encoded in `scratch`, which the engine copies. */
-  constructor(batch: EngineBatch, scratch: Buffer, checkOwner?: OwnerCheck) {
-    this.#checkOwner = checkOwner
+  constructor(batch: EngineBatch, scratch: Buffer, ownership?: Ownership) {
+    this.#ownership = ownership
     this.#batch = batch
     this.#scratch = scratch
   }
@@ -149,7 +150,7 @@ export class ChecksummedBatch implements EngineBatch {
   }
 
   write(): Promise<void> {
-    return rejectLoss(this.#checkOwner) ?? this.#batch.write()
+    return ifOwner(this.#ownership, () => this.#batch.write())
   }
 
   discard(): Promise<void> {
@@ -157,9 +158,10 @@ export class ChecksummedBatch implements EngineBatch {
   }
 }
 
-function rejectLoss(checkOwner: OwnerCheck | undefined): Promise<never> | undefined {
-  const loss = checkOwner?.()
-  return loss && Promise.reject(new DataStoreError('IO_ERROR', loss.message, { cause: loss }))
+function ifOwner(ownership: Ownership | undefined, write: () => Promise<void>): Promise<void> {
+  return afterCheck(ownership, (loss) =>
+    loss === undefined ? write() : Promise.reject(new DataStoreError('IO_ERROR', loss.message, { cause: loss })),
+  )
 }
 
 /** Omits the key, which is user data. */

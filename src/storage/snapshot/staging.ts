@@ -49,6 +49,13 @@ export class FileStaging implements Staging {
 
   create(name: string): Promise<StagingWriter> {
     return translated('create a file for a snapshot', async () => {
+      // A cleanup job may have deleted the empty folder.
+      await fs.mkdir(this.#directory).then(
+        () => syncDirectoryAsync(path.dirname(this.#directory)),
+        () => {
+          // The folder exists, or opening the file reports why it cannot.
+        },
+      )
       const file = await fs.open(this.#path(name), 'wx')
       let unsyncedBytes = 0
       return {

@@ -4,6 +4,9 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { openStore } from '../../../src/index.ts'
+import { systemClock } from '../../../src/server/system.ts'
+import { openDataStore } from '../../../src/storage/index.ts'
+import { FileStaging } from '../../../src/storage/snapshot/staging.ts'
 import { ENGINES, increment, newDirectory, startMember } from './support.ts'
 
 function write(file: string, text = 'a file that belongs to the user'): string {
@@ -87,3 +90,38 @@ for (const open of [openStore, startMember]) {
       assert.match(fs.readFileSync(path.join(dir, 'events/000000000001.jsonl'), 'utf8'), /node_stopped/)
   })
 }
+
+test('a directory in which an earlier release also created the other engine', async () => {
+  for (const engine of ENGINES) {
+    const dir = newDirectory()
+    await (await openStore(dir, { engine })).close()
+    const other = { kind: engine === 'rocksdb' ? 'classic-level' : 'rocksdb', directory: dir } as const
+    for (const count of [1, 2, 3]) {
+      await (await openDataStore({ engine: other, clock: systemClock, hasLog: true, onFatal: assert.fail })).close()
+      if (engine === 'rocksdb')
+        for (const open of [openStore, startMember])
+          await assert.rejects(open(dir), { code: 'STORE_MISMATCH', message: /set the engine to rocksdb/ })
+      await using db = await openStore(dir, engine === 'rocksdb' ? { engine } : {})
+      assert.equal(await db.increment('count'), count)
+    }
+  }
+})
+
+test('RocksDB keeps its path when empty folders are deleted, and the next owner revokes it', async () => {
+  const dir = newDirectory()
+  const owners = () => fs.readdirSync(dir).filter((name) => name.startsWith('rocks.owner-'))
+  {
+    await using db = await openStore(dir, { engine: 'rocksdb' })
+    for (const name of fs.readdirSync(dir)) await Promise.allSettled([fs.promises.rmdir(path.join(dir, name))])
+    assert.equal(owners().length, 1)
+    await db.increment('count')
+  }
+  assert.equal(await increment(dir), 2)
+  assert.equal(owners().length, 1)
+})
+
+test('a snapshot can be received after its empty folder was deleted', async () => {
+  const staging = new FileStaging(newDirectory())
+  await (await staging.create('snapshot-1')).close()
+  assert.deepEqual(await staging.list(), ['snapshot-1'])
+})

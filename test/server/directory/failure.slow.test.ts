@@ -69,12 +69,38 @@ test('pending calls, later calls and close report a failure of the log', async (
   assert.equal(await increment(dir), 2)
 })
 
-test('close completes if the directory has just been removed', async () => {
+for (const options of [{}, { ttl: 60 }])
+  test(`close reports a directory that has just been removed, after a put with ${JSON.stringify(options)}`, async () => {
+    const dir = newDirectory()
+    const db = await openStore(dir)
+    // With a TTL, closing writes the cluster time to the log.
+    await db.put('a', '1', options)
+    fs.rmSync(dir, { recursive: true })
+    await assert.rejects(db.close(), hasCause('IO_ERROR'))
+    assert.equal(await increment(dir), 1)
+  })
+
+test('a busy store stops when the files of its log are removed', async () => {
   const dir = newDirectory()
   const db = await openStore(dir)
-  // With a TTL, closing writes the cluster time to the log.
-  await db.put('a', '1', { ttl: 60 })
-  fs.rmSync(dir, { recursive: true })
-  await db.close()
-  assert.equal(await increment(dir), 1)
+  for (const name of fs.readdirSync(path.join(dir, 'log'))) fs.rmSync(path.join(dir, 'log', name), { force: true })
+  const timeout = AbortSignal.timeout(30_000)
+  try {
+    await assert.rejects(async () => {
+      while (!timeout.aborted) await db.put('a', '1')
+    }, hasCause('IO_ERROR'))
+  } finally {
+    await Promise.allSettled([db.close()])
+  }
 })
+
+for (const engine of ENGINES)
+  test(`${engine}: a store on a remote file system keeps its writes`, async (t) => {
+    t.mock.method(fs, 'statfsSync', () => ({ type: 0x6969 }))
+    const dir = newDirectory()
+    {
+      await using db = await openStore(dir, { engine })
+      await Promise.all(Array.from({ length: 50 }, () => db.increment('count')))
+    }
+    assert.equal(await increment(dir), 51)
+  })

@@ -14,8 +14,10 @@ import { ChecksummedKvStore } from '../../../src/storage/integrity/checksummed-k
 import { temporaryDirectory } from '../../storage/data-store/support.ts'
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'requires /proc' }
+const FILE_SYSTEMS = { ext4: 0xef53, NFS: 0x6969 }
 
-async function hold(t: TestContext) {
+async function hold(t: TestContext, type = FILE_SYSTEMS.ext4) {
+  t.mock.method(fs, 'statfsSync', () => ({ type }))
   const root = temporaryDirectory()
   const lock = await DirectoryLock.take(root)
   t.after(() => lock.release())
@@ -67,7 +69,7 @@ test('a replaced directory is lost, and does not open while its engine could be 
   fs.rmSync(root, { recursive: true })
   fs.mkdirSync(root)
   fs.writeFileSync(path.join(root, 'lock.000001'), '{"released":true}')
-  assert(file.check() instanceof DirectoryLostError)
+  assert(file.checkSync() instanceof DirectoryLostError)
   await assert.rejects(DirectoryLock.take(root), { code: 'STORE_LOCKED' })
 })
 
@@ -79,42 +81,86 @@ test('a disk that fails to answer is not a lost directory', async (t) => {
   t.mock.method(fs, 'statSync', fail)
   for (const name of ['stat', 'access'] as const) t.mock.method(fs.promises, name, async () => fail())
   const probe = new DiskProbe(root, file)
-  assert.deepEqual([file.check(), await probe.run()], [undefined, undefined])
+  assert.deepEqual([file.checkSync(), await probe.run()], [undefined, undefined])
   await probe.close()
 })
 
-test('a displaced owner neither completes a running append nor changes a file', async (t) => {
-  const { root, file, displace } = await hold(t)
-  const files = new NodeFiles(root, file.check)
-  const segment = files.open('segment', 'append')
-  const append = () => new Promise((resolve) => segment.appendAndSync([Buffer.from('entry')], resolve))
-  assert.equal(await append(), undefined)
-  const running = append()
+for (const [kind, type] of Object.entries(FILE_SYSTEMS)) {
+  test(`${kind}: a displaced owner neither completes a running append nor changes a file`, async (t) => {
+    const { root, file, displace } = await hold(t, type)
+    const files = new NodeFiles(root, file)
+    const segment = files.open('segment', 'append')
+    const append = () => new Promise((resolve) => segment.appendAndSync([Buffer.from('entry')], resolve))
+    assert.equal(await append(), undefined)
+    const { write } = fs
+    const writing = t.mock.method(fs, 'write', (...args: unknown[]) => {
+      displace()
+      Reflect.apply(write, fs, args)
+    })
+    assert((await append()) instanceof DirectoryLostError)
+    writing.mock.restore()
+    const text = 'the entries of the next owner'
+    fs.writeFileSync(path.join(root, 'segment'), text)
+    assert((await append()) instanceof DirectoryLostError)
+    segment.close()
+    assert.throws(() => files.remove('segment'), DirectoryLostError)
+    assert.equal(fs.readFileSync(path.join(root, 'segment'), 'utf8'), text)
+  })
+
+  test(`${kind}: a displaced owner does not write to its engine`, async (t) => {
+    const { file, displace } = await hold(t, type)
+    const kv = new ChecksummedKvStore(new MemoryKvStore(new MemoryDisk()), false)
+    kv.ownership = file
+    const batch = kv.batch()
+    batch.put('a', Buffer.from('1'))
+    displace()
+    await assert.rejects(batch.write(), { code: 'IO_ERROR' })
+    assert.deepEqual(await kv.getMany(['a']), [undefined])
+  })
+
+  test(`${kind}: the checks of a write block only on a local file system`, async (t) => {
+    const { root, file } = await hold(t, type)
+    const segment = new NodeFiles(root, file).open('segment', 'append')
+    const kv = new ChecksummedKvStore(new MemoryKvStore(new MemoryDisk()), false)
+    kv.ownership = file
+    const stats = [t.mock.method(fs, 'statSync'), t.mock.method(fs.promises, 'stat')]
+    await new Promise((resolve) => segment.appendAndSync([Buffer.from('entry')], resolve))
+    await Promise.all([kv.batch().write(), kv.close()])
+    assert.deepEqual(
+      stats.map(({ mock }) => mock.callCount() > 0),
+      [kind === 'ext4', kind === 'NFS'],
+    )
+    segment.close()
+  })
+}
+
+test('an answer that was delayed past a takeover is not trusted', async (t) => {
+  const { file, displace } = await hold(t, FILE_SYSTEMS.NFS)
+  let nowMs = 0
+  t.mock.method(performance, 'now', () => nowMs)
+  t.mock.method(fs.promises, 'stat', async (name: string) => fs.statSync(name, { bigint: true }))
+  const checked = file.check()
   displace()
-  assert((await running) instanceof DirectoryLostError)
-  const text = 'the entries of the next owner'
-  fs.writeFileSync(path.join(root, 'segment'), text)
-  assert((await append()) instanceof DirectoryLostError)
-  segment.close()
-  assert.throws(() => files.remove('segment'), DirectoryLostError)
-  assert.equal(fs.readFileSync(path.join(root, 'segment'), 'utf8'), text)
+  nowMs += 3_000
+  assert((await checked) instanceof DirectoryLostError)
 })
 
-test('a displaced owner does not write to its engine', async (t) => {
-  const { file, displace } = await hold(t)
-  const kv = new ChecksummedKvStore(new MemoryKvStore(new MemoryDisk()), false)
-  kv.checkOwner = file.check
-  const batch = kv.batch()
-  batch.put('a', Buffer.from('1'))
-  displace()
-  await assert.rejects(batch.write(), { code: 'IO_ERROR' })
-  assert.deepEqual(await kv.getMany(['a']), [undefined])
+test('the removal of the active segment is a loss, also after a rollover, unless the log removed it', async () => {
+  const files = new NodeFiles(temporaryDirectory())
+  files.open('first', 'append').close()
+  files.remove('first')
+  files.open('second', 'append').close()
+  assert.equal(await files.hasLostFile(), false)
+  fs.rmSync(path.join(files.root, 'second'))
+  assert.equal(await files.hasLostFile(), true)
+  files.open('third', 'append').close()
+  assert.equal(await files.hasLostFile(), true)
 })
 
 test('a displaced owner writes no records', async (t) => {
   const { root, file, displace } = await hold(t)
   displace()
-  new EngineFiles(root, path.join(root, 'level'), file.check).corruption.setSuspect(true)
-  await assert.rejects(new FileRecord(root, 'audit', file.check).write('entry'), { code: 'IO_ERROR' })
+  new EngineFiles(root, path.join(root, 'level'), file).corruption.setSuspect(true)
+  await assert.rejects(new FileRecord(root, 'audit', file).write('entry'), { code: 'IO_ERROR' })
   assert.deepEqual(fs.readdirSync(root), ['lock'])
 })

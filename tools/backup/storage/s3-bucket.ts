@@ -20,6 +20,9 @@ interface S3Object {
 /** The credentials have expired or could not be reloaded. Their source may yet provide new ones. */
 class StaleCredentials extends StorageError {}
 
+/** The server has answered 403. */
+export class AccessDenied extends StorageError {}
+
 export class S3Bucket {
   readonly name: string
   readonly #config: S3ClientConfig
@@ -114,7 +117,8 @@ function storageError(
   const text = `${what}: ${printable(message || code || name)}${status === undefined ? '' : ` (HTTP ${status})`}`
   if (needsCredentials) return new StaleCredentials(EXIT.unavailable, 'UNAVAILABLE', text, [], CREDENTIALS_HINT)
   if (status === 507 || name.endsWith('QuotaExceeded')) return new StorageError(EXIT.unavailable, 'DISK_FULL', text)
-  if (status === 401 || status === 403 || name === 'CredentialsProviderError')
+  if (status === 403) return new AccessDenied(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
+  if (status === 401 || name === 'CredentialsProviderError')
     return new StorageError(EXIT.failed, 'PERMISSION_DENIED', text, [], CREDENTIALS_HINT)
   const isRejected = status !== undefined && status >= 300 && status < 500 && ![408, 409, 429].includes(status)
   return isRejected && !TRANSIENT_ERRORS.includes(name)

@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { EXIT } from '../../cli/index.ts'
-import { ignoreMissing, type S3Bucket } from './s3-bucket.ts'
+import { AccessDenied, ignoreMissing, type S3Bucket } from './s3-bucket.ts'
 import { listKeys } from './s3-listing.ts'
 import { abortUploads, putObject, putObjectIf, S3Upload } from './s3-upload.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
@@ -112,8 +112,23 @@ export class S3Storage implements Storage {
     await this.#bucket.request('deleted', key, (s3, object) => s3.deleteObject(object).catch(ignoreMissing))
   }
 
-  #get(name: string): Promise<StoredObject | undefined> {
-    return this.#bucket.request('read', this.#key(name), async (s3, object) => {
+  /** Some buckets answer 403 for a missing key, so a listing decides. */
+  async #get(name: string): Promise<StoredObject | undefined> {
+    const key = this.#key(name)
+    try {
+      return await this.#download(key)
+    } catch (error) {
+      if (!(error instanceof AccessDenied)) throw error
+      const keys = await listKeys(this.#bucket, key, '/').catch((failure: unknown) => {
+        throw failure instanceof AccessDenied ? error : failure
+      })
+      // The object may have been created since the first request.
+      return keys.includes(key) ? await this.#download(key) : undefined
+    }
+  }
+
+  #download(key: string): Promise<StoredObject | undefined> {
+    return this.#bucket.request('read', key, async (s3, object) => {
       const response = await s3.getObject(object).catch(ignoreMissing)
       const bytes = await response?.Body?.transformToByteArray()
       const content = bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)

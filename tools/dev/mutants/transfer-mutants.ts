@@ -162,4 +162,12 @@ export const TRANSFER_MUTANTS: readonly Mutant[] = [
     after: 'false',
     breaks: 'a resumed export has all keys of its prefix',
   },
+  {
+    id: 'delete a backup that a successor resumed',
+    area: 'backup-writers',
+    file: 'tools/backup/write-backup.ts',
+    before: 'await lease.renew()\n    await removeBackup(backup)',
+    after: 'await removeBackup(backup)',
+    breaks: 'a displaced writer deletes no data',
+  },
 ]

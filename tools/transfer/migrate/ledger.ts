@@ -10,11 +10,12 @@
  * Rows are written after the target, without fsync. A lost row makes the key look like another client's, which is safe.
  */
 import { createHash } from 'node:crypto'
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import type { Key } from '../../../shard-map/index.ts'
+import { ENGINE_FILE, removeOwnFiles } from '../../../src/storage/index.ts'
 import { CliError, type Context, EXIT, write } from '../../cli/index.ts'
 import { stateFolder } from '../../cli/state-folder.ts'
 import type { Identity } from '../identity.ts'
@@ -77,7 +78,7 @@ export class Ledger {
 
   async close(keep: boolean): Promise<void> {
     await this.#db.close()
-    if (!keep) await rm(this.#db.location, { recursive: true, force: true })
+    if (!keep) await removeOwnFiles(this.#db.location, { files: ENGINE_FILE })
   }
 
   readonly #fail = (error: Error): never => {
