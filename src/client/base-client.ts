@@ -187,7 +187,14 @@ export class BaseClient implements Client {
       return [...(await this.#fenced(parsed, ifHolding, isKeyed ? call : { ...call, idempotencyKey }))]
     }
     const keepsKey = !this.#identifiesAttempts || isReplayable(parsed, atomic)
-    return await this.#backend.batch(parsed, atomic, keepsKey ? call : { ...call, idempotencyKey })
+    const context = keepsKey ? call : { ...call, idempotencyKey }
+    const backend = this.#backend
+    try {
+      return await backend.batch(parsed, atomic, context)
+    } catch (error) {
+      if (parsed.some((operation) => 'condition' in operation && operation.condition.kind !== 'none')) throw error
+      return await this.#successorForWrite(backend, error, options).batch(parsed, atomic, context)
+    }
   }
 
   async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
@@ -211,11 +218,27 @@ export class BaseClient implements Client {
   }
 
   scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
-    return scan(this.#backend, options, () => this.#begin('scan', options))
+    return scan(this.#scanner, options, () => this.#begin('scan', options))
   }
 
   async *keys(options: ScanOptions = {}): AsyncIterableIterator<OwnedBytes> {
-    for await (const { key } of scan(this.#backend, options, () => this.#begin('keys', options), true)) yield key
+    for await (const { key } of scan(this.#scanner, options, () => this.#begin('keys', options), true)) yield key
+  }
+
+  readonly #scanner = { scan: this.#scanPages.bind(this) }
+
+  /** A scan moves to a new cluster only before its first page. */
+  async *#scanPages(...request: Parameters<Reader['scan']>): ReturnType<Reader['scan']> {
+    let hasPages = false
+    try {
+      for await (const page of this.#backend.scan(...request)) {
+        hasPages = true
+        yield page
+      }
+    } catch (error) {
+      if (hasPages) throw error
+      yield* this.#successorAfter(error).scan(...request)
+    }
   }
 
   async count(options: CountOptions = {}): Promise<number> {
@@ -236,7 +259,8 @@ export class BaseClient implements Client {
 
   async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     const call = this.#begin('snapshot', options)
-    return this.#snapshotOf(await this.#backend.snapshot(toOneRange(options), call))
+    const open = (backend: Backend): Promise<SnapshotReader> => backend.snapshot(toOneRange(options), call)
+    return this.#snapshotOf(await open(this.#backend).catch((error: unknown) => open(this.#successorAfter(error))))
   }
 
   watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
@@ -382,7 +406,7 @@ async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext
 }
 
 async function* scan(
-  reader: Reader,
+  reader: Pick<Reader, 'scan'>,
   options: ScanOptions,
   begin: () => CallContext,
   keysOnly = false,

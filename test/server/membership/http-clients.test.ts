@@ -29,7 +29,7 @@ test('an outnumbered gateway gains no clients, and still serves its own and the 
   assert.equal((await stray.ask('/kv')).status, 200)
 })
 
-test('the first write to a new cluster proceeds only if it depends on nothing', async (context) => {
+test('the first call to a new cluster proceeds only if it depends on nothing', async (context) => {
   let bootstraps = 0
   const { gateway } = await startHarness(context, { clusterIdentity: () => `c${bootstraps}` })
   const db = new HttpClient(`http://127.0.0.1:${gateway.port}`)
@@ -42,6 +42,13 @@ test('the first write to a new cluster proceeds only if it depends on nothing', 
   bootstraps++
   await db.put('key', 'new')
   assert.equal(await db.text().get('key'), 'new')
+  bootstraps++
+  const put = { op: 'put', key: 'key', value: 'batched' } as const
+  await assert.rejects(db.batch([{ ...put, ifRevision: revision }]), { reason: 'cluster-replaced' })
+  bootstraps++
+  await db.batch([put])
+  bootstraps++
+  assert.equal((await db.text().scan().next()).value?.value, 'batched')
   bootstraps++
   assert.equal(await db.del('key'), true)
 })
