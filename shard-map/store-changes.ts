@@ -67,7 +67,10 @@ function otherIncarnation(store: StoreInfo): Refusal {
 
 function forgetStore(map: ShardMap, store: StoreInfo): Applied {
   if (store.state !== 'registered' && store.state !== 'gone') {
-    return refuse('store-in-use', `store ${store.id} is ${store.state}; decommission it first`)
+    return refuse(
+      'store-in-use',
+      `store ${store.id} is still a member of the cluster; decommission it first, and wait until it is gone`,
+    )
   }
   if (isBootstrapped(map) && shardsOnStore(map, store.id).length > 0) {
     return refuse('store-in-use', `store ${store.id} still has replicas assigned`)

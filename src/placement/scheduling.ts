@@ -55,6 +55,11 @@ export class Scheduling {
     this.#hotSpells.forgetAll()
   }
 
+  /** The plans of the last round that wait for a shard's first comparison. */
+  get deferred(): readonly PlannedOperator[] {
+    return this.#deferred
+  }
+
   lastRunMs(scheduler: SchedulerName): number | undefined {
     return this.#lastRunMs.get(scheduler)
   }

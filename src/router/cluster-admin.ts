@@ -40,6 +40,7 @@ const DRIVER_WAIT_MS = 2_000
 const MAP_WAIT_MS = 500
 /** The shorter wait for a store that is already known to be unreachable. */
 const ABSENT_WAIT_MS = 250
+const DECOMMISSION_POLL_MS = 250
 
 export class ClusterAdmin implements AdminRouter {
   readonly #context: RoutingContext
@@ -257,22 +258,32 @@ export class ClusterAdmin implements AdminRouter {
     request: RecoveryRequest,
     { timeoutMs = LIMITS.requestTimeoutMsDefault }: CallOptions = {},
   ): Promise<RecoveryView> {
+    const { clock } = this.#context
+    const untilMs = clock.nowMs() + timeoutMs
     const view = await this.#recovery().recover(request, timeoutMs)
-    if (view.shards.every(({ state }) => state !== 'lost')) await this.#decommissionLost(request.lost)
-    return view
+    if (view.shards.some(({ state }) => state === 'lost')) return view
+    // A store that is still a member of a shard can leave only if enough other stores remain, so it is not awaited.
+    const members = new Set(view.shards.flatMap(({ missing }) => missing))
+    for (;;) {
+      const pending = (await this.#decommissionLost(request.lost)).filter((store) => !members.has(store))
+      if (pending.length === 0 || clock.nowMs() >= untilMs) return { ...view, pending }
+      await new Promise<void>((resolve) => clock.after(DECOMMISSION_POLL_MS, resolve))
+    }
   }
 
   /**
-   * Tries to decommission the lost stores. If too few stores remain, the administrator must do so after adding more.
+   * Tries to decommission the lost stores, and returns those that are not gone yet. Requests fail until the placement
+   * driver is elected and the recovered shards have reported their new members.
    */
-  async #decommissionLost(lost: readonly StoreId[]): Promise<void> {
-    for (const store of lost) {
-      const info = this.#context.view.map.stores.find(({ id }) => id === store)
-      if (info !== undefined && info.state !== 'up') continue
-      const driverReply = this.operate({ what: 'decommission', store, dryRun: false }, { timeoutMs: DRIVER_WAIT_MS })
-      // Best effort: the store may be decommissioned already, or the driver may not be ready. See `flotilla store ls`.
-      await driverReply.catch(() => undefined)
-    }
+  async #decommissionLost(lost: readonly StoreId[]): Promise<readonly StoreId[]> {
+    const options = { timeoutMs: DRIVER_WAIT_MS }
+    const map = await this.map(options).catch(() => undefined)
+    if (map === undefined) return lost
+    const stores = map.stores.filter(({ id, state }) => lost.includes(id) && state !== 'gone' && state !== 'registered')
+    await Promise.allSettled(
+      stores.map(({ id }) => this.operate({ what: 'decommission', store: id, dryRun: false }, options)),
+    )
+    return stores.map(({ id }) => id)
   }
 
   #recovery(): Recovery {

@@ -8,7 +8,7 @@ import { FirstChecks } from '../../src/placement/consistency/first-checks.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import { errorValue } from '../../src/protocol/index.ts'
 import { systemClock } from '../../src/server/system.ts'
-import { ask, votersOf } from '../placement/admin.ts'
+import { ask, movements, votersOf } from '../placement/admin.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { inconsistent, plant, SHARD, setIntervalMs } from './support.ts'
 
@@ -77,6 +77,21 @@ for (const [name, change] of Object.entries(CHANGES)) {
       60_000,
     ))
 }
+
+test('the decommission of a dead store names the comparison as its limit', () =>
+  withCluster(
+    true,
+    async (cluster) => {
+      await cluster.stop('s3')
+      await sleep(5_000)
+      await decommission(cluster)
+      await sleep(SETTLE_MS)
+      const { limit } = (await movements(cluster)).find(({ kind }) => kind === 'decommission') ?? assert.fail()
+      assert.equal(limit?.code, 'comparison')
+      assert.match(limit.message, /shard 2, .* s3 until placement\.downAfter/)
+    },
+    60_000,
+  ))
 
 const TOO_OLD = errorValue('INVALID_ARGUMENT', 'unknown request', { reason: 'upgrade-required' })
 

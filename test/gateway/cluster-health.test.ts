@@ -235,6 +235,17 @@ test('stores are named as lost only if they block a quorum and have no usable re
   assert.doesNotMatch(advice('s-b', [1, 2, 3]), /recover/)
 })
 
+test('a rebuild is promised only if the shard has a leader', () => {
+  const advice = (leaderless: readonly number[]): string => {
+    const state = stateOf(['abc', 'abc'], 'abc', leaderless)
+    const conditions = [{ code: 'replica-corrupt', detail: '', shards: [2] }]
+    const stores = state.stores.map((store) => (store.id === 's-b' ? { ...store, conditions } : store))
+    return evaluateHealth({ ...state, stores }).findings.find(({ code }) => code === 'replica-corrupt')?.advice ?? ''
+  }
+  assert.match(advice([2]), /cannot be rebuilt/)
+  assert.match(advice([3]), /are rebuilt/)
+})
+
 test('differing configurations are a finding that does not block a rolling restart', () => {
   const driver = { differingSettings: [{ name: 'placement.replicas', stores: ['s-c'] }] }
   const { ok, findings } = evaluateHealth({ ...stateOf(['abc'], 'abc', []), driver })

@@ -49,6 +49,7 @@ export const survey: fc.Arbitrary<StoreInventory> = fc.record({
       leaderlessMs: fc.nat(),
       merging: fc.option(shard, { nil: undefined }),
       lacksState: fc.boolean(),
+      dataAgeMs: fc.option(fc.nat(), { nil: undefined }),
     }),
     { maxLength: 3 },
   ),

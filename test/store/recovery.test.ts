@@ -1,6 +1,7 @@
 /** Unsafe recovery of shards that have permanently lost their quorum. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { SeededRandom } from '../../src/base/index.ts'
 import { createRouter, type RecoveryView, type Router } from '../../src/router/index.ts'
 import { systemClock } from '../../src/server/system.ts'
@@ -81,6 +82,45 @@ test('the sole survivor of three stores recovers with all its data', async () =>
     assert.equal(await textOf(cluster, 'a0'), 'new')
     assert.equal(await textOf(cluster, 'b1'), 'value of b1')
   })
+})
+
+test('a recovery right after a crash marks the lost stores as gone, or reports them as pending', async () => {
+  for (const timeoutMs of [500, WAIT_MS])
+    await TestCluster.with({ stores: 3, shards: 4 }, async (cluster) => {
+      await fill(cluster)
+      const lost = ['s2', 's3']
+      for (const id of lost) cluster.crash(id)
+      const { admin } = routerAt(cluster, 's1')
+      await poll('a complete recovery', 3 * WAIT_MS, async () => {
+        const { shards, pending = [] } = await admin.recover({ lost, beginEmpty: false }, { timeoutMs })
+        return shards.every(({ state }) => state === 'served') && pending.length === 0
+      })
+      for (const store of lost) await admin.operate({ what: 'forget-store', store })
+      assert.deepEqual(
+        (await admin.map()).stores.map(({ id }) => id),
+        ['s1'],
+      )
+    })
+})
+
+test('the age of surviving data covers the whole outage, and is unknown after a restart', async () => {
+  for (const leader of ['s1', 's2'])
+    await TestCluster.with({ stores: 3, shards: 1 }, async (cluster) => {
+      await cluster.router.admin.transferLeader(2, leader)
+      await sleep(60_000)
+      await fill(cluster)
+      await cluster.agree(2)
+      const lost = ['s2', 's3']
+      for (const id of lost) cluster.crash(id)
+      const ageMs = async (): Promise<number | undefined> => {
+        await sleep(10_000)
+        const { shards } = await routerAt(cluster, 's1').admin.inspectLosses(lost)
+        return (shards.find(({ shard }) => shard.id === 2)?.best ?? assert.fail()).dataAgeMs
+      }
+      assert.equal(Math.round(((await ageMs()) ?? 0) / 1000), 10)
+      await cluster.restart('s1')
+      assert.equal(await ageMs(), undefined)
+    })
 })
 
 test('recovery keeps trailing log entries that may have been acknowledged', async () => {

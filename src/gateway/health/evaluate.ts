@@ -15,6 +15,8 @@ import { listed } from './phrases.ts'
 import { toleranceOf, zoneFindings } from './tolerance.ts'
 
 const HEALTHY = 'healthy: every store answers and every shard has a leader'
+const REBUILD_BLOCKED =
+  'A replica cannot be rebuilt while its shard has no leader. If that lasts, run `flotilla recover plan`.'
 const FEED_LAG_SECONDS_MAX = 60
 /** Beyond the supported 200 ms with a margin: leases then have gaps, and snapshots and TTLs start to fail. */
 const RTT_MS_MAX = 300
@@ -23,11 +25,12 @@ const SUMMARISED_MAX = 5
 export function evaluateHealth(state: ClusterState) {
   const { findings: availability, missing, underReplicated } = availabilityOf(state)
   const isolation = isolationOf(state)
+  const leaderless = new Set(state.leaderless)
   const findings = [
     ...consistencyFindings(state.consistency),
     ...(isolation === undefined ? [...availability, ...zoneFindings(state), ...networkFindings(state)] : [isolation]),
-    ...state.stores.flatMap(storeFindings),
-    ...conditionFindings(state.observer),
+    ...state.stores.flatMap((store) => storeFindings(store, leaderless)),
+    ...conditionFindings(state.observer, leaderless),
     ...(state.movements ?? []).flatMap(decommissionFindings),
     ...state.backups.flatMap(backupFindings),
     ...state.feeds.flatMap(feedFindings),
@@ -73,22 +76,28 @@ function isolationOf({
   )
 }
 
-function storeFindings(store: StoreState): FindingDocument[] {
+function storeFindings(store: StoreState, leaderless: ReadonlySet<number>): FindingDocument[] {
   const { id, disk } = store
-  const findings = conditionFindings(store)
+  const findings = conditionFindings(store, leaderless)
   if (disk !== null && isBelowReserve(disk.state))
     findings.push(finding('disk-full', id, `${id}: the disk has reached its reserve`))
   return findings
 }
 
-function conditionFindings({
-  id,
-  conditions,
-}: {
-  readonly id: string
-  readonly conditions: readonly Condition[]
-}): FindingDocument[] {
-  return conditions.map(({ code, detail }) => finding(code, id, `${id}: ${detail}`))
+function conditionFindings(
+  {
+    id,
+    conditions,
+  }: {
+    readonly id: string
+    readonly conditions: readonly Condition[]
+  },
+  leaderless: ReadonlySet<number>,
+): FindingDocument[] {
+  return conditions.map(({ code, detail, shards = [] }) => {
+    const isBlocked = code === 'replica-corrupt' && shards.some((shard) => leaderless.has(shard))
+    return finding(code, id, `${id}: ${detail}`, isBlocked ? REBUILD_BLOCKED : undefined)
+  })
 }
 
 function networkFindings({ network }: ClusterState): FindingDocument[] {

@@ -41,7 +41,7 @@ export const FINDINGS = {
   'disk-full': ['critical', 'Free space, enlarge the volume or delete keys.'],
   'replica-corrupt': [
     'critical',
-    'The replicas are rebuilt from their peers. Check the disk and `flotilla events --type corruption_detected`.',
+    'The replicas are rebuilt from their peers. `flotilla events --type corruption_detected` shows the cause. Unless it is a rollback, check the disk.',
   ],
   'replicas-differ': [
     'critical',

@@ -354,7 +354,17 @@ function progressOf(context: OperateContext, plan: PlannedOperator | StoreOperat
 function movementInputs(context: OperateContext): MovementInputs {
   const { machine, index, paused, snapshotBytesPerSecond, repairBytesPerSecond, wallMs } = context
   const { map, operators } = machine
-  return { map, running: operators.running, index, paused, snapshotBytesPerSecond, repairBytesPerSecond, wallMs }
+  const { deferred } = context.scheduling
+  return {
+    map,
+    running: operators.running,
+    deferred,
+    index,
+    paused,
+    snapshotBytesPerSecond,
+    repairBytesPerSecond,
+    wallMs,
+  }
 }
 
 function withOperator(

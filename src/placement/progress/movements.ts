@@ -13,6 +13,7 @@ import {
   type ShardId,
   type ShardMap,
   type StoreId,
+  shardById,
   storeById,
 } from '../../../shard-map/index.ts'
 import type { OperatorRecord } from '../../machine/index.ts'
@@ -34,6 +35,8 @@ const LOADED_OPS_PER_SECOND = 10
 export interface MovementInputs {
   readonly map: ShardMap
   readonly running: ReadonlyMap<number, OperatorRecord>
+  /** The plans that wait for a shard's first comparison. */
+  readonly deferred?: readonly PlannedOperator[]
   readonly index: PlacementIndex
   readonly paused: ReadonlySet<SchedulerName>
   readonly snapshotBytesPerSecond: number
@@ -145,7 +148,7 @@ export class Movements {
       secondsLeft: isPredictable ? secondsFor(replicasLeft, bytesLeft, rate) : null,
       limit:
         copies.length === 0
-          ? idleLimit(backlog, this.#recent(key, inputs))
+          ? (comparisonLimit(key, inputs) ?? idleLimit(backlog, this.#recent(key, inputs)))
           : (stall ?? bandwidthLimit(flows, inputs) ?? floor ?? backlog.limit ?? COPYING),
       obstacle: backlog.obstacle ?? null,
     }
@@ -173,6 +176,19 @@ const SCHEDULING = { code: 'scheduling', message: 'the next scheduling round or 
 function idleLimit({ obstacle, limit }: Backlog, history: History | undefined): Movement['limit'] {
   if (obstacle !== undefined) return null
   return history?.failure === undefined ? (limit ?? SCHEDULING) : { code: 'retry', message: history.failure }
+}
+
+function comparisonLimit(key: string, { deferred = [], map, index }: MovementInputs): Movement['limit'] {
+  const plan = deferred.find((each) => {
+    const subject = subjectOf(each, map)
+    return subject !== undefined && keyOf(subject) === key
+  })
+  if (plan === undefined) return null
+  const awaited = shardById(map, plan.shard)?.replicas.find(
+    ({ store }) => index.store(store)?.statistics.liveness === 'suspect',
+  )
+  const wait = awaited === undefined ? '' : `, which waits for store ${awaited.store} until placement.downAfter`
+  return { code: 'comparison', message: `the first comparison of the replicas of shard ${plan.shard}${wait}` }
 }
 
 function unreachableLimit(copies: readonly Copy[], index: PlacementIndex): Movement['limit'] {

@@ -144,6 +144,7 @@ function replicaToPlain(replica: InventoryEntry): readonly unknown[] {
     replica.leaderlessMs,
     replica.merging === undefined ? null : shardToPlain(replica.merging),
     replica.lacksState,
+    replica.dataAgeMs ?? null,
   ]
 }
 
@@ -161,5 +162,6 @@ function readReplica(fields: FieldReader): InventoryEntry {
     leaderlessMs: fields.measure(),
     merging: fields.optional(() => fields.shard()),
     lacksState: fields.flag(),
+    dataAgeMs: fields.optional(() => fields.measure()),
   }
 }

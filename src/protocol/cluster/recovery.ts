@@ -87,4 +87,6 @@ export interface InventoryEntry {
   readonly merging: Shard | undefined
   /** True if the replica is uninitialised or is installing a snapshot. */
   readonly lacksState: boolean
+  /** The time since the replica last had every committed entry, if known. Releases before 0.6.0 omit it. */
+  readonly dataAgeMs?: number | undefined
 }

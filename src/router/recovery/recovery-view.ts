@@ -15,6 +15,8 @@ export interface RecoveryView {
   readonly shards: readonly ShardPlan[]
   /** Unreachable stores that were not declared lost. */
   readonly awaited: readonly StoreId[]
+  /** After a recovery, the lost stores that have no replicas left but are not marked as gone yet. */
+  readonly pending?: readonly StoreId[]
 }
 
 /** The stored report of a recovery. */

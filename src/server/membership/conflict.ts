@@ -24,7 +24,7 @@ export function conflictError(
   const message =
     `${describeConflict(name, [self], other)}. Store ${self.store} is exiting, and keeps its data in ${directory}. ` +
     `To continue with this data, stop ${storesOf(other)}, move their directories aside, and start this store again; if it then lacks a quorum, run flotilla recover. ` +
-    'To continue with the running cluster, move this directory aside, and start with cluster.join: true. See docs/operations/cluster-identity.md'
+    `To continue with the running cluster, move this directory aside, and start with cluster.join: true. If that cluster has had a store ${self.store}, use a new store.id, and then run flotilla store decommission ${self.store}. See docs/operations/cluster-identity.md`
   return new IdentityError('STORE_MISMATCH', message)
 }
 

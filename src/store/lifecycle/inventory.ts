@@ -62,5 +62,6 @@ function inventoryEntry(replica: Replica, nowMs: number): InventoryEntry {
     leaderlessMs: leaderlessSinceMs === undefined ? 0 : nowMs - leaderlessSinceMs,
     merging: merging?.target,
     lacksState: replica.installing || !replica.isInitialised,
+    dataAgeMs: replica.upToDateMs === undefined ? undefined : nowMs - replica.upToDateMs,
   }
 }

@@ -36,7 +36,7 @@ export function shardNotHere(shard: number, shards: readonly Shard[]): ErrorValu
 export function wrongDirectoryMessage(store: StoreId): string {
   return (
     `store ${store} is registered with a different data directory. Start it with its original directory. If that is lost, start with an empty directory and a ` +
-    `new store.id, and remove the old store: flotilla store decommission ${store}. If the id is fixed, as on Kubernetes, decommission the store, run this command and restart: ` +
+    `new store.id, and then remove the old store: flotilla store decommission ${store}. If the id is fixed, as on Kubernetes, add a store unless placement.replicas others are up, decommission this one, run this command and restart: ` +
     `flotilla store forget ${store}`
   )
 }

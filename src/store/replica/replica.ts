@@ -113,6 +113,8 @@ export class Replica {
   role: Role = 'follower'
   /** The local time since which no leader has been known; undefined while one is known. */
   leaderlessSinceMs: number | undefined
+  /** The local time at which the log last had all that its leader had committed. Only for recovery plans, not reads. */
+  upToDateMs: number | undefined
   readonly freshness = new Freshness()
   readonly followerReads = new FollowerReads()
   /** The last size estimate, valid only if `isSized`. `estimatedIndex` is the `changedIndex` that it reflects. */

@@ -365,7 +365,14 @@ export class Loop {
     if (message.type === 'PreVote' || message.type === 'RequestVote')
       this.liveness.beforeVoteRequest(replica, message.from)
     try {
-      replica.raft.step(message)
+      const { raft } = replica
+      const committed = raft.commitIndex
+      raft.step(message)
+      const isUpToDate =
+        message.type === 'AppendEntries'
+          ? message.term === raft.term && raft.commitIndex >= message.leaderCommit
+          : raft.commitIndex > committed && raft.role === 'leader'
+      if (isUpToDate) replica.upToDateMs = this.#nowMs
     } catch (error) {
       this.isolateFault(replica, error)
     }

@@ -1,5 +1,6 @@
 /** Collects the problems that a store reports about itself. Reading them needs no disk access. */
 import type { Condition } from '../../protocol/index.ts'
+import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { FailureStreak } from '../snapshots/failure-streak.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
@@ -44,7 +45,9 @@ export class Conditions {
         `a write to the ${disk.stall.disk} has hung for ${Math.round(disk.stall.durationMs / 1000)} s`,
       )
     if (damaged.size > 0) {
-      const detail = damaged.size === 1 ? '1 replica is corrupt' : `${damaged.size} replicas are corrupt`
+      const count = damaged.size - (damaged.has(UNKNOWN_GROUP) ? 1 : 0)
+      const replicas = count === 1 ? '1 replica is' : `${count} replicas are`
+      const detail = `${count === 0 ? 'data of an unknown shard is' : replicas} rolled back or corrupt`
       conditions.push({ code: 'replica-corrupt', detail, shards: [...damaged.keys()] })
     }
     for (const { reason } of this.#snapshots)

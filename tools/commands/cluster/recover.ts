@@ -29,6 +29,8 @@ interface RecoverFlags {
 
 /** Each request recovers only as many shards as fit within its timeout. */
 const ROUNDS_MAX = 600
+/** The requests that may be spent only on marking the lost stores as gone. */
+const PENDING_ROUNDS_MAX = 20
 const PAUSE_MS = 500
 const NAMED_MAX = 8
 /** The placement driver's shard. It can be rebuilt from the other shards even if no replica survives. */
@@ -43,7 +45,11 @@ const COLUMNS: readonly Column<LostShard>[] = [
   { name: 'from', value: ({ from }) => from },
   { name: 'behind', title: 'others behind', value: othersText },
   { name: 'uncertain', value: ({ uncertain }) => uncertain, align: 'right' },
-  { name: 'heardUntil', title: 'may lack writes after', value: ({ heardUntil }) => heardUntil },
+  {
+    name: 'heardUntil',
+    title: 'may lack writes after',
+    value: ({ heardUntil, from }) => heardUntil ?? (from === null ? null : 'unknown'),
+  },
 ]
 
 export function addRecover(parent: Command, registry: Registry): void {
@@ -156,6 +162,7 @@ async function applyUntilDone(
   lost: readonly string[],
   beginEmpty: boolean,
 ): Promise<RecoveryResponse> {
+  let pendingRounds = 0
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const response = await session.client.send({
       method: 'POST',
@@ -167,7 +174,14 @@ async function applyUntilDone(
     const document = parseResponse<RecoveryDocument>(text)
     const isUndone = ({ state, shard }: LostShard): boolean =>
       state === 'lost' || (state === 'gone' && (beginEmpty || shard === PLACEMENT_SHARD))
-    if (!document.lost.some(isUndone)) return { document, text }
+    if (!document.lost.some(isUndone)) {
+      const { pending = [] } = document.stores
+      if (pending.length === 0) return { document, text }
+      if (++pendingRounds === PENDING_ROUNDS_MAX) {
+        const message = `the shards are recovered, but ${printable(pending.join(', '))} could not be marked as gone`
+        throw new CliError(EXIT.unavailable, 'NOT_READY', message, ['run the same command again'])
+      }
+    }
     await pause(session.context, PAUSE_MS)
   }
   throw new CliError(EXIT.unavailable, 'NOT_READY', 'some shards are not recovered yet', [

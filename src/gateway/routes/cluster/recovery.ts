@@ -57,17 +57,20 @@ export async function recover(exchange: Exchange): Promise<void> {
   }
   exchange.mayHaveWritten = true
   const timeoutMs = Math.max(STEP_MS_MIN, exchange.remainingMs - MARGIN_MS)
+  const wallMs = exchange.services.clock.wallMs()
   const view = await exchange.services.router.admin.recover({ lost, beginEmpty }, { timeoutMs })
-  exchange.sendJson(200, documentOf(view, lost, exchange.services.clock.wallMs()))
+  exchange.sendJson(200, documentOf(view, lost, wallMs))
 }
 
 async function fetchPlan(exchange: Exchange, lost: readonly string[]): Promise<RecoveryDocument> {
   const { router, clock } = exchange.services
-  return documentOf(await router.admin.inspectLosses(lost), lost, clock.wallMs())
+  // Ages count from before the inventory, which may wait seconds for unreachable stores.
+  const wallMs = clock.wallMs()
+  return documentOf(await router.admin.inspectLosses(lost), lost, wallMs)
 }
 
 function documentOf(view: RecoveryView, lost: readonly string[], wallMs: number): RecoveryDocument {
-  const { inventory, shards, awaited } = view
+  const { inventory, shards, awaited, pending = [] } = view
   const unserved = shards.filter(({ state }) => state !== 'served')
   const living = [...inventory.inventories.keys()].sort()
   const reports = new Set([...inventory.inventories.values()].flatMap((store) => store.reports))
@@ -75,7 +78,7 @@ function documentOf(view: RecoveryView, lost: readonly string[], wallMs: number)
     ok: unserved.length === 0,
     summary: summaryOf(shards, unserved),
     next: adviceFor(view, lost),
-    stores: { living, lost, silent: awaited },
+    stores: { living, lost, silent: awaited, ...(pending.length === 0 ? {} : { pending }) },
     shards: { total: shards.length, served: shards.length - unserved.length },
     lost: unserved.map((plan) => shardOf(plan, wallMs)),
     reports: [...reports]
@@ -100,7 +103,7 @@ function shardOf(
     }),
     from: best?.store ?? null,
     uncertain: best === undefined ? 0 : best.lastIndex - best.commitIndex,
-    heardUntil: best === undefined ? null : new Date(wallMs - best.leaderlessMs).toISOString(),
+    heardUntil: best?.dataAgeMs === undefined ? null : new Date(wallMs - best.dataAgeMs).toISOString(),
   }
 }
 

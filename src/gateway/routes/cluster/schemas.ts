@@ -101,7 +101,7 @@ export const movement = z
       .object({ code: z.string(), message: z.string() })
       .nullable()
       .describe(
-        'What limits the rate: `bandwidth`, `concurrency`, `copying`, `priority`, `retry`, `scheduling` or `unreachable`.',
+        'What limits the rate: `bandwidth`, `comparison`, `concurrency`, `copying`, `priority`, `retry`, `scheduling` or `unreachable`.',
       ),
     obstacle: z.string().nullable().describe("Why it cannot be completed in the cluster's current state."),
   })
@@ -253,6 +253,10 @@ export const recovery = z
     stores: z.object({
       living: z.array(z.string()),
       lost: lostStores,
+      pending: z
+        .array(z.string())
+        .optional()
+        .describe('Lost stores that are not marked as `gone` yet. Repeat the request.'),
       silent: z
         .array(z.string())
         .describe('Unreachable stores that were not declared lost. They may return with newer data.'),
@@ -285,7 +289,9 @@ export const recovery = z
           heardUntil: z
             .string()
             .nullable()
-            .describe('When that replica last had a leader. Writes acknowledged later may be missing.'),
+            .describe(
+              'When that replica was last known to be up to date, or null if unknown. Later writes may be missing.',
+            ),
         }),
       )
       .describe('Shards without a majority.'),
