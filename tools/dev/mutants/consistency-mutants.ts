@@ -158,8 +158,8 @@ export const CONSISTENCY_MUTANTS: readonly Mutant[] = [
     id: 'exempt a briefly unreachable store from the first comparison',
     area: 'findings',
     file: 'src/placement/consistency/first-checks.ts',
-    before: "['upgrade-required',",
-    after: "['unreachable', 'upgrade-required',",
+    before: '>= SILENT_MS_MAX',
+    after: '>= 0',
     breaks: 'a restart does not let a scheduler discard a copy that was never compared',
   },
 ]
