@@ -262,10 +262,9 @@ export class ClusterAdmin implements AdminRouter {
     const untilMs = clock.nowMs() + timeoutMs
     const view = await this.#recovery().recover(request, timeoutMs)
     if (view.shards.some(({ state }) => state === 'lost')) return view
-    // A store that is still a member of a shard can leave only if enough other stores remain, so it is not awaited.
     const members = new Set(view.shards.flatMap(({ missing }) => missing))
     for (;;) {
-      const pending = (await this.#decommissionLost(request.lost)).filter((store) => !members.has(store))
+      const pending = await this.#decommissionLost(request.lost, members)
       if (pending.length === 0 || clock.nowMs() >= untilMs) return { ...view, pending }
       await new Promise<void>((resolve) => clock.after(DECOMMISSION_POLL_MS, resolve))
     }
@@ -273,17 +272,21 @@ export class ClusterAdmin implements AdminRouter {
 
   /**
    * Tries to decommission the lost stores, and returns those that are not gone yet. Requests fail until the placement
-   * driver is elected and the recovered shards have reported their new members.
+   * driver is elected and the recovered shards have reported their new members. A store that is still one of the
+   * `members` of a shard can leave only if enough others remain, so it is awaited only until the driver has decided.
    */
-  async #decommissionLost(lost: readonly StoreId[]): Promise<readonly StoreId[]> {
+  async #decommissionLost(lost: readonly StoreId[], members: ReadonlySet<StoreId>): Promise<readonly StoreId[]> {
     const options = { timeoutMs: DRIVER_WAIT_MS }
     const map = await this.map(options).catch(() => undefined)
     if (map === undefined) return lost
     const stores = map.stores.filter(({ id, state }) => lost.includes(id) && state !== 'gone' && state !== 'registered')
-    await Promise.allSettled(
+    const results = await Promise.allSettled(
       stores.map(({ id }) => this.operate({ what: 'decommission', store: id, dryRun: false }, options)),
     )
-    return stores.map(({ id }) => id)
+    const isUndecided = results.map(
+      (result) => result.status === 'rejected' && result.reason instanceof FlotillaError && result.reason.retryable,
+    )
+    return stores.map(({ id }) => id).filter((id, i) => isUndecided[i] || !members.has(id))
   }
 
   #recovery(): Recovery {
