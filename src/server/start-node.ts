@@ -237,7 +237,10 @@ async function openGateway(served: Served, gatewayOptions: ReturnType<typeof gat
         ? [{ code: 'not-running', message: 'the store is stopping' }]
         : node.store.readiness.causes()
       if (node.membership.isOutnumbered)
-        causes.push({ code: 'outnumbered', message: 'another cluster of this name has more stores' })
+        causes.push({
+          code: 'outnumbered',
+          message: 'another cluster of this name has more stores; if it was stopped for good, restart this store',
+        })
       return { ready: causes.length === 0, reasons: causes.map(({ message }) => message), causes }
     },
     clock,

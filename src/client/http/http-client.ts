@@ -36,6 +36,7 @@ import {
   toFailure,
 } from './requests.ts'
 import {
+  type BoundCluster,
   ClusterBinding,
   fetchWire,
   type HttpResponse,
@@ -92,12 +93,12 @@ function openBackend(
   endpoints: readonly string[],
   options: HttpClientOptions,
   replace: (successor: Backend) => void,
-  identity?: string,
+  bound?: BoundCluster,
 ): Backend {
   const { token, headers, wire = fetchWire(), maxConnections } = options
-  const follow = (next: string): void => replace(openBackend(endpoints, { ...options, wire }, replace, next))
+  const follow = (next: BoundCluster): void => replace(openBackend(endpoints, { ...options, wire }, replace, next))
   // An existing CORS configuration may not allow the header.
-  const binding = wire.isBrowser ? undefined : new ClusterBinding(follow, identity)
+  const binding = wire.isBrowser ? undefined : new ClusterBinding(follow, bound)
   const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, binding, timers: webTimers })
   const sender = new CallSender(transport, webTimers)
   const sendDirect = (request: CallRequest) => transport.send({ ...request, abandonIf: ['not-ready'] })

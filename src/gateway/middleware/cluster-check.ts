@@ -13,7 +13,11 @@ export function clusterCheck(isReady: () => boolean): (exchange: Exchange, route
     if (expected === undefined || route.access === 'open') return true
     const identity = exchange.services.clusterIdentity()
     if (identity === expected) return true
-    if (exchange.services.isOutnumbered()) throw rejection('NOT_READY', 'another cluster of this name has more stores')
+    if (exchange.services.isOutnumbered())
+      throw rejection(
+        'NOT_READY',
+        'another cluster of this name has more stores; if it was stopped for good, restart this store',
+      )
     if (identity !== '') exchange.header('Flotilla-Cluster', identity)
     if (expected === '*') return true
     if (identity !== '') throw new FlotillaError(clusterReplaced())

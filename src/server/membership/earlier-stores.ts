@@ -4,8 +4,8 @@ import type { Clock } from '../../base/index.ts'
 import { callStore, type Reply, type Request } from '../../protocol/index.ts'
 import type { Transport } from '../../transport/index.ts'
 
-/** The wait for responses to a ping has several steps, so that one pause of this process cannot use it up. */
-const PING_STEPS = 3
+/** The wait for pings is twice the longest supported round trip, in steps, so that one pause cannot use it up. */
+const PING_STEPS = 8
 const PING_STEP_MS = 50
 const REQUEST_TIMEOUT_MS = 1_000
 

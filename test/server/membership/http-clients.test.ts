@@ -19,6 +19,13 @@ test('a client stays with its cluster behind a load balancer that also has a str
   strayRequests = 3
   await assert.rejects(db.put('key', 'lost'), { code: 'NOT_READY', outcome: 'none', retryable: true })
   assert.equal(await db.text().get('key'), 'own')
+
+  // After a long absence of its cluster, it returns at the first contact, although the stray still responds.
+  strayRequests = Number.POSITIVE_INFINITY
+  assert.equal(await db.get('key'), undefined)
+  wire.request = (request) =>
+    send({ ...request, endpoint: `http://127.0.0.1:${(request.path === '/identity' ? stray : own).gateway.port}` })
+  assert.equal(await db.text().get('key'), 'own')
 })
 
 test('an outnumbered gateway gains no clients, and still serves its own and the CLI', async (context) => {

@@ -8,18 +8,27 @@ const ANY_CLUSTER = '*'
 /** A load balancer may choose a gateway per connection, so the probes of a round are concurrent. */
 const PROBES_PER_ROUND = 4
 const PROBE_ROUNDS = 4
+const ROUND_PAUSE_MS = 500
 
-type Probe = (endpoint: string) => Promise<HttpResponse | FailedAttempt>
+type Probe = (endpoint: string, delayMs: number) => Promise<HttpResponse | FailedAttempt>
+
+export interface BoundCluster {
+  readonly identity: string
+  /** The cluster that the client left for this one, because it did not respond. */
+  readonly former?: string
+}
 
 export class ClusterBinding {
   identity: string
-  #onReplaced: ((identity: string) => void) | undefined
+  readonly #former: string | undefined
+  #onReplaced: ((next: BoundCluster) => void) | undefined
   /** Shared by concurrent requests. */
   #search: Promise<boolean> | undefined
 
   /** `onReplaced` is called at most once. */
-  constructor(onReplaced: (identity: string) => void, identity = ANY_CLUSTER) {
-    this.identity = identity
+  constructor(onReplaced: (next: BoundCluster) => void, bound?: BoundCluster) {
+    this.identity = bound?.identity ?? ANY_CLUSTER
+    this.#former = bound?.former
     this.#onReplaced = onReplaced
   }
 
@@ -32,6 +41,8 @@ export class ClusterBinding {
     const rejection = responses.find(isFromOtherCluster)
     const identity = rejection?.headers[CLUSTER_HEADER]
     if (rejection === undefined || identity === undefined) return responses.at(-1)
+    // An outnumbered cluster does not name itself, so the former one is at least as large as the bound one.
+    if (identity === this.#former) return this.#follow({ identity }, rejection)
     const own = responses.findLast(isFromBoundCluster)
     if (own !== undefined) return own
     if (this.#onReplaced === undefined) return rejection
@@ -39,7 +50,11 @@ export class ClusterBinding {
       this.#search = undefined
     })
     if (await this.#search) return misrouted(rejection)
-    this.#onReplaced?.(identity)
+    return this.#follow({ identity, former: this.identity }, rejection)
+  }
+
+  #follow(next: BoundCluster, rejection: HttpResponse): HttpResponse {
+    this.#onReplaced?.(next)
     this.#onReplaced = undefined
     return rejection
   }
@@ -47,7 +62,8 @@ export class ClusterBinding {
 
 async function reachesBoundCluster(endpoint: string, probe: Probe): Promise<boolean> {
   for (let round = 0; round < PROBE_ROUNDS; round++) {
-    const attempts = await Promise.all(Array.from({ length: PROBES_PER_ROUND }, () => probe(endpoint)))
+    const delayMs = round === 0 ? 0 : ROUND_PAUSE_MS
+    const attempts = await Promise.all(Array.from({ length: PROBES_PER_ROUND }, () => probe(endpoint, delayMs)))
     // A slow gateway may belong to the bound cluster, because the others reject a probe at once.
     if (attempts.some((attempt) => (attempt instanceof HttpResponse ? provesBoundCluster(attempt) : attempt.isTimeout)))
       return true

@@ -1,6 +1,6 @@
 /** The HTTP transport that the SDK and the CLI share. It uses only web-standard APIs. */
 export { onAbort } from './abort.ts'
-export { ClusterBinding } from './cluster-binding.ts'
+export { type BoundCluster, ClusterBinding } from './cluster-binding.ts'
 export { fetchWire } from './fetch-wire.ts'
 export {
   collectResponse,

@@ -424,7 +424,10 @@ export class HttpTransport {
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
   async #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): Promise<HttpResponse> {
     const responses = attempts.filter(isResponse)
-    const probe = (endpoint: string): Promise<Attempt> => this.probe(endpoint, IDENTITY_PROBE)
+    const probe = async (endpoint: string, delayMs: number): Promise<Attempt> => {
+      await new Promise<void>((resolve) => void this.#timers.after(delayMs, resolve))
+      return await this.probe(endpoint, IDENTITY_PROBE)
+    }
     const response = (await this.#binding?.choose(responses, probe)) ?? responses.at(-1)
     if (response !== undefined && request.signal?.aborted !== true) return response
     throw this.#error(
