@@ -264,6 +264,23 @@ test('a snapshot leaves the space that the next compaction needs', async (t) => 
   await assert.rejects(snapshot.getMany(['10003']), withCode('IO_ERROR'))
 })
 
+test('a snapshot also yields to a compaction of writes that it did not save', async (t) => {
+  const { kv, undo } = await open(t)
+  const overwrite = () => write(kv, records(4, 'value'.padEnd(MiB))).then(() => kv.settle())
+  await overwrite()
+  kv.snapshot([ALL])
+  await overwrite()
+  assert.ok(savedBytes(undo) > 4 * MiB)
+  const statfs = t.mock.method(promises, 'statfs', async () => ({ bsize: MiB, blocks: 100, bavail: 6 }))
+  syncBuiltinESMExports()
+  t.after(() => {
+    statfs.mock.restore()
+    syncBuiltinESMExports()
+  })
+  await overwrite()
+  await poll('the segment is deleted', 30_000, () => readdirSync(undo).length === 0)
+})
+
 test('a corrupt undo file fails the read without blaming the engine', async (t) => {
   const { kv, undo } = await open(t)
   await write(kv, [['a', 'old']])

@@ -186,10 +186,15 @@ export class UndoSegment {
     this.#spaceWatch ??= this.#watchSpace().catch(this.#onFailure)
   }
 
-  /** Compactions and other files use up the disk even while nothing is saved. They may use the space kept for them. */
+  /**
+   * Other files use up the disk even while nothing is saved. The room for the next compaction is checked when its input
+   * grows, and not afterwards, because its own output then occupies that room.
+   */
   async #watchSpace(): Promise<void> {
-    while (this.#end === undefined) {
-      await this.#track(this.#requireSpace(this.#space.freeBytesMin))
+    for (let checkedBytes = Number.POSITIVE_INFINITY; this.#end === undefined; ) {
+      const bytes = this.#options.compactionBytes()
+      await this.#track(this.#requireSpace(Math.max(this.#space.freeBytesMin, bytes > checkedBytes ? bytes : 0)))
+      checkedBytes = bytes
       await sleep(CHECK_MS, undefined, { ref: false })
     }
   }
