@@ -97,7 +97,15 @@ test('a directory in which an earlier release also created the other engine', as
     await (await openStore(dir, { engine })).close()
     const other = { kind: engine === 'rocksdb' ? 'classic-level' : 'rocksdb', directory: dir } as const
     for (const count of [1, 2, 3]) {
-      await (await openDataStore({ engine: other, clock: systemClock, hasLog: true, onFatal: assert.fail })).close()
+      await (
+        await openDataStore({
+          engine: other,
+          clock: systemClock,
+          hasLog: true,
+          overlayBytes: 1 << 20,
+          onFatal: assert.fail,
+        })
+      ).close()
       if (engine === 'rocksdb')
         for (const open of [openStore, startMember])
           await assert.rejects(open(dir), { code: 'STORE_MISMATCH', message: /set the engine to rocksdb/ })
