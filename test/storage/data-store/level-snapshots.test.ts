@@ -250,8 +250,8 @@ test('a snapshot releases its space if the disk fills up while nothing is writte
   await assert.rejects(snapshot.getMany(['10003']), withCode('IO_ERROR'))
 })
 
-test('a snapshot leaves the space that the next compaction needs', async (t) => {
-  const { kv } = await open(t)
+test('a snapshot leaves the space that the next compaction needs, less what it has written', async (t) => {
+  const { kv, undo } = await open(t)
   for (let table = 0; table < 2; table++) await write(kv, records(4, 'old'.padEnd(MiB))).then(() => kv.settle())
   const statfs = t.mock.method(promises, 'statfs', async () => ({ bsize: MiB, blocks: 100, bavail: 6 }))
   syncBuiltinESMExports()
@@ -262,6 +262,18 @@ test('a snapshot leaves the space that the next compaction needs', async (t) => 
   const snapshot = kv.snapshot([ALL])
   await write(kv, records(4, 'new'))
   await assert.rejects(snapshot.getMany(['10003']), withCode('IO_ERROR'))
+
+  await write(kv, records(4, 'old'.padEnd(MiB)))
+  const output = path.join(undo.replace(/\.undo$/, ''), '999999.ldb')
+  const { readdir, stat } = promises
+  t.mock.method(promises, 'readdir', async (directory: string, options?: never) =>
+    directory === path.dirname(output) ? [path.basename(output)] : readdir(directory, options),
+  )
+  t.mock.method(promises, 'stat', async (file: string) => (file === output ? { size: 100 * MiB } : stat(file)))
+  const kept = kv.snapshot([ALL])
+  await write(kv, records(4, 'new'))
+  assert.deepEqual(await scan(kept, ALL), records(4, 'old'.padEnd(MiB)))
+  t.mock.restoreAll()
 })
 
 test('a snapshot also yields to a compaction of writes that it did not save', async (t) => {

@@ -22,6 +22,7 @@ import type {
 } from '../../kv-store.ts'
 import { engineError } from '../engine-error.ts'
 import { readAll } from '../read-all.ts'
+import { topLevelBytes, transientTableBytes } from './compaction-space.ts'
 import { type Coordinator, LocalCoordinator } from './coordinator.ts'
 import { type BatchHooks, type BatchOwner, LevelBatch, openBatch } from './level-batch.ts'
 import { type Level, LevelReads } from './level-reads.ts'
@@ -102,6 +103,7 @@ export class LevelKvStore implements KvStore {
       directory: undoDirectory(options),
       engine: this,
       compactionBytes: () => topLevelBytes(this.#level) + 2 * options.writeBufferBytes,
+      compactedBytes: () => transientTableBytes(this.#level),
       openIndex: (directory) => LevelKvStore.open({ ...UNDO_INDEX, directory, writeBufferBytes }),
     })
   }
@@ -239,12 +241,6 @@ export class LevelKvStore implements KvStore {
     await this.#coordinator.close()
     await this.#reads.close()
   }
-}
-
-/** The size of levels 0 and 1, which one compaction rewrites. Each row of the statistics has a level, its tables and MiB. */
-function topLevelBytes(level: Level): number {
-  const rows = [...level.getProperty('leveldb.stats').matchAll(/^ +[01] +\d+ +(\d+) /gm)]
-  return rows.reduce((sum, [, mebibytes]) => sum + Number(mebibytes) * 1024 * 1024, 0)
 }
 
 function undoDirectory({ directory }: LevelOptions): string {

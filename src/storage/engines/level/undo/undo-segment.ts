@@ -30,6 +30,8 @@ export interface SegmentOptions {
   readonly engine: LiveEngine
   /** The disk space that the engine's next compaction may need. It would stop the store if it ran out. */
   readonly compactionBytes: () => number
+  /** The part of that space that a running compaction has already written. */
+  readonly compactedBytes: () => Promise<number>
 }
 
 /** Shared by all segments. */
@@ -181,27 +183,26 @@ export class UndoSegment {
     this.#uncheckedBytes += bytes
     if (this.#uncheckedBytes < CHECK_BYTES) return
     this.#uncheckedBytes = 0
-    const freeBytesMin = Math.max(this.#space.freeBytesMin, this.#options.compactionBytes())
-    await Promise.all([this.#requireSpace(freeBytesMin + bytes), file.writeBack()])
+    await Promise.all([this.#requireSpace(bytes), file.writeBack()])
     this.#spaceWatch ??= this.#watchSpace().catch(this.#onFailure)
   }
 
-  /**
-   * Other files use up the disk even while nothing is saved. The room for the next compaction is checked when its input
-   * grows, and not afterwards, because its own output then occupies that room.
-   */
+  /** Other files use up the disk even while nothing is saved. */
   async #watchSpace(): Promise<void> {
-    for (let checkedBytes = Number.POSITIVE_INFINITY; this.#end === undefined; ) {
-      const bytes = this.#options.compactionBytes()
-      await this.#track(this.#requireSpace(Math.max(this.#space.freeBytesMin, bytes > checkedBytes ? bytes : 0)))
-      checkedBytes = bytes
+    while (this.#end === undefined) {
+      await this.#track(this.#requireSpace(0))
       await sleep(CHECK_MS, undefined, { ref: false })
     }
   }
 
   async #requireSpace(bytes: number): Promise<void> {
-    const disk = await diskSpaceOf(this.#options.directory)
-    if (disk !== undefined && disk.availableBytes < bytes)
+    const { directory, compactionBytes, compactedBytes } = this.#options
+    const hasRoom = async (writtenBytes: number): Promise<boolean> => {
+      const freeBytes = ((await diskSpaceOf(directory))?.availableBytes ?? Number.POSITIVE_INFINITY) - bytes
+      return freeBytes >= Math.max(this.#space.freeBytesMin, compactionBytes() - writtenBytes)
+    }
+    // The second measurement lists every table, so it is made only near the limit.
+    if (!(await hasRoom(0)) && !(await hasRoom(await compactedBytes())))
       throw new DataStoreError('DISK_FULL', 'the disk is nearly full')
   }
 
