@@ -284,7 +284,10 @@ export class ClusterAdmin implements AdminRouter {
       stores.map(({ id }) => this.operate({ what: 'decommission', store: id, dryRun: false }, options)),
     )
     const isUndecided = results.map(
-      (result) => result.status === 'rejected' && result.reason instanceof FlotillaError && result.reason.retryable,
+      (result) =>
+        result.status === 'rejected' &&
+        result.reason instanceof FlotillaError &&
+        (result.reason.retryable || result.reason.outcome === 'unknown'),
     )
     return stores.map(({ id }) => id).filter((id, i) => isUndecided[i] || !members.has(id))
   }

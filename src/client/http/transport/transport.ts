@@ -28,7 +28,7 @@ import {
   verdictOf,
 } from './messages.ts'
 import { RequestPool } from './request-pool.ts'
-import type { Timers } from './timers.ts'
+import { sleep, type Timers } from './timers.ts'
 import { type HttpWire, isHandshakeFailure, WireError, type WireResponse } from './wire.ts'
 
 export interface HttpTransportOptions {
@@ -425,7 +425,7 @@ export class HttpTransport {
   async #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): Promise<HttpResponse> {
     const responses = attempts.filter(isResponse)
     const probe = async (endpoint: string, delayMs: number): Promise<Attempt> => {
-      await new Promise<void>((resolve) => void this.#timers.after(delayMs, resolve))
+      await sleep(this.#timers, delayMs, this.closed)
       return await this.probe(endpoint, IDENTITY_PROBE)
     }
     const response = (await this.#binding?.choose(responses, probe)) ?? responses.at(-1)
