@@ -44,7 +44,7 @@ export const LISTED = {
     'storage/data-store/level-damage.slow.',
     'storage/data-store/rocks-sync.slow.',
     'storage/data-store/snapshot.slow.',
-    'storage/data-store/stress.slow.',
+    'storage/data-store/stress/',
     'store/data-corruption.slow.',
     'store/id-fence.slow.',
     'tools/check-consistency.slow.',
