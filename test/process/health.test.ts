@@ -39,7 +39,12 @@ test('single voters and failing Raft snapshots are reported until the replicas e
       rmSync(folder)
       mkdirSync(folder)
     }
-    await poll('the cluster is healthy', WAIT_MS, async () => (await cli('status')).exitCode === 0)
+    await poll('only the warning about the lone founder remains', WAIT_MS, async () => {
+      const findings: { code: string; severity: string }[] = JSON.parse(
+        (await cli('status', '-o', 'json')).stdout,
+      ).findings
+      return findings.flatMap(({ code, severity }) => (severity === 'info' ? [] : [code])).join() === 'lone-founder'
+    })
     await poll(
       'it tolerates a failure',
       WAIT_MS,
