@@ -1,6 +1,6 @@
 /**
- * Implements `Transport` with frames over any `Wire`; both adapters use it. This class handles the lifecycle, deadlines
- * and maintenance, and delegates to `Sender` and `Receiver`.
+ * Implements `Transport` with frames over any `Wire`; both adapters use it. This class handles the lifecycle and
+ * maintenance, and delegates to `Sender`, `Receiver` and `RequestDeadlines`.
  *
  * States: `connecting -> open <-> reconnecting -> closed`. The transport is open when all its wires are.
  */
@@ -26,6 +26,7 @@ import type { Stream } from './peer.ts'
 import { Peers } from './peers.ts'
 import { PendingRequests, type RequestDone } from './pending-requests.ts'
 import { type Admit, Receiver } from './receiver.ts'
+import { RequestDeadlines } from './request-deadlines.ts'
 import type { BrokerPort } from './selection/broker-port.ts'
 import { BrokerSelector } from './selection/broker-selector.ts'
 import { Sender } from './sender.ts'
@@ -84,17 +85,13 @@ export class FrameTransport implements Transport {
   readonly #peers: Peers
   readonly #sender: Sender
   readonly #receiver: Receiver
+  readonly #deadlines: RequestDeadlines
   readonly selector: BrokerSelector | undefined
   readonly #wasOpen: boolean[]
   #state: Transport['state'] = 'connecting'
   #closing: Promise<void> | undefined
-  #deadlineTimer: Timer | undefined
-  #deadlineDueMs = 0
   #maintenanceTimer: Timer | undefined
   #isMaintenanceEarly = false
-  #nextSilenceCheckMs = Number.POSITIVE_INFINITY
-  /** When the connection for requests last opened. */
-  #openedMs = 0
   /** Rejected requests, whose callbacks run after `request` has returned. */
   #rejected: { readonly done: RequestDone; readonly failure: RequestFailure }[] = []
 
@@ -119,6 +116,10 @@ export class FrameTransport implements Transport {
     this.#sender = new Sender(identity, clock, this.#wires, this.#peers, this.#pending, this.#counters, () =>
       this.#maintainSoon(),
     )
+    this.#deadlines = new RequestDeadlines(clock, this.#pending, this.#sender, {
+      onUnansweredProbe: () => this.selector?.suspect(),
+      onSilentPeer: () => this.#maintainSoon(),
+    })
     this.#receiver = new Receiver(
       identity,
       clock,
@@ -194,9 +195,7 @@ export class FrameTransport implements Transport {
       return
     }
     this.#pending.queued(id, stream, this.#sender.append(stream, REQUEST_ENTRY, id, waitMs, body))
-    const checkMs = nowMs + TRANSPORT_LIMITS.silenceCheckMs
-    if (checkMs < this.#nextSilenceCheckMs) this.#nextSilenceCheckMs = checkMs
-    this.#armDeadlines(Math.min(checkMs, nowMs + waitMs + TRANSPORT_LIMITS.timerSlotMs), nowMs)
+    this.#deadlines.watch(nowMs, waitMs)
   }
 
   announce(to: PeerAddress, announcement: Uint8Array): void {
@@ -289,7 +288,7 @@ export class FrameTransport implements Transport {
       this.#sendGoodbyes()
     }
     this.#setState('closed')
-    this.#deadlineTimer?.cancel()
+    this.#deadlines.close()
     this.#maintenanceTimer?.cancel()
     this.#pending.settleAll('closed')
     await Promise.all([this.selector, ...new Set(this.#wires)].map((part) => part?.close()))
@@ -380,7 +379,7 @@ export class FrameTransport implements Transport {
   }
 
   #onOpened(channel: Channel): void {
-    if (channel === REQUEST) this.#openedMs = this.#clock.nowMs()
+    if (channel === REQUEST) this.#deadlines.onOpened()
     for (const peer of this.#peers.all()) {
       const stream = peer.stream(channel)
       if (stream === undefined) continue
@@ -401,64 +400,6 @@ export class FrameTransport implements Transport {
     if (state === 'open' && this.#state === 'reconnecting') this.#counters.reconnects++
     this.#state = state
     this.#receiver.handlers?.onState(state)
-  }
-
-  // Deadlines: a single timer, armed only while requests are pending
-
-  #armDeadlines(dueMs: number, nowMs: number): void {
-    if (this.#deadlineTimer !== undefined) {
-      if (dueMs >= this.#deadlineDueMs) return
-      this.#deadlineTimer.cancel()
-    }
-    this.#deadlineDueMs = dueMs
-    this.#deadlineTimer = this.#clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), () => {
-      const isLate = this.#clock.nowMs() > dueMs + TRANSPORT_LIMITS.timerSlotMs
-      // After a stall, read the sockets first: the responses may have arrived.
-      if (isLate) this.#clock.soon(() => this.#expireDueRequests())
-      else this.#expireDueRequests()
-    })
-  }
-
-  #expireDueRequests(): void {
-    if (this.#state === 'closed') return
-    const nowMs = this.#clock.nowMs()
-    this.#pending.advance(nowMs)
-    if (nowMs >= this.#nextSilenceCheckMs) {
-      // Reset first, because a failed request's callback may send new requests.
-      this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
-      const idleMs = this.#expireSilentStreams(nowMs)
-      this.#nextSilenceCheckMs = Math.min(this.#nextSilenceCheckMs, nowMs + idleMs)
-    }
-    this.#deadlineTimer = undefined
-    if (this.#pending.size === 0) this.#nextSilenceCheckMs = Number.POSITIVE_INFINITY
-    else this.#armDeadlines(Math.min(this.#pending.nextDueMs(), this.#nextSilenceCheckMs), nowMs)
-  }
-
-  /**
-   * Fails the requests to unresponsive peers, so that callers do not wait for a long deadline. Returns the delay until
-   * the next check.
-   */
-  #expireSilentStreams(nowMs: number): number {
-    // Silence says nothing about peers while the local connection is down.
-    if (!this.#sender.isOpen(REQUEST)) return TRANSPORT_LIMITS.silenceCheckMs
-    let isIdle = true
-    for (const [stream, { oldestMs, newestMs }] of this.#pending.waiting()) {
-      if (nowMs - newestMs < TRANSPORT_LIMITS.calmAfterMs) isIdle = false
-      const silentMs = nowMs - Math.max(stream.lastFrameMs, oldestMs, this.#openedMs)
-      if (silentMs < TRANSPORT_LIMITS.silenceCheckMs) continue
-      if (stream.unansweredProbes > 0) this.selector?.suspect()
-      if (stream.unansweredProbes < TRANSPORT_LIMITS.unansweredProbesMax) {
-        stream.unansweredProbes++
-        isIdle = false
-        this.#sender.probe(stream)
-        continue
-      }
-      stream.unansweredProbes = 0
-      stream.peer.absence = 'silent'
-      this.#maintainSoon()
-      this.#pending.expireOn(stream)
-    }
-    return isIdle ? TRANSPORT_LIMITS.calmCheckMs : TRANSPORT_LIMITS.silenceCheckMs
   }
 
   // Maintenance: frequent while waiting for a peer, otherwise rare
