@@ -2,7 +2,7 @@
  * Dispatches every request that reaches the store: queues it at a replica, responds immediately, or rejects it. Never
  * blocks. Pending requests are held by their replica, except for leadership transfers.
  */
-import { middleOfLoad, PLACEMENT_SHARD, PLAN_SETTINGS_DEFAULT, type Shard } from '../../../shard-map/index.ts'
+import { PLACEMENT_SHARD, type Shard } from '../../../shard-map/index.ts'
 import { FORMAT_FIRST, unreachable } from '../../base/index.ts'
 import { isRangeDelete } from '../../machine/index.ts'
 import {
@@ -13,16 +13,12 @@ import {
   type ViewRequest,
 } from '../../protocol/index.ts'
 import { DataStoreError } from '../../storage/index.ts'
-import { findMiddleKey } from '../lifecycle/middle-key.ts'
 import { type Call, LocalCall, respondWithError } from '../replica/call.ts'
-import { corruptionIn } from '../replica/corruption.ts'
 import {
   deadlinePassed,
-  diagnosticsUnavailable,
   draining,
   formatNotInUse,
   frozenForMerge,
-  invalidChange,
   notLeader,
   notReady,
   outcomeUnknown,
@@ -32,22 +28,20 @@ import {
   staleEpoch,
   unknownCommand,
 } from '../replica/errors.ts'
-import { dataRange } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Maintenance } from '../upkeep/maintenance.ts'
 import { describeAll, describeReplica } from './describe.ts'
+import { serveDiagnostics } from './diagnostics-requests.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 import { serveUsage } from './prefix-usage.ts'
 import type { RebuildRequests } from './rebuild-requests.ts'
 import type { RequestContext } from './request-context.ts'
 import { ShardRequests } from './shard-requests.ts'
+import { SplitKeyRequests } from './split-key-requests.ts'
 import { StoreCompaction } from './store-compaction.ts'
 
 /** A group without a leader for this long is reported as having lost its quorum. Elections are much shorter. */
 export const QUORUM_LOST_AFTER_MS = 3_000
-
-/** Limits concurrent split-key searches, each of which reads several megabytes. */
-const SPLIT_KEY_SEARCHES_MAX = 2
 
 type ClusterRequest = Extract<
   Request,
@@ -75,7 +69,7 @@ export class RequestHandler {
   readonly #transfers: LeadershipTransfers
   readonly #compaction: StoreCompaction
   readonly #rebuilds: RebuildRequests
-  #splitKeySearches = 0
+  readonly #splitKeys: SplitKeyRequests
   #closed = false
 
   constructor(
@@ -87,6 +81,7 @@ export class RequestHandler {
     this.#store = store
     this.#maintenance = maintenance
     this.#compaction = new StoreCompaction(store, maintenance)
+    this.#splitKeys = new SplitKeyRequests(store)
     this.#transfers = new LeadershipTransfers(store)
     this.#shardRequests = new ShardRequests({
       storeId: store.id,
@@ -200,7 +195,7 @@ export class RequestHandler {
         this.#compaction.handle(call, request.starts)
         return
       case 'recall':
-        this.#diagnostics(call, request)
+        serveDiagnostics(this.#store, call, request)
         return
       case 'store-heartbeat':
       case 'placement-status':
@@ -395,54 +390,7 @@ export class RequestHandler {
 
   #findMiddle(call: Call, { shard, by }: Extract<Call['request'], { kind: 'find-middle' }>): void {
     const replica = this.#leading(call, shard)
-    if (replica === undefined) return
-    if (by === 'load') {
-      findMiddleOfLoad(call, replica)
-      return
-    }
-    if (this.#splitKeySearches >= SPLIT_KEY_SEARCHES_MAX) {
-      respondWithError(
-        call,
-        notReady(shard, `this store is already searching for the split keys of ${SPLIT_KEY_SEARCHES_MAX} shards`),
-      )
-      return
-    }
-    this.#splitKeySearches++
-    findMiddleKey(this.#store.options.data, dataRange(replica.shard)).then(
-      (key) => {
-        this.#splitKeySearches--
-        call.respond({ kind: 'middle', key })
-      },
-      (error: unknown) => {
-        // The engine is unreadable or closing.
-        this.#splitKeySearches--
-        respondWithError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
-        if (corruptionIn(error) !== undefined) this.#store.loop.isolateFault(replica, error)
-      },
-    )
-  }
-
-  #diagnostics(call: Call, { what, query }: Extract<Call['request'], { kind: 'recall' }>): void {
-    const { queryDiagnostics } = this.#store.options
-    const result = what === 'write-parts' ? Promise.resolve(this.#partsOf(query)) : queryDiagnostics?.(what, query)
-    const refuse = (reason: string): void => respondWithError(call, diagnosticsUnavailable(this.#store.id, reason))
-    if (result === undefined) {
-      refuse('it records no diagnostics')
-      return
-    }
-    result.then(
-      (document) =>
-        document === undefined ? refuse('the query is invalid') : call.respond({ kind: 'recall', document }),
-      // A failed diagnostics query must not stop the store.
-      (error: unknown) => refuse(String(error)),
-    )
-  }
-
-  /** Returns null if the write was not slow or its record was overwritten, and undefined for an invalid query. */
-  #partsOf(query: unknown): unknown {
-    const { shard, raftMs, applyMs } = (query ?? {}) as Readonly<Record<string, unknown>>
-    if (typeof shard !== 'number' || typeof raftMs !== 'number' || typeof applyMs !== 'number') return undefined
-    return this.#store.loop.slow.find(shard, { raftMs, applyMs }) ?? null
+    if (replica !== undefined) this.#splitKeys.handle(call, replica, by)
   }
 
   #runMaintenance(call: Call, compact: number | undefined): void {
@@ -501,10 +449,4 @@ function failPending(
   for (const { call, proposed } of writes.remove(matches))
     respondWithError(call, errorFor(proposed ? 'unknown' : 'none'))
   for (const call of reads.remove(matches)) respondWithError(call, errorFor('none'))
-}
-
-function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
-  const middle = middleOfLoad(shard, load.sampler?.parts(1) ?? [], PLAN_SETTINGS_DEFAULT)
-  if (middle.ok) call.respond({ kind: 'middle', key: middle.key })
-  else respondWithError(call, invalidChange(group, middle.message))
 }

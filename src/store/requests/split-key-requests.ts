@@ -1,0 +1,57 @@
+/** Finds the key that halves a shard's data or its load. */
+
+import { middleOfLoad, PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
+import type { Request } from '../../protocol/index.ts'
+import { findMiddleKey } from '../lifecycle/middle-key.ts'
+import { type Call, respondWithError } from '../replica/call.ts'
+import { corruptionIn } from '../replica/corruption.ts'
+import { invalidChange, notReady } from '../replica/errors.ts'
+import { dataRange } from '../replica/initial-state.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { RequestContext } from './request-context.ts'
+
+/** Limits concurrent split-key searches, each of which reads several megabytes. */
+const SPLIT_KEY_SEARCHES_MAX = 2
+
+export class SplitKeyRequests {
+  readonly #store: RequestContext
+  #searches = 0
+
+  constructor(store: RequestContext) {
+    this.#store = store
+  }
+
+  handle(call: Call, replica: Replica, by: Extract<Request, { kind: 'find-middle' }>['by']): void {
+    const shard = replica.group
+    if (by === 'load') {
+      findMiddleOfLoad(call, replica)
+      return
+    }
+    if (this.#searches >= SPLIT_KEY_SEARCHES_MAX) {
+      respondWithError(
+        call,
+        notReady(shard, `this store is already searching for the split keys of ${SPLIT_KEY_SEARCHES_MAX} shards`),
+      )
+      return
+    }
+    this.#searches++
+    findMiddleKey(this.#store.options.data, dataRange(replica.shard)).then(
+      (key) => {
+        this.#searches--
+        call.respond({ kind: 'middle', key })
+      },
+      (error: unknown) => {
+        // The engine is unreadable or closing.
+        this.#searches--
+        respondWithError(call, notReady(shard, `the data of shard ${shard} cannot be read: ${String(error)}`))
+        if (corruptionIn(error) !== undefined) this.#store.loop.isolateFault(replica, error)
+      },
+    )
+  }
+}
+
+function findMiddleOfLoad(call: Call, { group, shard, load }: Replica): void {
+  const middle = middleOfLoad(shard, load.sampler?.parts(1) ?? [], PLAN_SETTINGS_DEFAULT)
+  if (middle.ok) call.respond({ kind: 'middle', key: middle.key })
+  else respondWithError(call, invalidChange(group, middle.message))
+}
