@@ -3,7 +3,7 @@ import path from 'node:path'
 import { LIMITS } from '../base/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
 import type { Config, SettingSource } from './config/index.ts'
-import type { NodeOptions } from './node.ts'
+import type { NodeOptions } from './node-options.ts'
 
 /** Maps the configuration to node options. */
 

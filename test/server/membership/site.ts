@@ -4,7 +4,7 @@ import { SeededRandom, silentEvents, silentLogger } from '../../../src/base/inde
 import { RouterClient } from '../../../src/client/index.ts'
 import { FollowingRouter } from '../../../src/router/index.ts'
 import { composeNode, type Node } from '../../../src/server/index.ts'
-import type { NodeOptions } from '../../../src/server/node.ts'
+import type { NodeOptions } from '../../../src/server/node-options.ts'
 import type { NodeStorage } from '../../../src/server/node-storage.ts'
 import { systemClock as clock, newClientWorld, uniqueName } from '../../../src/server/system.ts'
 import {

@@ -53,7 +53,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     id: 'bootstrap in spite of cluster.join',
     area: 'cluster identity',
-    file: 'src/server/node.ts',
+    file: 'src/server/node-startup.ts',
     before: 'if (options.join || !initialMembers',
     after: 'if (!initialMembers',
     breaks: 'cluster.join forbids bootstrapping',

@@ -1,0 +1,72 @@
+/** The settings and dependencies from which a node is composed. */
+import type { EventSink, RpcRecorder, Tracer } from '../base/index.ts'
+import type { IsolatedHost, MachineTable } from '../executor/index.ts'
+import type { JsonValue } from '../machine/index.ts'
+import type { PlacementDefaults } from '../placement/index.ts'
+import type { ProcessInfo } from '../protocol/index.ts'
+import type { DiskLimits } from '../storage/index.ts'
+import type { RaftSettings, StoreOptions } from '../store/index.ts'
+import type { Transport, TransportOptions } from '../transport/index.ts'
+import type { StorageOptions } from './node-storage.ts'
+
+export interface NodeOptions extends StorageOptions {
+  /** The gateway's advertised `host:port`, or empty if there is no gateway. */
+  readonly address: string
+  readonly labels: Readonly<Record<string, string>>
+  readonly overlayBytes: number
+  /** See `DataStoreOptions`. */
+  readonly runKeysMin?: number
+  /** See `MemoryBudget`. */
+  readonly memoryBytes?: number
+  /** The disk reserve and warning thresholds. Uses the configuration defaults if absent. */
+  readonly diskLimits?: DiskLimits
+  /** The size of the change history. Uses the configuration default if absent. */
+  readonly watchHistoryBytes?: number
+  readonly bootstrap: { readonly stores: readonly string[]; readonly replicas: number; readonly shards: number }
+  /** Forbids bootstrapping a cluster. */
+  readonly join?: boolean | undefined
+  /** The values of `bootstrap` that are not defaults. With `join`, only these describe the cluster. */
+  readonly explicitBootstrap?: Partial<NodeOptions['bootstrap']>
+  readonly raft: RaftSettings
+  /** Placement settings that apply unless overridden cluster-wide. */
+  readonly placement?: PlacementDefaults
+  /** Validates cluster-wide settings. By default, only placement settings are accepted. */
+  readonly acceptsSetting?: (name: string, value: JsonValue) => boolean
+  readonly events: EventSink
+  /** The application state machines that this store evaluates. */
+  readonly machines?: MachineTable
+  /** Runs further machines in another process. The node closes it. */
+  readonly modules?: IsolatedHost | undefined
+  /** Enables tracing. */
+  readonly tracer?: Tracer
+  /** Serves diagnostics queries; see `StoreOptions`. */
+  readonly queryDiagnostics?: StoreOptions['queryDiagnostics']
+  /** Called after the data directory is locked. */
+  readonly openRpcLog?: () => Promise<RpcRecorder | undefined>
+  /** Every frame carries the incarnation. `instance` is passed if `shared` is set. */
+  readonly openTransport: (
+    incarnation: string,
+    instance?: Pick<TransportOptions, 'session' | 'admit'>,
+  ) => Promise<Transport>
+  /** Enables identity checks. Omit it if no other process can have the same id. */
+  readonly shared?: SharedId
+  /**
+   * Makes a newly bootstrapped cluster upgrade its format version as soon as all stores support it, instead of on first
+   * use. A new cluster needs no downgrade path, and a store failure could otherwise block the first watch or TTL.
+   */
+  readonly startsWithNewestFormat?: boolean
+}
+
+/** Options for detecting a duplicate store id, caused by misconfiguration or a copied directory. */
+export interface SharedId {
+  /** The cluster id, for error messages. */
+  readonly cluster: string
+  readonly processInfo: ProcessInfo
+  /** Whether the broker starts with this process, so that running stores have yet to reconnect. */
+  readonly hostsBroker?: boolean
+  /** Opens a transport with a unique temporary address, used to claim the store id. */
+  readonly openProbeTransport: () => Promise<Transport>
+}
+
+/** The options of a caller that supplies its own storage. */
+export type ComposeOptions = Omit<NodeOptions, 'dir' | 'engine' | 'logBytes' | 'segmentBytes'>
