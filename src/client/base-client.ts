@@ -26,7 +26,7 @@ import { isReplayable, toCondition, toIncrement, toOperations, toPut, toTtl } fr
 import { type Call, throwIfAborted, toCallOptions } from './options.ts'
 import type { TxClient } from './transactions.ts'
 import { type ClientWorld, transact } from './transactions.ts'
-import { supportsIdempotencyKey, toTxn } from './txn.ts'
+import { hasRevisionCondition, supportsIdempotencyKey, toTxn } from './txn.ts'
 import type {
   BatchOperation,
   BatchResult,
@@ -74,6 +74,12 @@ export interface BaseClientOptions {
   readonly failure?: (() => Error | undefined) | undefined
 }
 
+/**
+ * Whether a call may move to a cluster that has replaced its own. A `read` may, and so may a `write` that had no effect.
+ * A `bound` call carries a revision or lease, which could recur in the new cluster.
+ */
+type CallKind = 'read' | 'write' | 'bound'
+
 export class BaseClient implements Client {
   readonly admin: Admin = new AdminApi(async (request) => {
     this.#checkOpen()
@@ -100,77 +106,50 @@ export class BaseClient implements Client {
 
   async get(key: Bytes, options: ReadOptions = {}): Promise<OwnedBytes | undefined> {
     const call = this.#begin('get', options)
-    try {
-      return await this.#backend.get(toKey(key), call)
-    } catch (error) {
-      return await this.#successorAfter(error).get(toKey(key), call)
-    }
+    return await this.#send('read', call, (backend, own) => backend.get(toKey(key), own))
   }
 
   async getEntry(key: Bytes, options: ReadOptions = {}): Promise<EntryOf | undefined> {
     const call = this.#begin('getEntry', options)
-    try {
-      return await this.#backend.getEntry(toKey(key), call)
-    } catch (error) {
-      return await this.#successorAfter(error).getEntry(toKey(key), call)
-    }
+    return await this.#send('read', call, (backend, own) => backend.getEntry(toKey(key), own))
   }
 
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<(OwnedBytes | undefined)[]> {
-    try {
-      return await getMany(this.#backend, keys, this.#begin('getMany', options))
-    } catch (error) {
-      return await getMany(this.#successorAfter(error), keys, this.#begin('getMany', options))
-    }
+    return await this.#send('read', this.#begin('getMany', options), (backend, own) => getMany(backend, keys, own))
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<{ readonly revision: number }> {
     const call = this.#begin('put', options, true)
     const put = toPut(key, value, options)
-    if (options.ifHolding === undefined) {
-      const backend = this.#backend
-      try {
-        return await backend.put(put, call)
-      } catch (error) {
-        return await this.#successorForWrite(backend, error, options).put(put, call)
-      }
-    }
+    if (options.ifHolding === undefined)
+      return await this.#send(writeKind([put]), call, (backend, own) => backend.put(put, own))
     return { revision: present((await this.#fenced([put], options.ifHolding, call))[0]?.revision, 'a revision') }
   }
 
   async increment(key: Bytes, delta = 1, options: IncrementOptions = {}): Promise<number> {
     const call = this.#begin('increment', options, true)
     const increment = toIncrement(key, delta, options)
-    if (options.ifHolding === undefined) {
-      const backend = this.#backend
-      try {
-        return await backend.increment(increment, call)
-      } catch (error) {
-        return await this.#successorForWrite(backend, error, options).increment(increment, call)
-      }
-    }
+    if (options.ifHolding === undefined)
+      return await this.#send('write', call, (backend, own) => backend.increment(increment, own))
     return present((await this.#fenced([increment], options.ifHolding, call))[0]?.number, 'a sum')
   }
 
   async touch(key: Bytes, options: TouchOptions): Promise<boolean> {
     const call = this.#begin('touch', options, true)
-    return await this.#backend.touch(
-      { kind: 'touch', key: toKey(key), ttlSeconds: toTtl(options), condition: toCondition(options) },
-      call,
-    )
+    const touch = {
+      kind: 'touch',
+      key: toKey(key),
+      ttlSeconds: toTtl(options),
+      condition: toCondition(options),
+    } as const
+    return await this.#send(writeKind([touch]), call, (backend, own) => backend.touch(touch, own))
   }
 
   async del(key: Bytes, options: WriteOptions = {}): Promise<boolean> {
     const call = this.#begin('del', options, true)
     const deletion = { kind: 'delete', key: toKey(key), condition: toCondition(options) } as const
-    if (options.ifHolding === undefined) {
-      const backend = this.#backend
-      try {
-        return await backend.delete(deletion, call)
-      } catch (error) {
-        return await this.#successorForWrite(backend, error, options).delete(deletion, call)
-      }
-    }
+    if (options.ifHolding === undefined)
+      return await this.#send(writeKind([deletion]), call, (backend, own) => backend.delete(deletion, own))
     return (await this.#fenced([deletion], options.ifHolding, call))[0]?.deleted === 1
   }
 
@@ -188,20 +167,15 @@ export class BaseClient implements Client {
     }
     const keepsKey = !this.#identifiesAttempts || isReplayable(parsed, atomic)
     const context = keepsKey ? call : { ...call, idempotencyKey }
-    const backend = this.#backend
-    try {
-      return await backend.batch(parsed, atomic, context)
-    } catch (error) {
-      if (parsed.some((operation) => 'condition' in operation && operation.condition.kind !== 'none')) throw error
-      return await this.#successorForWrite(backend, error, options).batch(parsed, atomic, context)
-    }
+    return await this.#send(writeKind(parsed), context, (backend, own) => backend.batch(parsed, atomic, own))
   }
 
   async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
     this.#checkOpen()
     const parsed = toTxn(request)
     const call = this.#begin('txn', options, supportsIdempotencyKey(parsed))
-    return await this.#backend.txn(parsed, options.revisions, call)
+    const kind = hasRevisionCondition(parsed) ? 'bound' : writeKind([...parsed.whenTrue, ...parsed.whenFalse])
+    return await this.#send(kind, call, (backend, own) => backend.txn(parsed, options.revisions, own))
   }
 
   async transact<T>(run: (tx: Tx) => Promise<T>, options: TransactOptions = {}): Promise<T> {
@@ -236,31 +210,28 @@ export class BaseClient implements Client {
         yield page
       }
     } catch (error) {
-      if (hasPages) throw error
-      yield* this.#successorAfter(error).scan(...request)
+      if (hasPages || !isClusterReplaced(error)) throw error
+      yield* this.#backend.scan(...request)
     }
   }
 
   async count(options: CountOptions = {}): Promise<number> {
     const call = this.#begin('count', options)
-    try {
-      return await this.#backend.count(toRange(options), call)
-    } catch (error) {
-      return await this.#successorAfter(error).count(toRange(options), call)
-    }
+    return await this.#send('read', call, (backend, own) => backend.count(toRange(options), own))
   }
 
   async deleteRange(options: DeleteRangeOptions, extra?: never): Promise<number> {
     const call = this.#begin('deleteRange', options, true)
     const { start, end } = toRange(requireBound(options, extra))
     // Gateways require a non-empty bound, and the zero byte is the lowest key.
-    return await this.#backend.deleteRange({ start: start || '\0', end }, call)
+    return await this.#send('write', call, (backend, own) => backend.deleteRange({ start: start || '\0', end }, own))
   }
 
   async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     const call = this.#begin('snapshot', options)
-    const open = (backend: Backend): Promise<SnapshotReader> => backend.snapshot(toOneRange(options), call)
-    return this.#snapshotOf(await open(this.#backend).catch((error: unknown) => open(this.#successorAfter(error))))
+    return this.#snapshotOf(
+      await this.#send('read', call, (backend, own) => backend.snapshot(toOneRange(options), own)),
+    )
   }
 
   watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
@@ -287,7 +258,9 @@ export class BaseClient implements Client {
     const isWithdrawal = name.endsWith('/abandon')
     if (!isWithdrawal) this.#checkOpen()
     const takesKey = name.startsWith('queues/') && !isWithdrawal && !isWaiting(name) && !isQuery(name)
-    return await this.#backend.coordinate(name, target, fields, this.#contextOf('execute', options, takesKey))
+    const call = this.#contextOf('execute', options, takesKey)
+    const kind = name === 'queues/push' ? 'write' : 'bound'
+    return await this.#send(kind, call, (backend, own) => backend.coordinate(name, target, fields, own))
   }
 
   async #fenced(whenTrue: readonly KvOperation[], lock: Lock, call: CallContext): Promise<TxnResult['results']> {
@@ -317,7 +290,7 @@ export class BaseClient implements Client {
       namespaceBytes: namespace.length,
       prefixes: [],
     }
-    return await this.#backend.execute(request, call)
+    return await this.#send('write', call, (backend, own) => backend.execute(request, own))
   }
 
   json<Value, Input = Value>(schema?: Schema<Value, Input>): View<Value, Input> {
@@ -381,23 +354,40 @@ export class BaseClient implements Client {
     }
   }
 
-  /** Returns the backend on which to repeat a read that was sent to a replaced cluster. Throws any other error. */
-  #successorAfter(error: unknown): Backend {
-    if (error instanceof FlotillaError && error.reason === 'cluster-replaced') return this.#backend
-    throw error
-  }
-
-  /** The same for a write that had no effect and depends on nothing. A caller's key may belong to an earlier attempt. */
-  #successorForWrite(backend: Backend, error: unknown, options: WriteOptions): Backend {
-    const isIndependent = toCondition(options).kind === 'none' && options.idempotencyKey === undefined
-    const hadNoEffect = error instanceof FlotillaError && error.outcome === 'none'
-    if (!(backend.followsOnRejection && backend !== this.#backend && isIndependent && hadNoEffect)) throw error
-    return this.#successorAfter(error)
+  /** If the call's cluster turns out to be replaced and its kind allows it, repeats it in the remaining time. */
+  async #send<T>(
+    kind: CallKind,
+    call: CallContext,
+    send: (backend: Backend, call: CallContext) => Promise<T>,
+  ): Promise<T> {
+    const backend = this.#backend
+    const { timeoutMs } = call.limits
+    const clock = timeoutMs === undefined ? undefined : this.#world?.clock
+    const startedMs = clock?.nowMs() ?? 0
+    try {
+      return await send(backend, call)
+    } catch (error) {
+      if (kind === 'bound' || !isClusterReplaced(error)) throw error
+      const wasRejected = backend.followsOnRejection && backend !== this.#backend && error.outcome === 'none'
+      if (kind === 'write' && !wasRejected) throw error
+      this.#checkOpen()
+      if (timeoutMs === undefined || clock === undefined) return await send(this.#backend, call)
+      const leftMs = Math.max(1, Math.ceil(startedMs + timeoutMs - clock.nowMs()))
+      return await send(this.#backend, { ...call, limits: { ...call.limits, timeoutMs: leftMs } })
+    }
   }
 
   #checkOpen(): void {
     if (this.#closing !== undefined) throw this.#failure?.() ?? clientClosed()
   }
+}
+
+function writeKind(operations: readonly KvOperation[]): CallKind {
+  return operations.some((each) => each.kind !== 'get' && each.condition.kind === 'revision') ? 'bound' : 'write'
+}
+
+function isClusterReplaced(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.reason === 'cluster-replaced'
 }
 
 async function getMany(reader: Reader, keys: readonly Bytes[], call: CallContext): Promise<(OwnedBytes | undefined)[]> {

@@ -35,6 +35,13 @@ export function supportsIdempotencyKey({ conditions, whenTrue, whenFalse }: Rout
   )
 }
 
+/** Revision 0 does not count, because it denotes an absent key in any cluster. */
+export function hasRevisionCondition({ conditions }: RoutedRequest): boolean {
+  return conditions.some((each) =>
+    each.kind === 'range' ? each.found.length > 0 : each.kind === 'revision' && each.revision > 0,
+  )
+}
+
 function toRouted(condition: TxnCondition): RoutedCondition {
   rejectUnknownFields(condition, 'a condition', [...new Set(Object.values(FIELDS_OF).flat())])
   const target = (['revision', 'exists', 'value', 'holds'] as const).find(

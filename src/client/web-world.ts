@@ -1,6 +1,5 @@
 /** Time and randomness from web-standard APIs. */
-import type { Timer } from '../base/index.ts'
-import { webTimers } from './http/transport/index.ts'
+import { inBackground, webTimers } from './http/transport/index.ts'
 import type { ClientWorld } from './transactions.ts'
 
 export function webWorld(): ClientWorld {
@@ -20,14 +19,6 @@ export function webWorld(): ClientWorld {
       return name
     },
   }
-}
-
-/** A held lock must not keep a Node process alive. Browsers return a number, which has no `unref`. */
-function inBackground(delayMs: number, run: () => void): Timer {
-  // biome-ignore lint/style/noRestrictedGlobals: this is a clock adapter for web-standard runtimes.
-  const timeout = setTimeout(run, delayMs)
-  timeout.unref?.()
-  return { cancel: () => clearTimeout(timeout) }
 }
 
 /** Avoids `randomUUID`, which browsers provide only to secure origins. */

@@ -37,7 +37,6 @@ import {
 } from './requests.ts'
 import {
   type BoundCluster,
-  ClusterBinding,
   fetchWire,
   type HttpResponse,
   HttpTransport,
@@ -98,7 +97,7 @@ function openBackend(
   const { token, headers, wire = fetchWire(), maxConnections } = options
   const follow = (next: BoundCluster): void => replace(openBackend(endpoints, { ...options, wire }, replace, next))
   // An existing CORS configuration may not allow the header.
-  const binding = wire.isBrowser ? undefined : new ClusterBinding(follow, bound)
+  const binding = wire.isBrowser ? undefined : { bound, onReplaced: follow }
   const transport = new HttpTransport({ endpoints, wire, token, headers, maxConnections, binding, timers: webTimers })
   const sender = new CallSender(transport, webTimers)
   const sendDirect = (request: CallRequest) => transport.send({ ...request, abandonIf: ['not-ready'] })

@@ -36,26 +36,33 @@ test('an outnumbered gateway gains no clients, and still serves its own and the 
   assert.equal((await stray.ask('/kv')).status, 200)
 })
 
-test('the first call to a new cluster proceeds only if it depends on nothing', async (context) => {
+test('the first call to a new cluster proceeds only if it names no revision', async (context) => {
   let bootstraps = 0
   const { gateway } = await startHarness(context, { clusterIdentity: () => `c${bootstraps}` })
   const db = new HttpClient(`http://127.0.0.1:${gateway.port}`)
   context.after(() => db.close())
   const { revision } = await db.put('key', 'old')
-  for (const options of [{ ifRevision: revision }, { ifAbsent: true }, { idempotencyKey: 'sent' }]) {
-    bootstraps++
-    await assert.rejects(db.put('key', 'carried', options), { reason: 'cluster-replaced' })
-  }
+  await db.put('deleted', 'old')
+  const put = { op: 'put', key: 'key', value: 'carried' } as const
+  const ifRevision = revision
   bootstraps++
-  await db.put('key', 'new')
-  assert.equal(await db.text().get('key'), 'new')
-  bootstraps++
-  const put = { op: 'put', key: 'key', value: 'batched' } as const
-  await assert.rejects(db.batch([{ ...put, ifRevision: revision }]), { reason: 'cluster-replaced' })
-  bootstraps++
-  await db.batch([put])
-  bootstraps++
-  assert.equal((await db.text().scan().next()).value?.value, 'batched')
-  bootstraps++
-  assert.equal(await db.del('key'), true)
+  // All calls begin in the old cluster, and share one search for it.
+  const bound = [
+    db.put('key', 'carried', { ifRevision }),
+    db.del('key', { ifRevision }),
+    db.touch('key', { ttl: 60, ifRevision }),
+    db.batch([{ ...put, ifRevision }]),
+    db.txn({ if: [{ key: 'key', revision }], then: [put] }),
+    db.txn({ if: [{ prefix: 'key', holds: [{ key: 'key', revision }] }], then: [put] }),
+    db.txn({ then: [], else: [{ ...put, ifRevision }] }),
+  ]
+  await Promise.all([
+    ...bound.map((call) => assert.rejects(call, { reason: 'cluster-replaced' })),
+    db.put('a', 'new', { ifAbsent: true }),
+    db.put('b', 'new', { idempotencyKey: 'b' }),
+    db.batch([{ op: 'put', key: 'c', value: 'new' }]),
+    db.del('deleted'),
+    db.scan().next(),
+  ])
+  assert.deepEqual(await db.text().getMany(['key', 'a', 'b', 'c', 'deleted']), ['old', 'new', 'new', 'new', undefined])
 })

@@ -1,6 +1,7 @@
 /** Binds a transport to the first cluster that names itself. Gateways of other clusters then reject its requests. */
-import { utf8Encode } from '../../../base/index.ts'
-import { type FailedAttempt, HttpResponse } from './messages.ts'
+import { Cancellation, type CancelSignal, utf8Encode } from '../../../base/index.ts'
+import { type FailedAttempt, type HttpRequest, HttpResponse, isUnavailable } from './messages.ts'
+import { inBackground, sleep, type Timers } from './timers.ts'
 import type { WireResponse } from './wire.ts'
 
 export const CLUSTER_HEADER = 'flotilla-cluster'
@@ -9,8 +10,18 @@ const ANY_CLUSTER = '*'
 const PROBES_PER_ROUND = 4
 const PROBE_ROUNDS = 4
 const ROUND_PAUSE_MS = 500
+const IDENTITY_PROBE = { path: '/identity', timeoutMs: 2_000 }
+/** The former cluster may be gone for good, so the pause between checks for it grows slowly. */
+const RETURN_PAUSE_MS = 1_000
+const RETURN_PAUSE_GROWTH = 1.02
+const RETURN_PAUSE_MS_MAX = 30_000
 
-type Probe = (endpoint: string, delayMs: number) => Promise<HttpResponse | FailedAttempt>
+interface Prober {
+  readonly endpoints: readonly string[]
+  readonly closed: CancelSignal
+  /** Without fields, it checks readiness. */
+  probe(endpoint: string, fields: Partial<HttpRequest>): Promise<HttpResponse | FailedAttempt>
+}
 
 export interface BoundCluster {
   readonly identity: string
@@ -18,57 +29,113 @@ export interface BoundCluster {
   readonly former?: string
 }
 
+export interface BindingOptions {
+  readonly bound: BoundCluster | undefined
+  /** Called at most once, and never after the transport is closed. */
+  readonly onReplaced: (next: BoundCluster) => void
+}
+
 export class ClusterBinding {
   identity: string
+  /** Aborts when the client follows another cluster. */
+  readonly left = new Cancellation()
+  /** The response to all requests from then on, because the cluster that was left may still be running. */
+  rejection: HttpResponse | undefined
+  readonly #prober: Prober
+  readonly #timers: Timers
   readonly #former: string | undefined
-  #onReplaced: ((next: BoundCluster) => void) | undefined
-  /** Shared by concurrent requests. */
-  #search: Promise<boolean> | undefined
+  readonly #onReplaced: BindingOptions['onReplaced']
+  /** Aborts when the current search ends. It outlives its requests, so that short timeouts do not prevent following. */
+  #search: Cancellation | undefined
 
-  /** `onReplaced` is called at most once. */
-  constructor(onReplaced: (next: BoundCluster) => void, bound?: BoundCluster) {
+  constructor(prober: Prober, timers: Timers, { bound, onReplaced }: BindingOptions) {
     this.identity = bound?.identity ?? ANY_CLUSTER
+    this.#prober = prober
+    this.#timers = timers
     this.#former = bound?.former
     this.#onReplaced = onReplaced
+    // With one endpoint, ordinary requests find the former cluster.
+    if (this.#former !== undefined && prober.endpoints.length > 1) void this.#pollFormer(this.#former)
   }
 
   learn({ headers }: WireResponse): void {
     if (this.identity === ANY_CLUSTER) this.identity = headers[CLUSTER_HEADER] ?? ANY_CLUSTER
   }
 
-  /** Chooses among all responses to one request. Follows another cluster only if the bound one no longer responds. */
-  async choose(responses: readonly HttpResponse[], probe: Probe): Promise<HttpResponse | undefined> {
+  /**
+   * Chooses among all responses to one request. Follows another cluster only if the bound one no longer responds.
+   * Returns undefined if the request or the transport ends before that is known.
+   */
+  async choose(
+    responses: readonly HttpResponse[],
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<HttpResponse | undefined> {
     const rejection = responses.find(isFromOtherCluster)
     const identity = rejection?.headers[CLUSTER_HEADER]
     if (rejection === undefined || identity === undefined) return responses.at(-1)
     // An outnumbered cluster does not name itself, so the former one is at least as large as the bound one.
-    if (identity === this.#former) return this.#follow({ identity }, rejection)
+    if (identity === this.#former) this.#follow({ identity }, rejection)
+    if (this.left.aborted) return rejection
     const own = responses.findLast(isFromBoundCluster)
     if (own !== undefined) return own
-    if (this.#onReplaced === undefined) return rejection
-    this.#search ??= reachesBoundCluster(rejection.endpoint, probe).finally(() => {
+    const { closed } = this.#prober
+    const search = this.#search ?? this.#startSearch(identity, rejection)
+    await sleep(this.#timers, Math.max(0, deadlineMs - this.#timers.nowMs()), search, signal, closed)
+    if (this.left.aborted) return rejection
+    return search.aborted && !closed.aborted ? misrouted(rejection) : undefined
+  }
+
+  get #hasEnded(): boolean {
+    return this.left.aborted || this.#prober.closed.aborted
+  }
+
+  #follow(next: BoundCluster, rejection: HttpResponse): void {
+    if (this.#hasEnded) return
+    this.rejection = rejection
+    this.#onReplaced(next)
+    this.left.abort()
+  }
+
+  #startSearch(identity: string, rejection: HttpResponse): Cancellation {
+    const search = new Cancellation()
+    this.#search = search
+    void this.#reachesBoundCluster(rejection.endpoint).then((isReached) => {
+      if (!isReached) this.#follow({ identity, former: this.identity }, rejection)
       this.#search = undefined
+      search.abort()
     })
-    if (await this.#search) return misrouted(rejection)
-    return this.#follow({ identity, former: this.identity }, rejection)
+    return search
   }
 
-  #follow(next: BoundCluster, rejection: HttpResponse): HttpResponse {
-    this.#onReplaced?.(next)
-    this.#onReplaced = undefined
-    return rejection
+  async #reachesBoundCluster(endpoint: string): Promise<boolean> {
+    const probe = () => this.#prober.probe(endpoint, IDENTITY_PROBE)
+    for (let round = 0; round < PROBE_ROUNDS && !this.#hasEnded; round++) {
+      if (round > 0) await sleep(this.#timers, ROUND_PAUSE_MS, this.#prober.closed)
+      const attempts = await Promise.all(Array.from({ length: PROBES_PER_ROUND }, probe))
+      // A slow gateway may belong to the bound cluster, because the others reject a probe at once.
+      if (attempts.some((each) => (each instanceof HttpResponse ? provesBoundCluster(each) : each.isTimeout)))
+        return true
+    }
+    return false
   }
-}
 
-async function reachesBoundCluster(endpoint: string, probe: Probe): Promise<boolean> {
-  for (let round = 0; round < PROBE_ROUNDS; round++) {
-    const delayMs = round === 0 ? 0 : ROUND_PAUSE_MS
-    const attempts = await Promise.all(Array.from({ length: PROBES_PER_ROUND }, () => probe(endpoint, delayMs)))
-    // A slow gateway may belong to the bound cluster, because the others reject a probe at once.
-    if (attempts.some((attempt) => (attempt instanceof HttpResponse ? provesBoundCluster(attempt) : attempt.isTimeout)))
-      return true
+  async #pollFormer(identity: string): Promise<void> {
+    for (let pauseMs = RETURN_PAUSE_MS; ; pauseMs = Math.min(pauseMs * RETURN_PAUSE_GROWTH, RETURN_PAUSE_MS_MAX)) {
+      await sleep({ after: inBackground }, pauseMs, this.#prober.closed, this.left)
+      if (this.#hasEnded) return
+      await Promise.all(this.#prober.endpoints.map((endpoint) => this.#returnIfServing(identity, endpoint)))
+    }
   }
-  return false
+
+  async #returnIfServing(identity: string, endpoint: string): Promise<void> {
+    const response = await this.#prober.probe(endpoint, IDENTITY_PROBE)
+    if (!(response instanceof HttpResponse && isFromOtherCluster(response))) return
+    if (response.headers[CLUSTER_HEADER] !== identity) return
+    // A gateway can outlive its cluster. A proxy may hide the readiness route, so only unavailability counts.
+    const readiness = await this.#prober.probe(endpoint, {})
+    if (readiness instanceof HttpResponse && !isUnavailable(readiness.status)) this.#follow({ identity }, response)
+  }
 }
 
 /** Credentials and routes are checked before the identity, and a proxy may serve a page of its own. */

@@ -1,6 +1,6 @@
 /** The HTTP transport that the SDK and the CLI share. It uses only web-standard APIs. */
 export { onAbort } from './abort.ts'
-export { type BoundCluster, ClusterBinding } from './cluster-binding.ts'
+export type { BoundCluster } from './cluster-binding.ts'
 export { fetchWire } from './fetch-wire.ts'
 export {
   collectResponse,
@@ -19,6 +19,6 @@ export {
   verdictOf,
 } from './messages.ts'
 export { backoffMs, OVERLOADED_STATUS, sendWithBackoff } from './overload.ts'
-export { sleep, type Timers, webTimers } from './timers.ts'
+export { inBackground, sleep, type Timers, webTimers } from './timers.ts'
 export { HttpTransport, type ServerEvent } from './transport.ts'
 export { type HttpWire, isHandshakeFailure, WireError, type WireRequest, type WireResponse } from './wire.ts'

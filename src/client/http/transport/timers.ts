@@ -1,5 +1,5 @@
 /** The transport's source of time. */
-import type { CancelSignal, Clock } from '../../../base/index.ts'
+import type { CancelSignal, Clock, Timer } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 
 export type Timers = Pick<Clock, 'nowMs' | 'after'>
@@ -14,8 +14,20 @@ export const webTimers: Timers = {
   },
 }
 
+/** A timer that does not keep a Node process alive. Browsers return a number, which has no `unref`. */
+export function inBackground(delayMs: number, run: () => void): Timer {
+  // biome-ignore lint/style/noRestrictedGlobals: this is a clock adapter for web-standard runtimes.
+  const timeout = setTimeout(run, delayMs)
+  timeout.unref?.()
+  return { cancel: () => clearTimeout(timeout) }
+}
+
 /** Resolves after the delay, or as soon as one of the signals aborts. */
-export async function sleep(timers: Timers, delayMs: number, ...signals: (CancelSignal | undefined)[]): Promise<void> {
+export async function sleep(
+  timers: Pick<Timers, 'after'>,
+  delayMs: number,
+  ...signals: (CancelSignal | undefined)[]
+): Promise<void> {
   const cleanups: (() => void)[] = []
   await new Promise<void>((resolve) => {
     const timer = timers.after(delayMs, resolve)

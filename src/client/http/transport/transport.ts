@@ -8,7 +8,7 @@ import { createParser } from 'eventsource-parser'
 import { Cancellation, type CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
-import { CLUSTER_HEADER, type ClusterBinding } from './cluster-binding.ts'
+import { type BindingOptions, CLUSTER_HEADER, ClusterBinding } from './cluster-binding.ts'
 import { EndpointHealth } from './endpoint-health.ts'
 import { hedge } from './hedge.ts'
 import {
@@ -28,7 +28,7 @@ import {
   verdictOf,
 } from './messages.ts'
 import { RequestPool } from './request-pool.ts'
-import { sleep, type Timers } from './timers.ts'
+import type { Timers } from './timers.ts'
 import { type HttpWire, isHandshakeFailure, WireError, type WireResponse } from './wire.ts'
 
 export interface HttpTransportOptions {
@@ -40,7 +40,7 @@ export interface HttpTransportOptions {
   /** Limits concurrent requests. Event streams and their readiness probes are not counted. */
   readonly maxConnections: number | undefined
   /** If omitted, requests go to whichever cluster is at the address. */
-  readonly binding?: ClusterBinding | undefined
+  readonly binding?: BindingOptions | undefined
   /** Added to every request. Names are lower-case. */
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
@@ -79,7 +79,6 @@ const CONNECTIONS_DEFAULT = 512
 const BROWSER_CONNECTIONS = 5
 /** With the grace period, the timeout allows for a new connection to a distant gateway. */
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
-const IDENTITY_PROBE = { path: '/identity', timeoutMs: 2_000 }
 /** The longest wait before a readiness probe, or a read with a `firstEndpoint`, is hedged. */
 const EARLY_HEDGE_MS = 1_000
 
@@ -99,7 +98,6 @@ export class HttpTransport {
   wasAuthorised = false
 
   constructor({ endpoints, wire, timers, token, headers, maxConnections, binding }: HttpTransportOptions) {
-    this.#binding = binding
     this.wire = wire
     this.#timers = timers
     this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token}` }
@@ -107,6 +105,7 @@ export class HttpTransport {
     this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
     const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]
     this.#health = new EndpointHealth(bases, timers, (endpoint, controller) => this.#readiness(endpoint, controller))
+    this.#binding = binding && new ClusterBinding(this, timers, binding)
   }
 
   /** Aborts when the transport is closed. */
@@ -131,9 +130,10 @@ export class HttpTransport {
 
   /** Like `send`, without waiting for the pool. */
   async sendNow(request: HttpRequest, deadlineMs = this.#timers.nowMs() + request.timeoutMs): Promise<HttpResponse> {
+    if (this.#binding?.rejection !== undefined) return this.#binding.rejection
     if (request.isWrite) return await this.#write(request, deadlineMs)
     const endpoints = this.#health.startingWith(request.firstEndpoint)
-    return this.#lastResponse(request, await this.#read(request, endpoints, deadlineMs))
+    return this.#lastResponse(request, await this.#read(request, endpoints, deadlineMs), deadlineMs)
   }
 
   /** Resolves with a response of any status. Rejects with `NoResponseError` if there is none. */
@@ -161,6 +161,7 @@ export class HttpTransport {
    * `StreamRejectedError` if no stream can be opened.
    */
   async *events(request: StreamRequest): AsyncGenerator<ServerEvent> {
+    if (this.#binding?.rejection !== undefined) throw new StreamRejectedError(this.#binding.rejection)
     const ended = new Cancellation()
     const end = (): void => ended.abort()
     const cleanups = [end, onAbort(request.signal, end), onAbort(this.closed, end)]
@@ -170,6 +171,7 @@ export class HttpTransport {
       this.#health.promote(stream.endpoint)
       cleanups.push(
         onAbort(ended, () => stream.controller.abort()),
+        onAbort(this.#binding?.left, end),
         this.#health.monitor(stream.endpoint, end),
       )
       yield* this.#parse(stream, request.silenceMs)
@@ -209,7 +211,7 @@ export class HttpTransport {
       const untried = this.#health.order.filter((each) => !attempts.some(({ endpoint }) => endpoint === each))
       if (untried.length === 0) break
       const endpoint = await this.#chooseForWrite(request, untried, deadlineMs)
-      if (typeof endpoint !== 'string') return this.#lastResponse(request, [...attempts, ...endpoint])
+      if (typeof endpoint !== 'string') return this.#lastResponse(request, [...attempts, ...endpoint], deadlineMs)
       const controller = new Cancellation()
       const stopMonitor = this.#health.monitor(endpoint, (state) => {
         if (request.abandonIf?.includes(state) === true) controller.abort(`gateway ${state}`)
@@ -221,7 +223,7 @@ export class HttpTransport {
       }
       attempts.push(attempt)
     } while (deadlineMs - this.#timers.nowMs() > (attempts.some(isResponse) ? RESEND_MS_MIN : 0))
-    return this.#lastResponse(request, attempts)
+    return this.#lastResponse(request, attempts, deadlineMs)
   }
 
   async #writeTo(
@@ -301,6 +303,7 @@ export class HttpTransport {
       ...(lastEventId === undefined ? {} : { 'last-event-id': lastEventId }),
     }
     const request = { method: 'GET', path, headers, isWrite: false, timeoutMs, signal }
+    const deadlineMs = this.#timers.nowMs() + timeoutMs
     const results = await hedge(
       this.#timers,
       this.#health.order,
@@ -323,7 +326,7 @@ export class HttpTransport {
       if ('chunks' in result) return result
       attempts.push(result)
     }
-    throw new StreamRejectedError(await this.#lastResponse(request, attempts))
+    throw new StreamRejectedError(await this.#lastResponse(request, attempts, deadlineMs))
   }
 
   async *#parse(
@@ -422,18 +425,14 @@ export class HttpTransport {
   }
 
   /** An error response is more informative than a connection failure. No attempt may have had an effect. */
-  async #lastResponse(request: HttpRequest, attempts: readonly Attempt[]): Promise<HttpResponse> {
+  async #lastResponse(request: HttpRequest, attempts: readonly Attempt[], deadlineMs: number): Promise<HttpResponse> {
     const responses = attempts.filter(isResponse)
-    const probe = async (endpoint: string, delayMs: number): Promise<Attempt> => {
-      await sleep(this.#timers, delayMs, this.closed)
-      return await this.probe(endpoint, IDENTITY_PROBE)
-    }
-    const response = (await this.#binding?.choose(responses, probe)) ?? responses.at(-1)
+    const response = await (this.#binding?.choose(responses, deadlineMs, request.signal) ?? responses.at(-1))
     if (response !== undefined && request.signal?.aborted !== true) return response
-    throw this.#error(
-      request,
-      attempts.filter((attempt): attempt is FailedAttempt => !isResponse(attempt)),
-    )
+    const failures = attempts.filter((attempt): attempt is FailedAttempt => !isResponse(attempt))
+    if (responses.length === 0) throw this.#error(request, failures)
+    // A rejection may be the response to the runtime's second attempt.
+    throw this.#error(request, [], request.isWrite && this.wire.repeatsRequests ? 'unknown' : 'none')
   }
 
   #error(

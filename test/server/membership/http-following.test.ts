@@ -1,0 +1,143 @@
+/** An HTTP client follows a new cluster, and returns to its former one. Scripted gateways, in virtual time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { openHttpClient } from '../../../src/client/http/connect.ts'
+import {
+  fetchWire,
+  type HttpWire,
+  onAbort,
+  WireError,
+  type WireRequest,
+  type WireResponse,
+} from '../../../src/client/http/transport/index.ts'
+import type { Client } from '../../../src/client/index.ts'
+import { clusterReplaced } from '../../../src/protocol/error-api/index.ts'
+import { withVirtualTime } from '../../store/virtual-time.ts'
+
+const REPLACED = { reason: 'cluster-replaced' }
+
+class Gateways {
+  /** The identity at each host. Other hosts refuse connections. */
+  clusters: Record<string, string> = { a: 'own' }
+  isReady = true
+  probes = 0
+  readonly served: WireRequest[] = []
+  onServed = (): void => {}
+
+  async respond(request: WireRequest): Promise<WireResponse> {
+    const { endpoint, path, headers, signal } = request
+    const identity = this.clusters[new URL(endpoint).host]
+    if (path === '/identity') this.probes++
+    if (identity === undefined) throw new WireError('ECONNREFUSED', false)
+    const isWatch = path.startsWith('/watch')
+    async function* body(status: number, document: object): AsyncGenerator<Uint8Array> {
+      if (!isWatch || status !== 200) return yield Buffer.from(JSON.stringify(document))
+      yield Buffer.from('id: 1\nevent: progress\ndata: {}\n\n')
+      await new Promise<void>((resolve) => onAbort(signal, resolve))
+    }
+    const type = isWatch ? 'text/event-stream' : 'application/json'
+    const fields = { 'request-id': '1', 'flotilla-cluster': identity, 'content-type': type }
+    const reply = (status: number, document: object) => ({ status, headers: fields, body: body(status, document) })
+    if (path === '/readyz') return reply(this.isReady ? 200 : 503, {})
+    if (path === '/calls') return reply(404, { code: 'ROUTE_NOT_FOUND', outcome: 'none' })
+    if (!['*', identity].includes(headers['flotilla-cluster'] ?? '')) return reply(503, clusterReplaced())
+    if (path === '/identity') return reply(200, { incarnations: [] })
+    this.served.push(request)
+    this.onServed()
+    return reply(200, { id: 's', result: identity, deleted: 1, succeeded: true, results: [{ ok: true, found: true }] })
+  }
+}
+
+const clusterOf = (db: Client, options = {}): Promise<unknown> => db.execute('identify', 'key', null, options)
+
+/** `run` starts when the client's cluster has disappeared, and another one responds at the second URL. */
+function scenario(name: string, run: (db: Client, gateways: Gateways) => Promise<void>): void {
+  test(name, () =>
+    withVirtualTime(1, async () => {
+      const gateways = new Gateways()
+      const wire: HttpWire = fetchWire()
+      wire.request = (request) => gateways.respond(request)
+      const db = openHttpClient(['http://a', 'http://b'], {}, wire)
+      assert.equal(await clusterOf(db), 'own')
+      await delay(5_000)
+      assert.equal(gateways.probes, 0)
+      gateways.clusters = { b: 'stray' }
+      gateways.served.length = 0
+      await run(db, gateways).finally(() => db.close())
+      const { probes } = gateways
+      await delay(60_000)
+      assert.equal(gateways.probes, probes)
+    }),
+  )
+}
+
+scenario(
+  'an idle client returns to its cluster at another URL, and ends its use of the stray',
+  async (db, gateways) => {
+    const snapshot = await db.snapshot()
+    const watch = db.watch()
+    await watch.next()
+    const ended = assert.rejects(watch.next(), REPLACED).then(() => 'ended')
+    gateways.clusters.a = 'own'
+    await delay(2_000)
+    assert.equal(await clusterOf(db), 'own')
+    assert.equal(await Promise.race([ended, delay(1)]), 'ended')
+    await assert.rejects(snapshot.get('key'), REPLACED)
+    gateways.probes = 0
+    await delay(60_000)
+    assert.equal(gateways.probes, 0)
+  },
+)
+
+scenario('a client does not return to a gateway that is not ready', async (db, gateways) => {
+  assert.equal(await clusterOf(db), 'stray')
+  gateways.clusters.a = 'own'
+  gateways.isReady = false
+  await delay(3_000)
+  assert.equal(await clusterOf(db), 'stray')
+})
+
+scenario('the search for the old cluster outlasts neither a timeout nor a signal', async (db) => {
+  const controller = new AbortController()
+  const calls = [db.snapshot({ timeout: 300 }), db.snapshot({ signal: controller.signal })]
+  const codes = Promise.all(calls.map((call) => call.catch(({ code }) => code)))
+  await delay(300)
+  controller.abort()
+  assert.deepEqual(await Promise.race([codes, delay(50)]), ['TIMEOUT', 'ABORTED'])
+  await delay(1_500)
+  assert.equal(await clusterOf(db, { timeout: 300 }), 'stray')
+})
+
+scenario('a repeated call has only the rest of its timeout', async (db, { served }) => {
+  await clusterOf(db, { timeout: 2_000 })
+  assert.ok(Number(served[0]?.headers['flotilla-timeout-ms']) <= 500)
+})
+
+scenario('a client that is closed during the search does not follow', async (db, { served }) => {
+  const call = assert.rejects(clusterOf(db), { code: 'CLOSED', outcome: 'none' })
+  await delay(300)
+  await db.close()
+  await call
+  assert.deepEqual(served, [])
+})
+
+scenario('writes without a revision are applied once in the new cluster', async (db, { served }) => {
+  await Promise.all([
+    db.txn({ if: [{ key: 'key', exists: false }], then: [{ op: 'put', key: 'key', value: '' }] }),
+    db.touch('key', { ttl: 60 }),
+    db.deleteRange({ prefix: 'key' }),
+    clusterOf(db),
+  ])
+  assert.equal(served.length, 4)
+})
+
+scenario('a write whose response was lost is not repeated in the new cluster', async (db, gateways) => {
+  gateways.clusters = { a: 'own' }
+  gateways.onServed = () => {
+    gateways.clusters = { b: 'stray' }
+    throw new WireError('ECONNRESET', true)
+  }
+  await assert.rejects(clusterOf(db, { idempotencyKey: 'key' }), { ...REPLACED, outcome: 'unknown' })
+  assert.equal(gateways.served.length, 1)
+})
