@@ -17,6 +17,7 @@ import {
   engineOfDirectory,
   FileRecord,
   type FormatMark,
+  flushBytesFor,
   LOG_DIRECTORY,
   type LogLimits,
   type LogStore,
@@ -110,7 +111,10 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   })
   const [dataDisk, logDisk = dataDisk] = await spaceOfDisks(dir)
   const { logBytes = logBytesFor(logDisk?.capacityBytes), segmentBytes = segmentBytesFor(logBytes) } = options
-  const tables = engine === 'classic-level' && { tableBytes: tableBytesFor(dataDisk?.capacityBytes) }
+  const tables = engine === 'classic-level' && {
+    tableBytes: tableBytesFor(dataDisk?.capacityBytes),
+    flushBytes: flushBytesFor(dataDisk?.capacityBytes),
+  }
   if (engine === 'rocksdb' && dataDisk !== undefined) checkRocksReserve(options, dataDisk)
   // Directories with their own quotas share a device, but report different capacities.
   const hasLogDisk =

@@ -36,7 +36,7 @@ export {
   reserveBytes,
   UNKNOWN_DISK,
 } from './directory/disk-space.ts'
-export { logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
+export { flushBytesFor, logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'
 export { withLogGeneration } from './directory/log-generation.ts'

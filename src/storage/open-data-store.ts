@@ -47,6 +47,8 @@ export type DataEngine =
       readonly cacheBytes?: number
       readonly writeBufferBytes?: number
       readonly tableBytes?: number
+      /** Lowers `overlayBytes`. See `flushBytesFor`. */
+      readonly flushBytes?: number
     }
   | {
       readonly kind: 'rocksdb'
@@ -131,12 +133,16 @@ export async function openDataStore(options: DataStoreOptions): Promise<DataStor
     staging: location.staging,
     measureOverlap: location.measureOverlap,
     runner: location.runnerOn(recovered.kv),
-    overlayBytesMax: options.overlayBytes,
+    overlayBytesMax: overlayLimit(options),
     runKeysMin: options.runKeysMin,
     clock,
     pause,
     onFatal: options.onFatal,
   })
+}
+
+function overlayLimit({ engine, overlayBytes }: DataStoreOptions): number {
+  return engine.kind === 'classic-level' ? Math.min(overlayBytes, engine.flushBytes ?? overlayBytes) : overlayBytes
 }
 
 /**

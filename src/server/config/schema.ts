@@ -197,7 +197,7 @@ const storage = z.strictObject({
   ),
   overlayBytes: setting(
     size(64 * KiB, 16 * GiB),
-    'memory limit for applied writes that are durable in the log but not yet flushed to the engine',
+    'memory limit for applied writes that are durable in the log but not yet flushed to the engine. LevelDB uses at most 1% of its disk, or 4MiB if that is more',
     {
       default: DEFAULTS.storage.overlayBytes,
     },

@@ -20,6 +20,14 @@ export function tableBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number 
   return clamp(capacityBytes / 400, MiB, 8 * MiB)
 }
 
+/**
+ * Limits `storage.overlayBytes` on LevelDB. A flush becomes one table in level 0, however large it is, and a compaction
+ * rewrites all of these at once. That must fit into the disk's reserve.
+ */
+export function flushBytesFor(capacityBytes = Number.POSITIVE_INFINITY): number {
+  return clamp(capacityBytes / 100, 4 * MiB, Number.POSITIVE_INFINITY)
+}
+
 function clamp(bytes: number, min: number, max: number): number {
   return Math.floor(Math.min(max, Math.max(min, bytes)))
 }

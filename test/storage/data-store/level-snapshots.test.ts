@@ -267,7 +267,9 @@ test('a snapshot leaves the space that the next compaction needs, less what it h
   const output = path.join(undo.replace(/\.undo$/, ''), '999999.ldb')
   const { readdir, stat } = promises
   t.mock.method(promises, 'readdir', async (directory: string, options?: never) =>
-    directory === path.dirname(output) ? [path.basename(output)] : readdir(directory, options),
+    directory === path.dirname(output)
+      ? [...(await readdir(directory)), path.basename(output)]
+      : readdir(directory, options),
   )
   t.mock.method(promises, 'stat', async (file: string) => (file === output ? { size: 100 * MiB } : stat(file)))
   const kept = kv.snapshot([ALL])

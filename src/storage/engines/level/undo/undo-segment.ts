@@ -18,6 +18,8 @@ const APPEND_BYTES = 1024 * 1024
 /** The intervals between checks of the free space. A smaller file is allowed on any disk, so that shards can move away. */
 const CHECK_BYTES = 2 * 1024 * 1024
 const CHECK_MS = 50
+/** The share of `freeBytesMin` that a compaction must leave for the Raft log and for flushes. */
+const WRITERS_SHARE = 0.5
 /** The size of an index entry, without its key. */
 const INDEX_BYTES = 32
 /** The insertions between two searches for an empty range. A search may walk over tombstones, so their number doubles. */
@@ -199,7 +201,8 @@ export class UndoSegment {
     const { directory, compactionBytes, compactedBytes } = this.#options
     const hasRoom = async (writtenBytes: number): Promise<boolean> => {
       const freeBytes = ((await diskSpaceOf(directory))?.availableBytes ?? Number.POSITIVE_INFINITY) - bytes
-      return freeBytes >= Math.max(this.#space.freeBytesMin, compactionBytes() - writtenBytes)
+      const { freeBytesMin } = this.#space
+      return freeBytes >= Math.max(freeBytesMin, compactionBytes() - writtenBytes + WRITERS_SHARE * freeBytesMin)
     }
     // The second measurement lists every table, so it is made only near the limit.
     if (!(await hasRoom(0)) && !(await hasRoom(await compactedBytes())))
