@@ -6,6 +6,7 @@
 import type { SnapshotDocument } from '../../src/gateway/documents/index.ts'
 import { CliError, EXIT, type Session, shellWord, write } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
+import { estimateBytes } from '../cli/shard-ranges.ts'
 import { programVersion } from '../commands/version.ts'
 import { clusterIds, isReplaced } from '../transfer/identity.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../transfer/snapshot.ts'
@@ -18,10 +19,9 @@ import { backupsIn, type Complete, newBackup, newestBackup, nextSequence, remove
 import { type Claimant, Lease, requireFreeLease } from './lease.ts'
 import { MANIFEST, readManifest, writeManifest } from './manifest.ts'
 import { chooseCuts } from './ranges.ts'
+import { Restarts } from './restarts.ts'
 import { type Storage, StorageError } from './storage/storage.ts'
 
-/** Gives up after losing this many snapshots, which indicates that stores keep restarting. */
-const SNAPSHOTS_MAX = 3
 const FOLDER_LEASE = 'backup-lease.json'
 
 export interface BackupOptions extends CopyOptions {
@@ -49,13 +49,14 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
   const warn = (text: string): Promise<void> => write(session.context.stderr, `warning: ${text}\n`)
   let { isIncremental } = options
   let resumed = await takeOver(session, options, scope)
-  for (let lost = 0; ; resumed = undefined) {
+  const restarts = new Restarts(session.context.clock, () => estimateBytes(session))
+  for (; ; resumed = undefined) {
     const base = resumed === undefined && isIncremental ? await chooseBase(options.folder, options.format) : undefined
     const place = resumed ?? (await begin(session, options, scope, base))
     try {
       return await complete(session, base === undefined ? place : await withBase(place, base, options.folder), options)
     } catch (error) {
-      const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && ++lost < SNAPSHOTS_MAX)
+      const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && (await restarts.mayRestart()))
       if (!mayRestart) throw withResumeCommand(error, options)
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
       await place.lease.renew()

@@ -37,6 +37,16 @@ export async function estimateKeys(session: Session, span?: KeySpan): Promise<nu
   }
 }
 
+/** Estimates the size of all shards. Returns undefined if they cannot be listed. */
+export async function estimateBytes(session: Session): Promise<number | undefined> {
+  try {
+    return (await dataShards(session)).reduce((sum, { bytes }) => sum + (bytes ?? 0), 0)
+  } catch (error) {
+    if (error instanceof CliError) return undefined
+    throw error
+  }
+}
+
 function overlaps(shard: ShardRange, span: KeySpan): boolean {
   const [start, end] = boundsOfShard(shard)
   return shardOverlaps({ start, end }, span.start, span.end)
