@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SeededRandom } from '../../src/base/index.ts'
+import { FlotillaError } from '../../src/protocol/index.ts'
 import { createRouter, type RecoveryView, type Router } from '../../src/router/index.ts'
 import { systemClock } from '../../src/server/system.ts'
 import { RouterPort } from '../../src/store/index.ts'
@@ -100,6 +101,22 @@ test('a recovery right after a crash marks the lost stores as gone, or reports t
         (await admin.map()).stores.map(({ id }) => id),
         ['s1'],
       )
+    })
+})
+
+test('a recovery repeats a decommission whose outcome is unknown, but not one that was rejected', async (t) => {
+  for (const outcome of ['unknown', 'none'] as const)
+    await TestCluster.with({ stores: 4, founders: 3, shards: 1 }, async (cluster) => {
+      cluster.crash('s3')
+      await sleep(10_000)
+      const { admin } = routerAt(cluster, 's1')
+      const error = new FlotillaError({ code: 'UNAVAILABLE', message: 'injected', outcome, retryable: false })
+      const { mock } = t.mock.method(admin, 'operate')
+      mock.mockImplementationOnce(() => Promise.reject(error))
+      const { pending } = await admin.recover({ lost: ['s3'], beginEmpty: false }, { timeoutMs: WAIT_MS })
+      const { state } = (await admin.map()).stores.find(({ id }) => id === 's3') ?? assert.fail()
+      assert.deepEqual(pending, [])
+      assert.deepEqual([mock.callCount(), state === 'up'], outcome === 'unknown' ? [2, false] : [1, true])
     })
 })
 
