@@ -24,6 +24,7 @@ import { Tracing } from './diagnostics/tracing.ts'
 import { DynamicSettings } from './dynamic-settings.ts'
 import { type Feeds, startFeeds } from './feeds/index.ts'
 import { followCluster, gatewaySettings, reloadGateway } from './gateway-settings.ts'
+import { ConflictObserver } from './membership/conflict-observer.ts'
 import { natsConnection } from './nats-connection.ts'
 import { keepHeapHeadroom } from './runtime/heap-headroom.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
@@ -32,6 +33,11 @@ import { SettingsReader } from './settings-reader.ts'
 import type { RunningNode } from './start-node.ts'
 import { systemClock as clock, systemRandom as random, uniqueName } from './system.ts'
 import { COMMIT, VERSION } from './version.ts'
+
+const OUTNUMBERED = {
+  code: 'outnumbered',
+  message: 'another cluster of this name has more stores; restart this gateway to use it',
+}
 
 type Sources = ReadonlyMap<string, SettingSource>
 
@@ -47,6 +53,7 @@ interface Connection {
   readonly following: FollowingRouter
   readonly contact: ClusterContact
   readonly memory: MemoryBudget
+  readonly isOutnumbered: () => boolean
 }
 
 /**
@@ -76,13 +83,16 @@ export async function startGatewayProcess(given: Config, sources: Sources = new 
   }
   try {
     reach = await connectToStores(config, telemetry)
-    const { contact, router, following } = reach
+    const { contact, router, following, isOutnumbered } = reach
     const settingsCache = new SettingsCache()
     const settings = followSettings({ config, sources }, settingsCache, telemetry)
     settingsReader = new SettingsReader(clock, following.admin, settingsCache)
     contact.start(following.admin, settingsReader)
     let isStopping = false
-    const notReady = (): string[] => (isStopping ? ['the gateway is stopping'] : contact.reasons())
+    const notReady = (): string[] =>
+      isStopping
+        ? ['the gateway is stopping']
+        : [...contact.reasons(), ...(isOutnumbered() ? [OUTNUMBERED.message] : [])]
     let feeds: Feeds | undefined
     const gateway = await openGateway({
       config,
@@ -162,8 +172,10 @@ async function connectToStores(config: Config, { logger, processEvents, tracing 
     close: () => transport.close(),
     tracer: tracing,
   })
+  const conflicts = new ConflictObserver(transport, clock)
+  const isOutnumbered = (): boolean => conflicts.isOutnumbered(following.follower.identity)
   await following.follower.started
-  return { transport, router: following.router, following, contact, memory }
+  return { transport, router: following.router, following, contact, memory, isOutnumbered }
 }
 
 /** Applies cluster-wide settings as they change. */
@@ -194,7 +206,7 @@ async function openGateway(parts: {
   readonly feeds: Feeds['describe']
 }): Promise<Gateway> {
   const { config, served, telemetry, reach, settings, notReady, feeds } = parts
-  const { router, transport, memory } = reach
+  const { router, transport, memory, isOutnumbered } = reach
   const { bus } = telemetry.processEvents
   const history = eventsPort(telemetry.processEvents)
   const slow = await SlowRequests.open(config.store.id, undefined, clock, router)
@@ -222,6 +234,7 @@ async function openGateway(parts: {
     storeId: config.store.id,
     hasStore: false,
     clusterIdentity: () => reach.following.follower.identity,
+    isOutnumbered,
     conditions: () => certificates.conditions(),
     memory: memory.requests,
     version: VERSION,
@@ -230,7 +243,7 @@ async function openGateway(parts: {
     feeds,
     readiness: () => {
       const reasons = notReady()
-      return { ready: reasons.length === 0, reasons }
+      return { ready: reasons.length === 0, reasons, ...(isOutnumbered() ? { causes: [OUTNUMBERED] } : {}) }
     },
     clock,
     random,

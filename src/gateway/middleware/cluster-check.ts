@@ -16,7 +16,7 @@ export function clusterCheck(isReady: () => boolean): (exchange: Exchange, route
     if (exchange.services.isOutnumbered())
       throw rejection(
         'NOT_READY',
-        'another cluster of this name has more stores; if it was stopped for good, restart this store',
+        'another cluster of this name has more stores; if it was stopped for good, restart the stores of this one',
       )
     if (identity !== '') exchange.header('Flotilla-Cluster', identity)
     if (expected === '*') return true

@@ -4,11 +4,22 @@ import { IdentityError } from '../identity/identity-error.ts'
 
 const NAMED_MAX = 5
 
-/** Returns the beacons of the cluster with the most stores. */
-export function largestCluster(beacons: readonly Beacon[]): readonly Beacon[] {
+export function clustersOf(beacons: readonly Beacon[]): Beacon[][] {
   const clusters = new Map<string, Beacon[]>()
   for (const beacon of beacons) clusters.set(beacon.identity, [...(clusters.get(beacon.identity) ?? []), beacon])
-  return [...clusters.values()].sort((one, other) => other.length - one.length)[0] ?? []
+  return [...clusters.values()]
+}
+
+/** Counts the senders of a cluster's beacons, and the stores without beacons that have registered with it. */
+export function sizeOf(cluster: readonly Beacon[], earlier: readonly { readonly store: string }[]): number {
+  const registered = cluster.flatMap(({ members }) => members).filter(({ incarnation }) => incarnation !== '')
+  const ids = new Set(registered.map(({ id }) => id))
+  return cluster.length + earlier.filter(({ store }) => ids.has(store)).length
+}
+
+/** Returns the beacons of the cluster with the most stores. */
+export function largestCluster(beacons: readonly Beacon[]): readonly Beacon[] {
+  return clustersOf(beacons).sort((one, other) => other.length - one.length)[0] ?? []
 }
 
 export function describeConflict(name: string, own: readonly Beacon[], other: readonly Beacon[]): string {

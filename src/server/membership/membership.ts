@@ -24,7 +24,7 @@ import type { SmallRecord } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { BEACON_INTERVAL_MS, BeaconTable } from './beacon-table.ts'
 import { ClusterRecord } from './cluster-record.ts'
-import { describeConflict, largestCluster } from './conflict.ts'
+import { clustersOf, describeConflict, largestCluster, sizeOf } from './conflict.ts'
 import type { LocalState } from './local-state.ts'
 import { hasCluster, mayAdopt, type Relation, relationOf } from './relation.ts'
 
@@ -190,7 +190,7 @@ export class Membership {
     if (this.#transport === undefined) return
     // An outage of the larger cluster must not hand its clients to this one.
     const foreign = this.related('foreign', this.#isOutnumbered ? this.peers.recent : this.peers.running)
-    this.#isOutnumbered = largestCluster(foreign).length > this.related('same').length + 1
+    this.#isOutnumbered = foreign.length > 0 && this.#isSmallerThanAnyOf(foreign)
     const { self } = this
     if (!this.#isListedAsMember && hasCluster(self)) {
       this.#isListedAsMember = true
@@ -220,6 +220,16 @@ export class Membership {
     if (other.length === 0) return []
     const detail = describeConflict(this.#options.cluster, [this.self, ...this.related('same')], other)
     return [{ code: 'cluster-conflict', detail }]
+  }
+
+  /** Stores of earlier releases send no beacons, but respond to pings. */
+  #isSmallerThanAnyOf(foreign: readonly Beacon[]): boolean {
+    const { self } = this
+    const senders = new Set([self, ...this.peers.running, ...foreign].map(({ store }) => store))
+    const earlier = (this.#transport?.selector?.report().peers ?? []).filter(({ store }) => !senders.has(store))
+    const running = earlier.filter(({ reachable }) => reachable)
+    const ownSize = sizeOf([self, ...this.related('same')], running)
+    return clustersOf(foreign).some((other) => sizeOf(other, this.#isOutnumbered ? earlier : running) > ownSize)
   }
 
   #learn(beacon: Beacon): void {

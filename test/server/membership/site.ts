@@ -120,10 +120,11 @@ export class Site {
   connect(address: string, options: Partial<TransportOptions> = {}): FrameTransport {
     const own: Connection = { address, side: this.side, subjects: new Map() }
     this.#connections.add(own)
+    const reaches = (other: string): boolean => this.unreachable.includes(other) === this.unreachable.includes(address)
     const listeners = (subject: string) =>
       [...this.#connections]
         .filter(({ side }) => !this.isPartitioned || side === own.side)
-        .filter((other) => this.unreachable.includes(other.address) === this.unreachable.includes(address))
+        .filter((other) => reaches(other.address))
         .flatMap(({ subjects }) => subjects.get(subject) ?? [])
     const { hasBeacons } = this
     const isKnown = (subject: string): boolean => hasBeacons || !subject.includes('@')
@@ -144,9 +145,10 @@ export class Site {
       { clusterId: 'shop', address, incarnation: '', clock, random: this.#random, ...options },
       CHANNELS.map(() => wire),
     )
-    const peers = this.pinged.map((store) => ({ store, reachable: true, rttMs: 0 }))
-    const selector = { suspect: () => {}, close: () => {}, rttMs: () => 0, report: () => ({ peers }) }
-    return peers.length === 0 ? transport : Object.assign(transport, { selector })
+    const { pinged } = this
+    const peers = () => pinged.map((store) => ({ store, reachable: reaches(store), rttMs: 0 }))
+    const selector = { suspect: () => {}, close: () => {}, rttMs: () => 0, report: () => ({ peers: peers() }) }
+    return pinged.length === 0 ? transport : Object.assign(transport, { selector })
   }
 }
 

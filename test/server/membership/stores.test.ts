@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { recordedPolicy } from '../../../src/base/index.ts'
 import { encodeReply } from '../../../src/protocol/index.ts'
+import { ConflictObserver } from '../../../src/server/membership/conflict-observer.ts'
+import { systemClock } from '../../../src/server/system.ts'
 import { conditionOf, memoryRecord, ready, Site, type Started, stop, THREE } from './site.ts'
 
 function identitiesOf(...nodes: readonly Started[]): string[] {
@@ -153,13 +155,35 @@ test('a stray store stays outnumbered during an outage of the other cluster, unt
     site.unreachable = THREE
     const [stray] = await site.startAll(['s9'])
     site.unreachable = []
-    await sleep(10_000)
+    const observer = new ConflictObserver(site.connect('gateway'), systemClock)
+    await sleep(15_000)
+    for (const node of [stray, ...larger])
+      assert.equal(observer.isOutnumbered(node.membership.identity), node === stray)
     await stop(...larger)
     await sleep(30_000)
     assert.equal(stray.membership.isOutnumbered, true)
     await stop(stray)
     await site.start('s9', 'join', stray.disk)
     assert.equal(identitiesOf(stray, ...(await site.startAll(['s4'], 'join'))).length, 1)
+    assert.equal(observer.isOutnumbered(stray.membership.identity), false)
+  }))
+
+test('stores without beacons count for the cluster that has registered them', () =>
+  Site.run(async (site) => {
+    site.pinged = THREE
+    const [s1, ...others] = await site.startAll(['s1', 's2', 's3'])
+    await stop(...others)
+    site.hasBeacons = false
+    await ready(...(await Promise.all(others.map(({ id, disk }) => site.start(id, THREE, disk)))))
+    site.hasBeacons = true
+    site.unreachable = THREE
+    const strays = await site.startAll(['s8', 's9'])
+    site.unreachable = []
+    await sleep(30_000)
+    assert.deepEqual(
+      [s1, ...strays].map(({ membership }) => membership.isOutnumbered),
+      [false, true, true],
+    )
   }))
 
 test('a silent member prevents a bootstrap, but a wildcard subscriber does not', () =>

@@ -139,6 +139,14 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     breaks: 'an outage moves no client to a stray store',
   },
   {
+    id: 'count only the stores that send beacons',
+    area: 'cluster identity',
+    file: 'src/server/membership/conflict.ts',
+    before: 'ids.has(store)).length',
+    after: 'ids.has(store)).length * 0',
+    breaks: 'a stray cluster gains no clients during a rolling upgrade',
+  },
+  {
     id: 'bootstrap beside an earlier release',
     area: 'cluster identity',
     file: 'src/server/membership/founding.ts',

@@ -92,6 +92,7 @@ export const LISTED = {
     'process/bulk-operations.',
     'process/comparisons.',
     'process/formats.',
+    'process/mixed-cluster.',
     'process/upgrade-older.',
     'recipes/earlier-release.slow.',
     'server/directory/earlier-release.slow.',
