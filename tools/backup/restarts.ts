@@ -25,10 +25,8 @@ export class Restarts {
    * one snapshot after another, so the count starts again for as long as the data shrinks.
    */
   async mayRestart(): Promise<boolean> {
-    if (++this.#losses === 1) {
-      this.#bytesAtFirstLoss = await this.#dataBytes()
-      return true
-    }
+    this.#bytesAtFirstLoss ??= await this.#dataBytes()
+    if (++this.#losses === 1) return true
     await new Promise<void>((resolve) => this.#clock.after(SETTLE_MS, resolve))
     if (this.#losses < SNAPSHOTS_MAX) return true
     const bytes = await this.#dataBytes()

@@ -56,6 +56,8 @@ export async function writeBackup(session: Session, options: BackupOptions, scop
     try {
       return await complete(session, base === undefined ? place : await withBase(place, base, options.folder), options)
     } catch (error) {
+      // The other stores need not retain their parts during the pause before a restart.
+      if (isSnapshotLost(error)) await closeSnapshot(session, place.state.snapshot)
       const mayRestart = error instanceof UnusableBase || (isSnapshotUnreadable(error) && (await restarts.mayRestart()))
       if (!mayRestart) throw withResumeCommand(error, options)
       // A process that took over closes the snapshot when it is done. Its backup must not be deleted for that.
