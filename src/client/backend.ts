@@ -9,6 +9,8 @@ import type { AdminRequest } from './admin/index.ts'
 import type { BatchResult, EntryOf, OwnedBytes, TxnResult, WatchEvent } from './types.ts'
 
 export interface CallContext {
+  /** Whether the caller chose `idempotencyKey`, so that an earlier call may have used it. */
+  readonly hasCallerKey?: boolean
   readonly limits: { readonly timeoutMs?: number; readonly signal?: AbortSignal }
   readonly traceparent: string | undefined
   readonly consistency: Consistency

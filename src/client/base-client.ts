@@ -170,11 +170,16 @@ export class BaseClient implements Client {
     return await this.#send(writeKind(parsed), context, (backend, own) => backend.batch(parsed, atomic, own))
   }
 
-  async txn(request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
+  txn(request: TxnRequest, options?: TxnOptions): Promise<TxnResult> {
+    return this.#txn(false, request, options)
+  }
+
+  async #txn(isBound: boolean, request: TxnRequest, options: TxnOptions = {}): Promise<TxnResult> {
     this.#checkOpen()
     const parsed = toTxn(request)
     const call = this.#begin('txn', options, supportsIdempotencyKey(parsed))
-    const kind = hasRevisionCondition(parsed) ? 'bound' : writeKind([...parsed.whenTrue, ...parsed.whenFalse])
+    const kind =
+      isBound || hasRevisionCondition(parsed) ? 'bound' : writeKind([...parsed.whenTrue, ...parsed.whenFalse])
     return await this.#send(kind, call, (backend, own) => backend.txn(parsed, options.revisions, own))
   }
 
@@ -186,7 +191,7 @@ export class BaseClient implements Client {
       scan: this.scan.bind(this),
       // The revisions that it has read could recur in another cluster.
       txn: (...call) =>
-        backend === this.#backend ? this.txn(...call) : Promise.reject(new FlotillaError(clusterReplaced())),
+        backend === this.#backend ? this.#txn(true, ...call) : Promise.reject(new FlotillaError(clusterReplaced())),
     }
     return await transact(client, present(this.#world, 'the clock of this client'), run, options)
   }
@@ -260,7 +265,11 @@ export class BaseClient implements Client {
     const takesKey = name.startsWith('queues/') && !isWithdrawal && !isWaiting(name) && !isQuery(name)
     const call = this.#contextOf('execute', options, takesKey)
     const kind = name === 'queues/push' ? 'write' : 'bound'
-    return await this.#send(kind, call, (backend, own) => backend.coordinate(name, target, fields, own))
+    const first = this.#backend
+    const result = await this.#send(kind, call, (backend, own) => backend.coordinate(name, target, fields, own))
+    // A lock or job from a cluster that the client has left must not count as held in the new one.
+    if (first !== this.#backend && isWaiting(name)) throw new FlotillaError(clusterReplaced())
+    return result
   }
 
   async #fenced(whenTrue: readonly KvOperation[], lock: Lock, call: CallContext): Promise<TxnResult['results']> {
@@ -351,6 +360,7 @@ export class BaseClient implements Client {
       traceparent,
       consistency,
       idempotencyKey,
+      hasCallerKey: options.idempotencyKey !== undefined,
     }
   }
 
@@ -369,7 +379,7 @@ export class BaseClient implements Client {
     } catch (error) {
       if (kind === 'bound' || !isClusterReplaced(error)) throw error
       const wasRejected = backend.followsOnRejection && backend !== this.#backend && error.outcome === 'none'
-      if (kind === 'write' && !wasRejected) throw error
+      if (kind === 'write' && (!wasRejected || call.hasCallerKey)) throw error
       this.#checkOpen()
       if (timeoutMs === undefined || clock === undefined) return await send(this.#backend, call)
       const leftMs = Math.max(1, Math.ceil(startedMs + timeoutMs - clock.nowMs()))

@@ -49,6 +49,7 @@ test('the first call to a new cluster proceeds only if it names no revision', as
   // All calls begin in the old cluster, and share one search for it.
   const bound = [
     db.put('key', 'carried', { ifRevision }),
+    db.put('key', 'carried', { idempotencyKey: 'sent' }),
     db.del('key', { ifRevision }),
     db.touch('key', { ttl: 60, ifRevision }),
     db.batch([{ ...put, ifRevision }]),
@@ -59,7 +60,7 @@ test('the first call to a new cluster proceeds only if it names no revision', as
   await Promise.all([
     ...bound.map((call) => assert.rejects(call, { reason: 'cluster-replaced' })),
     db.put('a', 'new', { ifAbsent: true }),
-    db.put('b', 'new', { idempotencyKey: 'b' }),
+    db.put('b', 'new'),
     db.batch([{ op: 'put', key: 'c', value: 'new' }]),
     db.del('deleted'),
     db.scan().next(),

@@ -20,7 +20,7 @@ const REPLACED = { reason: 'cluster-replaced' }
 class Gateways {
   /** The identity at each host. Other hosts refuse connections. */
   clusters: Record<string, string> = { a: 'own' }
-  isReady = true
+  readinessStatus = 200
   probes = 0
   readonly served: WireRequest[] = []
   onServed = (): void => {}
@@ -39,10 +39,11 @@ class Gateways {
     const type = isWatch ? 'text/event-stream' : 'application/json'
     const fields = { 'request-id': '1', 'flotilla-cluster': identity, 'content-type': type }
     const reply = (status: number, document: object) => ({ status, headers: fields, body: body(status, document) })
-    if (path === '/readyz') return reply(this.isReady ? 200 : 503, {})
+    if (path === '/readyz') return reply(this.readinessStatus, {})
     if (path === '/calls') return reply(404, { code: 'ROUTE_NOT_FOUND', outcome: 'none' })
     if (!['*', identity].includes(headers['flotilla-cluster'] ?? '')) return reply(503, clusterReplaced())
     if (path === '/identity') return reply(200, { incarnations: [] })
+    if (path === '/locks/acquire') return await delay(2_500, reply(200, { token: 7, waitedMs: 0 }))
     this.served.push(request)
     this.onServed()
     return reply(200, { id: 's', result: identity, deleted: 1, succeeded: true, results: [{ ok: true, found: true }] })
@@ -93,9 +94,27 @@ scenario(
 scenario('a client does not return to a gateway that is not ready', async (db, gateways) => {
   assert.equal(await clusterOf(db), 'stray')
   gateways.clusters.a = 'own'
-  gateways.isReady = false
-  await delay(3_000)
+  for (const status of [503, 404]) {
+    gateways.readinessStatus = status
+    await delay(3_000)
+    assert.equal(await clusterOf(db), 'stray')
+  }
+})
+
+scenario('a brief outage at one URL does not send a write to the cluster at another', async (db, gateways) => {
+  const deletion = db.deleteRange({ prefix: 'key' }).catch(({ outcome }) => assert.equal(outcome, 'none'))
+  await delay(300)
+  gateways.clusters.a = 'own'
+  await deletion
+  assert.equal(await clusterOf(db), 'own')
+  assert.ok(gateways.served.every(({ endpoint }) => endpoint === 'http://a'))
+})
+
+scenario('a lock that the stray grants after the client has left it is not held', async (db, gateways) => {
   assert.equal(await clusterOf(db), 'stray')
+  const lock = db.lock('key', { ttl: 60, wait: 20_000 })
+  gateways.clusters.a = 'own'
+  await assert.rejects(lock, REPLACED)
 })
 
 scenario('the search for the old cluster outlasts neither a timeout nor a signal', async (db) => {
@@ -140,4 +159,12 @@ scenario('a write whose response was lost is not repeated in the new cluster', a
   }
   await assert.rejects(clusterOf(db, { idempotencyKey: 'key' }), { ...REPLACED, outcome: 'unknown' })
   assert.equal(gateways.served.length, 1)
+})
+
+scenario('a transaction does not commit in the new cluster, even without reads', async (db, { served }) => {
+  await assert.rejects(
+    db.transact(async (tx) => tx.put('key', '')),
+    REPLACED,
+  )
+  assert.deepEqual(served, [])
 })

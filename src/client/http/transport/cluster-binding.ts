@@ -1,6 +1,6 @@
 /** Binds a transport to the first cluster that names itself. Gateways of other clusters then reject its requests. */
 import { Cancellation, type CancelSignal, utf8Encode } from '../../../base/index.ts'
-import { type FailedAttempt, type HttpRequest, HttpResponse, isUnavailable } from './messages.ts'
+import { type FailedAttempt, type HttpRequest, HttpResponse } from './messages.ts'
 import { inBackground, sleep, type Timers } from './timers.ts'
 import type { WireResponse } from './wire.ts'
 
@@ -110,9 +110,17 @@ export class ClusterBinding {
 
   async #reachesBoundCluster(endpoint: string): Promise<boolean> {
     const probe = () => this.#prober.probe(endpoint, IDENTITY_PROBE)
+    const others = this.#prober.endpoints.filter((other) => other !== endpoint)
+    let isAtOther = false
+    const onOther = (attempt: HttpResponse | FailedAttempt): void => {
+      isAtOther ||= attempt instanceof HttpResponse && provesBoundCluster(attempt)
+    }
     for (let round = 0; round < PROBE_ROUNDS && !this.#hasEnded; round++) {
       if (round > 0) await sleep(this.#timers, ROUND_PAUSE_MS, this.#prober.closed)
+      // The other endpoints have just failed, and may hang, so the search does not wait for them.
+      for (const other of others) void this.#prober.probe(other, IDENTITY_PROBE).then(onOther)
       const attempts = await Promise.all(Array.from({ length: PROBES_PER_ROUND }, probe))
+      if (isAtOther) return true
       // A slow gateway may belong to the bound cluster, because the others reject a probe at once.
       if (attempts.some((each) => (each instanceof HttpResponse ? provesBoundCluster(each) : each.isTimeout)))
         return true
@@ -132,9 +140,9 @@ export class ClusterBinding {
     const response = await this.#prober.probe(endpoint, IDENTITY_PROBE)
     if (!(response instanceof HttpResponse && isFromOtherCluster(response))) return
     if (response.headers[CLUSTER_HEADER] !== identity) return
-    // A gateway can outlive its cluster. A proxy may hide the readiness route, so only unavailability counts.
+    // A gateway can outlive its cluster.
     const readiness = await this.#prober.probe(endpoint, {})
-    if (readiness instanceof HttpResponse && !isUnavailable(readiness.status)) this.#follow({ identity }, response)
+    if (readiness instanceof HttpResponse && readiness.ok) this.#follow({ identity }, response)
   }
 }
 
