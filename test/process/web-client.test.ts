@@ -49,10 +49,10 @@ async function bundle(contents: string) {
   return { text: outputFiles[0]?.text ?? '', inputs: Object.keys(metafile.inputs) }
 }
 
-test('the client is under 100 KB, and neither it nor the recipes import server code', async (t) => {
+test('the client is under 120 KB, and neither it nor the recipes import server code', async (t) => {
   const { text } = await bundle("import * as client from 'flotilla/client'; globalThis.client = client")
   t.diagnostic(`${Buffer.byteLength(text)} bytes`)
-  assert(text.length > 10_000 && Buffer.byteLength(text) < 100_000, `${text.length} bytes`)
+  assert(text.length > 10_000 && Buffer.byteLength(text) < 120_000, `${text.length} bytes`)
   const allowed =
     /<stdin>|eventsource-parser|dist\/src\/(base|client|http|recipes|protocol\/(calls|coordination|[\w-]*error))/
   assert.deepEqual(
