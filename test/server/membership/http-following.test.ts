@@ -20,7 +20,9 @@ const REPLACED = { reason: 'cluster-replaced' }
 class Gateways {
   /** The identity at each host. Other hosts refuse connections. */
   clusters: Record<string, string> = { a: 'own' }
-  readinessStatus = 200
+  hasMap = true
+  /** As behind a proxy that hides the route. */
+  readinessStatus = 404
   probes = 0
   readonly served: WireRequest[] = []
   onServed = (): void => {}
@@ -42,7 +44,7 @@ class Gateways {
     if (path === '/readyz') return reply(this.readinessStatus, {})
     if (path === '/calls') return reply(404, { code: 'ROUTE_NOT_FOUND', outcome: 'none' })
     if (!['*', identity].includes(headers['flotilla-cluster'] ?? '')) return reply(503, clusterReplaced())
-    if (path === '/identity') return reply(200, { incarnations: [] })
+    if (path === '/identity') return this.hasMap ? reply(200, { incarnations: [] }) : reply(503, { code: 'NO_LEADER' })
     if (path === '/locks/acquire') return await delay(2_500, reply(200, { token: 7, waitedMs: 0 }))
     this.served.push(request)
     this.onServed()
@@ -91,14 +93,15 @@ scenario(
   },
 )
 
-scenario('a client does not return to a gateway that is not ready', async (db, gateways) => {
+scenario('a client does not return to a gateway that has outlived its cluster', async (db, gateways) => {
   assert.equal(await clusterOf(db), 'stray')
   gateways.clusters.a = 'own'
-  for (const status of [503, 404]) {
-    gateways.readinessStatus = status
-    await delay(3_000)
-    assert.equal(await clusterOf(db), 'stray')
-  }
+  gateways.readinessStatus = 503
+  await delay(3_000)
+  gateways.readinessStatus = 404
+  gateways.hasMap = false
+  await delay(3_000)
+  assert.equal(await clusterOf(db), 'stray')
 })
 
 scenario('a brief outage at one URL does not send a write to the cluster at another', async (db, gateways) => {

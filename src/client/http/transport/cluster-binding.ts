@@ -1,6 +1,6 @@
 /** Binds a transport to the first cluster that names itself. Gateways of other clusters then reject its requests. */
 import { Cancellation, type CancelSignal, utf8Encode } from '../../../base/index.ts'
-import { type FailedAttempt, type HttpRequest, HttpResponse } from './messages.ts'
+import { type FailedAttempt, type HttpRequest, HttpResponse, isUnavailable } from './messages.ts'
 import { inBackground, sleep, type Timers } from './timers.ts'
 import type { WireResponse } from './wire.ts'
 
@@ -140,9 +140,11 @@ export class ClusterBinding {
     const response = await this.#prober.probe(endpoint, IDENTITY_PROBE)
     if (!(response instanceof HttpResponse && isFromOtherCluster(response))) return
     if (response.headers[CLUSTER_HEADER] !== identity) return
-    // A gateway can outlive its cluster.
+    // A gateway can outlive its cluster. A proxy may hide the readiness route, so it must also serve a request.
     const readiness = await this.#prober.probe(endpoint, {})
-    if (readiness instanceof HttpResponse && readiness.ok) this.#follow({ identity }, response)
+    if (!(readiness instanceof HttpResponse) || isUnavailable(readiness.status)) return
+    const served = await this.#prober.probe(endpoint, { ...IDENTITY_PROBE, headers: { [CLUSTER_HEADER]: identity } })
+    if (served instanceof HttpResponse && served.ok && provesBoundCluster(served)) this.#follow({ identity }, response)
   }
 }
 

@@ -375,7 +375,7 @@ export class HttpTransport {
     const leftMs = Math.max(1, Math.ceil(deadlineMs - this.#timers.nowMs()))
     const headers: Record<string, string> = Object.assign({}, this.#headers, request.headers)
     headers['flotilla-timeout-ms'] ??= String(Math.min(leftMs, GATEWAY_TIMEOUT_MS_MAX))
-    if (this.#binding !== undefined) headers[CLUSTER_HEADER] = this.#binding.identity
+    if (this.#binding !== undefined) headers[CLUSTER_HEADER] ??= this.#binding.identity
     // CSRF middleware takes a request without a type for a form.
     if (method !== 'GET') headers['content-type'] ??= method === 'PUT' ? 'application/octet-stream' : 'application/json'
     const timer = this.#timers.after(leftMs + GRACE_MS, () => controller.abort('timed out'))
