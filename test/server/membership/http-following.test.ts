@@ -20,9 +20,9 @@ const REPLACED = { reason: 'cluster-replaced' }
 class Gateways {
   /** The identity at each host. Other hosts refuse connections. */
   clusters: Record<string, string> = { a: 'own' }
-  hasMap = true
-  /** As behind a proxy that hides the route. */
-  readinessStatus = 404
+  isReady = true
+  /** The route that a proxy hides, and the status of the proxy's own page. */
+  hidden = { path: '/readyz', status: 404 }
   probes = 0
   readonly served: WireRequest[] = []
   onServed = (): void => {}
@@ -41,10 +41,13 @@ class Gateways {
     const type = isWatch ? 'text/event-stream' : 'application/json'
     const fields = { 'request-id': '1', 'flotilla-cluster': identity, 'content-type': type }
     const reply = (status: number, document: object) => ({ status, headers: fields, body: body(status, document) })
-    if (path === '/readyz') return reply(this.readinessStatus, {})
+    const readiness = reply(this.isReady ? 200 : 503, { ready: this.isReady })
+    if (path === this.hidden.path) return reply(this.hidden.status, {})
+    if (path === '/readyz') return readiness
     if (path === '/calls') return reply(404, { code: 'ROUTE_NOT_FOUND', outcome: 'none' })
     if (!['*', identity].includes(headers['flotilla-cluster'] ?? '')) return reply(503, clusterReplaced())
-    if (path === '/identity') return this.hasMap ? reply(200, { incarnations: [] }) : reply(503, { code: 'NO_LEADER' })
+    if (path === '/health') return readiness
+    if (path === '/identity') return reply(200, { incarnations: [] })
     if (path === '/locks/acquire') return await delay(2_500, reply(200, { token: 7, waitedMs: 0 }))
     this.served.push(request)
     this.onServed()
@@ -93,16 +96,25 @@ scenario(
   },
 )
 
-scenario('a client does not return to a gateway that has outlived its cluster', async (db, gateways) => {
-  assert.equal(await clusterOf(db), 'stray')
-  gateways.clusters.a = 'own'
-  gateways.readinessStatus = 503
-  await delay(3_000)
-  gateways.readinessStatus = 404
-  gateways.hasMap = false
-  await delay(3_000)
-  assert.equal(await clusterOf(db), 'stray')
-})
+for (const [path, status] of [
+  ['/readyz', 404],
+  ['/readyz', 200],
+  ['/health', 404],
+] as const)
+  scenario(
+    `a client returns only to a live cluster if a proxy responds to ${path} with ${status}`,
+    async (db, gateways) => {
+      assert.equal(await clusterOf(db), 'stray')
+      gateways.clusters.a = 'own'
+      gateways.hidden = { path, status }
+      gateways.isReady = false
+      await delay(3_000)
+      assert.equal(await clusterOf(db), 'stray')
+      gateways.isReady = true
+      await delay(3_000)
+      assert.equal(await clusterOf(db), 'own')
+    },
+  )
 
 scenario('a brief outage at one URL does not send a write to the cluster at another', async (db, gateways) => {
   const deletion = db.deleteRange({ prefix: 'key' }).catch(({ outcome }) => assert.equal(outcome, 'none'))

@@ -11,6 +11,8 @@ const PROBES_PER_ROUND = 4
 const PROBE_ROUNDS = 4
 const ROUND_PAUSE_MS = 500
 const IDENTITY_PROBE = { path: '/identity', timeoutMs: 2_000 }
+/** The route waits up to 2.5 s for the cluster's status. */
+const HEALTH_PROBE = { path: '/health', timeoutMs: 4_000 }
 /** The former cluster may be gone for good, so the pause between checks for it grows slowly. */
 const RETURN_PAUSE_MS = 1_000
 const RETURN_PAUSE_GROWTH = 1.02
@@ -140,12 +142,19 @@ export class ClusterBinding {
     const response = await this.#prober.probe(endpoint, IDENTITY_PROBE)
     if (!(response instanceof HttpResponse && isFromOtherCluster(response))) return
     if (response.headers[CLUSTER_HEADER] !== identity) return
-    // A gateway can outlive its cluster. A proxy may hide the readiness route, so it must also serve a request.
+    // A gateway can outlive its cluster, and then serves its identity from a cached map.
     const readiness = await this.#prober.probe(endpoint, {})
     if (!(readiness instanceof HttpResponse) || isUnavailable(readiness.status)) return
-    const served = await this.#prober.probe(endpoint, { ...IDENTITY_PROBE, headers: { [CLUSTER_HEADER]: identity } })
+    const headers = { [CLUSTER_HEADER]: identity }
+    // A proxy may hide the readiness route. The health route costs more, but also reports readiness.
+    if (!isReady(readiness) && !isReady(await this.#prober.probe(endpoint, { ...HEALTH_PROBE, headers }))) return
+    const served = await this.#prober.probe(endpoint, { ...IDENTITY_PROBE, headers })
     if (served instanceof HttpResponse && served.ok && provesBoundCluster(served)) this.#follow({ identity }, response)
   }
+}
+
+function isReady(attempt: HttpResponse | FailedAttempt): boolean {
+  return attempt instanceof HttpResponse && attempt.json?.ready === true
 }
 
 /** Credentials and routes are checked before the identity, and a proxy may serve a page of its own. */
