@@ -116,7 +116,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
 
   #scheduleTouch(snapshot: Snapshot): void {
     this.#touching = systemClock.after(TOUCH_MS, () => {
-      void touch(snapshot)
+      void touch(snapshot, this.#source.range)
       this.#scheduleTouch(snapshot)
     })
   }
@@ -162,8 +162,10 @@ async function takeSnapshot(
 }
 
 /** Keeps the snapshot alive. Errors are ignored, because the next read reports them. */
-async function touch(snapshot: Snapshot): Promise<void> {
+async function touch(snapshot: Snapshot, { start }: KeyRange): Promise<void> {
   try {
-    for await (const _ of snapshot.scan({ limit: 1 })) return
+    // A scan may walk over many tombstones, and hundreds of iterators can be due at once.
+    if (start.length <= LIMITS.keyBytesMax) await snapshot.get(start.length === 0 ? Uint8Array.of(0) : start)
+    else for await (const _ of snapshot.scan({ limit: 1 })) return
   } catch {}
 }
