@@ -58,13 +58,13 @@ class Gateways {
 const clusterOf = (db: Client, options = {}): Promise<unknown> => db.execute('identify', 'key', null, options)
 
 /** `run` starts when the client's cluster has disappeared, and another one responds at the second URL. */
-function scenario(name: string, run: (db: Client, gateways: Gateways) => Promise<void>): void {
+function scenario(name: string, run: (db: Client, gateways: Gateways) => Promise<void>, options = {}): void {
   test(name, () =>
     withVirtualTime(1, async () => {
       const gateways = new Gateways()
       const wire: HttpWire = fetchWire()
       wire.request = (request) => gateways.respond(request)
-      const db = openHttpClient(['http://a', 'http://b'], {}, wire)
+      const db = openHttpClient(['http://a', 'http://b'], options, wire)
       assert.equal(await clusterOf(db), 'own')
       await delay(5_000)
       assert.equal(gateways.probes, 0)
@@ -166,15 +166,19 @@ scenario('writes without a revision are applied once in the new cluster', async 
   assert.equal(served.length, 4)
 })
 
-scenario('a write whose response was lost is not repeated in the new cluster', async (db, gateways) => {
-  gateways.clusters = { a: 'own' }
-  gateways.onServed = () => {
-    gateways.clusters = { b: 'stray' }
-    throw new WireError('ECONNRESET', true)
-  }
-  await assert.rejects(clusterOf(db, { idempotencyKey: 'key' }), { ...REPLACED, outcome: 'unknown' })
-  assert.equal(gateways.served.length, 1)
-})
+scenario(
+  'a write whose response was lost is not repeated in the new cluster',
+  async (db, gateways) => {
+    gateways.clusters = { a: 'own' }
+    gateways.onServed = () => {
+      gateways.clusters = { b: 'stray' }
+      throw new WireError('ECONNRESET', true)
+    }
+    await assert.rejects(clusterOf(db), { ...REPLACED, outcome: 'unknown' })
+    assert.equal(gateways.served.length, 1)
+  },
+  { exactlyOnce: true },
+)
 
 scenario('a transaction does not commit in the new cluster, even without reads', async (db, { served }) => {
   await assert.rejects(
