@@ -58,7 +58,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
 
   /** Takes the snapshot now, so that later writes are invisible. Never rejects; the next read reports any error. */
   async fix(): Promise<void> {
-    this.#view ??= this.#begin()
+    this.#view ??= this.#openView()
     await this.#view.catch(() => {})
   }
 
@@ -66,7 +66,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
   async _next(): Promise<[Uint8Array, Uint8Array] | undefined> {
     try {
       if (this.#records === undefined) {
-        this.#view ??= this.#begin()
+        this.#view ??= this.#openView()
         this.#records = this.#read(await this.#view, this.#range, this.limit - this.count)
       }
       const next = await this.#records.next()
@@ -99,7 +99,7 @@ export class RecordIterator<Database> extends AbstractIterator<Database, Uint8Ar
     await snapshot?.close().catch(() => {})
   }
 
-  async #begin(): Promise<Readable> {
+  async #openView(): Promise<Readable> {
     const { client, range, hasSnapshots } = this.#source
     const { start, end } = range
     const isEmpty = this.limit === 0 || (end !== undefined && compareBytes(start, end) >= 0)

@@ -104,8 +104,8 @@ function statusTable(status: Status): string {
       ? []
       : [['fault tolerance', printable(status.tolerance.summary)] as [string, string]]),
     ['shards', String(shards.total)],
-    ['leaderless', listed(shards.leaderless)],
-    ['under-replicated', listed(shards.underReplicated)],
+    ['leaderless', formatShardIds(shards.leaderless)],
+    ['under-replicated', formatShardIds(shards.underReplicated)],
     ...consistencyRows(status),
     ['leaders', printable(leaders.join(', ')) || 'none'],
     [
@@ -139,7 +139,7 @@ function consistencyRows({ consistency, shards }: Status): [string, string][] {
   if (consistency === undefined) return []
   const { findings, oldestCheckAgeSeconds, uncheckedShards, intervalSeconds } = consistency
   const parts = [
-    findings.length > 0 && `differing shards: ${listed(findings.map(({ shard }) => shard))}`,
+    findings.length > 0 && `differing shards: ${formatShardIds(findings.map(({ shard }) => shard))}`,
     oldestCheckAgeSeconds === null ? 'no check yet' : `oldest check ${shortDuration(oldestCheckAgeSeconds)} ago`,
     uncheckedShards > 0 && `${uncheckedShards} of ${shards.total} shards unchecked`,
     intervalSeconds === 0 && 'scheduled checks are disabled',
@@ -149,7 +149,7 @@ function consistencyRows({ consistency, shards }: Status): [string, string][] {
 
 const LISTED_MAX = 20
 
-function listed(shards: readonly number[]): string {
+function formatShardIds(shards: readonly number[]): string {
   if (shards.length === 0) return 'none'
   const rest = shards.length > LISTED_MAX ? ` and ${shards.length - LISTED_MAX} more` : ''
   return `${shards.slice(0, LISTED_MAX).join(', ')}${rest}`

@@ -33,11 +33,18 @@ export function isOutage(error: unknown): error is FlotillaError {
 }
 
 export function featureWorkloads(db: Client, random: SeededRandom): Workload[] {
-  return [values(db, random.fork()), ...bank(db, random.fork()), ...jobs(db), ...locks(db), ...machine(db), expiry(db)]
+  return [
+    verifiedPuts(db, random.fork()),
+    ...bank(db, random.fork()),
+    ...jobs(db),
+    ...locks(db),
+    ...machine(db),
+    expiry(db),
+  ]
 }
 
 /** Values of 1 byte to 1 MiB. A key must return its last value, however long ago that was written. */
-function values(db: Client, random: SeededRandom): Workload {
+function verifiedPuts(db: Client, random: SeededRandom): Workload {
   const stored = new Map<string, Buffer>()
   let round = 0
   let pending: Buffer | undefined
