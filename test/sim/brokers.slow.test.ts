@@ -20,8 +20,7 @@ function scenario(name: string, play: (world: World, hosts: Hosts) => Promise<vo
       const world = new World({ ...drawn, cluster }, planFaults(seed, []), undefined)
       await playWorld(world, async () => {
         for (const store of world.stores) store.start()
-        // Leader balancing finishes first, because a transfer to a silent host voids the lease for its term.
-        await world.sleep(20_000)
+        await world.sleep(10_000)
         assert.ok(world.network.hosts !== undefined)
         await play(world, world.network.hosts)
         world.end()

@@ -154,6 +154,29 @@ test('a quiescent leader wakes for a member whose election failed after a transf
   })
 })
 
+test('a leader keeps its lease when asked to transfer to a silent store, and transfers once it responds', async () => {
+  await TestCluster.with({ shards: 1, placement: { schedulers: [] } }, async (cluster) => {
+    await untilAllRest(cluster)
+    const [shard] = cluster.store('s1').map.map.shards
+    assert(shard !== undefined)
+    const { admin } = cluster.router
+    await admin.transferLeader(shard.id, 's1')
+    await untilAllRest(cluster)
+    const leader = cluster.replica('s1', shard.id)
+    assert(leader !== undefined)
+    cluster.hub.policy = ({ from, to }) => (from === 's3' || to === 's3' ? [] : undefined)
+    await new Promise((resolve) => setTimeout(resolve, 500))
+    await assert.rejects(admin.transferLeader(shard.id, 's3', { timeoutMs: 3_000 }), {
+      message: /s3 .* is not responding/,
+      outcome: 'none',
+    })
+    assert.equal(cluster.store('s1').loop.liveness.isSupported(leader), true)
+    cluster.hub.policy = undefined
+    await admin.transferLeader(shard.id, 's3')
+    assert.equal(await cluster.leaderStore(shard.id), 's3')
+  })
+})
+
 test('a store with a stalled disk loses its leaderships and fails pending requests in time', async () => {
   await TestCluster.with({ shards: 9, placement: { schedulers: [] } }, async (cluster) => {
     await untilAllRest(cluster)

@@ -370,6 +370,11 @@ export class StoreLiveness {
     )
   }
 
+  /** Whether a store has stopped responding, even if it is still connected to the broker. */
+  isSilent(store: StoreId): boolean {
+    return this.#table.isSilent(store)
+  }
+
   /** Sends the fortification requests queued during this tick, batched per store. */
   flush(): void {
     for (const [store, groups] of this.#fortifyRequests) {

@@ -92,6 +92,8 @@ export class SupportTable {
   /** By store, a decaying maximum of the interval between its requests, in milliseconds. */
   readonly #slowestIntervalMs = new Map<StoreId, number>()
   readonly #received = new Map<StoreId, Received>()
+  /** By store, the arrival of its latest response. It is kept after the support has lapsed. */
+  readonly #respondedMs = new Map<StoreId, number>()
 
   constructor(clock: Clock, suspendAwareClock: SuspendAwareClock, random: Random) {
     this.#clock = clock
@@ -116,6 +118,7 @@ export class SupportTable {
     const known = this.#received.get(store)
     if (instanceId !== this.#instanceId || request === undefined || (known !== undefined && known.id >= id))
       return false
+    this.#respondedMs.set(store, this.#clock.nowMs())
     this.#received.set(store, {
       supportEpoch,
       id,
@@ -136,6 +139,12 @@ export class SupportTable {
     const received = this.#received.get(store)
     if (received === undefined || received.supportEpoch !== supportEpoch) return false
     return this.#suspendAwareClock.nowMs() - received.requestedMs < USABLE_MS
+  }
+
+  /** Whether a store has stopped responding to requests. The result does not depend on the round-trip time. */
+  isSilent(store: StoreId): boolean {
+    const respondedMs = this.#respondedMs.get(store)
+    return respondedMs !== undefined && this.#clock.nowMs() - respondedMs >= USABLE_MS
   }
 
   /** Removes and returns the stores whose responses have lapsed. */

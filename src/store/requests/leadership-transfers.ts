@@ -1,7 +1,15 @@
 /** Validates requests to transfer leadership (Thesis §3.10), and holds them until their outcome is known. */
 import { LIMITS } from '../../base/index.ts'
 import { type Call, respondWithError } from '../replica/call.ts'
-import { deadlinePassed, draining, lagging, leavingStore, notLeader, replicaDamaged } from '../replica/errors.ts'
+import {
+  deadlinePassed,
+  draining,
+  lagging,
+  leavingStore,
+  notLeader,
+  notReady,
+  replicaDamaged,
+} from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { RequestContext } from './request-context.ts'
 
@@ -49,6 +57,12 @@ export class LeadershipTransfers {
     const behind = tooFarBehind(replica, to)
     if (behind !== undefined) {
       respondWithError(call, lagging(shard, target, behind))
+      return
+    }
+    // A failed transfer blocks writes for an election timeout, and disables lease reads for the rest of the term.
+    if (this.#store.loop.liveness.isSilent(target)) {
+      const error = notReady(shard, `store ${target} cannot lead shard ${shard} now: it is not responding`)
+      respondWithError(call, { ...error, leader: this.#store.id })
       return
     }
     this.#transfers.push({ replica, target, call })
