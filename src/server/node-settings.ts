@@ -46,7 +46,11 @@ export function nodeSettings(
     explicitBootstrap: Object.fromEntries(
       Object.entries(cluster.bootstrap).filter(([name]) => isSet(`cluster.bootstrap.${name}`)),
     ),
-    raft: { ...raft, maxUncommittedBytes: LIMITS.uncommittedBytesMax },
+    raft: {
+      ...raft,
+      compactEntries: isSet('raft.compactEntries') ? raft.compactEntries : undefined,
+      maxUncommittedBytes: LIMITS.uncommittedBytesMax,
+    },
     placement: {
       replicas: placement.replicas,
       leaderZone: placement.leaderZone,

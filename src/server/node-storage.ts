@@ -95,7 +95,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
       // A restart loses all in-memory data, so it must produce a new incarnation.
       incarnation: uniqueName(),
       openLog: () => new MemoryLog((run) => options.clock.soon(run)),
-      logLimits: { bytes: options.logBytes ?? logBytesFor() },
+      logLimits: { bytes: options.logBytes ?? logBytesFor(), isInMemory: true },
       engine: { kind: 'memory', disk: new MemoryDisk() },
       formatMark: new MemoryFormatMark(),
       release: async () => {},

@@ -137,6 +137,7 @@ async function createStore(resources: Resources): Promise<{ store: Store; identi
     tracer,
     createMachine,
     logLimits: storage.logLimits ?? { bytes: logBytesFor() },
+    downAfterMs: options.placement?.downAfterMs,
     diskSpace: storage.space,
     probeDisk:
       storage.probe &&

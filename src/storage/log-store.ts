@@ -48,6 +48,8 @@ export interface LogLimits {
   readonly bytes: number
   /** A group without a new entry for this long keeps only a short tail. Defaults to a minute. */
   readonly idleMs?: number
+  /** Such a log keeps no entries for absent stores, because they would fill the heap. */
+  readonly isInMemory?: boolean
 }
 
 export interface LogStoreStats {

@@ -21,6 +21,7 @@ export interface TestClusterOptions {
   readonly late?: readonly string[]
   readonly shards?: number
   readonly logBytes?: number
+  readonly logIdleMs?: number
   readonly raft?: Partial<RaftSettings>
   /** Configures each store's data disk. By default, writes are durable immediately. */
   readonly disk?: (store: string) => MemoryDiskOptions

@@ -203,7 +203,7 @@ export class TestCluster {
       raft: this.#raft,
       createMachine,
       diskSpace: diskSpace === undefined ? undefined : async () => diskSpace(id),
-      logLimits: { bytes: logBytes },
+      logLimits: { bytes: logBytes, idleMs: this.#options.logIdleMs ?? 60_000 },
       diskLimits: DISK_LIMITS_DEFAULT,
       onFatal,
     })

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { type DiskState, silentEvents } from '../../src/base/index.ts'
 import type { Entry, MembershipState, ProgressStatus } from '../../src/raft/index.ts'
 import { MemoryLog } from '../../src/storage/index.ts'
+import { PeerPresence } from '../../src/store/liveness/peer-presence.ts'
 import type { Replica } from '../../src/store/replica/replica.ts'
 import { ReplicaLog } from '../../src/store/replica/replica-log.ts'
 import { encodeStateRecord } from '../../src/store/replica/state-record.ts'
@@ -23,7 +24,7 @@ const NO_BYTES = new Uint8Array(0)
 type Follower = Pick<ProgressStatus, 'matchIndex' | 'nextIndex' | 'state' | 'heardLately'>
 
 interface Setup {
-  /** One log of 100 entries for each size. */
+  /** One log for each size, by default of 100 entries. */
   readonly entryBytes?: readonly number[]
   readonly flushedIndex?: number
   readonly compactEntries?: number
@@ -35,16 +36,22 @@ interface Setup {
   readonly followers?: readonly Follower[]
   readonly replica?: object
   readonly hasFinding?: boolean
+  /** Adds a member on store s2 to the descriptors. */
+  readonly presence?: PeerPresence
+  readonly entries?: number
+  readonly bytesAboveReserve?: number
+  readonly isInMemory?: boolean
+  readonly downAfterMs?: number
 }
 
 /** The replicas have applied 95 entries, and by default flushed 60. */
 function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] } {
-  const { entryBytes = [10 * KiB], followers = [], flushedIndex = 60, compactEntries = 1_000 } = setup
+  const { entryBytes = [10 * KiB], followers = [], flushedIndex = 60, compactEntries, entries = 100 } = setup
   const replicas = entryBytes.map((bytes, position) => {
     const log = new MemoryLog(() => {}).create(position + 2, 1, { index: 0, term: 0 })
     const data = new Uint8Array(bytes)
     log.append(
-      Array.from({ length: 100 }, (_, i): Entry => ({ index: i + 1, term: 2, type: 'normal', data })),
+      Array.from({ length: entries }, (_, i): Entry => ({ index: i + 1, term: 2, type: 'normal', data })),
       undefined,
     )
     return {
@@ -53,6 +60,7 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
       membership: MEMBERSHIP,
       log: new ReplicaLog(log, { index: 0, term: 0, membership: MEMBERSHIP }),
       id: 1,
+      shard: { replicas: setup.presence ? [{ id: 2, store: 's2' }] : [] },
       isLeader: followers.length > 0,
       isTicking: true,
       raft: { status: () => ({ progress: new Map(followers.map((follower, i) => [i + 2, follower])) }) },
@@ -65,13 +73,18 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
     options: {
       data: { durableState: () => encodeStateRecord(flushedIndex, 2, NO_BYTES, NO_BYTES) },
       log: { stats: () => ({ bytes: setup.fileBytes ?? 0 }) },
-      logLimits: { bytes: setup.logBytes ?? 2 ** 30 },
+      logLimits: { bytes: setup.logBytes ?? 2 ** 30, isInMemory: setup.isInMemory },
+      downAfterMs: setup.downAfterMs,
       events: silentEvents,
       raft: { compactEntries },
     },
     map: { map: { shards: [{ id: 2, start: '' }] } },
     settings: { config: { settings: new Map(setup.hasFinding ? [['inconsistent.1-0', ['', null, [], 1, 1]]] : []) } },
-    disk: { state: setup.disk ?? 'ample' },
+    disk: {
+      state: setup.disk ?? 'ample',
+      figures: { reserveBytes: KiB, availableBytes: KiB + (setup.bytesAboveReserve ?? 2 ** 40) },
+    },
+    loop: { liveness: { presence: setup.presence } },
     replicas: new Map(replicas.map((replica) => [replica.group, replica])),
   } as unknown as Store
   const compactor = new LogCompactor(store, { retainIndex: () => setup.retainIndex ?? Number.POSITIVE_INFINITY })
@@ -191,4 +204,58 @@ test('a shard whose replicas differ keeps as many of its newest entries as the l
   assert.deepEqual(first({ logBytes: 3_200 * KiB }), [21], 'at the limit of the store')
   assert.deepEqual(first({ entryBytes: [20 * KiB, 10 * KiB], logBytes: 10_000 * KiB }), [1, 61], 'other logs go first')
   assert.deepEqual(first({ fileBytes: 2 ** 31 }), [1], 'while the files hold garbage')
+})
+
+function duringAbsence(setup: Setup, absentMs = 0): number[] {
+  return firstIndexes({ ...setup, presence: new PeerPresence() }, absentMs)
+}
+
+test('an idle log keeps the entries of an absent member until placement.downAfter', () => {
+  const absent = { ...FOLLOWING, heardLately: false }
+  assert.deepEqual(duringAbsence({}, 299_000), [1], 'on a follower')
+  assert.deepEqual(duringAbsence({ followers: [absent] }, 299_000), [41], 'on the leader')
+  assert.deepEqual(duringAbsence({ followers: [{ ...absent, matchIndex: 0 }] }, 299_000), [1], 'on a new leader')
+  assert.deepEqual(duringAbsence({ followers: [{ ...absent, state: 'snapshot' }] }, 299_000), [61])
+  assert.deepEqual(duringAbsence({}, 300_000), [61])
+  assert.deepEqual(duringAbsence({ downAfterMs: 600_000 }, 300_000), [1])
+})
+
+test('a busy log keeps the entries of an absent member, unless raft.compactEntries is set', () => {
+  const busy = { entryBytes: [10], entries: 50_000, flushedIndex: 50_000 }
+  assert.deepEqual(firstIndexes(busy), [40_001])
+  assert.deepEqual(duringAbsence(busy), [1])
+  assert.deepEqual(duringAbsence({ ...busy, compactEntries: 10_000 }), [40_001])
+  for (const hasFinding of [false, true])
+    assert.deepEqual(duringAbsence({ entryBytes: [1_400 * KiB], hasFinding }), [1])
+})
+
+test('entries for an absent member are limited by the retained share and the disk, and are discarded last', () => {
+  const setup = { entryBytes: [10 * KiB, 30 * KiB], followers: [{ ...FOLLOWING, heardLately: false }] }
+  assert.deepEqual(duringAbsence({ ...setup, logBytes: 10_000 * KiB }), [41, 41])
+  assert.deepEqual(duringAbsence({ ...setup, logBytes: 8_000 * KiB }), [41, 61])
+  assert.deepEqual(duringAbsence({ fileBytes: 2 ** 31 }), [1], 'while the files hold garbage')
+  assert.deepEqual(duringAbsence({ disk: 'full' }), [61])
+  assert.deepEqual(duringAbsence({ bytesAboveReserve: 1_000 * KiB }, 60_000), [61])
+  assert.deepEqual(duringAbsence({ isInMemory: true }, 60_000), [61])
+})
+
+test('a follower keeps the entries from just before an absence until the store has had time to catch up', () => {
+  const presence = new PeerPresence()
+  const { compactor, logs } = storeWith({ presence, flushedIndex: 30, fileBytes: 2 ** 31 })
+  const log = logs[0] ?? assert.fail()
+  let nowMs = 0
+  const firstIndexAfter = (seconds: number, isPresent: boolean): number => {
+    for (let i = 0; i < seconds; i++) {
+      nowMs += 1_000
+      if (isPresent) presence.recordResponse('s2', nowMs)
+      compactor.applyRules(nowMs)
+    }
+    return log.firstIndex()
+  }
+  assert.equal(firstIndexAfter(70, true), 31)
+  log.flushedTo(60, 2, MEMBERSHIP)
+  assert.equal(firstIndexAfter(1, true), 31)
+  assert.equal(firstIndexAfter(90, false), 31)
+  assert.equal(firstIndexAfter(50, true), 31)
+  assert.equal(firstIndexAfter(20, true), 61)
 })

@@ -44,7 +44,7 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
     estimatedIndex: -1,
     bytes: 1,
     keys: 1,
-    shard: { start: '', end: undefined },
+    shard: { start: '', end: undefined, replicas: [] },
     log: logOf(0, () => {}),
     load: { roll: () => {} },
     members: { observe: () => {} },

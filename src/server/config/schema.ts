@@ -261,7 +261,7 @@ const raft = z.strictObject({
   ),
   compactEntries: setting(
     whole(1, 100_000_000),
-    'log entries that an active shard retains for lagging followers, as far as `storage.logBytes` allows; a follower that is further behind receives a snapshot',
+    'log entries that an active shard retains for lagging followers, as far as `storage.logBytes` allows. If it is set, a follower that is further behind receives a snapshot; otherwise its entries are [kept](../operations/deployment.md#disk-space) until `placement.downAfter`',
     {
       default: DEFAULTS.raft.compactEntries,
     },
@@ -307,7 +307,7 @@ const placement = z.strictObject({
   }),
   downAfter: setting(
     duration(SECOND_MS, 30 * DAY_MS),
-    'how long a store may be unreachable before its replicas are replaced',
+    'how long a store may be unreachable before its replicas are replaced, and the log entries that it lacks are discarded',
     {
       default: DEFAULTS.placement.downAfterMs,
       dynamic: true,

@@ -27,6 +27,8 @@ const RECORD_BYTES = 5
 const DATA_BYTES = 6
 const STRIDE = 7
 const ROWS_MIN = 4
+/** A larger array is replaced once it is mostly unused, so that a log that was long for a time frees its memory. */
+const SHRINK_ABOVE_ROWS = 1024
 
 export class RunIndex {
   #rows = new Float64Array(ROWS_MIN * STRIDE)
@@ -119,6 +121,7 @@ export class RunIndex {
       this.#head++
       this.#reportDead(this.#head - 1, onDead)
     }
+    if (this.#rows.length > Math.max(SHRINK_ABOVE_ROWS, 8 * this.length) * STRIDE) this.#moveTo(this.#allocate())
     if (this.#tail === this.#head) {
       this.#head = 0
       this.#tail = 0
@@ -203,9 +206,15 @@ export class RunIndex {
   }
 
   #ensureCapacity(): void {
+    this.#moveTo(this.length * 2 * STRIDE > this.#rows.length ? this.#allocate() : this.#rows)
+  }
+
+  #allocate(): Float64Array<ArrayBuffer> {
+    return new Float64Array(Math.max(ROWS_MIN, this.length * 2) * STRIDE)
+  }
+
+  #moveTo(rows: Float64Array<ArrayBuffer>): void {
     const used = this.length
-    const rows =
-      used * 2 * STRIDE > this.#rows.length ? new Float64Array(Math.max(ROWS_MIN, used * 2) * STRIDE) : this.#rows
     rows.set(this.#rows.subarray(this.#head * STRIDE, this.#tail * STRIDE))
     this.#rows = rows
     this.#head = 0

@@ -12,6 +12,7 @@ import type { ReplicaId } from '../../raft/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { DefortificationNotices } from './defortification-notices.ts'
+import { PeerPresence } from './peer-presence.ts'
 import { INHERITED_PROMISE_MS, SUPPORT_MS, SupportTable } from './support-table.ts'
 
 /**
@@ -65,6 +66,7 @@ const NO_REPLICAS: readonly ReplicaId[] = []
 const FRAMES: SupportItem = { kind: 'frames', framesPerMessage: 2 }
 
 export class StoreLiveness {
+  readonly presence = new PeerPresence()
   readonly #options: LivenessOptions
   readonly #table: SupportTable
   readonly #responses = new Map<StoreId, SupportResponse>()
@@ -312,6 +314,7 @@ export class StoreLiveness {
     const supportEpoch = this.#table.epochOf(from)
     if (!this.#table.onResponse(from, response)) return
     this.#respondedMs = this.#options.clock.nowMs()
+    this.presence.recordResponse(from, this.#respondedMs)
     if (supportEpoch === undefined) this.#wakeLeadersWithMemberOn(from)
     else if (supportEpoch !== response.supportEpoch) this.#dropSupportersOn(from)
     this.#notices.onResponse(from, response.id)

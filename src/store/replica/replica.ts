@@ -45,13 +45,15 @@ export interface RaftSettings {
   readonly maxInflight: number
   readonly maxMessageBytes: number
   readonly maxUncommittedBytes: number
-  readonly compactEntries: number
+  /** Undefined unless it is configured. Unlike the default, a configured limit also applies to absent members. */
+  readonly compactEntries: number | undefined
   /** With `readIndex`, leaders confirm reads with a quorum instead of relying on their lease. */
   readonly reads?: 'lease' | 'readIndex'
 }
 
 export const RAFT_SETTINGS_DEFAULT: RaftSettings = {
   ...DEFAULTS.raft,
+  compactEntries: undefined,
   maxUncommittedBytes: LIMITS.uncommittedBytesMax,
 }
 

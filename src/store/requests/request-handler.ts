@@ -3,7 +3,7 @@
  * blocks. Pending requests are held by their replica, except for leadership transfers.
  */
 import { PLACEMENT_SHARD, type Shard } from '../../../shard-map/index.ts'
-import { FORMAT_FIRST, unreachable } from '../../base/index.ts'
+import { DEFAULTS, FORMAT_FIRST, unreachable } from '../../base/index.ts'
 import { isRangeDelete } from '../../machine/index.ts'
 import {
   ANY_STORE,
@@ -85,7 +85,7 @@ export class RequestHandler {
     this.#transfers = new LeadershipTransfers(store)
     this.#shardRequests = new ShardRequests({
       storeId: store.id,
-      compactEntries: store.options.raft.compactEntries,
+      compactEntries: store.options.raft.compactEntries ?? DEFAULTS.raft.compactEntries,
       replicas: store.replicas,
       wake: (replica) => store.loop.wake(replica),
       isUnreachable: (peer) => store.loop.liveness.isUnreachable(peer),

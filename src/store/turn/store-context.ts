@@ -22,6 +22,8 @@ export interface StoreOptions extends LoopDependencies {
   /** Returns the running stores of the cluster that were found through the broker. */
   readonly discovered?: () => readonly StoreId[]
   readonly logLimits: LogLimits
+  /** This store's `placement.downAfter`, which applies unless the cluster has a value. */
+  readonly downAfterMs?: number | undefined
   /** The newest format that the data directory may contain. */
   readonly formatMark: FormatMark
   /** The newest format that the store can read. Defaults to that of this release. */

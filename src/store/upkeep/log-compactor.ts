@@ -9,11 +9,15 @@
  * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
  * responsive follower needs, unless it lags by several times the limits of rule 1, or they fill this store's disk.
  *
+ * Compaction also stops at the low watermark (`LogWatermarks`), so that an absent member can catch up from the log. It
+ * passes the watermark only for a configured `raft.compactEntries`, on a disk near its reserve, or if rule 3 still applies
+ * when all logs have been shortened to theirs.
+ *
  * A Raft snapshot could overwrite the only right copy of a shard whose replicas differ. Such a log therefore loses only
  * its oldest entries to the byte limits, and after all other logs. That holds on followers too: they may lead next, and
  * do not know what the other members have.
  */
-import { isBelowReserve } from '../../base/index.ts'
+import { DEFAULTS, isBelowReserve } from '../../base/index.ts'
 import { inconsistentShards } from '../../machine/index.ts'
 import type { Replica } from '../replica/replica.ts'
 import { appliedPosition } from '../replica/state-record.ts'
@@ -21,6 +25,7 @@ import { isTombstone } from '../replica/tombstone.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import type { StoreContext } from '../turn/store-context.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
+import { LogWatermarks } from './log-watermarks.ts'
 import type { SettingsCache } from './settings-cache.ts'
 
 /** A log above this size is compacted regardless of its entry count. */
@@ -43,15 +48,18 @@ const URGENT_PASS_MS = 1_000
 const TAIL_ENTRIES = 16
 const TAIL_BYTES_MAX = 64 * 1024
 const READ_BYTES_MAX = 1024 * 1024
+const RESERVE_MARGIN_BYTES_MAX = 256 * 1024 * 1024
+const NO_WATERMARK = Number.POSITIVE_INFINITY
 
 type Host = StoreContext & {
-  readonly disk: Pick<DiskMonitor, 'state'>
+  readonly disk: Pick<DiskMonitor, 'state' | 'figures'>
   readonly settings: Pick<SettingsCache, 'config'>
 }
 
 export class LogCompactor {
   readonly #store: Host
   readonly #sender: Pick<SnapshotSender, 'retainIndex'>
+  readonly #watermarks: LogWatermarks
   /** When each log was first seen with its current last index. */
   readonly #lastAppends = new WeakMap<Replica, { readonly index: number; readonly seenMs: number }>()
   #lastPassMs = Number.NEGATIVE_INFINITY
@@ -60,6 +68,7 @@ export class LogCompactor {
   constructor(store: Host, sender: Pick<SnapshotSender, 'retainIndex'>) {
     this.#store = store
     this.#sender = sender
+    this.#watermarks = new LogWatermarks(store)
   }
 
   /** Whether rule 4 applies. */
@@ -91,23 +100,27 @@ export class LogCompactor {
     const { isUrgent } = this
     this.#lastPassMs = nowMs
     const retained = new Set<Replica>()
+    for (const replica of replicas.values()) this.#recordFlushed(replica)
+    this.#watermarks.advance(nowMs)
     for (const replica of replicas.values()) {
-      this.#recordFlushed(replica)
       // A restarted store learns the findings together with the map.
       const isRetained = inconsistent.has(replica.group) || map.map.shards.length === 0
       if (isRetained && !isBelowReserve(disk.state)) {
         retained.add(replica)
-        this.#keepNewest(replica, LOG_BYTES_ENOUGH)
+        this.#keepNewest(replica, LOG_BYTES_ENOUGH, this.#watermark(replica))
       } else {
         this.#limit(replica)
-        if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica)
+        if (this.#isIdle(replica, nowMs) || isUrgent) this.#trim(replica, 'to-watermark')
       }
     }
     const { bytes } = options.logLimits
     const sharedBytes = bytes * RETAINED_SHARE
     this.#shortenLargest(sharedBytes, (replica) =>
-      retained.has(replica) ? this.#shorten(replica, replicatedIndex(replica)) : this.#trim(replica),
+      retained.has(replica) ? this.#shorten(replica, replicatedIndex(replica)) : this.#trim(replica, 'to-watermark'),
     )
+    this.#shortenLargest(sharedBytes, (replica) => {
+      if (!retained.has(replica)) this.#trim(replica, 'past-watermark')
+    })
     if (retained.size > 0)
       this.#shortenLargest(sharedBytes, (replica, excess) => {
         if (retained.has(replica))
@@ -125,6 +138,15 @@ export class LogCompactor {
 
   get #idleMs(): number {
     return this.#store.options.logLimits.idleMs ?? IDLE_MS
+  }
+
+  #watermark(replica: Replica): number {
+    const { disk, options } = this.#store
+    const { bytes, isInMemory } = options.logLimits
+    // The margin frees the entries before they make the store reject writes.
+    const marginBytes = Math.min(bytes * RETAINED_SHARE, RESERVE_MARGIN_BYTES_MAX)
+    const isNearReserve = disk.figures && disk.figures.availableBytes < disk.figures.reserveBytes + marginBytes
+    return isInMemory || isNearReserve || isBelowReserve(disk.state) ? NO_WATERMARK : this.#watermarks.indexOf(replica)
   }
 
   #isIdle(replica: Replica, nowMs: number): boolean {
@@ -146,7 +168,8 @@ export class LogCompactor {
 
   /** Compacts a log that holds twice `compactEntries` flushed entries or is too large. */
   #limit(replica: Replica): void {
-    const { compactEntries } = this.#store.options.raft
+    const configured = this.#store.options.raft.compactEntries
+    const compactEntries = configured ?? DEFAULTS.raft.compactEntries
     const { log } = replica.log
     const flushed = replica.log.flushed.index
     const retained = flushed - log.firstIndex() + 1
@@ -155,26 +178,31 @@ export class LogCompactor {
     const isTooLarge = log.bytes > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
     const laggardLimit = flushed - LAGGARD_FACTOR * compactEntries
     const wanted = isLarge ? flushed : flushed - compactEntries
-    this.#shorten(replica, isTooLarge ? flushed : Math.min(wanted, slowestFollower(replica, laggardLimit)))
+    const indexMax = Math.max(this.#watermark(replica), configured === undefined ? 0 : flushed - configured)
+    const index = isTooLarge ? flushed : Math.min(wanted, slowestFollower(replica, laggardLimit))
+    this.#shorten(replica, Math.min(index, indexMax))
   }
 
   /** Like `compact`, but keeps a short tail if every log could keep one of that size. */
-  #trim(replica: Replica): void {
+  #trim(replica: Replica, extent: 'to-watermark' | 'past-watermark'): void {
     const { replicas, options } = this.#store
     const { log } = replica
     const tailStart = log.flushed.index - TAIL_ENTRIES
-    if (tailStart >= log.firstIndex()) this.#shorten(replica, Math.min(tailStart, slowestFollower(replica)))
     const tailBytesMax = Math.min(TAIL_BYTES_MAX, (options.logLimits.bytes * RETAINED_SHARE) / replicas.size)
-    if (storedBytes(replica) > tailBytesMax) this.compact(replica)
+    if (tailStart < log.firstIndex() && storedBytes(replica) <= tailBytesMax) return
+    const watermark = extent === 'to-watermark' ? this.#watermark(replica) : NO_WATERMARK
+    const indexMax = Math.min(log.flushed.index, watermark, slowestFollower(replica))
+    this.#shorten(replica, Math.min(tailStart, indexMax))
+    if (storedBytes(replica) > tailBytesMax) this.#shorten(replica, indexMax)
   }
 
   /** Shortens a log above `bytesMax` so that a member that lags by less can still catch up from it. */
-  #keepNewest(replica: Replica, bytesMax: number): void {
+  #keepNewest(replica: Replica, bytesMax: number, watermark = NO_WATERMARK): void {
     if (storedBytes(replica) <= bytesMax) return
     this.#shorten(replica, replicatedIndex(replica))
     const { log } = replica
     const isTooLarge = storedBytes(replica) > LAGGARD_FACTOR * LOG_BYTES_ENOUGH
-    const wanted = isTooLarge ? log.flushed.index : Math.min(slowestFollower(replica), log.flushed.index)
+    const wanted = Math.min(log.flushed.index, isTooLarge ? watermark : Math.min(watermark, slowestFollower(replica)))
     try {
       this.#shorten(replica, prefixEnd(replica, storedBytes(replica) - bytesMax, this.#allowedIndex(replica, wanted)))
     } catch (error) {

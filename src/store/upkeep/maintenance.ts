@@ -36,7 +36,7 @@ const LOG_UNFINISHED = `the Raft log still has garbage after ${LOG_COLLECTION_MS
 const STOPPING = 'the store is stopping'
 
 type Host = StoreContext & {
-  readonly disk: Pick<DiskMonitor, 'state' | 'dataFigures'>
+  readonly disk: Pick<DiskMonitor, 'state' | 'figures' | 'dataFigures'>
   readonly settings: Pick<SettingsCache, 'config'>
 }
 

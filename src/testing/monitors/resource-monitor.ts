@@ -3,7 +3,7 @@
  * production exceeds them within a virtual minute.
  */
 import { PLAN_SETTINGS_DEFAULT } from '../../../shard-map/index.ts'
-import { LIMITS } from '../../base/index.ts'
+import { DEFAULTS, LIMITS } from '../../base/index.ts'
 import type { Node } from '../../server/index.ts'
 import type { ResourceView } from '../check/index.ts'
 import type { WorldSettings } from '../sim/world-settings.ts'
@@ -43,7 +43,8 @@ export class ResourceMonitor {
     const transfersMax = Math.min(cluster.bootstrap.shards, PLAN_SETTINGS_DEFAULT.limits.operatorsPerRound)
     this.#observe('requests without an answer', node.transport.stats().requestsPending, requestsMax + transfersMax)
     this.#observe('log bytes', node.log.stats().bytes, LOG_BYTES_MAX)
-    const entriesMax = Math.max(LOG_ENTRIES_MIN, LOG_ENTRIES_FACTOR * cluster.raft.compactEntries)
+    const { compactEntries = DEFAULTS.raft.compactEntries } = cluster.raft
+    const entriesMax = Math.max(LOG_ENTRIES_MIN, LOG_ENTRIES_FACTOR * compactEntries)
     for (const { log, queue, writes, reads } of node.store.replicas.values()) {
       this.#observe('log entries of a replica', log.lastIndex() - log.firstIndex() + 1, entriesMax)
       this.#observe('entries waiting to be applied', queue.length, QUEUED_ENTRIES_MAX)

@@ -71,6 +71,13 @@ export function withComparisons(settings: WorldSettings): WorldSettings {
   return { ...settings, cluster: { ...settings.cluster, consistencyIntervalMs: random.between(200, 3_000) } }
 }
 
+/** Half of the worlds that are short of log space leave `raft.compactEntries` unset, so that only bytes limit a log. */
+export function withDefaultRetention(settings: WorldSettings): WorldSettings {
+  const { seed, cluster } = settings
+  if (cluster.logLimits?.idleMs === undefined || !new SeededRandom(seed, 'retention').chance(500)) return settings
+  return { ...settings, cluster: { ...cluster, raft: { ...cluster.raft, compactEntries: undefined } } }
+}
+
 /** A third of the worlds are short of log space, and treat a brief pause as idleness. */
 function drawLogLimits(random: SeededRandom): LogLimits {
   if (!random.chance(333)) return { bytes: logBytesFor() }

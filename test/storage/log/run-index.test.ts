@@ -127,3 +127,11 @@ test('putting back many moved runs looks at their own places only', () => {
   assert.equal(index.length, runs)
   assert.equal(index.segmentAt(runs - 1), 2)
 })
+
+test('the remaining runs survive when a long index shrinks', () => {
+  const runs = new RunIndex()
+  for (let index = 1; index < 10_000; index += 2) runs.push(index, index + 1, 1, 1, index, 10, 5)
+  const [cut, last] = [runs.at(4_998), runs.at(4_999)]
+  assert.ok(runs.cutThrough(9_997, () => {}))
+  assert.deepEqual([runs.length, runs.at(0), runs.at(1)], [2, { ...cut, first: 9_998 }, last])
+})

@@ -2,6 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const LOG_COMPACTOR = 'src/store/upkeep/log-compactor.ts'
+const WATERMARKS = 'src/store/upkeep/log-watermarks.ts'
 const RECLAIMER = 'src/storage/engines/space-reclaimer.ts'
 
 export const SPACE_MUTANTS: readonly Mutant[] = [
@@ -9,8 +10,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'trim unflushed entries',
     area: 'store',
     file: LOG_COMPACTOR,
-    before: 'Math.min(replica.log.flushed.index, slowest',
-    after: 'Math.min(replica.appliedIndex, slowest',
+    before: 'Math.min(log.flushed.index, watermark,',
+    after: 'Math.min(replica.appliedIndex, watermark,',
     breaks: 'freeing log space keeps unflushed entries',
   },
   {
@@ -33,9 +34,65 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     id: 'trim the log past a responsive follower',
     area: 'store',
     file: LOG_COMPACTOR,
-    before: 'Math.min(tailStart, slowestFollower(replica))',
-    after: 'tailStart',
+    before: 'index, watermark, slowestFollower(replica))',
+    after: 'index, watermark)',
     breaks: 'freeing log space causes no snapshot for a responsive follower',
+  },
+  {
+    id: 'trim an idle log past its watermark',
+    area: 'store',
+    file: LOG_COMPACTOR,
+    before: "isUrgent) this.#trim(replica, 'to-watermark')",
+    after: "isUrgent) this.#trim(replica, 'past-watermark')",
+    breaks: 'a short absence causes no snapshot',
+  },
+  {
+    id: 'compact a busy log past its watermark',
+    area: 'store',
+    file: LOG_COMPACTOR,
+    before: 'configured === undefined ? 0 : flushed - configured',
+    after: 'flushed - compactEntries',
+    breaks: 'a short absence causes no snapshot',
+  },
+  {
+    id: 'advance the watermark during an absence',
+    area: 'store',
+    file: WATERMARKS,
+    before: 'if (last !== undefined && isPending) continue',
+    after: '',
+    breaks: 'a short absence causes no snapshot',
+  },
+  {
+    id: 'advance the watermark as soon as a store returns',
+    area: 'store',
+    file: 'src/store/liveness/peer-presence.ts',
+    before: 'Math.max(timeMs, peer.caughtUpMs)',
+    after: 'timeMs',
+    breaks: 'a short absence causes no snapshot',
+  },
+  {
+    id: 'hold the watermark for a store that is down',
+    area: 'store',
+    file: WATERMARKS,
+    before: '< this.#downAfterMs',
+    after: '< this.#downAfterMs * 1000',
+    breaks: 'logs are trimmed after placement.downAfter',
+  },
+  {
+    id: 'hold the watermark beyond the retained share',
+    area: 'store',
+    file: LOG_COMPACTOR,
+    before: "this.#trim(replica, 'past-watermark')",
+    after: "this.#trim(replica, 'to-watermark')",
+    breaks: 'logs stay within storage.logBytes during an absence',
+  },
+  {
+    id: 'hold the watermark near the reserve',
+    area: 'store',
+    file: LOG_COMPACTOR,
+    before: 'isInMemory || isNearReserve',
+    after: 'isInMemory',
+    breaks: 'entries for an absent store do not stop writes',
   },
   {
     id: 'flush regardless of the size of the log',

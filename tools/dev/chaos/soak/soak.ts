@@ -31,7 +31,8 @@ const TREND_MS_MIN = 45 * 60_000
 
 export function soakConfig(): Record<string, unknown> {
   const machine = fileURLToPath(new URL(`machine${path.extname(import.meta.url)}`, import.meta.url))
-  return { machines: [machine] }
+  // Without this limit, a store would catch up from the log after every fault.
+  return { machines: [machine], raft: { compactEntries: 100 } }
 }
 
 export class Soak {
