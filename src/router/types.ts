@@ -279,6 +279,8 @@ export interface Watch {
    * Calls `listener` asynchronously whenever `poll` has a result. Unlike `next`, this keeps no promise per idle watch.
    */
   listen(listener: () => void): void
+  /** Ends the watch within half a second. An established watch first gets a progress event with its newest position. */
+  finish(): void
   close(): void
 }
 

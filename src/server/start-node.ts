@@ -320,6 +320,9 @@ export class RunningStore implements RunningNode {
       () => feeds.stop(),
       // Transfer leadership while still serving, so that requests wait for a transfer instead of an election.
       () => node.store.drainLeaders(),
+      () => {
+        if (node.router.watchers > 0) node.store.preserveChangeHistory()
+      },
       () => gateway.close(),
       () => settingsReader.stop(),
       // Leadership may have returned while the last requests finished.

@@ -291,6 +291,8 @@ export interface DataStore {
   readonly scrub: ScrubStats
   /** Limits the scrubber's read rate; 0 disables background scrubbing. */
   setScrubRate(bytesPerSecond: number): void
+  /** True by default. Otherwise `close` discards the unflushed writes, which the log must then replay. */
+  flushesOnClose: boolean
   /** Flushes, cancels exports and imports, and waits for running work. The store must not be used afterwards. */
   close(): Promise<void>
 }

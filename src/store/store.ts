@@ -316,6 +316,15 @@ export class Store implements RequestContext {
     if (this.#state === 'running') await this.shutdown.drainLeaders()
   }
 
+  /**
+   * Must be called before watches get their last positions in a graceful shutdown. If no other replica has the history of
+   * a watched shard, later writes stay unflushed, so that the next start rebuilds their history by replaying the log.
+   */
+  preserveChangeHistory(): void {
+    for (const { changes, shard } of this.replicas.values())
+      if (changes !== undefined && shard.replicas.length === 1) this.#maintenance.deferFlushes()
+  }
+
   /** Stops the store. Acknowledged writes are preserved, and pending requests fail with their known outcome. */
   async stop(): Promise<void> {
     if (this.#state !== 'running' && this.#state !== 'failed') return
@@ -331,6 +340,11 @@ export class Store implements RequestContext {
     this.readiness.stop()
     this.#heartbeats.stop()
     this.disk.stop()
+    if (this.#failure === undefined && this.loop.polls.size > 0) {
+      this.preserveChangeHistory()
+      // Completing the waiting polls gives the watches of other processes their last positions.
+      this.loop.polls.sweep(Number.POSITIVE_INFINITY)
+    }
     this.#requests.close()
     this.views.close()
     this.hasher.close()

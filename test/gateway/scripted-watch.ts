@@ -51,6 +51,10 @@ export class ScriptedWatch implements Watch {
     this.#wake()
   }
 
+  finish(): void {
+    this.close()
+  }
+
   close(): void {
     this.isClosed = true
     this.#wake()

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { startBroker } from '../../src/broker/index.ts'
+import { HttpClient } from '../../src/client/index.ts'
 import {
   createEvents,
   type EmbeddedStore,
@@ -183,4 +184,32 @@ test('a fatal error rejects `closed` and leaves the process running', async (t) 
   })
   await assert.rejects(store.closed, { code: 'IO_ERROR' })
   await assert.rejects(store.get('k'), { code: 'CLOSED' })
+})
+
+test('a quiet HTTP watch continues after a lone store restarts under writes to other keys', async (t) => {
+  const { start } = await setUp(t)
+  const options = { cluster: ALONE, gateway: { listen: `127.0.0.1:${await freePort()}` } }
+  const store = await start('s1', options)
+  const client = new HttpClient(`http://${options.gateway.listen}`)
+  t.after(() => client.close())
+  const events = client.watch({ prefix: 'quiet' })[Symbol.asyncIterator]()
+  await events.next()
+  const change = (async () => {
+    for (;;) {
+      const { value } = await events.next()
+      if (value.type !== 'progress') return value.type
+    }
+  })()
+  await client.put('other', 'v')
+  const writing = assert.rejects(
+    async () => {
+      for (;;) await client.put('other', 'v', { timeout: 1_000 })
+    },
+    { code: /UNAVAILABLE|DRAINING|TIMEOUT|UNKNOWN/ },
+  )
+  await store.close()
+  await writing
+  await start('s1', options)
+  await client.put('quiet', 'v', { timeout: 30_000 })
+  assert.equal(await change, 'put')
 })

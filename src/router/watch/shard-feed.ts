@@ -73,6 +73,9 @@ export class ShardFeed {
   /** The number of pending polls for watches that have not subscribed yet. */
   #unsubscribedPolls = 0
   #isOver = false
+  /** Both are set during a refresh. */
+  #refreshed: Promise<void> | undefined
+  #onRefreshed: (() => void) | undefined
 
   constructor(context: RoutingContext, shard: Shard, withPrevious: boolean, hooks: FeedHooks) {
     this.#context = context
@@ -142,6 +145,17 @@ export class ShardFeed {
 
   // ---- Live subscriptions ----
 
+  /** Polls without waiting for a change, and resolves if the live subscriptions reach the shard's current revision. */
+  refresh(): Promise<void> {
+    this.#refreshed ??= new Promise((resolve) => {
+      this.#onRefreshed = resolve
+      // Deferred, so that no reply arrives before all callers of this turn share the poll.
+      this.#turn++
+      this.#context.clock.soon(() => this.#pollLive())
+    })
+    return this.#refreshed
+  }
+
   #join(subscription: Subscription): void {
     this.#joining.push(subscription)
     this.#hooks.joined(subscription)
@@ -160,7 +174,8 @@ export class ShardFeed {
     this.#polledMs = this.#context.clock.nowMs()
     this.#silentMs ??= this.#polledMs
     // A superseding poll inherits the remaining wait, so that constant joins cannot postpone the reply forever.
-    const waitMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#polledMs))
+    const remainingMs = Math.max(0, Math.round(this.#silentMs + LIMITS.changesWaitMsMax - this.#polledMs))
+    const waitMs = this.#refreshed === undefined ? remainingMs : 0
     const request = this.#pollRequest(this.#live.spans, this.#at, waitMs, this.#liveNumber)
     void this.#poll(request, () => turn === this.#turn).then((polled) => {
       if (turn === this.#turn) this.#handleLivePoll(polled)
@@ -214,7 +229,7 @@ export class ShardFeed {
   }
 
   /** Returns false if the reply is malformed. */
-  #deliverLive({ sections }: ChangesReply): boolean {
+  #deliverLive({ sections, more }: ChangesReply): boolean {
     for (const section of sections) {
       const full = this.#live.deliver(section)
       if (full === undefined) return false
@@ -226,6 +241,11 @@ export class ShardFeed {
     }
     this.reportedMs = this.#context.clock.nowMs()
     this.#silentMs = this.reportedMs
+    if (!more) {
+      this.#onRefreshed?.()
+      this.#refreshed = undefined
+      this.#onRefreshed = undefined
+    }
     return true
   }
 

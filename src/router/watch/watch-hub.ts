@@ -40,6 +40,8 @@ const BURST_FACTOR = 4
 const OUTAGE_TIMEOUT_MS = 60_000
 /** Failures further apart than this belong to separate outages. */
 const OUTAGE_GAP_MS = 15_000
+/** An unreachable shard delays the end of a finishing watch by at most this long. */
+const REFRESH_MS_MAX = 500
 const NUMBERS_MAX = 0x1_0000
 
 /** The hub's state for one watch. */
@@ -97,6 +99,7 @@ export class WatchHub {
       nowMs,
       {
         drained: (drained) => this.#resume(drained),
+        refresh: (finishing) => this.#refresh(finishing),
         closed: (closed) => this.#end(closed),
         onAvailable: (updated) => {
           if (this.#notified.push(updated) === 1) this.#context.clock.soon(() => this.#callListeners())
@@ -345,6 +348,19 @@ export class WatchHub {
     watcher.positions = [{ start: watcher.range.start, revision: UNREAD }]
     watcher.enqueueMarker('restart')
     this.#follow(watcher)
+  }
+
+  async #refresh(watcher: Watcher): Promise<boolean> {
+    const state = this.#watches.get(watcher)
+    if (state === undefined || !state.isEstablished) return false
+    await new Promise<void>((resolve) => {
+      const timer = this.#context.clock.after(REFRESH_MS_MAX, resolve)
+      void Promise.all(Array.from(state.subscriptions.values(), (feed) => feed.refresh())).then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
+    return state.initialScan === undefined
   }
 
   #end(watcher: Watcher): void {

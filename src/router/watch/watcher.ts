@@ -52,6 +52,9 @@ export interface WatcherHooks {
   drained(watcher: Watcher): void
   /** Called when events are available. */
   onAvailable(watcher: Watcher): void
+  /** Fetches the newest changes and positions. Resolves to false if the watch is still starting or scanning. */
+  refresh(watcher: Watcher): Promise<boolean>
+  /** Ends the subscriptions, which advances `positions` to those of their feeds. */
   closed(watcher: Watcher): void
 }
 
@@ -69,7 +72,7 @@ export class Watcher implements Watch {
   #bytes = 0
   /** Set if a progress event must follow the queued events. */
   #isProgressDue = false
-  #end: FlotillaError | 'closed' | undefined
+  #end: FlotillaError | 'finished' | 'closed' | undefined
   #wake: (() => void) | undefined
   #listener: (() => void) | undefined
 
@@ -183,6 +186,7 @@ export class Watcher implements Watch {
     if (this.#end === 'closed') return undefined
     this.#memory?.retain(this.#bytes)
     if (!this.#hasEvents) {
+      if (this.#end === 'finished') return undefined
       if (this.#end !== undefined) throw this.#end
       return NO_EVENTS
     }
@@ -217,6 +221,16 @@ export class Watcher implements Watch {
   #notify(): void {
     this.#wake?.()
     if (this.#listener !== undefined) this.#hooks.onAvailable(this)
+  }
+
+  finish(): void {
+    void this.#hooks.refresh(this).then((isEstablished) => {
+      if (this.#end !== undefined) return
+      this.#end = 'finished'
+      this.#isProgressDue = isEstablished
+      this.#hooks.closed(this)
+      this.#notify()
+    })
   }
 
   close(): void {

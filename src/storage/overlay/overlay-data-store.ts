@@ -74,6 +74,7 @@ export interface OverlayDataStoreParts extends StoredGroupsParts {
 }
 
 export class OverlayDataStore implements DataStore {
+  flushesOnClose = true
   readonly #parts: OverlayDataStoreParts
   readonly #kv: ChecksummedKvStore
   readonly #overlay: Overlay
@@ -493,7 +494,7 @@ export class OverlayDataStore implements DataStore {
     this.#tombstones.stop()
     this.#reclaimer.stop()
     try {
-      if (this.#failure === undefined) await this.flush()
+      if (this.#failure === undefined) await (this.flushesOnClose ? this.flush() : (this.#nextFlush ?? this.#flushing))
     } finally {
       this.#metadataFilter.forget()
       // A flush that failed must not keep the directory locked.

@@ -48,6 +48,7 @@ export class Maintenance {
   #timer: Timer | undefined
   #isIdle = false
   #stopped = false
+  #defersFlushes = false
   #flushing: Promise<void> | undefined
   #lastFlushMs = 0
   #flushStartedMs = 0
@@ -95,13 +96,19 @@ export class Maintenance {
     this.#arm()
   }
 
+  /** Omits the periodic flushes and the final one. The limits of the overlay and of the log still cause flushes. */
+  deferFlushes(): void {
+    this.#defersFlushes = true
+    this.#store.options.data.flushesOnClose = false
+  }
+
   /** With `flush`, first flushes the overlay, so that the next start has little to replay. */
   async stop(flush: boolean): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
     await this.#estimating
     await this.#flushing
-    if (!flush) return
+    if (!flush || this.#defersFlushes) return
     this.#startFlush(this.#store.options.clock.nowMs())
     await this.#flushing
   }
@@ -125,7 +132,8 @@ export class Maintenance {
     const { clock, data, log } = this.#store.options
     const nowMs = clock.nowMs()
     this.#sweep(nowMs)
-    if (data.wantsFlush || this.#logs.wantsFlush || nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS) this.#startFlush(nowMs)
+    const isFlushDue = !this.#defersFlushes && nowMs - this.#lastFlushMs >= FLUSH_AFTER_MS
+    if (data.wantsFlush || this.#logs.wantsFlush || isFlushDue) this.#startFlush(nowMs)
     if (nowMs - this.#lastRollMs >= LOAD_ROLL_MS) {
       this.#round++
       let sampled = 0

@@ -75,8 +75,9 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
     signal: exchange.signal,
     memory: exchange.memory,
   })
-  const close = (): void => watch.close()
-  drains.add(close)
+  // The last token of a quiet watch can be older than the history that survives a restart.
+  const finish = (): void => watch.finish()
+  drains.add(finish)
   shares.watches.add(tokenName, 1)
   try {
     // An error before the first event gets a normal error response. No variable here may retain those events.
@@ -88,7 +89,7 @@ export async function watchKeys(exchange: Exchange): Promise<void> {
   } catch (error) {
     await exchange.failStream(error, failedEvent)
   } finally {
-    drains.delete(close)
+    drains.delete(finish)
     shares.watches.add(tokenName, -1)
     watch.close()
   }
