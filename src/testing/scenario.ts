@@ -15,6 +15,7 @@ import {
   checkTtls,
   type History,
   type Verdict,
+  worstOf,
 } from './check/index.ts'
 import { compareReplicas, hasSettled } from './monitors/compare-replicas.ts'
 import { checkComparisons } from './monitors/comparisons.ts'
@@ -59,7 +60,14 @@ export async function playScenario(world: World, { faultMs }: ScenarioOptions): 
   await injectFaults(world, faultMs)
   await recover(world)
   await runFinalChecks(world)
+  const verdict = checkHistories(world)
+  if (!verdict.ok && verdict.kind === 'violation') world.failHistory(verdict.reason, verdict.focus)
   await checkComparisons(world)
+  // An undecided check fails the run last, so that it hides no violation.
+  if (!verdict.ok && world.failure === undefined) {
+    world.counts.add('(histories undecided)')
+    world.fail(`the history check is undecided: ${verdict.reason}`)
+  }
   world.end()
 }
 
@@ -153,22 +161,21 @@ async function runFinalChecks(world: World): Promise<void> {
   world.checkConverged()
   const difference = await compareReplicas(world)
   if (difference !== undefined) world.fail(difference.message, difference.group)
-  assertVerdict(world, checkTtls(world.recorder.ttlSteps, 1 + world.plan.driftPerMillionMax / 1e6))
-  assertVerdict(world, checkLinearizable(world.recorder.counters))
-  assertVerdict(world, checkIdempotency(world.recorder.idempotentSteps))
   for (const violation of world.recorder.violations) world.fail(violation)
   for (const violation of checkTickets(world.recorder.tickets)) world.fail(violation)
-  assertVerdict(world, checkAudits(world.recorder.audits, 0))
-  assertVerdict(world, checkTransactions(world.recorder.transactions))
-  assertVerdict(world, checkSnapshots(world.recorder.history.operations, world.recorder.snapshots))
-  assertVerdict(world, checkHistory(withDrift(world)))
 }
 
-function assertVerdict(world: World, verdict: Verdict): void {
-  if (verdict.ok) return
-  // Many unknown outcomes on one key can exhaust the search budget. Count the run as undecided.
-  if (verdict.kind === 'undecided') world.counts.add('(histories undecided)')
-  else world.failHistory(verdict.reason, verdict.focus)
+function checkHistories(world: World): Verdict {
+  const { recorder, plan } = world
+  return worstOf([
+    checkTtls(recorder.ttlSteps, 1 + plan.driftPerMillionMax / 1e6),
+    checkLinearizable(recorder.counters),
+    checkIdempotency(recorder.idempotentSteps),
+    checkAudits(recorder.audits, 0),
+    checkTransactions(recorder.transactions),
+    checkSnapshots(recorder.history.operations, recorder.snapshots),
+    checkHistory(withDrift(world)),
+  ])
 }
 
 /**

@@ -220,6 +220,7 @@ describe('the recorder', () => {
     recorder.operation('c', 'k', put, recorder.nowMs(), { kind: 'written', revision: 1 })
     assert.equal(checkLinearizable(recorder.operations).ok, true)
     recorder.operation('last', 'k', { kind: 'get' }, recorder.nowMs(), { kind: 'read', found: undefined })
-    assert.equal(checkLinearizable(recorder.operations).ok, false)
+    const verdict = checkLinearizable(recorder.operations)
+    assert.ok(!verdict.ok && verdict.kind === 'violation')
   })
 })

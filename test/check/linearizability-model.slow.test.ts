@@ -122,6 +122,7 @@ function compare(history: readonly Operation[], counts: { accepted: number; refu
   if (expected) counts.accepted++
   else counts.refused++
   const verdict = checkLinearizable(history)
+  if (!verdict.ok) assert.equal(verdict.kind, 'violation', verdict.reason)
   assert.equal(verdict.ok, expected, `${verdict.ok ? 'accepted' : verdict.reason}\n${JSON.stringify(history, null, 1)}`)
 }
 

@@ -39,6 +39,7 @@ function accepts(...history: Operation[]): void {
 function refuses(pattern: RegExp, ...history: Operation[]): void {
   const verdict = checkLinearizable(history)
   assert(!verdict.ok, 'a violation was not found')
+  assert.equal(verdict.kind, 'violation')
   assert.match(verdict.reason, pattern)
 }
 
@@ -180,7 +181,8 @@ test('increments must take effect exactly once and respect their bounds', () => 
     ['beyond the bound', false, add(0, 2, sum(2, 1), 1)],
   ]
   for (const [name, isValid, ...history] of cases) {
-    assert.equal(checkLinearizable(history).ok, isValid, name)
+    const verdict = checkLinearizable(history)
+    assert.equal(verdict.ok || verdict.kind, isValid || 'violation', name)
     assert.deepEqual(parseHistory(formatHistory(history)), { kind: 'history', operations: history })
   }
 })

@@ -3,6 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FAULT_FAMILIES, simulate } from '../../src/testing/index.ts'
+import { planFaults } from '../../src/testing/nemesis/fault-plan.ts'
+import { playScenario } from '../../src/testing/scenario.ts'
+import { playWorld } from '../../src/testing/sim/play-world.ts'
+import { World } from '../../src/testing/sim/world.ts'
+import { drawWorld } from '../../src/testing/sim/world-settings.ts'
 import { scaled } from '../support/scale.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
@@ -39,3 +44,14 @@ for (const seed of [TEST_SEED, TEST_SEED + 1]) {
     await play(seed)
   })
 }
+
+test('a run whose history check is undecided fails', async () => {
+  const world = new World(drawWorld(1, { stores: 1, shards: 1, clients: 1 }), planFaults(1, []), undefined)
+  // The checker cannot order two appends of the same element.
+  const steps = [{ kind: 'append', key: 'planted', element: 'x' }] as const
+  for (const client of ['a', 'b'])
+    world.recorder.transaction({ client, steps, calledMs: 0, returnedMs: 1, outcome: 'unknown' })
+  await playWorld(world, () => playScenario(world, { faultMs: 100 }))
+  assert.notEqual(world.failure, undefined)
+  assert.equal(world.counts.toObject()['(histories undecided)'], 1)
+})

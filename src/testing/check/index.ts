@@ -26,7 +26,7 @@ export { checkSnapshots, type SnapshotSeen } from './snapshots.ts'
 export type { SnapshotClaim } from './state-equality.ts'
 export { checkTransactions } from './transactions.ts'
 export { checkTtls, type TtlStep } from './ttls.ts'
-export type { HistoryFocus, Verdict } from './verdict.ts'
+export { type HistoryFocus, type Verdict, worstOf } from './verdict.ts'
 export type {
   Electorate,
   EntryView,

@@ -127,6 +127,12 @@ async function runSeeds(workspace: Workspace, first: number, count: number, limi
   // Exhausting the budget is inconclusive. A hung seed reports its own failure.
   if (kind !== 'failed') return undefined
   const seed = /FAILURE of seed (\d+)/.exec(output)?.[1]
+  const undecided = /UNDECIDED history of seed (\d+)/.exec(output)?.[1]
+  if (seed === undefined && undecided !== undefined) {
+    // An undecided history does not kill a mutant, so the search continues.
+    const next = Number(undecided) + 1
+    return next < first + count ? await runSeeds(workspace, next, first + count - next, limits) : undefined
+  }
   if (!(await workspace.baseline.passesSeed(Number(seed ?? first)))) return undefined
   return seed === undefined ? `before any seed: ${reasonOf(output)}` : `seed ${seed}: ${reasonOf(output)}`
 }

@@ -7,12 +7,15 @@ import type { SimulationFailure, SimulationResult } from '../../../src/testing/i
 import type { SeedJob } from './seed-job.ts'
 
 const TRACE_LINES_SHOWN = 60
+/** This key of `faults` marks a run that failed only because a history check was undecided. */
+export const UNDECIDED = '(histories undecided)'
 
 export function describeRun(result: SimulationResult, realMs: number): string {
   const { seed, ok, shape, families, virtualMs, events, operations, operationKinds, faults, traceHash } = result
   const { done, refused, none, unknown } = operations
+  const failure = UNDECIDED in faults ? 'UNDECIDED' : 'FAILED'
   return [
-    `seed ${seed}: ${ok ? 'all promises kept' : 'FAILED'}`,
+    `seed ${seed}: ${ok ? 'all promises kept' : failure}`,
     `  ${shape}`,
     `  families of faults: ${families.join(', ') || 'none'}`,
     `  ${(virtualMs / 1000).toFixed(1)} s of virtual time in ${(realMs / 1000).toFixed(2)} s (x${(virtualMs / realMs).toFixed(0)}), ${events} events`,
@@ -23,11 +26,14 @@ export function describeRun(result: SimulationResult, realMs: number): string {
   ].join('\n')
 }
 
-export function describeFailure({ seed, failure, trace, shape, families }: SimulationResult, job: SeedJob): string {
+export function describeFailure(
+  { seed, failure, trace, shape, families, faults }: SimulationResult,
+  job: SeedJob,
+): string {
   if (failure === undefined) return ''
   return [
     '',
-    `FAILURE of seed ${seed} at ${failure.timeMs.toFixed(3)} virtual ms, commit ${commit()}`,
+    `${UNDECIDED in faults ? 'UNDECIDED history' : 'FAILURE'} of seed ${seed} at ${failure.timeMs.toFixed(3)} virtual ms, commit ${commit()}`,
     `${shape}; ${families.join(', ') || 'no faults'}`,
     failure.message,
     traceHeading(failure),

@@ -1,11 +1,9 @@
 /** The figures of a whole campaign: added up seed by seed, printed as lines or as a block for `test/sim/RESULTS.md`. */
 import { availableParallelism, cpus } from 'node:os'
 import { FAULT_FAMILIES } from '../../../src/testing/index.ts'
-import { commit, countsText } from './report.ts'
+import { commit, countsText, UNDECIDED } from './report.ts'
 import type { SeedEnd } from './seed-pool.ts'
 
-/** What a simulation counts such a history under. */
-const UNDECIDED = '(histories undecided)'
 const MS_PER_HOUR = 3_600_000
 const MS_PER_MINUTE = 60_000
 
@@ -111,7 +109,9 @@ export class Totals {
   }
 
   #verdict(): string {
-    return this.failures === 0 ? 'every promise was kept' : `failed seeds: ${this.#failed.join(' ')}`
+    if (this.failures === 0) return 'every promise was kept'
+    const undecided = this.#faults.get(UNDECIDED)
+    return `failed seeds: ${this.#failed.join(' ')}${undecided === undefined ? '' : ` (${undecided} undecided)`}`
   }
 
   #operationsTotal(): number {
