@@ -161,6 +161,29 @@ scenario('reads and idempotent writes leave a hung gateway, even beside another 
   assert.deepEqual(gateways.requests, ['b1', 'b1', 'b1', 'a1', 'a1'])
 })
 
+scenario(
+  'a write that was diverted to a hung gateway ends after two seconds, and is not resent',
+  async (gateways, client) => {
+    gateways.faults.set('b', 'hung')
+    await assert.rejects(Promise.race([client.put('b', 'v'), delay(2_100)]), { outcome: 'unknown' })
+    await client.put('b', 'v')
+    assert.deepEqual(gateways.requests, ['b1', 'a1'])
+  },
+)
+
+for (const [situation, key, faults] of [
+  ['it was not diverted', 'a', {}],
+  ['no other gateway is ready', 'b', { a: 'hung', c: 'hung' }],
+  ['its gateway has only stopped listening', 'b', { b: 'refused' }],
+] as const)
+  scenario(`a write keeps its timeout if ${situation}`, async (gateways, client) => {
+    gateways.faults.set(key, 'hung')
+    const write = client.put(key, 'v')
+    await delay(100)
+    for (const [host, fault] of Object.entries(faults)) gateways.faults.set(host, fault)
+    await assert.rejects(write, { code: 'TIMEOUT', outcome: 'unknown' })
+  })
+
 scenario('a gateway that has not responded for a second receives no write', async (gateways, client) => {
   gateways.faults.set('b', 'hung')
   await delay(1_000)

@@ -154,4 +154,12 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     after: 'cached.shard',
     breaks: 'a token sees no key outside its prefixes',
   },
+  {
+    id: 'abandon any write at a silent gateway',
+    area: 'client',
+    file: 'src/client/http/transport/transport.ts',
+    before: 'isDiverted && ',
+    after: '',
+    breaks: 'a write that no hint diverted keeps its timeout',
+  },
 ]

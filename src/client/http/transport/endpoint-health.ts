@@ -14,12 +14,15 @@ const CHECK_INTERVAL_MS = 1_000
 /** Requests that check a gateway within this time share one probe. */
 const SHARED_MS = 500
 
-type Probe = (endpoint: string, controller: Cancellation) => Promise<Unhealthy | 'ready'>
+/** A `silent` gateway is an unresponsive one whose probe timed out. One that refuses connections may be draining. */
+export type ProbeFailure = Unhealthy | 'silent'
+
+type Probe = (endpoint: string, controller: Cancellation) => Promise<ProbeFailure | 'ready'>
 
 export class EndpointHealth {
   readonly #timers: Timers
   readonly #probe: Probe
-  readonly #checks = new Map<string, { readonly result: Promise<Unhealthy | undefined>; untilMs: number }>()
+  readonly #checks = new Map<string, { readonly result: Promise<ProbeFailure | undefined>; untilMs: number }>()
   #order: readonly string[]
   #trustedUntilMs = Number.NEGATIVE_INFINITY
 
@@ -54,7 +57,7 @@ export class EndpointHealth {
   }
 
   /** Calls `unhealthy` after each check that finds a ready replacement for `endpoint`. Returns a stop function. */
-  monitor(endpoint: string, unhealthy: (state: Unhealthy) => void): () => void {
+  monitor(endpoint: string, unhealthy: (state: ProbeFailure) => void, firstCheckMs = CHECK_INTERVAL_MS): () => void {
     if (this.#order.length === 1) return () => {}
     let isStopped = false
     const check = async (): Promise<void> => {
@@ -63,14 +66,14 @@ export class EndpointHealth {
       timer = this.#timers.after(CHECK_INTERVAL_MS, () => void check())
       if (state !== undefined) unhealthy(state)
     }
-    let timer = this.#timers.after(CHECK_INTERVAL_MS, () => void check())
+    let timer = this.#timers.after(firstCheckMs, () => void check())
     return () => {
       isStopped = true
       timer.cancel()
     }
   }
 
-  async #sharedCheck(endpoint: string): Promise<Unhealthy | undefined> {
+  async #sharedCheck(endpoint: string): Promise<ProbeFailure | undefined> {
     const recent = this.#checks.get(endpoint)
     if (recent !== undefined && this.#timers.nowMs() < recent.untilMs) return await recent.result
     const check = { result: this.#check(endpoint), untilMs: Number.POSITIVE_INFINITY }
@@ -81,7 +84,7 @@ export class EndpointHealth {
   }
 
   /** If no gateway is ready, leaving this one gains nothing, so it is not reported. */
-  async #check(endpoint: string): Promise<Unhealthy | undefined> {
+  async #check(endpoint: string): Promise<ProbeFailure | undefined> {
     const state = await this.#probe(endpoint, new Cancellation())
     if (state === 'ready') return undefined
     const results = await hedge(

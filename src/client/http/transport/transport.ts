@@ -9,7 +9,7 @@ import { Cancellation, type CancelSignal } from '../../../base/index.ts'
 import { onAbort } from './abort.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { type BindingOptions, CLUSTER_HEADER, ClusterBinding } from './cluster-binding.ts'
-import { EndpointHealth } from './endpoint-health.ts'
+import { EndpointHealth, type ProbeFailure } from './endpoint-health.ts'
 import { hedge } from './hedge.ts'
 import {
   collectResponse,
@@ -23,7 +23,6 @@ import {
   NoResponseError,
   RESEND_MS_MIN,
   StreamRejectedError,
-  type Unhealthy,
   type Verdict,
   verdictOf,
 } from './messages.ts'
@@ -81,6 +80,8 @@ const BROWSER_CONNECTIONS = 5
 const PROBE: HttpRequest = { method: 'GET', path: '/readyz', isWrite: false, timeoutMs: 500 }
 /** The longest wait before a readiness probe, or a read with a `firstEndpoint`, is hedged. */
 const EARLY_HEDGE_MS = 1_000
+/** With the time that a probe can take, a write leaves a silent `firstEndpoint` after two seconds. */
+const DIVERTED_CHECK_MS = 500
 
 export class HttpTransport {
   readonly wire: HttpWire
@@ -213,9 +214,7 @@ export class HttpTransport {
       const endpoint = await this.#chooseForWrite(request, untried, deadlineMs)
       if (typeof endpoint !== 'string') return this.#lastResponse(request, [...attempts, ...endpoint], deadlineMs)
       const controller = new Cancellation()
-      const stopMonitor = this.#health.monitor(endpoint, (state) => {
-        if (request.abandonIf?.includes(state) === true) controller.abort(`gateway ${state}`)
-      })
+      const stopMonitor = this.#monitorWrite(endpoint, request, controller)
       const attempt = await this.#writeTo(endpoint, request, deadlineMs, controller).finally(stopMonitor)
       if (this.#record(request, attempt) !== 'rejected') {
         if (attempt instanceof HttpResponse) return attempt
@@ -224,6 +223,16 @@ export class HttpTransport {
       attempts.push(attempt)
     } while (deadlineMs - this.#timers.nowMs() > (attempts.some(isResponse) ? RESEND_MS_MIN : 0))
     return this.#lastResponse(request, attempts, deadlineMs)
+  }
+
+  /** A hint must not make a write wait for a hung gateway that it would otherwise have avoided. */
+  #monitorWrite(endpoint: string, { firstEndpoint, abandonIf }: HttpRequest, write: Cancellation): () => void {
+    const isDiverted = endpoint === firstEndpoint
+    const onFailure = (failure: ProbeFailure): void => {
+      const state = failure === 'silent' ? 'unresponsive' : failure
+      if (abandonIf?.includes(state) || (isDiverted && failure === 'silent')) write.abort(`gateway ${state}`)
+    }
+    return this.#health.monitor(endpoint, onFailure, isDiverted ? DIVERTED_CHECK_MS : undefined)
   }
 
   async #writeTo(
@@ -289,9 +298,9 @@ export class HttpTransport {
     return chosen ?? probes
   }
 
-  async #readiness(endpoint: string, controller: Cancellation): Promise<Unhealthy | 'ready'> {
+  async #readiness(endpoint: string, controller: Cancellation): Promise<ProbeFailure | 'ready'> {
     const attempt = await this.probe(endpoint, PROBE, controller)
-    if (!isResponse(attempt)) return 'unresponsive'
+    if (!isResponse(attempt)) return attempt.isTimeout ? 'silent' : 'unresponsive'
     // A proxy may hide the route with 401 or 404, which says nothing against the gateway.
     if (!isUnavailable(attempt.status)) return 'ready'
     return attempt.json?.code === 'NOT_READY' ? 'not-ready' : 'unresponsive'
