@@ -28,6 +28,10 @@ export interface Scenario {
 }
 
 const FAULT_MS = 8_000
+/** A plain write that its client's preferred gateway holds ends after 11 s. */
+const HELD_WRITE_TARGET_MS = 12_500
+/** Longer than every target, so that a caller that never recovers misses it. */
+const FREEZE_MS = 14_000
 const STEADY_MS = 20_000
 const RTT_MS = 150
 /** A write crosses between hosts on its way to the leader, to a follower, and back from each. */
@@ -42,6 +46,9 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     firstBroker: () => 2,
     run: (stage) => outage(stage, 2_000, ({ processes }) => processes.get('nats-c')?.signal('SIGSTOP')),
   },
+  'frozen-store-a': { run: (stage) => frozenStore(stage, 'a') },
+  'frozen-store-b': { run: (stage) => frozenStore(stage, 'b') },
+  'frozen-store-c': { run: (stage) => frozenStore(stage, 'c') },
   'partial-partition': {
     run: (stage) => outage(stage, 5_000, ({ links }) => links.drop((link) => touches(0)(link) && touches(1)(link))),
   },
@@ -94,6 +101,43 @@ async function outage(
   assert.ok(
     findings.some(({ code }) => code === expected),
     `the status lacks the finding ${expected}`,
+  )
+  return result
+}
+
+/** One sequential caller of each kind of client puts to all shards in turn, while a store that leads one is frozen. */
+async function frozenStore({ deployment, clients, keys }: Stage, frozen: string): Promise<string> {
+  const { ids } = deployment
+  const shards = (await deployment.shards()).filter(({ start }) => start !== undefined)
+  for (const [index, { id }] of shards.entries())
+    await deployment.request('a', `/admin/shards/${id}/transfer-leader?wait=30s`, { store: ids[index % ids.length] })
+  const urls = ids.map((id) => deployment.url(id)).join()
+  const callers = [
+    { name: 'three gateways', client: await connect(urls), isHeld: frozen === ids[0] },
+    { name: 'three gateways, exactlyOnce', client: await connect(urls, { exactlyOnce: true }) },
+    { name: 'a surviving store', client: frozen === 'a' ? clients.b : clients.a },
+    { name: 'storeless gateway', client: clients.gateway },
+    { name: 'native', client: clients.native },
+  ].map((caller) => ({ ...caller, meter: new OutageMeter() }))
+  for (const { name, client, meter } of callers)
+    void meter.repeat(
+      name,
+      keys.map((key) => () => client.put(key, 'x')),
+    )
+  // The HTTP clients learn the leaders and their gateways.
+  await delay(3_000)
+  deployment.processes.get(frozen)?.signal('SIGSTOP')
+  await delay(FREEZE_MS)
+  const outages = callers.map(({ meter, isHeld }) => ({
+    ...meter.stop(),
+    targetMs: isHeld ? HELD_WRITE_TARGET_MS : 5_000,
+  }))
+  const result = outages
+    .map(({ series, ms, targetMs }) => `${series}: ${Math.round(ms)} ms (target ${targetMs})`)
+    .join('; ')
+  assert.ok(
+    outages.every(({ ms, targetMs }) => ms <= targetMs),
+    result,
   )
   return result
 }
