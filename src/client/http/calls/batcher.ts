@@ -85,9 +85,9 @@ export class Batcher {
     let nextMs = Number.POSITIVE_INFINITY
     for (const [name, lane] of [...this.#lanes]) {
       const readyAtMs = (): number =>
-        Math.max(lane.readyAtMs, lane.pausedUntilMs, this.#connections.availableAtMs(name))
+        Math.max(lane.readyAtMs, lane.pausedUntilMs, this.#connections.availableAtMs(name, lane))
       while (lane.hasQueued && readyAtMs() <= nowMs) {
-        if (name === 'poll' && this.#displacePolls(lane, nowMs)) break
+        if (this.#displace(name, lane, nowMs)) break
         this.#dispatch(name, lane, nowMs)
         this.#lanes.delete(name)
         this.#lanes.set(name, lane)
@@ -97,13 +97,15 @@ export class Batcher {
     this.#paceTimer = Number.isFinite(nextMs) ? this.#timers.after(Math.ceil(nextMs - nowMs), this.#flush) : undefined
   }
 
-  #displacePolls(lane: Lane, nowMs: number): boolean {
-    const batch = this.#connections.displacedPolls
+  #displace(name: LaneName, lane: Lane, nowMs: number): boolean {
+    const batch = this.#connections.displacedBy(name)
     if (batch === undefined) return false
+    // The request may end too early for a readiness probe to detect a hung gateway.
+    if (name === 'renewal') for (const endpoint of batch.endpoints) this.#transport.demote(endpoint)
     for (const call of batch.unanswered) this.#cancel(call, 'TIMEOUT')
     batch.cancelled()
     this.#connections.delete(batch)
-    // Gives the interrupted callers time to poll again.
+    // Gives the interrupted callers time to call again.
     lane.pausedUntilMs = nowMs + SWEEP_MS_MIN
     return true
   }

@@ -57,7 +57,7 @@ export class CallBatch {
     for (const call of calls) {
       call.batch = this
       this.bytes += call.bytes
-      if (call.request.signal !== undefined) this.#controller ??= new Cancellation()
+      if (call.request.signal !== undefined || call.request.isRenewal) this.#controller ??= new Cancellation()
     }
   }
 

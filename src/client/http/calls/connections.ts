@@ -5,8 +5,12 @@
  *
  * Long polls may use half of the other connections. Beyond that, the oldest request is interrupted, and its polls share
  * the next one with the new polls.
+ *
+ * Renewals and releases are not counted, except in a browser, which queues requests beyond its own limit. There,
+ * releases are counted and interruptible, and renewals take turns on the one connection that the limit leaves free.
  */
 import type { CallBatch } from './call-batch.ts'
+import type { Lane } from './lane.ts'
 import type { LaneName, PendingCall } from './pending-call.ts'
 
 const RESERVED = 2
@@ -15,31 +19,42 @@ const HOLD_MS = 250
 const HOLD_MS_MAX = 2_000
 /** A request of polls is interrupted only at this age, so that its polls are likely to be idle. */
 const POLL_AGE_MS = 200
+/** A request of renewals is interrupted once it has taken this share of a waiting renewal's timeout. */
+const RENEWAL_WAIT_SHARE = 1 / 3
 const NOW = Number.NEGATIVE_INFINITY
 const NEVER = Number.POSITIVE_INFINITY
 
+interface Source {
+  readonly connectionLimit: number
+  readonly wire: { readonly isBrowser: boolean }
+}
+
 export class Connections {
-  readonly #source: { readonly connectionLimit: number }
+  readonly #source: Source
   /** Oldest first. */
   readonly #ordinary = new Set<CallBatch>()
   /** Oldest first. */
   readonly #polls = new Set<CallBatch>()
   readonly #reserved = new Map<CallBatch, LaneName>()
+  /** Only in a browser. */
+  #renewals: CallBatch | undefined
 
-  constructor(source: { readonly connectionLimit: number }) {
+  constructor(source: Source) {
     this.#source = source
   }
 
   /** The time from which the lane can have a connection, unless a request completes before. */
-  availableAtMs(lane: LaneName): number {
-    if (isControl(lane)) return NOW
-    if (lane === 'poll') return (this.displacedPolls?.startedMs ?? NOW) + POLL_AGE_MS
+  availableAtMs(lane: LaneName, queue: Lane): number {
+    if (lane === 'renewal' && this.#renewals !== undefined)
+      return this.#renewals.startedMs + Math.max(HOLD_MS, RENEWAL_WAIT_SHARE * queue.shortestTimeoutMs)
+    if (!this.#isCounted(lane)) return NOW
+    if (lane === 'poll') return (this.displacedBy(lane)?.startedMs ?? NOW) + POLL_AGE_MS
     const limit = this.#limit
     if (this.#ordinary.size + this.#reserved.size >= limit) return NEVER
     if (this.#hasOrdinary) return NOW
     // These cannot be interrupted, so they leave the last connection to the others.
     if (!isInterruptible(lane)) return this.#ordinary.size < limit - 1 ? NOW : NEVER
-    if (lane === 'stalled' && [...this.#reserved.values()].includes(lane)) return NEVER
+    if ((lane === 'stalled' || lane === 'release') && [...this.#reserved.values()].includes(lane)) return NEVER
     const [oldest] = this.#ordinary
     return (oldest?.startedMs ?? NOW) + STALLED_MS
   }
@@ -49,26 +64,33 @@ export class Connections {
     return lane !== 'poll' && !isControl(lane) && this.#ordinary.size + 1 < this.#limit - RESERVED
   }
 
-  /** The request that has to end before further polls can be sent. */
-  get displacedPolls(): CallBatch | undefined {
+  /** The request that has to end before the lane can send another. */
+  displacedBy(lane: LaneName): CallBatch | undefined {
+    if (lane !== 'poll') return lane === 'renewal' ? this.#renewals : undefined
     const [oldest] = this.#polls
     return 2 * (this.#polls.size + 1) > this.#source.connectionLimit - RESERVED ? oldest : undefined
   }
 
   /** Undefined if the next request of the lane is an ordinary one. */
   holdMs(lane: LaneName, calls: readonly PendingCall[]): number | undefined {
-    if (this.#hasOrdinary || !isInterruptible(lane)) return undefined
+    if (this.#hasOrdinary || !isInterruptible(lane) || !this.#isCounted(lane)) return undefined
     return Math.min(HOLD_MS * 4 ** Math.min(...calls.map((call) => call.interruptions)), HOLD_MS_MAX)
   }
 
   add(lane: LaneName, batch: CallBatch): void {
     if (batch.holdMs !== undefined) this.#reserved.set(batch, lane)
     else if (lane === 'poll') this.#polls.add(batch)
-    else if (!isControl(lane)) this.#ordinary.add(batch)
+    else if (this.#isCounted(lane)) this.#ordinary.add(batch)
+    else if (this.#source.wire.isBrowser) this.#renewals = batch
   }
 
   delete(batch: CallBatch): void {
+    if (batch === this.#renewals) this.#renewals = undefined
     if (!this.#ordinary.delete(batch) && !this.#polls.delete(batch)) this.#reserved.delete(batch)
+  }
+
+  #isCounted(lane: LaneName): boolean {
+    return this.#source.wire.isBrowser ? lane !== 'renewal' : !isControl(lane)
   }
 
   get #hasOrdinary(): boolean {
@@ -85,5 +107,5 @@ function isControl(lane: LaneName): boolean {
 }
 
 function isInterruptible(lane: LaneName): boolean {
-  return lane === 'read' || lane === 'keyed' || lane === 'stalled'
+  return lane === 'read' || lane === 'keyed' || lane === 'stalled' || lane === 'release'
 }

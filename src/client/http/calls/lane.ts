@@ -46,6 +46,14 @@ export class Lane {
     return filling === undefined ? pacedMs : Math.max(pacedMs, filling.startedMs + WINDOW_MS)
   }
 
+  /** Among the calls that are still waiting. */
+  get shortestTimeoutMs(): number {
+    let shortestMs = Number.POSITIVE_INFINITY
+    for (const { isSettled, request } of this.#queue.slice(this.#head))
+      if (!isSettled) shortestMs = Math.min(shortestMs, request.timeoutMs)
+    return shortestMs
+  }
+
   push(call: PendingCall): void {
     this.#queue.push(call)
   }

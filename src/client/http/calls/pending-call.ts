@@ -5,7 +5,7 @@ import { GRACE_MS, type HttpRequest, type HttpResponse } from '../transport/inde
 export interface CallRequest extends HttpRequest {
   /** The call is fastest at the gateway of this key's leader. */
   readonly routingKey?: string | undefined
-  /** A lease renewal or lock release never waits for other calls. Only a release has a routing key. */
+  /** A lease renewal or lock release does not queue behind other calls. Only a release has a routing key. */
   readonly isRenewal?: boolean | undefined
   /** A long poll for a lock or job, which its caller repeats after any interruption. */
   readonly isPoll?: boolean | undefined

@@ -1,0 +1,69 @@
+/** A frozen shard must not take all six connections of a browser. A scripted gateway, in virtual time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { decode } from '@msgpack/msgpack'
+import {
+  fetchWire,
+  type HttpWire,
+  sleep,
+  WireError,
+  type WireRequest,
+  webTimers,
+} from '../../src/client/http/transport/index.ts'
+import { RequestPool } from '../../src/client/http/transport/request-pool.ts'
+import { type Lock, openHttpClient } from '../../src/client/index.ts'
+import { encodeResults, RESULTS_TYPE, STATUS_INTERRUPTED, type WireCall } from '../../src/protocol/calls/index.ts'
+import { withVirtualTime } from '../store/virtual-time.ts'
+
+const FROZEN_KEY = new RegExp(`frozen|${btoa('frozen')}`)
+const SUCCESS = Buffer.from(JSON.stringify({ results: [{ ok: true, found: true }], token: 1, waited: 0 }))
+
+class Browser {
+  isFrozen = false
+  released = 0
+  readonly #connections = new RequestPool(6, webTimers)
+  readonly wire: HttpWire = {
+    ...fetchWire(),
+    isBrowser: true,
+    repeatsRequests: true,
+    request: async (request) => {
+      if (!(await this.#connections.acquire(60_000, request.signal))) throw new WireError('aborted', true)
+      return { status: 200, headers: { 'content-type': RESULTS_TYPE }, body: this.#results(request) }
+    },
+  }
+
+  async *#results({ body, signal }: WireRequest): AsyncGenerator<Uint8Array> {
+    const { calls = [], holdMs } = (body?.[0] ? decode(body) : {}) as { calls?: WireCall[]; holdMs?: number }
+    const result = (call: WireCall, status: number) =>
+      encodeResults([{ position: calls.indexOf(call), status, revision: 1, headers: undefined, body: SUCCESS }])
+    const stalled = calls.filter((call) => this.isFrozen && FROZEN_KEY.test(Buffer.from(call[4] ?? []).toString()))
+    for (const call of calls.filter((each) => !stalled.includes(each))) {
+      if (call[1] === '/locks/release') this.released++
+      yield result(call, 200)
+    }
+    if (stalled.length > 0) await sleep(webTimers, holdMs ?? Math.max(...stalled.map((call) => call[2])), signal)
+    this.#connections.release()
+    for (const call of stalled) yield result(call, STATUS_INTERRUPTED)
+  }
+}
+
+for (const calls of ['releases', 'renewals'])
+  test(`20 ${calls} on a frozen shard do not affect a lock on a healthy one`, () =>
+    withVirtualTime(1, async () => {
+      const browser = new Browser()
+      const client = openHttpClient(['http://a'], {}, browser.wire)
+      const healthy = await client.lock('healthy', { ttl: 3 })
+      const locks: Lock[] = []
+      for (let i = 0; i < 20; i++) locks.push(await delay(110, await client.lock(`frozen${i}`, { ttl: 30 })))
+      browser.isFrozen = true
+      if (calls === 'releases') for (const lock of locks) await Promise.race([lock.release(), delay(30)])
+      await delay(15_000)
+      assert.ok(healthy.isHeld, 'the lock was lost')
+      await Promise.race([healthy.release(), delay(1_500)])
+      assert.equal(browser.released, 1)
+      browser.isFrozen = false
+      await delay(15_000)
+      assert.equal(calls === 'releases' ? browser.released - 1 : locks.filter(({ isHeld }) => isHeld).length, 20)
+      await client.close()
+    }))
