@@ -23,6 +23,8 @@ export const FLOW = {
   headroom: { control: 3, interactive: 2, bulk: 1 },
   /** The uncommitted bytes per shard at which large commands wait. The last admitted write may exceed a window. */
   shardWindowBytes: LIMITS.uncommittedBytesMax / 4,
+  /** The uncommitted bytes of large commands that a shard admits although small writes fill its window. */
+  bulkShareBytes: LIMITS.uncommittedBytesMax / 16,
   /** The large stored values that the writes in flight read, per store. */
   readWindowBytes: 8 * LIMITS.valueBytesMax,
   /** The cost of a shard's waiting writes. Each costs its command and the overhead. */

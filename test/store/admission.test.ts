@@ -1,7 +1,8 @@
 /** The order in which a leader admits writes, and the rules that keep its windows from staying closed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FLOW, MemoryBudget } from '../../src/base/index.ts'
+import { setTimeout as delay } from 'node:timers/promises'
+import { FLOW, LIMITS, MemoryBudget } from '../../src/base/index.ts'
 import type { LockConflict } from '../../src/machine/index.ts'
 import { FORMAT_EXPIRE } from '../../src/machine/kv/expire-command.ts'
 import { FORMAT_DECIDE, FORMAT_FINISH, FORMAT_PREPARE } from '../../src/machine/kv/txn/two-phase-commands.ts'
@@ -256,21 +257,41 @@ test('a request of 1 KiB is exempt from the memory budget', () => {
   assert(admitted.includes(write(leader(), { command: new Uint8Array(1024) })))
 })
 
-test('the entries of timed-out writes hold back large writes until they commit', () => {
-  const { admitted, write, advance } = setUp()
-  const status = { uncommittedBytes: FLOW.shardWindowBytes }
-  const shard = Object.assign(leader(), { raft: { status: () => status } })
-  const large = write(shard, LARGE)
-  advance(1)
-  assert(admitted.includes(write(shard)) && !admitted.includes(large))
-  status.uncommittedBytes = 0
-  advance(1)
-  assert(admitted.includes(large))
-})
+for (const change of [{ uncommittedBytes: 0 }, { appliedIndex: 7 }, { term: 2 }])
+  test(`in a full window, the entry of a timed-out write holds back large writes until ${JSON.stringify(change)}`, () => {
+    const { admission, admitted, write, advance, answer } = setUp()
+    const status = { uncommittedBytes: FLOW.shardWindowBytes, appliedIndex: 6, term: 1 }
+    const shard = Object.assign(leader(), { raft: { status: () => status } })
+    admission.onProposed(write(shard, LARGE), 7)
+    answer(0)
+    const large = write(shard, LARGE)
+    advance(1)
+    assert(admitted.includes(write(shard)) && !admitted.includes(large))
+    Object.assign(status, change)
+    advance(1)
+    assert(admitted.includes(large))
+  })
+
+test('small puts that keep the window full on a slow link do not starve a larger one', () =>
+  TestCluster.with({ stores: 3 }, async ({ router, hub }) => {
+    const put = (bytes: number) => router.put('k', VALUE.subarray(0, bytes), ALWAYS, {})
+    await put(1)
+    hub.policy = ({ from, to }) => (from === 'client' || to === 'client' ? undefined : [40])
+    let remaining = 5_000
+    const callers = Array.from({ length: 900 }, async (_, i) => {
+      await delay(i % 80)
+      while (remaining-- > 0) await put(15_000)
+    })
+    await delay(100)
+    await put(17_000)
+    assert(remaining > 0, 'the put completed only after the load had ended')
+    remaining = 0
+    await Promise.all(callers)
+  }))
 
 test('a proposed write counts only through Raft', () => {
   const { admission, admitted, writeMany, advance, answer } = setUp()
-  admission.onProposed(writeMany(10, leader(), LARGE)[0] ?? assert.fail())
+  admission.onProposed(writeMany(10, leader(), LARGE)[0] ?? assert.fail(), 1)
   advance(1)
   assert.equal(admitted.length, WINDOW_WRITES + 1)
   answer(0)
@@ -292,7 +313,7 @@ test('a write to another shard does not cost a tenant its turn', () => {
 
 test('a turn examines one write of a blocked lane, and other shards do not queue', (t) => {
   const { admission, admitted, write, writeMany } = setUp()
-  const status = t.mock.fn(() => ({ uncommittedBytes: FLOW.shardWindowBytes }))
+  const status = t.mock.fn(() => ({ uncommittedBytes: LIMITS.uncommittedBytesMax }))
   writeMany(10, Object.assign(leader(), { raft: { status } }), LARGE)
   status.mock.resetCalls()
   admission.dispatch(0)

@@ -45,8 +45,8 @@ export interface Call extends CallState {
 
 export interface Usage {
   amount: number
-  /** Set for bytes that Raft counts once they are proposed. */
-  readonly endsAtProposal?: true
+  /** If set, a charge ends when its write is proposed, and is passed here with the log index. */
+  onProposed?(index: number, amount: number): void
 }
 
 /** A list of the amounts that a write holds in admission windows. */
@@ -57,7 +57,7 @@ interface Charge {
 }
 
 export interface AdmissionObserver {
-  onProposed(call: Call): void
+  onProposed(call: Call, index: number): void
   onResponse(call: Call): void
   /** Called before a write waits for another transaction, so that it does not keep other writes out of the log. */
   release(call: Call): void

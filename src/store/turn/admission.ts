@@ -23,6 +23,7 @@ import { type AdmissionObserver, type Call, respondWithError, type Usage } from 
 import { deadlinePassed, deferredForMemory, draining } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ApplyReads } from './apply-reads.ts'
+import { CommandWindow } from './command-window.ts'
 import type { FetchedValues } from './fetcher.ts'
 import type { LoopOptions } from './loop-hooks.ts'
 
@@ -43,7 +44,7 @@ class ShardQueue {
   readonly largeReads: Lane = new Map()
   readonly largeCommands: Lane = new Map()
   readonly waitingCost = new Shares()
-  readonly unproposed: Usage = { amount: 0, endsAtProposal: true }
+  readonly window = new CommandWindow()
 }
 
 interface Write {
@@ -122,9 +123,10 @@ export class Admission implements AdmissionObserver {
     return false
   }
 
-  onProposed(call: Call): void {
+  onProposed(call: Call, index: number): void {
     for (let held = call.charge; held !== undefined; held = held.next) {
-      if (!held.usage.endsAtProposal) continue
+      if (held.usage.onProposed === undefined || held.amount === 0) continue
+      held.usage.onProposed(index, held.amount)
       held.usage.amount -= held.amount
       held.amount = 0
     }
@@ -171,10 +173,8 @@ export class Admission implements AdmissionObserver {
     const mayRead = !this.#options.data.overFull && this.#readWindow.amount < FLOW.readWindowBytes
     if (isBulk(storedBytes) && !mayRead) return false
     if (isBulk(command.length)) {
-      // Raft's count includes the entries of writes that have timed out.
-      const bytes = shard.unproposed.amount + replica.raft.status().uncommittedBytes
-      if (bytes >= FLOW.shardWindowBytes) return false
-      charge(call, shard.unproposed, command.length)
+      if (!shard.window.admits(command.length, replica.raft.status())) return false
+      charge(call, shard.window, command.length)
     }
     if (isBulk(storedBytes)) {
       this.#busyMs = nowMs
@@ -211,7 +211,7 @@ export class Admission implements AdmissionObserver {
   #resume(write: Write): void {
     const call = this.#remove(write)
     // Even an empty charge lets the write pass `admit` when it is validated again.
-    charge(call, write.shard.unproposed, 0)
+    charge(call, write.shard.window, 0)
     if (this.#options.clock.nowMs() < call.deadlineMs) this.#options.hooks.resume(call)
     else respondWithError(call, deadlinePassed(write.replica.group, 'none'))
   }

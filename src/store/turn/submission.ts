@@ -82,7 +82,7 @@ export function proposeWrites(
   for (let i = 0; i < calls.length; i++) {
     const call = present(calls[i], 'call')
     call.logWrite = logWrite
-    call.observer?.onProposed(call)
+    call.observer?.onProposed(call, firstIndex + i)
     propose(replica, firstIndex + i, proposed.term, call, traces)
   }
   return calls.length

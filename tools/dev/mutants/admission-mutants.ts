@@ -69,8 +69,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
   {
     id: 'ignore the entries of timed-out writes',
     area: 'admission',
-    file: 'src/store/turn/admission.ts',
-    before: ' + replica.raft.status().uncommittedBytes',
+    file: 'src/store/turn/command-window.ts',
+    before: ' + uncommittedBytes',
     after: '',
     breaks: 'large writes leave room in the log',
   },
@@ -89,5 +89,13 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     before: 'if (this.admission.admit(replica, call, call.request)) ',
     after: '',
     breaks: 'every bulk write in flight is charged',
+  },
+  {
+    id: 'give large writes no share of the log',
+    area: 'admission',
+    file: 'src/store/turn/command-window.ts',
+    before: 'bulkBytes < FLOW.bulkShareBytes',
+    after: 'false',
+    breaks: 'small writes do not starve a large one',
   },
 ]
