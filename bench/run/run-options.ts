@@ -95,7 +95,7 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     throw new UsageError(`--key-prefix ${flags.keyPrefix} may only contain letters, digits, "_", "-" and "/"`)
   }
   // A line break would allow header injection.
-  if (flags.token !== undefined && !/^[\x21-\x7e]+$/.test(flags.token)) {
+  if (flags.token !== undefined && !/^[\x21-\x7e]+$/.test(flags.token.trim())) {
     throw new UsageError('--token may only contain printable ASCII without spaces')
   }
   return {
@@ -114,7 +114,7 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     keyLayout: oneOf('--key-layout', flags.keyLayout, KEY_LAYOUTS),
     seed: whole('--seed', flags.seed, 0, 2 ** 31 - 1),
     timeoutMs: durationMs('--timeout', flags.timeout, 1),
-    token: flags.token,
+    token: flags.token?.trim(),
     leaders: flags.leaders,
     preload: flags.preload && (readRatio > 0 || transaction !== undefined),
     jsonFile: flags.json,

@@ -1,7 +1,11 @@
 /** `flotilla token`: generates usable tokens and rejects weak ones. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
+import { connect } from '../../src/index.ts'
 import { run } from './run.ts'
 
 test('token new prints a random token, and token hash reproduces its hash', async () => {
@@ -10,7 +14,7 @@ test('token new prints a random token, and token hash reproduces its hash', asyn
   assert.equal(made.hash, `sha256:${createHash('sha256').update(made.token).digest('hex')}`)
   const other = JSON.parse((await run(['token', 'new'])).stdout) as { token: string }
   assert.notEqual(other.token, made.token)
-  for (const end of ['', '\n', '\r\n']) {
+  for (const end of ['', '\n', '\r\n', ' \n\n']) {
     const hashed = await run(['token', 'hash'], { stdin: made.token + end })
     assert.deepEqual([hashed.exitCode, JSON.parse(hashed.stdout)], [0, { hash: made.hash }])
   }
@@ -35,4 +39,26 @@ test('token hash rejects weak or malformed tokens without printing them', async 
     assert.match(stderr, /flotilla token new/)
     assert.doesNotMatch(stderr, /hush/)
   }
+})
+
+test('the client and the CLI trim a token, and reject one of several lines without printing it', async (context) => {
+  const received = new Set<string | undefined>()
+  const server = createServer((request, response) => {
+    received.add(request.headers.authorization)
+    response.writeHead(401, { connection: 'close' }).end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  context.after(() => server.close())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const db = await connect(url, { token: 'client\n' })
+  await assert.rejects(db.get('key'), { code: 'UNAUTHENTICATED' })
+  await db.close()
+  await run(['get', 'key', '-e', url, '--token', ' flag\r\n'])
+  await run(['get', 'key', '-e', url], { env: { FLOTILLA_TOKEN: 'variable\n' } })
+  assert.deepEqual([...received], ['Bearer client', 'Bearer flag', 'Bearer variable'])
+
+  await assert.rejects(connect(url, { token: 'hush\nhush' }), { code: 'INVALID_ARGUMENT' })
+  const { exitCode, stderr } = await run(['get', 'key', '-e', url, '--token', 'hush\nhush'])
+  assert.equal(exitCode, 2)
+  assert.doesNotMatch(stderr, /hush/)
 })

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { durationToMs } from '../../src/base/index.ts'
+import { isSendableToken } from '../../src/client/http/transport/index.ts'
 import { CliError, EXIT, UsageError } from './cli-error.ts'
 import { type Context, write } from './context.ts'
 import { HttpClient, type HttpClientOptions } from './http-client.ts'
@@ -71,6 +72,8 @@ export class Session {
         key: flags.key ?? (env.FLOTILLA_KEY || undefined),
       }),
     }
+    if (token !== undefined && !isSendableToken(token))
+      throw new UsageError('a token must be one line of printable ASCII characters')
     this.#options = {
       endpoints:
         elsewhere === undefined

@@ -6,7 +6,7 @@ import type { Client } from '../types.ts'
 import { randomName, webWorld } from '../web-world.ts'
 import type { HttpConnectOptions } from './connect-options.ts'
 import { HttpClient } from './http-client.ts'
-import type { HttpWire } from './transport/index.ts'
+import { type HttpWire, isSendableToken } from './transport/index.ts'
 
 const RESERVED_HEADER =
   /^((content|flotilla|if)-.*|accept(-encoding)?|connection|expect|host|idempotency-key|keep-alive|transfer-encoding|upgrade)$/i
@@ -40,6 +40,8 @@ export function openHttpClient(urls: readonly string[], options: HttpConnectOpti
   const { exactlyOnce = mayRepeat } = options
   if (maxConnections !== undefined && !(Number.isSafeInteger(maxConnections) && maxConnections >= 1))
     throw invalidArgument(`maxConnections must be a positive integer, but is ${maxConnections}`)
+  if (token !== undefined && !isSendableToken(token))
+    throw invalidArgument('token must be one line of printable ASCII characters')
   return new HttpClient(urls, {
     token,
     headers: toHeaders(options),

@@ -68,7 +68,7 @@ async function readToken({ context }: Registry): Promise<string> {
     text += String(chunk)
     if (text.length > 2 * TOKEN_CHARS_MAX) break
   }
-  const token = text.replace(/\r?\n$/, '')
+  const token = text.trim()
   if (token.length < TOKEN_CHARS_MIN || token.length > TOKEN_CHARS_MAX || !TOKEN_FORM.test(token)) {
     throw new UsageError(
       `a token must have ${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} characters from A-Z a-z 0-9 . _ ~ + / -; generate one with flotilla token new`,

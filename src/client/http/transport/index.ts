@@ -21,4 +21,11 @@ export {
 export { backoffMs, OVERLOADED_STATUS, sendWithBackoff } from './overload.ts'
 export { inBackground, sleep, type Timers, webTimers } from './timers.ts'
 export { HttpTransport, type ServerEvent } from './transport.ts'
-export { type HttpWire, isHandshakeFailure, WireError, type WireRequest, type WireResponse } from './wire.ts'
+export {
+  type HttpWire,
+  isHandshakeFailure,
+  isSendableToken,
+  WireError,
+  type WireRequest,
+  type WireResponse,
+} from './wire.ts'

@@ -35,6 +35,7 @@ export interface HttpTransportOptions {
   readonly endpoints: readonly string[]
   readonly wire: HttpWire
   readonly timers: Timers
+  /** Surrounding whitespace, such as the final newline of a file, is ignored. */
   readonly token: string | undefined
   /** Limits concurrent requests. Event streams and their readiness probes are not counted. */
   readonly maxConnections: number | undefined
@@ -101,7 +102,7 @@ export class HttpTransport {
   constructor({ endpoints, wire, timers, token, headers, maxConnections, binding }: HttpTransportOptions) {
     this.wire = wire
     this.#timers = timers
-    this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token}` }
+    this.#headers = token === undefined ? { ...headers } : { ...headers, authorization: `Bearer ${token.trim()}` }
     this.#maxConnections = maxConnections
     this.#pool = new RequestPool(maxConnections ?? POOL_DEFAULT, timers)
     const bases = [...new Set(endpoints.map((url) => url.replace(/\/+$/, '')))]

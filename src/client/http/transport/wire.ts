@@ -54,3 +54,8 @@ const HANDSHAKE_FAILURE =
 export function isHandshakeFailure(code: string): boolean {
   return HANDSHAKE_FAILURE.test(code)
 }
+
+/** Runtimes report an invalid header like a failed connection, and some print its value. */
+export function isSendableToken(token: string): boolean {
+  return /^[\t -~\x80-\xff]*$/.test(token.trim())
+}
