@@ -1,8 +1,9 @@
 /** The command line of `bench large`. It measures one size after the other, and ends with their ratios. */
-import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir, totalmem } from 'node:os'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
+import { diskSpaceOf } from '../../src/storage/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { durationMs, whole } from '../run/index.ts'
 import { withServersAndData } from '../systems/index.ts'
@@ -56,7 +57,7 @@ async function largeCommand(flags: Flags, print: Print): Promise<void> {
   const { engine } = flags
   const parent = resolve(flags.dir)
   mkdirSync(parent, { recursive: true })
-  const disk = checkDisk(parent, Math.max(...sizes))
+  const disk = await checkDisk(parent, Math.max(...sizes))
   const machine = `Node ${process.version}, ${availableParallelism()} cores, ${gigabytes(totalmem())} of memory, ${disk}`
   const phases: PhaseResult[] = []
   const save = (isComplete: boolean): void => {
@@ -82,11 +83,12 @@ async function largeCommand(flags: Flags, print: Print): Promise<void> {
 }
 
 /** Describes the disk, whose fullness affects compaction and placement. Throws if the run would not fit. */
-function checkDisk(directory: string, records: number): string {
-  const { bsize, blocks, bavail } = statfsSync(directory)
+async function checkDisk(directory: string, records: number): Promise<string> {
+  const space = await diskSpaceOf(directory)
+  if (space === undefined) return 'a disk of unknown size'
   const neededBytes = DISK_FACTOR * records * VALUE_BYTES + DISK_BYTES_FIXED
-  const free = gigabytes(bsize * bavail)
-  if (bsize * bavail >= neededBytes) return `${free} of ${gigabytes(bsize * blocks)} free on disk`
+  const free = gigabytes(space.availableBytes)
+  if (space.availableBytes >= neededBytes) return `${free} of ${gigabytes(space.capacityBytes)} free on disk`
   throw new OperatingError(
     `${records} records need ${gigabytes(neededBytes)} of disk space, but ${directory} has ${free}; use another --dir or fewer --records`,
   )

@@ -16,8 +16,8 @@ test('a log directory counts as a log disk only on another file system', async (
   let logBlocks = 1_000
   t.mock.method(fs, 'statfs', async (directory: string) =>
     directory.endsWith('log')
-      ? { bsize: MiB, blocks: logBlocks, bavail: 99 }
-      : { bsize: MiB, blocks: 1_000, bavail: 100 },
+      ? { frsize: MiB, blocks: logBlocks, bavail: 99 }
+      : { frsize: MiB, blocks: 1_000, bavail: 100 },
   )
   syncBuiltinESMExports()
   t.after(() => {

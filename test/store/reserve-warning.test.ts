@@ -10,7 +10,7 @@ import { temporaryFolder } from '../transfer/databases.ts'
 
 test('only RocksDB with the default reserve warns about a small disk', async (t) => {
   let blocks = 8
-  t.mock.method(fs, 'statfs', async () => ({ bsize: 2 ** 30, blocks, bavail: blocks }))
+  t.mock.method(fs, 'statfs', async () => ({ frsize: 2 ** 30, blocks, bavail: blocks }))
   syncBuiltinESMExports()
   t.after(() => {
     t.mock.restoreAll()

@@ -103,7 +103,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
       'subprocess',
     ],
   },
-  bench: { uses: ['src', 'recipes', 'base', 'subprocess'] },
+  bench: { uses: ['src', 'recipes', 'base', 'storage', 'subprocess'] },
 }
 
 /** The components that may import each npm package. */

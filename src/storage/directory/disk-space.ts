@@ -1,5 +1,6 @@
 import { statfs } from 'node:fs/promises'
 import { type DiskState, isBelowReserve } from '../../base/index.ts'
+import { blockBytesOf } from './block-size.ts'
 
 /** Measures free disk space and classifies it against the warning thresholds and the reserve. */
 export interface DiskSpace {
@@ -13,8 +14,10 @@ export interface DiskSpace {
 /** Returns undefined if the file system does not report its size. */
 export async function diskSpaceOf(directory: string): Promise<DiskSpace | undefined> {
   try {
-    const { bsize, blocks, bavail } = await statfs(directory)
-    return blocks > 0 ? { capacityBytes: bsize * blocks, availableBytes: bsize * bavail } : undefined
+    const stats = await statfs(directory)
+    const { blocks, bavail } = stats
+    const blockBytes = await blockBytesOf(directory, stats)
+    return blocks > 0 ? { capacityBytes: blockBytes * blocks, availableBytes: blockBytes * bavail } : undefined
   } catch {
     // Some container and network file systems lack statfs. Disk failures are detected elsewhere.
     return undefined

@@ -253,7 +253,7 @@ test('a snapshot releases its space if the disk fills up while nothing is writte
 test('a snapshot leaves the space that the next compaction needs, less what it has written', async (t) => {
   const { kv, undo } = await open(t)
   for (let table = 0; table < 2; table++) await write(kv, records(4, 'old'.padEnd(MiB))).then(() => kv.settle())
-  const statfs = t.mock.method(promises, 'statfs', async () => ({ bsize: MiB, blocks: 100, bavail: 6 }))
+  const statfs = t.mock.method(promises, 'statfs', async () => ({ frsize: MiB, blocks: 100, bavail: 6 }))
   syncBuiltinESMExports()
   t.after(() => {
     statfs.mock.restore()
@@ -285,7 +285,7 @@ test('a snapshot also yields to a compaction of writes that it did not save', as
   kv.snapshot([ALL])
   await overwrite()
   assert.ok(savedBytes(undo) > 4 * MiB)
-  const statfs = t.mock.method(promises, 'statfs', async () => ({ bsize: MiB, blocks: 100, bavail: 6 }))
+  const statfs = t.mock.method(promises, 'statfs', async () => ({ frsize: MiB, blocks: 100, bavail: 6 }))
   syncBuiltinESMExports()
   t.after(() => {
     statfs.mock.restore()
