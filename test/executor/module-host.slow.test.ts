@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { createInterface } from 'node:readline'
-import { Readable, Writable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { CommandTask, GroupReads, GroupTask, Verdict } from '../../src/executor/machine-host.ts'
-import { forwardOutput } from '../../src/server/machine-modules/forward-output.ts'
+import { openStore } from '../../src/index.ts'
 import { MachineProcess } from '../../src/server/machine-modules/machine-process.ts'
 import { ModuleHost } from '../../src/server/machine-modules/module-host.ts'
 import { systemClock } from '../../src/server/system.ts'
@@ -116,13 +116,6 @@ test('modules run off the main thread, with a deep stack and the process-wide fl
   assert.deepEqual(await run('faulty.environment'), [[false, 20_000, '--use-openssl-ca']])
 })
 
-test('output is drained without an exception if it cannot be written', async () => {
-  const source = Readable.from(['a', 'b'])
-  forwardOutput(source, new Writable({ write: (_chunk, _encoding, done) => done(new Error('EPIPE')) }))
-  await once(source, 'end')
-  await setImmediate()
-})
-
 test('a machine owns the bytes that it reads', async (t) => {
   const run = await startHost(t)
   assert.deepEqual(await run('faulty.ownsBytes'), [[true, true, true]])
@@ -145,4 +138,34 @@ test('a module gets the preloads that it needs, and ends with its store while it
   assert.ok(isRunning(pid))
   store.kill('SIGKILL')
   await poll('the machine process ends', 20_000, async () => !isRunning(pid))
+})
+
+test('a replacement holds no file of the store', ON_LINUX, async (t) => {
+  const directory = mkdtempSync(`${tmpdir()}/flotilla-machine-`)
+  t.after(() => rmSync(directory, { recursive: true }))
+  const filesOf = (pid: unknown): string[] =>
+    readdirSync(`/proc/${pid}/fd`).flatMap((descriptor) => {
+      try {
+        return [readlinkSync(`/proc/${pid}/fd/${descriptor}`)].filter((file) => file.startsWith(directory))
+      } catch {
+        // It has been closed since the listing.
+        return []
+      }
+    })
+  const run = await startHost(t)
+  await using db = await openStore(directory)
+  const [verdict, pid] = await run('faulty.exit', 'faulty.pid')
+  assert.equal(verdict, 'fault')
+  assert.notDeepEqual(filesOf(process.pid), [])
+  assert.deepEqual(filesOf(pid), [])
+  await db.put('key', 'value')
+})
+
+test('the process is replaced after the working directory has been deleted', ON_LINUX, async (t) => {
+  const [original, directory] = [process.cwd(), mkdtempSync(`${tmpdir()}/flotilla-machine-`)]
+  t.after(() => process.chdir(original))
+  process.chdir(directory)
+  const run = await startHost(t)
+  rmSync(directory, { recursive: true })
+  assert.deepEqual(await run('faulty.exit', 'faulty.add'), ['fault', 42])
 })

@@ -1,7 +1,7 @@
 /** The command line and environment of the machine process. */
 import { type ChildProcess, fork } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { accessSync, constants, existsSync } from 'node:fs'
+import { parse, resolve } from 'node:path'
 import { invalidArgument } from '../../client/index.ts'
 import type { ProcessData } from './messages.ts'
 
@@ -36,6 +36,7 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
   ]
   return () =>
     fork(entry, [JSON.stringify(data)], {
+      cwd: workingDirectory(),
       env,
       execArgv,
       // Inheriting the output would make the store's own descriptors blocking. `ipc` only signals the store's end.
@@ -44,6 +45,17 @@ export function createLauncher(modules: readonly string[], heapBytes: number, in
       // Keeps a terminal's signals away. On Windows, only an attached child ends with its parent.
       detached: process.platform !== 'win32',
     })
+}
+
+/** Node cannot start a worker in a deleted directory. Entering it by name also finds one that has been recreated. */
+function workingDirectory(): string {
+  try {
+    const directory = process.cwd()
+    accessSync(directory, constants.X_OK)
+    return directory
+  } catch {
+    return parse(process.execPath).root
+  }
 }
 
 function entryPoint(): URL {

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { present } from '../../base/index.ts'
 import { readOwner, SLOT, sendReport } from './activity.ts'
+import { closeInheritedEngineFiles } from './inherited-files.ts'
 import type { ProcessData, ThreadData } from './messages.ts'
 import { startWatchdog } from './watchdog.ts'
 
@@ -38,6 +39,7 @@ function startThread(workerData: ThreadData): void {
 
 const settings: ProcessData = JSON.parse(present(process.argv.pop(), 'the settings of the machine process'))
 const data = { ...settings, activity: new Int32Array(new SharedArrayBuffer(4 * Object.keys(SLOT).length)) }
+closeInheritedEngineFiles()
 containProcess()
 startThread(data)
 startWatchdog(data)
