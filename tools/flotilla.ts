@@ -3,12 +3,15 @@
 import './thread-pool.ts'
 import path from 'node:path'
 import { performance } from 'node:perf_hooks'
-import type { Clock } from '../src/base/index.ts'
+import { Writable } from 'node:stream'
+import { type Clock, writeOrDrop } from '../src/base/index.ts'
 import { type Context, lostArgument, type Signal } from './cli/index.ts'
 import { reportError, runProgram } from './program.ts'
 
 const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const
 const KEEP_ALIVE_INTERVAL_MS = 60_000
+/** How long a server that is exiting waits for the readers of its output. */
+const FLUSH_MS_MAX = 2_000
 
 const clock: Clock = {
   nowMs: () => performance.now(),
@@ -27,13 +30,20 @@ for (const signal of Object.keys(SIGNAL_EXIT_CODES) as Signal[]) process.on(sign
 // SIGKILL because exit hooks flush the log, which can block forever on a pipe without a reader.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 
-let exitsOnClosedPipe = true
+let outlivesReaders = false
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // EPIPE means that the reader, such as `head`, has finished. `write` reports other errors to its caller.
-  if (error.code === 'EPIPE' && exitsOnClosedPipe) process.exit(0)
+  if (error.code === 'EPIPE' && !outlivesReaders) process.exit(0)
 })
 // Ignore errors on stderr: a store must keep running if its log collector dies.
 process.stderr.on('error', () => {})
+/** Completes each write at once, so that a stalled collector delays no start, reload or fatal exit. */
+const serverLog = new Writable({
+  write(chunk, _encoding, done) {
+    writeOrDrop(process.stderr, chunk)
+    done()
+  },
+})
 
 const script = process.argv[1] ?? 'flotilla'
 const isInstalled = path.basename(script) === 'flotilla'
@@ -41,7 +51,9 @@ const context: Context = {
   env: process.env,
   stdin: process.stdin,
   stdout: process.stdout,
-  stderr: process.stderr,
+  get stderr() {
+    return outlivesReaders && !process.stderr.isTTY ? serverLog : process.stderr
+  },
   clock,
   self: {
     argv: [process.execPath, ...process.execArgv, script],
@@ -53,7 +65,7 @@ const context: Context = {
     onSignal = handler
   },
   outliveReaders: () => {
-    exitsOnClosedPipe = false
+    outlivesReaders = true
   },
   exit: (exitCode) => process.exit(exitCode),
 }
@@ -64,6 +76,7 @@ const words = process.argv.slice(2)
 const lost = lostArgument(words)
 const exitCode = lost === undefined ? await runProgram(words, context) : await reportError(lost, context)
 clearInterval(keepAlive)
+if (outlivesReaders) setTimeout(() => process.exit(exitCode), FLUSH_MS_MAX)
 // Flush both streams, because `process.exit` discards buffered pipe output.
 await new Promise<void>((resolve) => process.stdout.write('', () => resolve()))
 await new Promise<void>((resolve) => process.stderr.write('', () => resolve()))

@@ -54,6 +54,7 @@ export type { KeyRange } from './key-range.ts'
 export { LIMITS } from './limits.ts'
 export { appended, NONE, removeAt, shorten, sortBy } from './lists.ts'
 export { type Logger, type LogLevel, silentLogger } from './log.ts'
+export { writeOrDrop } from './lossy-write.ts'
 export { MemoryBudget, type MemoryShare } from './memory-budget.ts'
 export { MemoryPool, Reservation } from './memory-pool.ts'
 export {

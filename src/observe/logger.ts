@@ -1,5 +1,5 @@
 import pino from 'pino'
-import type { Logger, LogLevel } from '../base/index.ts'
+import { type Logger, type LogLevel, writeOrDrop } from '../base/index.ts'
 import { LEVEL_RANK } from './levels.ts'
 
 /** The process logger writes JSON or human-readable lines to standard error, leaving standard output for data. */
@@ -18,6 +18,14 @@ export interface LogOptions {
 export interface LineStream {
   readonly isTTY?: boolean
   write(text: string): unknown
+}
+
+/** Drops the lines that a closed or stalled standard error cannot take. */
+export const standardError: LineStream = {
+  get isTTY() {
+    return process.stderr.isTTY
+  },
+  write: (text) => writeOrDrop(process.stderr, text),
 }
 
 export const LEVEL_COLOUR: Readonly<Record<LogLevel, string>> = {
@@ -63,7 +71,7 @@ function jsonLogger(options: LogOptions): Logger {
   // Write to the stream instead of the descriptor, so that a dead reader cannot block the process from exiting.
   const lines = pino(
     { level: options.level, base: { store: options.store }, timestamp: pino.stdTimeFunctions.isoTime },
-    process.stderr,
+    standardError,
   )
   return {
     log(level, message, fields): void {
@@ -74,12 +82,12 @@ function jsonLogger(options: LogOptions): Logger {
 
 function prettyLogger(options: LogOptions): Logger {
   const lowest = LEVEL_RANK[options.level]
-  const coloured = process.stderr.isTTY === true && process.env.NO_COLOR === undefined
+  const coloured = standardError.isTTY === true && process.env.NO_COLOR === undefined
   return {
     log(level, message, fields): void {
       if (LEVEL_RANK[level] < lowest) return
       const colour = coloured ? LEVEL_COLOUR[level] : undefined
-      process.stderr.write(prettyLine(new Date().toISOString(), colour, level, options.store, message, fields))
+      standardError.write(prettyLine(new Date().toISOString(), colour, level, options.store, message, fields))
     },
   }
 }

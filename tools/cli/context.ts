@@ -15,7 +15,7 @@ export interface Context {
   readonly self: { readonly argv: readonly string[]; readonly command: string }
   /** Installs a signal handler. Until then, signals terminate the process. */
   readonly onSignal: (handler: (signal: Signal) => void) => void
-  /** Keeps a server running after its output pipe closes, which otherwise terminates the process. */
+  /** Keeps a server running after its output pipe closes, and keeps a stalled log reader from blocking it. */
   readonly outliveReaders: () => void
   /** Exits immediately. */
   readonly exit: (exitCode: number) => void

@@ -1,6 +1,6 @@
 /** Event outputs for terminals, log collectors and callbacks. */
 import pino from 'pino'
-import { LEVEL_COLOUR, type LineStream, prettyLine } from '../logger.ts'
+import { LEVEL_COLOUR, type LineStream, prettyLine, standardError } from '../logger.ts'
 import type { Event, EventOutput } from './event.ts'
 
 /**
@@ -9,7 +9,7 @@ import type { Event, EventOutput } from './event.ts'
  * @example
  * bus.add({ output: consoleOutput(process.stdout) })
  */
-export function consoleOutput(stream: LineStream = process.stderr): EventOutput {
+export function consoleOutput(stream: LineStream = standardError): EventOutput {
   const coloured = stream.isTTY === true && process.env.NO_COLOR === undefined
   return {
     name: 'console',
@@ -30,7 +30,7 @@ export function consoleOutput(stream: LineStream = process.stderr): EventOutput 
  * @example
  * bus.add({ output: jsonOutput(), level: 'debug' })
  */
-export function jsonOutput(stream: LineStream = process.stderr): EventOutput {
+export function jsonOutput(stream: LineStream = standardError): EventOutput {
   const lines = pino({ level: 'trace', base: null, timestamp: false }, stream)
   return {
     name: 'json',

@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
-import { type Clock, present, type Timer } from '../../base/index.ts'
+import { type Clock, present, type Timer, writeOrDrop } from '../../base/index.ts'
 import {
   type Evaluation,
   fault,
@@ -16,7 +16,6 @@ import {
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
 import { type Owner, REPORT_FD, type Report } from './activity.ts'
 import { CHANNEL_FD, receiveMessages, sendMessage } from './channel.ts'
-import { forwardOutput } from './forward-output.ts'
 import type { Launcher } from './launch.ts'
 import type { FromProcess, ToProcess } from './messages.ts'
 
@@ -81,7 +80,7 @@ export class MachineProcess {
     for (const name of ['stdout', 'stderr'] as const) {
       // Unreferenced, because a process that a module has started may keep the pipe open.
       const output = child[name] as Socket
-      forwardOutput(output.unref(), process[name])
+      output.unref().on('data', (chunk) => writeOrDrop(process[name], chunk))
     }
     for await (const line of createInterface(child.stdio[REPORT_FD] as Socket)) this.#handleReport(JSON.parse(line))
     this.#crash(`the machine process ran out of memory, crashed or was killed (${await exited})`)
