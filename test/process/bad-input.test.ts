@@ -52,6 +52,10 @@ const REFUSED: readonly Refused[] = [
   refused('a key of 4097 bytes', 'PUT', `/kv/${'k'.repeat(4097)}`, 413, 'KEY_TOO_LARGE', { body: 'v' }),
   refused('a value of 1 MiB and a byte', 'PUT', '/kv/big', 413, 'VALUE_TOO_LARGE', { body: Buffer.alloc(MiB + 1) }),
   refused('a value of 10 MiB', 'PUT', '/kv/big', 413, 'VALUE_TOO_LARGE', { body: Buffer.alloc(10 * MiB) }),
+  refused('a declared value of 1 MiB and a byte', 'PUT', '/kv/big', 413, 'VALUE_TOO_LARGE', {
+    body: '',
+    headers: { 'Content-Length': String(MiB + 1) },
+  }),
   refused('both conditions', 'PUT', '/kv/c', 400, 'INVALID_ARGUMENT', {
     body: 'v',
     headers: { 'If-Match': '*', 'If-None-Match': '*' },
@@ -171,12 +175,14 @@ test('every store rejects invalid requests with the documented problem and keeps
       try {
         answer = await cluster.http(id, request)
       } catch (error) {
-        // The server may stop reading a rejected body, which can lose the response. It must not hang.
+        // The server may stop reading an oversized value, which can lose the response. It must not hang.
         assert(
-          error instanceof NoResponse && error.kind === 'lost' && request.body !== undefined,
+          error instanceof NoResponse && error.kind === 'lost' && code === 'VALUE_TOO_LARGE',
           `${what}: ${String(error)}`,
         )
-        continue
+        // The declared length alone must then get the response.
+        const headers = { 'Content-Length': String(request.body?.length) }
+        answer = await cluster.http(id, { ...request, headers, body: '' })
       }
       const trouble = problem(answer)
       assert(

@@ -232,22 +232,29 @@ describe('memory transport', () => {
   })
 
   it('a restarted peer gets full credit and no old responses', () => {
-    const { clock, hub, open } = world()
-    const atB = new Recorder()
-    const a = open('a', new Recorder())
+    const { clock, open } = world()
+    const [atA, atB] = [new Recorder(), new Recorder()]
+    const a = open('a', atA)
     let b = open('b', atB)
     for (let i = 0; i < 3; i++) askNow(b, 'a', number32(i))
     a.send('b', 'raft', pattern(1))
     clock.settle()
     void b.close()
     b = open('b', atB)
-    // Crash without a goodbye: a learns of the restart from b's next frame.
-    b.send('a', 'raft', pattern(2))
+    // The requests of both instances have the same ids.
+    const asked = [3, 4, 5].map((i) => askNow(b, 'a', number32(i)))
     clock.settle()
     for (let i = 0; i < 5; i++) assert.equal(a.send('b', 'raft', pattern(300_000, i)), true)
     clock.advance(1)
     assert.equal(atB.items.length, 6)
-    assert.equal(hub.isUp, true)
+    assert.deepEqual(
+      atA.requests.map(({ body }) => readNumber32(body)),
+      [0, 1, 2, 3, 4, 5],
+    )
+    for (const request of atA.requests) request.reply(request.body)
+    clock.advance(1)
+    for (const [i, { end }] of asked.entries()) assertSameBytes(end, number32(3 + i), `response ${i}`)
+    assert.equal(a.stats().repliesDropped, 3)
   })
 
   it('a delayed response does not complete a request of the next instance', () => {
