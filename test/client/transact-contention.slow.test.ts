@@ -1,8 +1,11 @@
-/** Fifty callers of `transact` contend for a few keys in a closed loop. With default options, none fails or starves. */
+/** Callers of `transact` contend for a few keys or a range. With default options, none fails or starves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS, present, SeededRandom } from '../../src/base/index.ts'
+import type { Tx } from '../../src/client/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
+import { transact } from '../../src/client/transactions.ts'
 import { createRouter } from '../../src/router/index.ts'
 import { newClientWorld, systemClock } from '../../src/server/system.ts'
 import { openMemoryTransport } from '../../src/transport/index.ts'
@@ -14,11 +17,15 @@ const ACCOUNTS = ['a', 'b', 'c', 'd']
 const LOAD_MS = LIMITS.requestTimeoutMsDefault + 1_000
 const WAIT_MS_MAX = 0.7 * LIMITS.requestTimeoutMsDefault
 
+function addLatency(cluster: TestCluster): void {
+  cluster.hub.faults = { delayMsMin: 1, delayMsMax: 2 }
+  for (const files of cluster.files.values()) files.syncDelayMs = 2
+}
+
 /** Each caller has its own client on one of three routers. `deltasOf` gives the amounts that it adds to keys. */
 async function contend(cluster: TestCluster, deltasOf: (caller: number) => [string, number][]): Promise<void> {
   const { hub, random } = cluster
-  hub.faults = { delayMsMin: 1, delayMsMax: 2 }
-  for (const files of cluster.files.values()) files.syncDelayMs = 2
+  addLatency(cluster)
   const routers = ['r0', 'r1', 'r2'].map((address) => {
     const options = { clock: systemClock, random }
     const transport = openMemoryTransport(hub, { ...options, clusterId: 'test', address, incarnation: '' })
@@ -69,5 +76,54 @@ test('no transfer among four accounts in different shards starves', async () => 
       [account(caller), -1],
       [account(caller + 1 + ((caller >> 2) % 3)), 1],
     ])
+  })
+})
+
+/** Returns `transact` with reproducible pauses. */
+function seededTransact({ client }: TestCluster): (run: (tx: Tx) => Promise<void>) => Promise<void> {
+  const world = { ...newClientWorld(), random: new SeededRandom(1) }
+  return (run) => transact(client, world, run, {})
+}
+
+test('a slow function commits beside a stream of fast transactions', async () => {
+  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+    addLatency(cluster)
+    const commit = seededTransact(cluster)
+    let isDone = false
+    let runs = 0
+    const writeFast = async (): Promise<void> => {
+      while (!isDone) await commit(async (tx) => tx.put('a', (await tx.get('a')) ?? 'fast'))
+    }
+    const slow = commit(async (tx) => {
+      runs++
+      await tx.get('a')
+      tx.put('a', await sleep(60, 'slow'))
+    }).finally(() => {
+      isDone = true
+    })
+    await Promise.all([slow, writeFast()])
+    assert.ok(runs > 1 && runs < 20, `${runs} runs`)
+  })
+})
+
+test('transactions that scan a prefix and add a key need about as many runs as those on one key', async (t) => {
+  await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
+    addLatency(cluster)
+    const commit = seededTransact(cluster)
+    const runs = { key: 0, range: 0 }
+    const update = async (tx: Tx): Promise<void> => {
+      runs.key++
+      tx.put('a', (await tx.get('a')) ?? '')
+    }
+    const append = async (tx: Tx): Promise<void> => {
+      runs.range++
+      let count = 0
+      for await (const _ of tx.scan({ prefix: 'p/' })) count++
+      tx.put(`p/${count}`, '')
+    }
+    for (const run of [update, append]) await Promise.all(Array.from({ length: 60 }, () => commit(run)))
+    t.diagnostic(JSON.stringify(runs))
+    assert.equal(await cluster.client.count({ prefix: 'p/' }), 60)
+    assert.ok(runs.range < 1.3 * runs.key, JSON.stringify(runs))
   })
 })

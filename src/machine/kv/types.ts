@@ -248,9 +248,10 @@ export interface KvRecord {
   readonly dueMs?: number
 }
 
-/** The read and write sets of a transaction, for early validation. */
+/** The read and write sets of a transaction, for early validation and conflict pacing. */
 export interface Comparison {
   readonly checks: readonly KvCheck[]
+  readonly ranges: readonly KvRangeCheck[]
   readonly written: readonly Key[]
 }
 

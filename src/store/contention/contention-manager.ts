@@ -6,7 +6,7 @@
  * |------------------|---------------------------------------------------------------------------------|
  * | `LockWaits`      | a request that hits a lock waits briefly at the leader instead of failing       |
  * | `ConflictFilter` | a transaction that is certain to fail is rejected without a log entry           |
- * | `ConflictPacing` | those rejections are spread out, so that the losers do not retry simultaneously |
+ * | `ConflictPacing` | conflicts on a key or range are spread out, so that the losers retry in turn    |
  * | `HotKeyQueue`    | cross-shard transactions on one key prepare one at a time                       |
  * | `DeferredWrites` | intent resolution shares the log write of the next transaction                  |
  *
@@ -14,8 +14,8 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import type { LockConflict } from '../../machine/index.ts'
-import type { QueueTicket, Reply } from '../../protocol/index.ts'
+import { isInvalidated, type LockConflict } from '../../machine/index.ts'
+import type { KeySpan, QueueTicket, Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
@@ -47,7 +47,7 @@ export class ContentionManager {
   constructor({ storeId, clock, data, resubmit, proposeSoon }: ContentionOptions) {
     this.#data = data
     this.#locks = new LockWaits(clock, storeId, resubmit)
-    this.#pacing = new ConflictPacing(clock, data)
+    this.#pacing = new ConflictPacing(clock, data, resubmit)
     this.#hotKeys = new HotKeyQueue(clock, data, resubmit)
     this.#deferred = new DeferredWrites(clock, proposeSoon)
   }
@@ -77,7 +77,10 @@ export class ContentionManager {
 
   /** Whether the write may be proposed now. Otherwise it has been rejected or queued again. */
   admitWrite(replica: Replica, call: Call, command: Uint8Array): boolean {
-    const verdict = this.#filters.get(replica)?.evaluate(replica.machine, command, replica.appliedIndex)
+    const filter = this.#filters.get(replica)
+    if (filter === undefined) return true
+    if (this.#waitsForTurn(replica, call, command)) return false
+    const verdict = filter.evaluate(replica.machine, command, replica.appliedIndex)
     if (verdict === 'waits') replica.writes.enqueue(call)
     else if (verdict !== undefined) this.#reject(replica, call, verdict)
     return verdict === undefined
@@ -113,13 +116,16 @@ export class ContentionManager {
     }
   }
 
-  /** Responds to an applied write. A single-shard transaction on a contended key may have to let its rivals retry. */
-  respond({ machine }: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
+  /** Responds to an applied write. Range conflicts are paced here, because only applying the entry detects them. */
+  respond(replica: Replica, call: Call, reply: Reply & { readonly kind: 'write' }): void {
     const { request } = call
-    const mayBePaced = !this.#pacing.isEmpty && request.kind === 'write' && reply.result.kind === 'operations'
-    const written = mayBePaced ? machine.comparison?.(request.command)?.written : undefined
-    if (written === undefined) call.respond(reply)
-    else this.#pacing.acknowledge(written, call, reply)
+    const { result } = reply
+    const mayBePaced = result.kind === 'conflict' || (result.kind === 'operations' && !this.#pacing.isEmpty)
+    const sets = mayBePaced && request.kind === 'write' ? replica.machine.comparison?.(request.command) : undefined
+    if (sets !== undefined && result.kind === 'operations') this.#pacing.committed(sets, call)
+    const range = result.kind === 'conflict' ? sets?.ranges[result.index - sets.checks.length] : undefined
+    if (range === undefined) call.respond(reply)
+    else this.#pace(replica, { start: range.start, end: range.end }, call, reply)
   }
 
   /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */
@@ -149,6 +155,7 @@ export class ContentionManager {
     this.#filters.delete(replica)
     this.#locks.replicaRemoved(replica)
     this.#hotKeys.replicaRemoved(replica)
+    this.#pacing.replicaRemoved(replica)
   }
 
   /** Responds to all parked requests at shutdown. Deferred writes are failed with their replica's other writes. */
@@ -163,13 +170,28 @@ export class ContentionManager {
     this.#deferred.stop()
   }
 
+  /** Parks a single-shard transaction that could otherwise commit during the turn of an older one. */
+  #waitsForTurn(replica: Replica, call: Call, command: Uint8Array): boolean {
+    const { machine } = replica
+    if (this.#pacing.isEmpty || machine.transactionStep?.(command) !== undefined) return false
+    const sets = machine.comparison?.(command)
+    if (sets === undefined || sets.checks.some((check) => isInvalidated(check, this.#data.peek(check.key))))
+      return false
+    if (!this.#pacing.defers(sets, replica, call)) return false
+    call.observer?.release(call)
+    return true
+  }
+
   #reject(replica: Replica, call: Call, { index, key }: InvalidatedRead): void {
-    const reply = unloggedWriteReply(replica, call, { kind: 'conflict', index })
+    this.#pace(replica, key, call, unloggedWriteReply(replica, call, { kind: 'conflict', index }))
+  }
+
+  #pace(replica: Replica, read: Key | KeySpan, call: Call, reply: Reply): void {
     const { request } = call
     call.observer?.release(call)
     // A cross-shard transaction holds locks elsewhere until it receives the response, so it is never paced.
     if (request.kind === 'write' && replica.machine.transactionStep?.(request.command) !== undefined)
       call.respond(reply)
-    else this.#pacing.reject(key, call, reply)
+    else this.#pacing.reject(read, call, reply)
   }
 }

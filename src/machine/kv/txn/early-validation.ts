@@ -12,8 +12,10 @@ import { FORMAT_TRANSACTION } from './transaction-command.ts'
  */
 export function comparisonOf(command: Uint8Array): Comparison | undefined {
   const transaction = transactionIn(command)
-  if (transaction === undefined || transaction.checks.length === 0) return undefined
-  return { checks: transaction.checks, written: transaction.operations.map(({ key }) => key) }
+  if (transaction === undefined) return undefined
+  const { checks, ranges, operations } = transaction
+  if (checks.length + ranges.length === 0) return undefined
+  return { checks, ranges, written: operations.map(({ key }) => key) }
 }
 
 /**
