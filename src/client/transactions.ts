@@ -6,6 +6,8 @@
 import { LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalidArgument, transient } from './arguments.ts'
+import { conflictBackoff } from './conflict-backoff.ts'
+import { sleep } from './http/transport/index.ts'
 import { leaseOf } from './internals.ts'
 import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
@@ -16,11 +18,6 @@ import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnRequest } fr
 export interface ClientWorld extends LocksOptions {
   readonly random: Random
 }
-
-const PAUSE_MS_MAX = 50
-/** Leaders reserve a turn for the call that is closest to its deadline. An old call must not pause through it. */
-const OLD_CALL_MS = 1_000
-const OLD_CALL_PAUSE_MS_MAX = 4
 
 /** Marks an attempt whose read set failed validation. */
 const CONFLICT = Symbol('changed')
@@ -39,17 +36,27 @@ export async function transact<T>(
   const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
   const deadlineMs = clock.nowMs() + timeout
   const left = (): RequestOptions => ({ ...request, timeout: toTimeout(deadlineMs - clock.nowMs()) })
+  const nextPauseMs = conflictBackoff(random, timeout)
+  let runMs = 0
+  const timedRun = async (tx: Tx): Promise<T> => {
+    const startedMs = clock.nowMs()
+    try {
+      return await run(tx)
+    } finally {
+      runMs = clock.nowMs() - startedMs
+    }
+  }
   for (let attempt = 1; ; attempt++) {
     const leftBeforeMs = deadlineMs - clock.nowMs()
-    const result = await runAttempt(client, run, left, ifHolding)
+    const result = await runAttempt(client, timedRun, left, ifHolding)
     if (result !== CONFLICT) return result
     const leftMs = deadlineMs - clock.nowMs()
-    const boundMs = timeout - leftMs < OLD_CALL_MS ? PAUSE_MS_MAX : OLD_CALL_PAUSE_MS_MAX
-    const pauseMs = 1 + random.below(Math.min(boundMs, 2 ** attempt))
+    const attemptMs = leftBeforeMs - leftMs
     // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
-    const reserveMs = Math.min(2 * (leftBeforeMs - leftMs), timeout / 20)
+    const reserveMs = Math.min(2 * attemptMs, timeout / 20)
+    const pauseMs = nextPauseMs(runMs, attemptMs - runMs, leftMs)
     if (attempt === attempts || pauseMs + reserveMs >= leftMs) throw conflictError(attempt)
-    await new Promise<void>((resolve) => void awaited.after(pauseMs, resolve))
+    await sleep(awaited, pauseMs, options.signal)
     throwIfAborted(options.signal)
   }
 }

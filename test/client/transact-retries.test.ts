@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { SeededRandom } from '../../src/base/index.ts'
 import type { Client, TransactOptions, Tx } from '../../src/client/index.ts'
 import { transact } from '../../src/client/transactions.ts'
 import { errorValue, FlotillaError } from '../../src/protocol/index.ts'
@@ -24,7 +25,7 @@ function scripted(verdict: (commit: number) => boolean | FlotillaError, commitMs
       return { succeeded: result, results: [] }
     },
   } as unknown as Client
-  const world = newClientWorld()
+  const world = { ...newClientWorld(), random: new SeededRandom(1) }
   const write = async (tx: Tx): Promise<void> => tx.put('a', '1')
   return { state, transact: (options: TransactOptions = {}, run = write) => transact(client, world, run, options) }
 }
@@ -35,7 +36,7 @@ function virtual(name: string, body: () => Promise<void>): void {
 
 virtual('by default, invalidated reads and lock conflicts are retried without a limit on attempts', async () => {
   const { state, transact } = scripted((commit) => commit === 200 || (commit % 2 === 0 && LOCKED))
-  await transact()
+  await transact({ timeout: 60_000 })
   assert.equal(state.commits, 200)
 })
 
@@ -66,6 +67,34 @@ virtual('an abort ends the retries', async () => {
   })
   await assert.rejects(transact({ signal: controller.signal }), { code: 'ABORTED', outcome: 'none' })
   assert.equal(state.commits, 20)
+})
+
+virtual('a call that keeps losing its turn backs off, unless the leader has queued its commits', async () => {
+  const countRuns = async (runMs: number, commitMs: number): Promise<number> => {
+    const { state, transact } = scripted(() => false, commitMs)
+    await assert.rejects(
+      transact({}, async (tx) => tx.put('a', await sleep(runMs, '1'))),
+      CONFLICT,
+    )
+    return state.commits
+  }
+  // Without backoff, these take about 145, 490 and 90 runs.
+  const runs = { slow: await countRuns(60, 5), fast: await countRuns(12, 5), queued: await countRuns(5, 100) }
+  assert.ok(runs.slow < 60 && runs.fast < 90 && runs.queued > 85, JSON.stringify(runs))
+})
+
+virtual('an abort interrupts a pause', async () => {
+  const controller = new AbortController()
+  let cancelled = 0
+  const after = () => {
+    queueMicrotask(() => controller.abort())
+    return { cancel: () => void cancelled++ }
+  }
+  const client = { txn: async () => ({ succeeded: false }) } as unknown as Client
+  const world = { ...newClientWorld(), awaited: { after } }
+  const call = transact(client, world, async (tx) => tx.put('a', '1'), { signal: controller.signal })
+  await assert.rejects(call, { code: 'ABORTED', outcome: 'none' })
+  assert.equal(cancelled, 1)
 })
 
 virtual('unknown outcomes and outages are not retried', async () => {
