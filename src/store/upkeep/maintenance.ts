@@ -96,8 +96,10 @@ export class Maintenance {
     this.#arm()
   }
 
-  /** Omits the periodic flushes and the final one. The limits of the overlay and of the log still cause flushes. */
+  /** Starts the final flush early. Afterwards, only the limits of the overlay and of the log cause another. */
   deferFlushes(): void {
+    if (this.#defersFlushes) return
+    this.#startFlush(this.#store.options.clock.nowMs())
     this.#defersFlushes = true
     this.#store.options.data.flushesOnClose = false
   }

@@ -130,7 +130,7 @@ async function frozenStore({ deployment, clients, keys }: Stage, frozen: string)
   await delay(FREEZE_MS)
   const outages = callers.map(({ meter, isHeld }) => ({
     ...meter.stop(),
-    targetMs: isHeld ? HELD_WRITE_TARGET_MS : 5_000,
+    targetMs: isHeld ? HELD_WRITE_TARGET_MS : 3_500,
   }))
   const result = outages
     .map(({ series, ms, targetMs }) => `${series}: ${Math.round(ms)} ms (target ${targetMs})`)
