@@ -1,7 +1,9 @@
 /** ETags and revisions stay usable behind real compressing proxies and a mock that weakens every tag. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import http from 'node:http'
-import type { AddressInfo } from 'node:net'
+import net, { type AddressInfo } from 'node:net'
+import { pipeline } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '../../src/client/index.ts'
@@ -140,4 +142,37 @@ test('no error_page of nginx repeats a write or denies its effect', WITH_NGINX, 
     losesResponse = true
     assert.equal(await db.increment(page, -30, { idempotencyKey: page }), 40, page)
   }
+})
+
+test('a scan that is cut between pages does not parse behind nginx', WITH_NGINX, async (t) => {
+  const h = await startHarness(t)
+  h.router.pageItemsMax = 2
+  for (const key of 'abcd') h.router.records.set(key, { value: Buffer.from('v'), revision: 1 })
+  let cut = (): void => {}
+  const relay = net.createServer((socket) => {
+    const upstream = net.connect(h.gateway.port, '127.0.0.1')
+    pipeline(socket, upstream, socket, () => {})
+    cut = () => socket.end()
+  })
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => relay.close())
+  const proxy = await startProxy(t, 'nginx', (relay.address() as AddressInfo).port)
+  const scan = () => fetch(`${proxy}/kv`, { headers: { accept: 'application/x-ndjson' } })
+  const keysOf = (text: string) =>
+    text
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line).key)
+  assert.deepEqual(keysOf(await (await scan()).text()), [...'abcd'])
+  let release = (): void => {}
+  h.router.before = () => {
+    release = stall(h, 'scan')
+  }
+  let text = ''
+  for await (const chunk of (await scan()).body ?? []) {
+    text += Buffer.from(chunk)
+    if (text.includes('"b"')) cut()
+  }
+  release()
+  assert.throws(() => keysOf(text), SyntaxError)
 })

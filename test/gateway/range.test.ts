@@ -215,6 +215,34 @@ test('a stream that fails ends with an error line; one that fails before it bega
   assert.doesNotMatch(broken.text, /a bug/)
 })
 
+test('no write of a stream but the last ends a line', async (t) => {
+  const h = await startHarness(t)
+  h.router.pageItemsMax = 2
+  // Around the size of a chunk, so that one ends at each position near the end of a line.
+  for (let i = 0; i < 160; i++)
+    h.router.records.set(`k${100 + i}`, { value: Buffer.alloc(i % 2 ? 1 : 65_460 + i / 2, '}'), revision: 1 })
+  const response = await h.gateway.fetch(new Request('http://localhost/kv', lines))
+  const received = ['']
+  for await (const chunk of response.body ?? []) {
+    assert.throws(() => JSON.parse(received.findLast(Boolean) ?? ''), SyntaxError)
+    received.push(...`${received.pop()}${Buffer.from(chunk)}`.split('\n'))
+  }
+  assert.equal(received.pop(), '')
+  assert.deepEqual(
+    received.map((line) => JSON.parse(line).key),
+    [...h.router.records.keys()],
+  )
+})
+
+test('a stream does not begin with an empty page', async (t) => {
+  const h = await startHarness(t)
+  h.router.scan = async ({ start }) => {
+    if (start === 'k') throw failure({ code: 'QUORUM_LOST', message: 'quorum lost', retryable: true })
+    return { items: [], next: 'k', stalenessMs: 0 }
+  }
+  await h.problem('/kv', lines, 503, 'QUORUM_LOST')
+})
+
 // A bare path goes to Hono, and an underscore in a header name to Node's parser.
 for (const [path, head] of [
   ['Hono', 'GET /kv HTTP/1.1'],
@@ -239,14 +267,18 @@ for (const [path, head] of [
     assert.ok(h.router.calls.length < 3)
   })
 
-  test(`through ${path}, a stream sends its head before its first line`, async (t) => {
+  test(`through ${path}, a stream sends a page before it has read the next`, async (t) => {
     const h = await startHarness(t)
     const socket = await h.connect()
     t.after(() => socket.destroy())
     const received = once(socket, 'data', { signal: AbortSignal.timeout(30_000) })
     h.router.scan = async ({ start }) => {
       if (start === 'k5') await received
-      return { items: [], next: start === 'k5' ? undefined : 'k5', stalenessMs: 0 }
+      return {
+        items: [{ key: start, value: new Uint8Array(), revision: 1 }],
+        next: start === 'k5' ? undefined : 'k5',
+        stalenessMs: 0,
+      }
     }
     socket.write(request)
     assert.match(String(await received), /^HTTP\/1\.1 200 /)

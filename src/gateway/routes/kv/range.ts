@@ -11,6 +11,7 @@ import { decodeCursor, encodeCursor } from '../../encoding/cursor.ts'
 import type { Fields } from '../../encoding/document.ts'
 import { itemPieces, jsonItem } from '../../encoding/json-bytes.ts'
 import { jsonText } from '../../encoding/json-text.ts'
+import { OpenLine } from '../../encoding/open-line.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { boundField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
@@ -322,21 +323,23 @@ async function readPage(
 
 /** Streams the range page by page, with backpressure. */
 async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
+  const line = new OpenLine()
   let rest = range
   let left = listing.limit ?? Number.POSITIVE_INFINITY
   try {
     while (left > 0 && !isEmptyRange(rest)) {
       const request = scanRequest(listing, rest, Math.min(left, LIMITS.scanPageItemsMax))
-      const page = await streamPage(exchange, listing, request)
+      const page = await streamPage(exchange, listing, request, line)
       exchange.memory.pool.shrinkTo(exchange.memory, 0)
       if (exchange.isHead || page.next === undefined) break
       left -= page.count
       rest = remainderFrom(rest, page.next, listing.reverse)
     }
     exchange.startStream(LINES_TYPE)
+    if (line.withheld !== '') await exchange.write(line.withheld)
     exchange.endStream()
   } catch (error) {
-    await exchange.failStream(error, errorLine)
+    await exchange.failStream(error, (failure, requestId) => line.withheld + errorLine(failure, requestId))
   }
 }
 
@@ -349,16 +352,23 @@ async function streamPage(
   exchange: Exchange,
   listing: Listing,
   request: ScanRequest,
+  line: OpenLine,
 ): Promise<{ readonly count: number; readonly next: Key | undefined }> {
   const { signal, memory } = exchange
-  const timeoutMs = exchange.phase === 'streaming' ? exchange.services.limits.requestTimeoutMs : exchange.remainingMs
+  const { clock, limits } = exchange.services
+  const timeoutMs = exchange.phase === 'streaming' ? limits.requestTimeoutMs : exchange.remainingMs
   const page = await readPage(exchange, listing, request, { timeoutMs, signal, memory })
   if (exchange.phase === 'working') {
+    // The head waits for the first line, because an empty body that is cut would be a complete result.
+    if (page.items.length === 0 && page.next !== undefined && !exchange.isHead) {
+      exchange.deadlineMs = clock.nowMs() + limits.requestTimeoutMs
+      return { count: 0, next: page.next }
+    }
     stalenessHeader(exchange, listing, page)
     exchange.startStream(LINES_TYPE)
   }
   const lines = listPieces('', page.items, (item) => itemPieces(item, listing.keysOnly), '\n', '\n')
-  if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, inChunks(lines))
+  if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, line.chunks(inChunks(lines)))
   return { count: page.items.length, next: page.next }
 }
 
