@@ -91,6 +91,22 @@ test('invalid UTF-8 is reported with its line number, and nothing is stored', as
   assert.equal(gateway.asked.length, 0)
 })
 
+test('the data file of another database is referred to migrate, and no binary file to iconv', async () => {
+  for (const [head, command] of [
+    ['REDIS0010\xfa\tredis-ver', 'migrate redis'],
+    ['VALKEY080\xfa\nvalkey-ver', 'migrate redis'],
+    ['*2\r\n$6\r\nSELECT\r\n', 'migrate redis'],
+    [`${'\0'.repeat(8)}\x04${'\0'.repeat(7)}\xed\xda\x0c\xed`, 'migrate etcd'],
+    ['SQLite format 3\0\xff', 'export'],
+  ] as const) {
+    const stdin = Buffer.from(head, 'latin1')
+    for (const file of ['-', saved(stdin)]) {
+      const { exitCode, stderr } = await flotilla(['import', file], { stdin })
+      assert.deepEqual([exitCode, stderr.includes(`try: flotilla ${command} `), gateway.records.size], [2, true, 0])
+    }
+  }
+})
+
 test('diagnoses invalid lines before storing anything', async () => {
   const cases: readonly (readonly [text: string, why: RegExp])[] = [
     [`\`\`\`json\n${TEXT}\`\`\`\n`, /line 1 .*Markdown/],

@@ -13,6 +13,7 @@ import { Ingester } from '../../transfer/bulk/ingester.ts'
 import { presplit, SHARD_BYTES } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, isReplaced } from '../../transfer/identity.ts'
 import { CheckpointFile } from '../../transfer/import/checkpoint.ts'
+import { rejectDatabaseFile } from '../../transfer/import/database-file.ts'
 import { type Exporter, entriesOf, exporterOf } from '../../transfer/import/json-export.ts'
 import { KeySample } from '../../transfer/import/key-sample.ts'
 import { putOfLine } from '../../transfer/import/line.ts'
@@ -111,6 +112,7 @@ async function importStream(session: Session, options: ImportOptions): Promise<I
   let exporter: Exporter | undefined
   try {
     const { form, head, chunks } = await beginStream(session.context.stdin)
+    rejectDatabaseFile(head)
     exporter = exporterOf(head, form)
     const lines = exporter
       ? entriesOf(chunks, form, exporter)
@@ -157,6 +159,7 @@ async function importFile(session: Session, file: string, options: ImportOptions
   let exporter: Exporter | undefined
   try {
     const head = await headOfFile(file)
+    rejectDatabaseFile(head)
     const form = formOf(head)
     exporter = exporterOf(head, form)
     const start = { offset: form.markBytes, lines: 0 }

@@ -15,7 +15,7 @@ export interface Line {
 export class InvalidLineError extends Error {
   override readonly name = 'InvalidLineError'
   readonly number: number
-  /** True if the line is not valid UTF-8. */
+  /** True if the line may be text in another encoding. A zero byte indicates binary data instead. */
   readonly isEncoding: boolean
 
   /** `why` must complete a sentence that starts with "line N". */
@@ -111,7 +111,7 @@ async function* linesOfUtf8(chunks: AsyncIterable<Buffer>, offset: number, numbe
 }
 
 function utf8Text(bytes: Buffer, number: number): string {
-  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).reason, true)
+  if (!isUtf8(bytes)) throw new InvalidLineError(number, utf8Error(bytes).reason, !bytes.includes(0))
   return bytes.toString('utf8')
 }
 
