@@ -127,6 +127,10 @@ async function startServer(t: TestContext, program: string, more: readonly strin
   return { ...redisDatabase(client, port, wipe), client, port, kill: () => kill() }
 }
 
+export function startRedisNodes(t: TestContext, ...more: readonly string[]) {
+  return startNodes(t, REDIS, ...more)
+}
+
 async function startNodes(t: TestContext, program: string, ...more: readonly string[]) {
   const busPorts = [await freePort(), await freePort()] as const
   const start = (bus: number) =>
@@ -146,7 +150,7 @@ export function startValkeyCluster(t: TestContext) {
 }
 
 export async function startRedisCluster(t: TestContext): Promise<Database> {
-  const nodes = await startNodes(t, REDIS)
+  const nodes = await startRedisNodes(t)
   const cluster = new Cluster([{ host: '127.0.0.1', port: nodes[0].port }], { redisOptions: { password: 'secret' } })
   cluster.on('error', () => {})
   t.after(() => cluster.disconnect())

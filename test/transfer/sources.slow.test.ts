@@ -6,7 +6,16 @@ import { Authority, hasOpenssl, OPENSSL_ABSENT } from '../../tools/dev/cluster/c
 import { poll } from '../../tools/dev/cluster/poll.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 import type { Ran } from '../tools/run.ts'
-import { SKIP, startEtcd, startFlotilla, startJetStream, startRedis, startValkeyCluster, WAIT_MS } from './databases.ts'
+import {
+  SKIP,
+  startEtcd,
+  startFlotilla,
+  startJetStream,
+  startRedis,
+  startRedisNodes,
+  startValkeyCluster,
+  WAIT_MS,
+} from './databases.ts'
 import { startRelay } from './relay.ts'
 import { assertExit, resultOf, startTarget } from './target.ts'
 
@@ -269,5 +278,38 @@ describe('Valkey', { skip: SKIP.valkey }, () => {
     await second.put('a', 'later')
     await target.until({ a: 'later', b: 'in 3', '{a}3': 'in 3' })
     assertExit(await following.finish(), 0)
+  })
+})
+
+describe('Redis Cluster', { skip: SKIP.redis }, () => {
+  it('a lone node is copied once it serves all slots, although it announces no host', async (t) => {
+    const source = await startRedis(t, '--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`)
+    const target = await startTarget(t)
+    assertFailure(await target.copy(source), 5, 'no assigned hash slots')
+    await source.client.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16383)
+    await poll('the cluster is up', WAIT_MS, () => source.client.set('a', '1'))
+    assertExit(await target.copy(source), 0)
+    await target.until({ a: '1' })
+    await source.client.call('CLUSTER', 'DELSLOTS', 0)
+    assertFailure(await target.copy(source, '--overwrite', '--timeout', '2s'), 5, 'CLUSTERDOWN')
+  })
+
+  it('keys are read from their primaries if no node announces a host', async (t) => {
+    const nodes = await startRedisNodes(t, '--cluster-preferred-endpoint-type', 'unknown-endpoint')
+    const target = await startTarget(t)
+    const keys = [...'abcdefgä'].flatMap((k) => [k, `x{${k}}y`, `{}{${k}}`, `}{${k}`, `{{${k}}}`, `}{${k}}{z}`])
+    for (const key of keys) await Promise.any(nodes.map(({ client }) => client.set(key, 'v')))
+    assert.equal(resultOf(await target.copy(nodes[0])).keys, keys.length)
+    await nodes[0].client.config('SET', 'cluster-preferred-endpoint-type', 'hostname')
+    assertFailure(await target.copy(nodes[0]), 5, 'must announce its own address')
+  })
+
+  it('--timeout ends the wait for a node that hangs', async (t) => {
+    const [nodes, target] = await Promise.all([startRedisNodes(t), startTarget(t)])
+    const following = target.follow(nodes[0], '--timeout', '2s')
+    await following.copied()
+    await nodes[1].client.call('CLIENT', 'PAUSE', 60_000)
+    assertFailure(await following.finish(), 5, 'within 2000 ms')
+    assertFailure(await target.copy(nodes[0], '--timeout', '1s'), 5, 'within 1000 ms')
   })
 })

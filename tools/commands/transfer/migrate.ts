@@ -46,7 +46,7 @@ export function addMigrate(parent: Command, registry: Registry): void {
       return withSession(registry, command, async (session) => {
         // Loaded on demand, because it needs LevelDB.
         const { runMigration } = await import('../../transfer/migrate/migration.ts')
-        const source = await openSource(kind, url, flags, session.context.clock)
+        const source = await openSource(kind, url, flags, session)
         try {
           const address = `${kind} ${url.replace(/^.*@|^\w+:\/\//, '')}`
           const migrated = await runMigration(session, source, { ...flags, address, quietMs })

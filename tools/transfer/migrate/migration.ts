@@ -59,10 +59,10 @@ export async function runMigration(
   // Not retried: at startup, a wrong address is more likely than an outage.
   const current: LedgerHeader = {
     format: 1,
-    source: await source.identify(),
+    source: await withinTimeout(session, source, source.identify()),
     target: { ids: await clusterIds(session) },
   }
-  if (options.once !== true) await source.changes()
+  if (options.once !== true) await withinTimeout(session, source, source.changes())
   const ledger = await Ledger.open(session.context, JSON.stringify([session.endpoints, address, prefix, addPrefix]))
   let isUnfinished = true
   try {
@@ -181,7 +181,7 @@ function retrying(session: Session, source: Source): Source {
     const failed = ({ message }: CliError): void => {
       if (++failures === 2) session.context.stderr.write(`warning: ${message}; retrying\n`)
     }
-    return withRetries(session, work, { attemptsMax: ATTEMPTS_MAX, failed })
+    return withinTimeout(session, source, withRetries(session, work, { attemptsMax: ATTEMPTS_MAX, failed }))
   }
   return {
     name: source.name,
@@ -192,6 +192,21 @@ function retrying(session: Session, source: Source): Source {
     read: (keys) => retry(() => source.read(keys)),
     close: () => source.close(),
   }
+}
+
+/** Applies `--timeout`, whatever the source's library waits for. The call runs on until the source is closed. */
+function withinTimeout<Result>(
+  { context, chosenTimeoutMs }: Session,
+  { name }: Source,
+  call: Promise<Result>,
+): Promise<Result> {
+  if (chosenTimeoutMs === undefined) return call
+  return new Promise((resolve, reject) => {
+    const timer = context.clock.after(chosenTimeoutMs, () =>
+      reject(new CliError(EXIT.unavailable, 'UNAVAILABLE', `${name} did not respond within ${chosenTimeoutMs} ms`)),
+    )
+    call.finally(() => timer.cancel()).then(resolve, reject)
+  })
 }
 
 function withResumeHint(error: unknown): unknown {

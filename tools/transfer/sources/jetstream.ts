@@ -45,6 +45,7 @@ export interface JetStreamOptions {
   readonly bucket: string
   readonly prefix: Uint8Array
   readonly clock: Clock
+  readonly connectTimeoutMs: number | undefined
 }
 
 export class JetStreamSource implements Source {
@@ -187,11 +188,12 @@ function ttlMsOf(header: string, maxAgeMs: number): number | undefined {
   return limits.length === 0 ? undefined : Math.min(...limits)
 }
 
-function connectionOptions({ servers, user, password, credentials, isTls, tls }: JetStreamOptions): ConnectionOptions {
+function connectionOptions(options: JetStreamOptions): ConnectionOptions {
+  const { servers, user, password, credentials, isTls, tls, connectTimeoutMs = TIMEOUT_MS } = options
   return {
     servers,
     name: 'flotilla migrate',
-    timeout: TIMEOUT_MS,
+    timeout: connectTimeoutMs,
     maxReconnectAttempts: -1,
     noAsyncTraces: true,
     ...(user === '' ? {} : { user, pass: password }),

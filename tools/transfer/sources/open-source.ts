@@ -1,6 +1,5 @@
 /** Parses the source arguments of `flotilla migrate` and creates the adapter. */
-import type { Clock } from '../../../src/base/index.ts'
-import { readClientFile, readClientTls, UsageError } from '../../cli/index.ts'
+import { readClientFile, readClientTls, type Session, UsageError } from '../../cli/index.ts'
 import type { Source } from '../source.ts'
 import { EtcdSource } from './etcd.ts'
 
@@ -27,7 +26,8 @@ const REDIS_PORT = 6379
 const REDIS_DATABASES_MAX = 1_000_000
 
 /** Rejects with `UsageError` for invalid arguments. */
-export async function openSource(kind: string, text: string, flags: SourceFlags, clock: Clock): Promise<Source> {
+export async function openSource(kind: string, text: string, flags: SourceFlags, session: Session): Promise<Source> {
+  const { clock } = session.context
   const prefix = Buffer.from(flags.prefix, 'utf8')
   const tls = readClientTls({ ca: flags.sourceCa, cert: flags.sourceCert, key: flags.sourceKey }, '--source-')
   if (flags.sourceCreds !== undefined && kind !== 'jetstream-kv')
@@ -48,7 +48,18 @@ export async function openSource(kind: string, text: string, flags: SourceFlags,
       const isTls = url.protocol === 'tls:' || Object.keys(tls).length > 0
       // The client libraries are loaded on demand.
       const { JetStreamSource } = await import('./jetstream.ts')
-      return await JetStreamSource.open({ servers, user, password, credentials, isTls, tls, bucket, prefix, clock })
+      return await JetStreamSource.open({
+        servers,
+        user,
+        password,
+        credentials,
+        isTls,
+        tls,
+        bucket,
+        prefix,
+        clock,
+        connectTimeoutMs: session.chosenTimeoutMs,
+      })
     }
     case 'redis': {
       const { url, user, password, shown } = addressOf(text, ['redis:', 'rediss:'], 'redis://HOST:6379/0')

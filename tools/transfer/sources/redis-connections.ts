@@ -1,9 +1,12 @@
 /**
  * Connections to a Redis server, or to all primaries of a Redis Cluster. They never reconnect by themselves: ioredis
- * reports a failed SELECT only as an event, and would then read database 0.
+ * reports a failed SELECT only as an event, and would then read database 0. Its cluster client is not used, because it
+ * ignores nodes that announce no host, and never finishes connecting to a cluster that is down.
  */
-import { Cluster, Redis, type RedisOptions } from 'ioredis'
+import { Redis, type RedisOptions } from 'ioredis'
+import { present } from '../../../src/base/index.ts'
 import type { SourceTls } from '../source.ts'
+import { SLOTS, slotOf } from './redis-slot.ts'
 
 export interface RedisAccess {
   readonly host: string
@@ -20,16 +23,21 @@ export class RedisConnections {
   /** One connection per primary, in a stable order. */
   readonly primaries: Redis[] = []
   readonly #access: RedisAccess
-  readonly #opened: (Redis | Cluster)[] = []
-  #cluster: Cluster | undefined
+  readonly #opened: Redis[] = []
+  /** The primary of each hash slot. Undefined for a single server. */
+  #owners: Redis[] | undefined
 
   constructor(access: RedisAccess) {
     this.#access = access
   }
 
-  /** Routes each command to the node that has its key. Undefined for a single server. */
-  get cluster(): Cluster | undefined {
-    return this.#cluster
+  get isCluster(): boolean {
+    return this.#owners !== undefined
+  }
+
+  /** If the key's slot has moved or is unassigned, the returned node rejects the command. */
+  primaryOf(key: Buffer): Redis {
+    return this.#owners?.[slotOf(key)] ?? present(this.primaries[0], 'the connection')
   }
 
   get isBroken(): boolean {
@@ -46,17 +54,22 @@ export class RedisConnections {
       return
     }
     const slots = (await seed.cluster('SLOTS')).sort(([one], [other]) => one - other)
-    const nodes = new Map(slots.map(([, , node]) => [node?.[2], { host: node?.[0] || host, port: node?.[1] ?? port }]))
-    for (const node of nodes.values()) this.primaries.push(await this.connect(node))
-    const options = { lazyConnect: true, clusterRetryStrategy: null, redisOptions: this.#options }
-    const cluster = new Cluster([...nodes.values()], options)
-    // The cluster client opens connections of its own, also to nodes that become primaries later.
-    cluster.on('+node', (node: Redis) =>
-      node.on('error', ({ command }: Error & { readonly command?: { readonly name: string } }) => {
-        if (command?.name === 'select') node.disconnect()
-      }),
-    )
-    this.#cluster = await this.#start(cluster)
+    if (slots.length === 0) throw new Error('the cluster has no assigned hash slots')
+    const nodes = new Map<string, { readonly id: string | undefined; readonly client: Redis }>()
+    this.#owners = new Array(SLOTS)
+    for (const [first, last, primary] of slots) {
+      // An empty or null host stands for the one that was asked, and `?` for an unknown one.
+      const address = { host: primary?.[0] || host, port: primary?.[1] ?? port }
+      const name = `${address.host}:${address.port}`
+      const id = primary?.[2]
+      const known = nodes.get(name)
+      if (address.host === '?' || (known !== undefined && known.id !== id))
+        throw new Error('each primary must announce its own address; set cluster-preferred-endpoint-type to ip')
+      const client = known?.client ?? (await this.connect(address))
+      nodes.set(name, { id, client })
+      this.#owners.fill(client, first, last + 1)
+    }
+    for (const { client } of nodes.values()) this.primaries.push(client)
   }
 
   /** Opens a further connection, which `close` also closes. */
@@ -76,13 +89,15 @@ export class RedisConnections {
       db: database,
       connectTimeout: TIMEOUT_MS,
       commandTimeout: TIMEOUT_MS,
+      // A server that hangs never closes its side.
+      disconnectTimeout: 0,
       connectionName: 'flotilla-migrate',
       enableReadyCheck: false,
       ...(tls === undefined ? {} : { tls }),
     }
   }
 
-  async #start<Client extends Redis | Cluster>(client: Client): Promise<Client> {
+  async #start(client: Redis): Promise<Redis> {
     this.#opened.push(client)
     // The cause arrives as an event; `connect` only reports that the connection is closed.
     let cause: unknown

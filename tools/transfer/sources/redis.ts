@@ -11,7 +11,7 @@ const SCAN_COUNT = 1_000
 const DELETION_EVENTS = new Set(['del', 'expired', 'evicted', 'rename_from', 'move_from'])
 /** These commands remove keys without notifications. */
 const FLUSH_CALLS = /^cmdstat_(?:flushdb|flushall|swapdb):calls=(\d+)/gm
-const TRANSIENT_REPLY = /^(LOADING|BUSY|CLUSTERDOWN|TRYAGAIN|MASTERDOWN)/
+const TRANSIENT_REPLY = /^(LOADING|BUSY|CLUSTERDOWN|TRYAGAIN|MASTERDOWN|MOVED|ASK)/
 const PTTL_NO_KEY = -2
 
 export interface RedisSourceOptions extends RedisAccess {
@@ -69,12 +69,12 @@ export class RedisSource implements Source {
 
   /** The cursor is the index of a primary and its SCAN cursor. */
   list(cursor: string | undefined): Promise<KeyPage> {
-    return this.#use(async ({ primaries, cluster }) => {
+    return this.#use(async ({ primaries }) => {
       if (cursor === undefined) this.unsupported.clear()
       const [index = '0', position = '0'] = cursor?.split(' ') ?? []
       const node = present(primaries[Number(index)], 'the primary of a cursor')
       const [following, names] = await node.scanBuffer(position, 'MATCH', this.#pattern, 'COUNT', SCAN_COUNT)
-      for (const type of await Promise.all(names.map((name) => (cluster ?? node).type(name))))
+      for (const type of await Promise.all(names.map((name) => node.type(name))))
         if (type !== 'none' && type !== 'string') this.unsupported.set(type, (this.unsupported.get(type) ?? 0) + 1)
       const nextIndex = Number(index) + (following.toString() === '0' ? 1 : 0)
       const next = nextIndex < primaries.length ? `${nextIndex} ${following}` : undefined
@@ -83,13 +83,13 @@ export class RedisSource implements Source {
   }
 
   read(keys: readonly Key[]): Promise<readonly (Entry | undefined)[]> {
-    return this.#use(async ({ primaries, cluster }) => {
-      const client = cluster ?? present(primaries[0], 'the connection')
+    return this.#use(async (connections) => {
       const names = keys.map((key) => Buffer.from(key, 'latin1'))
       // MGET returns null for other types, where GET fails. In a cluster, it cannot span hash slots.
-      const groups = cluster === undefined ? [names] : names.map((name) => [name])
-      const values = (await Promise.all(groups.map((group) => client.mgetBuffer(group)))).flat()
-      const ttls = await Promise.all(names.map((name) => client.pttl(name)))
+      const groups = connections.isCluster ? names.map((name) => [name]) : [names]
+      const replies = groups.map((group) => connections.primaryOf(present(group[0], 'a key')).mgetBuffer(group))
+      const values = (await Promise.all(replies)).flat()
+      const ttls = await Promise.all(names.map((name) => connections.primaryOf(name).pttl(name)))
       const nowMs = this.#options.clock.nowMs()
       return values.map((value, index) => {
         const ttlMs = ttls[index] ?? PTTL_NO_KEY
