@@ -69,6 +69,12 @@ test('the configuration is valid, and its data directory matches the unit and th
   assert.match(read('Containerfile'), /^VOLUME \/var\/lib\/flotilla$/m)
 })
 
+test('the unit protects the system directories, and leaves other disks writable', () => {
+  assert.deepEqual(read('flotilla.service').match(/^(ProtectSystem|ReadOnlyPaths|DynamicUser)=.*$/gm), [
+    'ProtectSystem=full',
+  ])
+})
+
 test('the unit runs existing commands and allows time for a graceful stop', async () => {
   const unit = read('flotilla.service')
   const [line, ...others] = unit.match(/^Exec(?:Condition|Start\w*)=.*$/gm) ?? []
