@@ -297,6 +297,12 @@ function scenario(name: string, changes: Readonly<Record<string, string>>, firin
   }
 }
 
+/** The series without Flotilla's prefix, under another job with the same instance names. */
+function ofAnotherProgram(series: Readonly<Record<string, string>>): Record<string, string> {
+  const shared = Object.entries(series).filter(([name]) => !name.startsWith('flotilla_'))
+  return Object.fromEntries(shared.map(([name, values]) => [name.replace(/{(job="\w+",)?/, '{job="other",'), values]))
+}
+
 test('each failure scenario fires exactly its expected alerts', { skip: skipWithout(PROMTOOL) }, () => {
   assert.deepEqual(
     Object.keys(TROUBLES),
@@ -326,12 +332,30 @@ test('each failure scenario fires exactly its expected alerts', { skip: skipWith
       },
     ],
   }
+  const faults = Object.values(TROUBLES).filter((changes) => !Object.values(changes).includes(NOTHING))
   const tests = [
     scenario('well', {}, []),
     ...Object.entries(TROUBLES).map(([alert, changes]) => scenario(alert, changes, [alert])),
     ...unreachable,
+    scenario('another program', ofAnotherProgram(Object.assign({ ...WELL }, ...faults)), []),
     told,
   ]
   const document = { rule_files: [path.join(ROOT, FOLDER, 'alerts.yaml')], evaluation_interval: '1m', tests }
   inFile(stringify(document), (file) => assertTaken(PROMTOOL, 'test', 'rules', file))
+})
+
+test('no dashboard shows another program', { skip: skipWithout(PROMTOOL) }, () => {
+  const folder = `${FOLDER}/grafana/dashboards`
+  const queries = readdirSync(path.join(ROOT, folder))
+    .flatMap((name) => read(`${folder}/${name}`).match(/(?<="expr": )".*"/g) ?? [])
+    .map((text): string => JSON.parse(text).replaceAll('$instance', 'a').replaceAll('$__rate_interval', '5m'))
+  const names = queries.flatMap((query) => query.match(/\b[a-z]+_\w+/g) ?? [])
+  assert(names.includes('process_cpu_seconds_total'))
+  const series = ofAnotherProgram(Object.fromEntries(names.map((name) => [`${name}{instance="a",le="+Inf"}`, '1+1x9'])))
+  const check = {
+    interval: '1m',
+    input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
+    promql_expr_test: queries.map((query) => ({ expr: `(${query}) != 0`, eval_time: '9m', exp_samples: [] })),
+  }
+  inFile(stringify({ tests: [check] }), (file) => assertTaken(PROMTOOL, 'test', 'rules', file))
 })

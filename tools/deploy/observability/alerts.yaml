@@ -12,7 +12,7 @@ groups:
           action: Check that the process is running, and read the end of its log.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillastoreunreachable"
       - alert: FlotillaStoreMissing
-        expr: max(sum by (instance) (placement_stores{state=~"up|draining|decommissioning"})) - count(flotilla_replicas) > 0
+        expr: max(sum by (instance) ((placement_stores{state=~"up|draining|decommissioning"} and on (job, instance) flotilla_build_info))) - count(flotilla_replicas) > 0
         for: 5m
         labels:
           severity: warning
@@ -39,7 +39,7 @@ groups:
           action: Request GET /readyz from it to see the reasons.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillastorenotready"
       - alert: FlotillaGroupsWithoutLeader
-        expr: raft_leaderless_replicas > 0
+        expr: (raft_leaderless_replicas and on (job, instance) flotilla_build_info) > 0
         for: 1m
         labels:
           severity: critical
@@ -48,7 +48,7 @@ groups:
           action: Run flotilla status to list the shards. Each needs a majority of its replicas running.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillagroupswithoutleader"
       - alert: FlotillaReplicaDamaged
-        expr: storage_damaged_groups > 0
+        expr: (storage_damaged_groups and on (job, instance) flotilla_build_info) > 0
         for: 0m
         labels:
           severity: critical
@@ -57,7 +57,7 @@ groups:
           action: They are rebuilt from their peers. Check the disk and flotilla events --type corruption_detected.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillareplicadamaged"
       - alert: FlotillaReplicasDiffer
-        expr: max(placement_inconsistent_shards) > 0
+        expr: max((placement_inconsistent_shards and on (job, instance) flotilla_build_info)) > 0
         for: 0m
         labels:
           severity: critical
@@ -66,7 +66,7 @@ groups:
           action: Keep their stores running, and run flotilla check consistency to list the keys.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillareplicasdiffer"
       - alert: FlotillaDamageFound
-        expr: storage_scrub_findings_total > 0
+        expr: (storage_scrub_findings_total and on (job, instance) flotilla_build_info) > 0
         for: 0m
         labels:
           severity: warning
@@ -75,7 +75,7 @@ groups:
           action: Run flotilla events --type damage_found for details, then check the disk.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladamagefound"
       - alert: FlotillaBrokerLost
-        expr: transport_connected == 0
+        expr: (transport_connected and on (job, instance) flotilla_build_info) == 0
         for: 1m
         labels:
           severity: critical
@@ -84,7 +84,7 @@ groups:
           action: Check that the servers in transport.servers are running and reachable from that host.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillabrokerlost"
       - alert: FlotillaNoPlacementDriver
-        expr: sum(placement_driver_leads) == 0
+        expr: sum((placement_driver_leads and on (job, instance) flotilla_build_info)) == 0
         for: 1m
         labels:
           severity: critical
@@ -93,7 +93,7 @@ groups:
           action: Shard 1 has no leader. Start a majority of its replicas.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillanoplacementdriver"
       - alert: FlotillaPlacementDriverSilent
-        expr: placement_unanswered_seconds > 30
+        expr: (placement_unanswered_seconds and on (job, instance) flotilla_build_info) > 30
         for: 1m
         labels:
           severity: warning
@@ -120,7 +120,7 @@ groups:
           action: Check disk, replication and CPU on the performance dashboard.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillarequestsslow"
       - alert: FlotillaDiskFull
-        expr: storage_disk_available_bytes < storage_disk_reserve_bytes
+        expr: (storage_disk_available_bytes and on (job, instance) flotilla_build_info) < (storage_disk_reserve_bytes and on (job, instance) flotilla_build_info)
         for: 0m
         labels:
           severity: critical
@@ -129,7 +129,7 @@ groups:
           action: Free or add disk space, or add a store. Run flotilla explain STORE to see which replicas are moving.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskfull"
       - alert: FlotillaDiskFilling
-        expr: 1 - storage_disk_available_bytes / storage_disk_capacity_bytes > 0.85
+        expr: 1 - (storage_disk_available_bytes and on (job, instance) flotilla_build_info) / (storage_disk_capacity_bytes and on (job, instance) flotilla_build_info) > 0.85
         for: 5m
         labels:
           severity: warning
@@ -138,7 +138,7 @@ groups:
           action: Add disk space or a store before the reserve is reached. Run flotilla store ls to see free space.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskfilling"
       - alert: FlotillaDiskSlow
-        expr: histogram_quantile(0.99, sum by (le, instance) (rate(storage_sync_duration_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (le, instance) ((rate(storage_sync_duration_seconds_bucket[5m]) and on (job, instance) flotilla_build_info))) > 0.1
         for: 5m
         labels:
           severity: warning
@@ -147,7 +147,7 @@ groups:
           action: Check for other processes that use the disk.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotilladiskslow"
       - alert: FlotillaLeadersChange
-        expr: rate(raft_leader_elections_total[10m]) > 0.1
+        expr: (rate(raft_leader_elections_total[10m]) and on (job, instance) flotilla_build_info) > 0.1
         for: 10m
         labels:
           severity: warning
@@ -156,7 +156,7 @@ groups:
           action: Run flotilla events --type election_won,quorum_lost. Process pauses and packet loss are the usual causes.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaleaderschange"
       - alert: FlotillaApplyingLate
-        expr: raft_commit_lag_entries > 10000
+        expr: (raft_commit_lag_entries and on (job, instance) flotilla_build_info) > 10000
         for: 5m
         labels:
           severity: warning
@@ -174,7 +174,7 @@ groups:
           action: "Move leaders away, or add a store: flotilla rebalance plan."
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaloopfull"
       - alert: FlotillaEventLoopLate
-        expr: nodejs_eventloop_lag_p99_seconds > 0.25
+        expr: (nodejs_eventloop_lag_p99_seconds and on (job, instance) flotilla_build_info) > 0.25
         for: 5m
         labels:
           severity: warning
@@ -183,7 +183,7 @@ groups:
           action: Record a profile with flotilla debug profile cpu.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillaeventlooplate"
       - alert: FlotillaFilesRunOut
-        expr: process_open_fds / process_max_fds > 0.8
+        expr: (process_open_fds and on (job, instance) flotilla_build_info) / (process_max_fds and on (job, instance) flotilla_build_info) > 0.8
         for: 5m
         labels:
           severity: warning
@@ -192,7 +192,7 @@ groups:
           action: Raise the limit (LimitNOFILE) or find the client that opens connections.
           runbook_url: "{{ $externalURL }}/user/alerts.html#flotillafilesrunout"
       - alert: FlotillaFramesMalformed
-        expr: rate(transport_malformed_frames_total[5m]) > 0
+        expr: (rate(transport_malformed_frames_total[5m]) and on (job, instance) flotilla_build_info) > 0
         for: 5m
         labels:
           severity: warning

@@ -146,7 +146,7 @@ const NODES: Dashboard = {
           { expr: series('nodejs_eventloop_lag_p99_seconds', CHOSEN), legend: 'p99 {{instance}}' },
         ),
         graph('Garbage collection', 'Share of time spent collecting', 'percentunit', {
-          expr: `sum by (instance, kind) (rate(nodejs_gc_duration_seconds_sum{${CHOSEN}}[$__rate_interval]))`,
+          expr: sumBy(['instance', 'kind'], ratePerSecond('nodejs_gc_duration_seconds_sum', CHOSEN)),
           legend: '{{kind}} {{instance}}',
         }),
         'flotilla_loop_busy_seconds_total',

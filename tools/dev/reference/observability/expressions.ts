@@ -12,7 +12,7 @@ export type NodeMetricName =
   | 'nodejs_heap_size_used_bytes'
   | 'nodejs_heap_size_total_bytes'
   | 'nodejs_external_memory_bytes'
-  | 'nodejs_gc_duration_seconds'
+  | 'nodejs_gc_duration_seconds_sum'
 
 export type AnyMetricName = MetricName | NodeMetricName
 
@@ -25,13 +25,22 @@ export function definitionOf(name: MetricName): MetricDefinition {
   return METRICS[name]
 }
 
-/** A series selector, with an optional matcher such as `state="down"`. */
-export function series(name: AnyMetricName, matcher = ''): string {
+/** Other programs in a shared Prometheus may export any name that lacks Flotilla's prefix. */
+function ownTargets(name: AnyMetricName, expr: string): string {
+  return name.startsWith('flotilla_') ? expr : `(${expr} and on (job, instance) flotilla_build_info)`
+}
+
+function selector(name: string, matcher: string): string {
   return matcher === '' ? name : `${name}{${matcher}}`
 }
 
+/** The series of Flotilla's processes, with an optional matcher such as `state="down"`. */
+export function series(name: AnyMetricName, matcher = ''): string {
+  return ownTargets(name, selector(name, matcher))
+}
+
 export function ratePerSecond(name: AnyMetricName, matcher = '', window = '$__rate_interval'): string {
-  return `rate(${series(name, matcher)}[${window}])`
+  return ownTargets(name, `rate(${selector(name, matcher)}[${window}])`)
 }
 
 export function sumBy(labels: readonly string[], expr: string): string {
@@ -46,7 +55,7 @@ export function quantile(
   matcher = '',
   window = '$__rate_interval',
 ): string {
-  const buckets = `rate(${name}_bucket${matcher === '' ? '' : `{${matcher}}`}[${window}])`
+  const buckets = ownTargets(name, `rate(${selector(`${name}_bucket`, matcher)}[${window}])`)
   return `histogram_quantile(${share}, ${sumBy(['le', ...labels], buckets)})`
 }
 
