@@ -323,8 +323,8 @@ export const EVENT_CATALOGUE = {
   range_deleted: row(
     'gateway',
     'info',
-    'Audit record of a range delete request that removed keys. `keys` is absent if it failed, and may have removed some. Only lists include the range, and deletes that did not use HTTP.',
-    { keys: 'number?', ...AUDIT_FIELDS, requestId: 'text' },
+    'Audit record of a range delete request that removed keys. `keys` is absent if it failed, and may have removed some. Only lists include the range, deletes that did not use HTTP, and `restore --replace`.',
+    { keys: 'number?', ...AUDIT_FIELDS, requestId: 'text', retryId: 'text?', restore: 'text?' },
   ),
   queue_purged: row(
     'gateway',

@@ -15,7 +15,7 @@
  *   7    0       the write may be deferred until the store's next write
  *   8    0       a scan may return only its last item and the number of others
  *   9    0       the write may use the disk reserve
- *   10   any     the start of the whole range delete; tags 11 to 14 hold the other `ORIGIN_FIELDS`
+ *   10   any     the start of the whole range delete; tags 11 to 15 hold the other `ORIGIN_FIELDS`
  *   20   0       the write is control traffic
  *   21   any     the name of the writer's access token
  *   32   4       milliseconds until the deadline of the ticket's transaction

@@ -185,7 +185,12 @@ export interface CountResponse {
 
 export interface DeleteRangeOptions extends WriteCallOptions {
   /** The gateway's client, for the audit log. */
-  readonly caller?: { readonly address: string; readonly requestId: string; readonly token?: string }
+  readonly caller?: {
+    readonly address: string
+    readonly requestId: string
+    readonly token?: string
+    readonly retryId?: string
+  }
   /** Resumes at the `next` of an earlier call for the same range. */
   readonly from?: Key | undefined
   /**

@@ -11,6 +11,7 @@ import { Query } from '../../src/gateway/http/query.ts'
 import { parseRevisions, parseTimeoutMs, preferredType } from '../../src/gateway/http/request-headers.ts'
 import { parseTarget } from '../../src/gateway/http/target.ts'
 import { parseCalls } from '../../src/gateway/routes/calls/calls.ts'
+import { decodeEventCursor } from '../../src/gateway/routes/diagnostics/event-cursor.ts'
 import { parseBatch } from '../../src/gateway/routes/kv/batch.ts'
 import { parseConditions } from '../../src/gateway/routes/kv/conditions.ts'
 import { parseTransaction } from '../../src/gateway/routes/kv/txn.ts'
@@ -217,6 +218,13 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     covers: ['src/gateway/encoding/cursor.ts#decodeCursor'],
     decode: (bytes) => decodeCursor(CURSOR_QUERY, textOf(bytes)).length >= 0,
     seeds: ['', 'apple', '\u0000\u00ff'].map((position) => bytesOf(encodeCursor(CURSOR_QUERY, position))),
+    allows: isRefusal,
+  },
+  {
+    name: 'cursor of an event list',
+    covers: ['src/gateway/routes/diagnostics/event-cursor.ts#decodeEventCursor'],
+    decode: (bytes) => Array.isArray(decodeEventCursor(encodeCursor('events', textOf(bytes))).stores),
+    seeds: ['{"stores":[]}', '{"stores":[["s1","a-1"]],"record":{"ts":"2026","id":"r"}}'].map((text) => bytesOf(text)),
     allows: isRefusal,
   },
   {

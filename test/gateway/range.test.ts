@@ -216,7 +216,7 @@ test('a stream that fails ends with an error line; one that fails before it bega
 })
 
 test('no write of a stream but the last ends a line', async (t) => {
-  const h = await startHarness(t)
+  const h = await startHarness(t, { allowAnonymous: true })
   h.router.pageItemsMax = 2
   // Around the size of a chunk, so that one ends at each position near the end of a line.
   for (let i = 0; i < 160; i++)

@@ -63,6 +63,9 @@ test('range deletes and fewer replicas are confirmed, and deletes and restores a
     assert.deepEqual(await counts('range_deleted'), [1, 1, 2])
     await flotilla(`restore ${folder} --if-absent`)
     assert.deepEqual(await counts('restore_reported'), [4, 5])
+    for (const key of ['a3', 'a4', 'a5']) await flotilla(`put ${key} v`)
+    await flotilla(`restore ${folder} --prefix a --replace -y`)
+    assert.deepEqual(await counts('range_deleted'), [3, 1, 1, 2])
 
     assert.match((await flotilla('config set placement.replicas 1', NO, 1)).stderr, /tolerated: 0/)
     assert.doesNotMatch((await flotilla('config history')).stdout, /placement\.replicas/)

@@ -79,6 +79,14 @@ class Cluster {
     return (listing as { records: EventView[] }).records.map(({ data }) => data)
   }
 
+  history(type: string): EventView[] {
+    return this.emittedData(type)
+      .map(
+        (data, i): EventView => ({ id: `e${i}`, ts: String(data.startedAt), level: 'info', store: 's1', type, data }),
+      )
+      .reverse()
+  }
+
   emittedData(type: string): EventView['data'][] {
     return this.emitted.filter((event) => event.type === type).map(({ data }) => data as EventView['data'])
   }
@@ -190,7 +198,7 @@ testCluster(
       version: '0',
       readiness: () => ({ ready: true, reasons: [] }),
       events: cluster.events,
-      history: { types: TYPES, query: async () => [], follow: () => () => {} },
+      history: { types: TYPES, query: async () => cluster.history('range_deleted'), follow: () => () => {} },
       tokens: (['write', 'admin'] as const).map((role) => ({
         name: role,
         role,
@@ -254,4 +262,22 @@ testCluster('deletes that remove nothing write no file', async (cluster) => {
     await sleep(1_000)
   }
   assert.equal(cluster.files.size, 0)
+})
+
+testCluster('a restore is one record, whichever stores receive its reports', async (cluster) => {
+  const report = async (store: string, id: string, phase: string, deleted = 0) => {
+    const restore = { id, phase, deleted, elapsedMs: 0, start: 't/', end: 't0', address: 'a', requestId: id + phase }
+    await cluster.node().router.admin.queryDiagnostics(store, 'audit', { restore })
+    await sleep(3_000)
+    return await cluster.records('s3')
+  }
+  const [started] = await report('s1', 'a', 'started')
+  assert.deepEqual([started?.restore, started?.atLeast, started?.start, cluster.files.size], ['started', 0, 't/', 3])
+  await report('s2', 'a', 'finished', 4)
+  const records = await report('s1', 'b', 'finished')
+  assert.deepEqual(
+    records.map(({ restore, keys }) => `${restore} ${keys}`),
+    ['finished 0', 'finished 4'],
+  )
+  assert.equal(records[1]?.startedAt, started?.startedAt)
 })

@@ -205,7 +205,9 @@ export class HttpBackend implements Backend {
 
   async deleteRange({ start, end }: Pick<ScanRange, 'start' | 'end'>, call: CallContext): Promise<number> {
     if (end !== undefined && start >= end) return 0
-    const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, isWrite: true }
+    // The audit log groups the requests of a delete by their id.
+    const headers = { 'request-id': randomName() }
+    const request = { method: 'DELETE', path: `/kv?${rangeQuery(start, end)}`, headers, isWrite: true }
     try {
       return await this.#sumPages(request, 'deleted', call)
     } catch (error) {

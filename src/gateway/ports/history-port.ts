@@ -29,6 +29,10 @@ export interface EventQuery {
   readonly peer?: string
   /** Milliseconds since 1970. */
   readonly sinceMs?: number
+  /** Inclusive. */
+  readonly untilMs?: number
+  /** Selects the events that were stored before the one with this id, or none if that has been discarded. */
+  readonly beforeId?: string
 }
 
 export interface EventsPort {

@@ -48,4 +48,8 @@ export interface EventFilter {
   readonly peer?: string
   /** Unix milliseconds. */
   readonly sinceMs?: number
+  /** Inclusive. */
+  readonly untilMs?: number
+  /** Selects the events that were stored before the one with this id, or none if that has been discarded. */
+  readonly beforeId?: string
 }

@@ -1,4 +1,4 @@
-/** Applies an event filter, except for `sinceMs`, which the history resolves by position. */
+/** Applies an event filter, except for `sinceMs` and `beforeId`, which the history resolves by position. */
 import { LEVEL_RANK } from '../levels.ts'
 import type { Event, EventFilter } from './event.ts'
 
@@ -7,6 +7,7 @@ export function passes(event: Event, filter: EventFilter): boolean {
     (filter.types === undefined || filter.types.includes(event.type)) &&
     (filter.level === undefined || LEVEL_RANK[event.level] >= LEVEL_RANK[filter.level]) &&
     (filter.group === undefined || event.group === filter.group) &&
+    (filter.untilMs === undefined || Date.parse(event.ts) <= filter.untilMs) &&
     (filter.peer === undefined || event.peer === filter.peer || event.store === filter.peer)
   )
 }

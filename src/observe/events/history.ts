@@ -83,8 +83,10 @@ export class EventHistory implements EventOutput {
   /** Returns the newest `limit` matching events, newest first. */
   async query(filter: EventFilter, limit: number): Promise<Event[]> {
     const found: Event[] = []
+    let awaitedId = filter.beforeId
     const take = (event: Event): boolean => {
-      if (passes(event, filter)) found.push(event)
+      if (awaitedId === undefined && passes(event, filter)) found.push(event)
+      if (event.id === awaitedId) awaitedId = undefined
       return found.length < limit
     }
     const { sinceMs } = filter
@@ -97,7 +99,9 @@ export class EventHistory implements EventOutput {
     const first = sinceMs === undefined ? OLDEST : await this.#since(sinceMs)
     if (first === undefined) return found
     for (const segment of this.#segments.filter((each) => each >= first.segment).reverse()) {
-      const lines = await this.#lines(segment)
+      const text = await readSegment(this.#file(segment))
+      if (awaitedId !== undefined && !text.includes(awaitedId)) continue
+      const lines = text.split('\n')
       const end = segment === first.segment ? first.line : 0
       for (let i = lines.length - 1; i >= end; i--) {
         const event = parseLine(lines[i] as string)

@@ -11,6 +11,7 @@ import type { Transport } from '../../transport/index.ts'
 import { deletedBy, deletionOf } from './deletion.ts'
 import { contentsSchema, type Entry, eventOf, mayHaveDeleted } from './entry.ts'
 import { AuditRecorder } from './recorder.ts'
+import { recordRestore, restoreReportSchema } from './restore-entry.ts'
 import { AuditTable } from './table.ts'
 
 /** The shortest intervals between pushes and between writes of the file. A change after a pause is not delayed. */
@@ -25,6 +26,7 @@ const cursorSchema = z.object({ instance: z.string(), sequence: z.int() })
 const replySchema = z.object({ contents: contentsSchema, cursor: cursorSchema })
 const querySchema = z.union([
   z.object({ contents: contentsSchema, after: cursorSchema }),
+  z.object({ restore: restoreReportSchema }),
   z.object({
     types: z.array(z.string()),
     /** Selects the records in which all of these stores took part. */
@@ -77,11 +79,7 @@ export class AuditLog {
   constructor(options: AuditLogOptions) {
     this.#options = options
     this.#instance = `${options.store}-${Math.floor(options.clock.wallMs()).toString(36)}`
-    const onChange = (): void => {
-      this.#recorded = this.#table.sequence
-      this.#push()
-      this.#changed()
-    }
+    const onChange = (): void => this.#publish()
     this.#recorder = new AuditRecorder({ ...options, instance: this.#instance, table: this.#table, onChange })
     // The other stores replace a copy that is unreadable.
     const stored = contentsSchema.safeParse(JSON.parse(options.file?.read() ?? 'null'))
@@ -101,7 +99,7 @@ export class AuditLog {
     return (reply) => end(deletedBy(reply))
   }
 
-  /** Serves another store's exchange or a gateway's listing. Resolves with undefined if the query is invalid. */
+  /** Serves a store's exchange, or a gateway's report or listing. Resolves with undefined if the query is invalid. */
   async query(query: unknown): Promise<object | undefined> {
     const { data } = querySchema.safeParse(query)
     if (data === undefined) return undefined
@@ -111,6 +109,11 @@ export class AuditLog {
       table.merge(data.contents)
       this.#changed()
       return { contents, cursor: { instance: this.#instance, sequence: table.sequence } }
+    }
+    if ('restore' in data) {
+      recordRestore(table, data.restore, this.#options.store, this.#options.clock.wallMs())
+      this.#publish()
+      return {}
     }
     await this.#synchronise(this.#options.peers())
     const records = table
@@ -133,6 +136,12 @@ export class AuditLog {
     this.#recorder.close()
     await this.#saving
     await this.#save()
+  }
+
+  #publish(): void {
+    this.#recorded = this.#table.sequence
+    this.#push()
+    this.#changed()
   }
 
   #changed(): void {

@@ -28,6 +28,7 @@ export function deletionOf(request: Request, sender: string): Deletion | undefin
       requestId: cut(origin?.requestId),
       token: cut(origin?.token),
       state: null,
+      ...(origin?.retryId === undefined ? {} : { retryId: origin.retryId }),
     },
     retryKey: outer.kind === 'once' ? JSON.stringify([outer.once.key, slice.start]) : undefined,
   }

@@ -25,8 +25,10 @@ const subjectSchema = z.object({
   address: z.string(),
   requestId: z.string().nullable(),
   token: z.string().nullable(),
-  /** The state of the purged jobs. */
+  /** The state of the purged jobs, or the phase of the restore that replaces the range. */
   state: z.string().nullable(),
+  /** Equal for all attempts of an idempotent HTTP request. Release 0.5.0 drops it. */
+  retryId: z.string().exactOptional(),
 })
 
 const entrySchema = subjectSchema.extend({
@@ -54,6 +56,10 @@ export function subjectKey({ type, start, end, isInferred, address, requestId, t
   return JSON.stringify(isInferred ? [address] : [type, start, end, address, requestId, token, state])
 }
 
+export function restorePhaseOf({ type, state }: Subject): string | null {
+  return type === 'range_deleted' ? state : null
+}
+
 export function mayHaveDeleted({ deleted, unresolved }: Entry): boolean {
   return deleted > 0 || unresolved > 0
 }
@@ -76,8 +82,9 @@ export function sumOf(earlier: Entry, later: Entry): Entry {
 }
 
 export function eventOf(total: Entry) {
-  const { type, id, start, end, deleted, address, token } = total
-  const isExact = total.unresolved === 0
+  const { type, id, start, end, deleted, address, token, retryId } = total
+  const restore = restorePhaseOf(total)
+  const isExact = total.unresolved === 0 || restore === 'finished'
   const isCut = Math.max(start.length, end?.length ?? 0) >= ORIGIN_CHARS_MAX
   const data = {
     startedAt: new Date(total.startedMs).toISOString(),
@@ -89,6 +96,8 @@ export function eventOf(total: Entry) {
     ...(token === null ? {} : { token }),
     address,
     record: id,
+    ...(retryId === undefined ? {} : { retryId }),
+    ...(restore === null ? {} : { restore }),
   }
   if (type === 'queue_purged')
     return { type, data: { ...(isExact ? { jobs: deleted } : {}), state: total.state ?? 'all', ...data } }

@@ -5,6 +5,7 @@ import {
   GROUPING_MS_MAX,
   mayHaveDeleted,
   RECORD_GAP_MS,
+  restorePhaseOf,
   subjectKey,
   sumOf,
 } from './entry.ts'
@@ -38,6 +39,10 @@ export class AuditTable {
   put(entry: Entry): void {
     this.#accept(entry)
     if (this.#bytes > 2 * BYTES_MAX) this.#evict()
+  }
+
+  get(id: string): Entry | undefined {
+    return this.#rows.get(id)?.entry
   }
 
   merge({ entries, discardedMs }: Contents): void {
@@ -116,5 +121,6 @@ function continues(total: Entry, { startedMs }: Entry): boolean {
 }
 
 function classOf(total: Entry): string {
+  if (restorePhaseOf(total) !== null) return `restore ${total.token}`
   return mayHaveDeleted(total) ? `${total.type} ${total.token} ${Math.floor(Math.log10(total.deleted))}` : ''
 }

@@ -12,6 +12,8 @@ const filterSchema = z.object({
   group: z.number().exactOptional(),
   peer: z.string().exactOptional(),
   sinceMs: z.number().exactOptional(),
+  untilMs: z.number().exactOptional(),
+  beforeId: z.string().exactOptional(),
 })
 
 const querySchema = z.union([
@@ -55,7 +57,7 @@ export class EventFeeds {
     const parsed = querySchema.safeParse(query)
     if (!parsed.success) return undefined
     const { filter } = parsed.data
-    if ('limit' in parsed.data) return { events: await this.#port.query(filter, parsed.data.limit) }
+    if ('limit' in parsed.data) return { events: await this.#port.query(filter, parsed.data.limit), canPage: true }
     const { feed: name, waitMs, sinceMs } = parsed.data
     const known = this.#feeds.get(name)
     if (known !== undefined) return { events: await this.#next(known, waitMs) }

@@ -3,7 +3,7 @@
  * target, writes the records, and verifies them. An interrupted restore resumes from its checkpoint.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { CliError, EXIT, type Session, shellWord, write } from '../../cli/index.ts'
+import { CliError, EXIT, type Session, shellWord } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, sharesId } from '../../transfer/identity.ts'
@@ -15,6 +15,7 @@ import { isEmptyBackup } from '../manifest.ts'
 import { type ContentOptions, readContents } from './contents.ts'
 import { existingKeys, feedKeys } from './existing-keys.ts'
 import { type KeptDifferences, previewDifferences } from './kept-keys.ts'
+import { restoreReporter } from './restore-audit.ts'
 import { type Progress, RestoreCheckpoint, removeCheckpoints } from './restore-checkpoint.ts'
 import { SortedChanges } from './sorted-changes.ts'
 import { type Plan, type RestoreMode, writeRecords } from './write-records.ts'
@@ -85,10 +86,11 @@ export async function restoreBackup(session: Session, options: RestoreOptions): 
       return { keys, lost, different: 0, ...effect, ...differences }
     }
     if (mode === 'overwrite' || mode === 'replace') await options.confirm(() => effectOf(session, plan))
-    await audit(session, plan, { phase: 'started', keys })
+    const report = restoreReporter(session, plan)
+    await report({ phase: 'started', keys })
     const result = await execute(session, plan)
     await removeCheckpoints(options.superseded, cluster)
-    await audit(session, plan, { phase: 'finished', keys: result.created ?? keys, deleted: result.deleted ?? 0 })
+    await report({ phase: 'finished', keys: result.created ?? keys, deleted: result.deleted ?? 0 })
     return { keys, lost, different: 0, ...result }
   } finally {
     await sorted.close()
@@ -161,30 +163,6 @@ async function effectOf(
     overwritten: shared - kept,
     kept,
     deleted: mode === 'replace' ? extra : 0,
-  }
-}
-
-/** A failure must not prevent a recovery. Releases before 0.4.0 lack the route. */
-async function audit(
-  session: Session,
-  { source, mode }: Plan,
-  report: { readonly phase: 'started' | 'finished'; readonly keys: number; readonly deleted?: number },
-): Promise<void> {
-  try {
-    await session.client.send({
-      method: 'POST',
-      path: '/admin/restores',
-      isIdempotent: true,
-      headers: { 'Content-Type': 'application/json' },
-      body: Buffer.from(JSON.stringify({ ...report, takenAt: source.takenAt, mode })),
-    })
-  } catch (error) {
-    if (!(error instanceof CliError)) throw error
-    if (error.code !== 'ROUTE_NOT_FOUND')
-      await write(
-        session.context.stderr,
-        `warning: no audit event records that the restore ${report.phase}: ${error.message}\n`,
-      )
   }
 }
 

@@ -1,39 +1,21 @@
 /** `flotilla events [-f]`: lists cluster events, newest first, or streams them. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
-import type { EventDocument, MissingStoreDocument } from '../../../src/gateway/documents/index.ts'
-import {
-  CliError,
-  type Column,
-  formatTable,
-  parseResponse,
-  printable,
-  type Session,
-  UsageError,
-} from '../../cli/index.ts'
-import type { Older } from '../../cli/older.ts'
+import { CliError, type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
+import { type Event, listEvents, listEventsAsCsv } from './event-pages.ts'
 import { follow, type HistoryFlags, queryOf, warn, warnAboutMissingStores } from './history-query.ts'
 import { STATISTICS_COLUMNS, type Stats } from './rpc-log.ts'
 
-/** Release 0.1.0 omits `data` if it is empty. */
-type Event = Older<EventDocument, 'data'>
-
-interface EventsResponse {
-  readonly events: readonly Event[]
-  readonly missing?: readonly MissingStoreDocument[]
-}
-
 interface EventsFlags extends HistoryFlags {
   readonly follow?: true
+  readonly all?: true
+  readonly until?: string
   readonly stats?: true
   readonly rpcs?: true
   readonly level?: string
   readonly store?: string
 }
-
-/** Present if the response has only part of the matches. */
-const WARNING_HEADER = 'flotilla-warning'
 
 const COLUMNS: readonly Column<Event>[] = [
   { name: 'ts', title: 'time', value: (event) => event.ts },
@@ -67,12 +49,15 @@ export function addEvents(parent: Command, registry: Registry): void {
     .option('--peer <store>', 'show only events from or about this store')
     .option('--store <id>', 'query only this store')
     .option('--since <when>', 'start time: ISO 8601, or a duration ago such as 5m')
+    .addOption(new Option('--until <when>', 'end time, in the same form').conflicts(['follow', 'rpcs']))
     .option('--limit <n>', 'maximum number of events, up to 1000 (default: 100)')
+    .addOption(new Option('--all', 'list all matching events').conflicts(['follow', 'limit']))
     .addHelpText(
       'after',
       examples(
         'flotilla events --since 10m --level warn',
         'flotilla events --type leader_changed,election_won --group 3',
+        'flotilla events --type range_deleted --since 24h --until 2h --all',
         'flotilla events -f',
         'flotilla events -o csv > events.csv',
       ),
@@ -83,17 +68,17 @@ export function addEvents(parent: Command, registry: Registry): void {
           await printCounts(session, flags)
           return
         }
-        const { follow: goesOn, type, level, group, peer, store, since, limit } = flags
-        const filter = { type, level, group, peer, store, since, limit }
+        const { follow: goesOn, type, level, group, peer, store, since, until, limit } = flags
+        const filter = { type, level, group, peer, store, since, until, limit }
         if (goesOn !== true) {
           if (session.format === 'csv') {
-            const path = `/events${queryOf({ ...filter, format: 'csv' })}`
-            const { body, headers } = await session.client.send({ method: 'GET', path })
-            await session.print({ document: null, items: [], columns: [], table: () => '', raw: body }, 'raw')
-            await warn(session, headers[WARNING_HEADER])
+            const { csv, warning, missing } = await listEventsAsCsv(session, filter, flags.all === true)
+            await session.print({ document: null, items: [], columns: [], table: () => '', raw: csv }, 'raw')
+            if (missing.length > 0) await warn(session, `events of these stores are missing: ${missing.join(', ')}`)
+            await warn(session, warning)
             return
           }
-          const { document, text, warning } = await listEvents(session, queryOf(filter))
+          const { document, text, warning } = await listEvents(session, filter, flags.all === true)
           const table = (): string =>
             document.events.length === 0 ? 'no events' : formatTable(document.events, COLUMNS)
           await session.print({ document, items: document.events, columns: COLUMNS, table, raw: text })
@@ -110,12 +95,6 @@ export function addEvents(parent: Command, registry: Registry): void {
     )
 }
 
-async function listEvents(session: Session, query: string) {
-  const { body, headers } = await session.client.send({ method: 'GET', path: `/events${query}` })
-  const text = body.toString('utf8')
-  return { document: parseResponse<EventsResponse>(text), text, warning: headers[WARNING_HEADER] }
-}
-
 interface TypeCount {
   readonly type: string
   readonly count: number
@@ -128,11 +107,11 @@ const COUNT_COLUMNS: readonly Column<TypeCount>[] = [
   { name: 'last', value: ({ last }) => last },
 ]
 
-/** Counts the newest events, up to the limit of one response. */
+/** Without `--all`, counts only the newest page. */
 async function printCounts(session: Session, flags: EventsFlags): Promise<void> {
-  const { type, level, group, peer, store, since, limit = String(LIMITS.scanPageItemsMax) } = flags
-  const query = queryOf({ type, level, group, peer, store, since, limit })
-  const { document, text, warning } = await listEvents(session, query)
+  const { type, level, group, peer, store, since, until, limit = String(LIMITS.scanPageItemsMax) } = flags
+  const filter = { type, level, group, peer, store, since, until, limit }
+  const { document, text, warning } = await listEvents(session, filter, flags.all === true)
   const counts = new Map<string, TypeCount>()
   for (const event of document.events) {
     const { count = 0, last = event.ts } = counts.get(event.type) ?? {}

@@ -43,6 +43,14 @@ export const AUDIT_MUTANTS: readonly Mutant[] = [
     breaks: 'audit records are saved once the disk has room',
   },
   {
+    id: 'date a restore by its last report',
+    area: 'audit',
+    file: 'src/server/audit/restore-entry.ts',
+    before: 'table.get(id)?.startedMs ?? ',
+    after: '',
+    breaks: 'the start time of a restore precedes every effect',
+  },
+  {
     id: 'log the range of a delete',
     area: 'audit',
     file: 'src/server/audit/recorder.ts',

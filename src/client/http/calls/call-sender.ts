@@ -112,8 +112,8 @@ export class CallSender {
   }
 
   #sendAlone(call: CallRequest): Promise<HttpResponse> {
-    // Older gateways ignore the attempt id, and do not allow it in a CORS preflight.
-    const { 'flotilla-attempt-id': _, ...portable } = call.headers ?? {}
+    // The CORS configuration of an older gateway or of a proxy may not allow these optional headers.
+    const { 'flotilla-attempt-id': _attempt, 'request-id': _request, ...portable } = call.headers ?? {}
     const headers = this.#transport.wire.isBrowser ? portable : call.headers
     const abandonIf: HttpRequest['abandonIf'] = isRetriedWrite(call) ? ['not-ready', 'unresponsive'] : ['not-ready']
     return sendWithBackoff(this.#timers, this.#transport.closed, { ...call, headers, abandonIf }, (request) =>

@@ -5,6 +5,8 @@ import type { Exchange } from '../../http/exchange.ts'
 import { dryRunParameter, operating } from '../../openapi/admin-definitions.ts'
 import type { RouteDefinition } from '../../openapi/route-definition.ts'
 import { validatedBody } from '../../openapi/validated-body.ts'
+import { queryAuditLog } from '../diagnostics/audit-records.ts'
+import { targetStores } from '../diagnostics/fan-out.ts'
 
 const report = z.strictObject({
   phase: z.enum(['started', 'finished']),
@@ -12,6 +14,15 @@ const report = z.strictObject({
   mode: z.enum(['empty', 'if-absent', 'overwrite', 'replace']),
   keys: z.int().min(0).describe('Keys selected from the backup or, once finished, written.'),
   deleted: z.int().min(0).optional(),
+  replaced: z
+    .strictObject({
+      id: z.string().min(1).max(64).describe('Unique to one run, and equal in both of its reports.'),
+      elapsedMs: z.int().min(0).describe('The time since the first report.'),
+      start: z.base64(),
+      end: z.base64().nullable(),
+    })
+    .optional()
+    .describe('The range that the mode `replace` affects, in base64, for the audit log.'),
 })
 
 export function restoreRoute(): RouteDefinition {
@@ -28,8 +39,22 @@ export function restoreRoute(): RouteDefinition {
 }
 
 async function reportRestore(exchange: Exchange): Promise<void> {
-  const { deleted, ...fields } = await validatedBody(exchange, report)
+  const { deleted, replaced, ...fields } = await validatedBody(exchange, report)
   const data = { ...fields, ...(deleted === undefined ? {} : { deleted }), ...callerOf(exchange) }
-  if (!exchange.query.boolean('dry_run')) exchange.services.events.emit({ type: 'restore_reported', data })
+  if (exchange.query.boolean('dry_run')) return exchange.sendEmpty(204)
+  const { events, storeId } = exchange.services
+  events.emit({ type: 'restore_reported', data })
+  if (replaced !== undefined) {
+    const [start, end] = [replaced.start, replaced.end].map(
+      (bound) => bound && Buffer.from(bound, 'base64').toString('latin1'),
+    )
+    const restore = { ...replaced, start, end, phase: fields.phase, deleted: deleted ?? 0, ...callerOf(exchange) }
+    const stores = (await targetStores(exchange, undefined)).sort(
+      (a, b) => Number(b === storeId) - Number(a === storeId),
+    )
+    const { missing } = await queryAuditLog(exchange, stores, { restore })
+    if (missing !== undefined)
+      exchange.header('Flotilla-Warning', 'no upgraded store added the restore to the audit log')
+  }
   exchange.sendEmpty(204)
 }

@@ -10,6 +10,7 @@ import { operating } from '../../openapi/admin-definitions.ts'
 import type { Handler, ParameterDefinition, RouteDefinition } from '../../openapi/route-definition.ts'
 import type { GatewayOptions } from '../../options.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
+import { decodeEventCursor } from './event-cursor.ts'
 import { type EventsRequest, eventsOfAll, omissionsOf } from './event-list.ts'
 import type { MissingStore } from './fan-out.ts'
 import { FollowedEvents } from './followed-events.ts'
@@ -59,6 +60,12 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
         { in: 'query', name: 'store', description: 'Query only the store with this id' },
         heartbeats,
         ...COMMON_PARAMETERS,
+        { in: 'query', name: 'until', description: 'The latest time to list, in the same form as `since`' },
+        {
+          in: 'query',
+          name: 'cursor',
+          description: 'The `next` of the previous page, or its header `Flotilla-Next` for CSV',
+        },
         { in: 'header', name: 'Last-Event-ID', description: 'Resume after this event (format=sse)' },
       ],
       responses: [
@@ -79,15 +86,19 @@ export function eventRoutes(options: GatewayOptions): RouteDefinition[] {
 export function listEvents({ history: port, hasStore = true }: GatewayOptions): Handler {
   return async (exchange) => {
     if (port === undefined) throw rejection('ROUTE_NOT_FOUND', 'this process keeps no history of events')
+    const cursor = exchange.query.text('cursor')
     const request: EventsRequest = {
       port,
       hasStore,
       filter: filterOf(exchange, port),
       limit: historyLimit(exchange),
       only: exchange.query.text('store'),
+      cursor: cursor === undefined ? undefined : decodeEventCursor(cursor),
     }
     const format = historyFormat(exchange)
     if (format === 'sse') {
+      if (cursor !== undefined || request.filter.untilMs !== undefined)
+        throw invalidArgument('until and cursor cannot be used with a stream')
       await stream(exchange, request)
       return
     }
@@ -96,6 +107,7 @@ export function listEvents({ history: port, hasStore = true }: GatewayOptions): 
     if (warning !== undefined) exchange.header('Flotilla-Warning', warning)
     if (format === 'json') exchange.sendJson(200, list)
     else {
+      if (list.next !== undefined) exchange.header('Flotilla-Next', list.next)
       const rows = list.events.map((event) => COLUMNS.map((column) => csvValue(event, column)))
       sendCsv(exchange, csvText(COLUMNS, rows), list.missing)
     }
@@ -155,10 +167,15 @@ function filterOf(exchange: Exchange, port: EventsPort): EventQuery {
   if (level !== undefined && !LEVELS.some((known) => known === level)) {
     throw invalidArgument(`level must be one of ${LEVELS.join(', ')}`)
   }
+  const subject = subjectOf(exchange)
+  const untilMs = query.timestamp('until', exchange.services.clock.wallMs(), SINCE_MS_MAX)
+  if (untilMs !== undefined && untilMs < (subject.sinceMs ?? untilMs))
+    throw invalidArgument('since must be before until')
   return {
     ...(types === undefined ? {} : { types }),
     ...(level === undefined ? {} : { level: level as LogLevel }),
-    ...subjectOf(exchange),
+    ...(untilMs === undefined ? {} : { untilMs }),
+    ...subject,
   }
 }
 

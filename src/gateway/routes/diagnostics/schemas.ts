@@ -35,7 +35,8 @@ export const events = z
   .object({
     events: z.array(event),
     missing,
-    truncated: z.boolean().describe('Whether `limit` has cut off older matches. Always true for a list of 1,000'),
+    truncated: z.boolean().describe('Whether another page follows'),
+    next: z.string().optional().describe('The `cursor` of the next page. Absent on the last one'),
     discardedUntil: z
       .string()
       .optional()

@@ -15,7 +15,7 @@ import { OpenLine } from '../../encoding/open-line.ts'
 import { inChunks, listPieces, STREAMED_FROM_BYTES } from '../../encoding/pieces.ts'
 import { boundField } from '../../encoding/values.ts'
 import { invalidArgument } from '../../failures.ts'
-import { callerOf } from '../../http/caller.ts'
+import { type Deleter, deleterOf } from '../../http/caller.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { sendChunks, writeChunks } from '../../http/large-response.ts'
 import { problemOf } from '../../http/problem.ts'
@@ -204,13 +204,14 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
     exchange.mayHaveWritten = true
     const { remainingMs: timeoutMs, signal } = exchange
     const options = { timeoutMs, trace: exchange.span?.context, witness: exchange, signal, idempotencyKey }
-    response = await audited(exchange, () =>
+    const caller = deleterOf(exchange, identity, idempotencyKey)
+    response = await audited(exchange, caller, () =>
       exchange.services.router.deleteRange(start, end, {
         ...options,
         tokenName: exchange.grant?.name,
         from,
         shouldContinue,
-        caller: callerOf(exchange),
+        caller,
       }),
     )
   }
@@ -222,10 +223,11 @@ export async function deleteKeys(exchange: Exchange): Promise<void> {
 /** The event omits the bounds, because keys are never logged. */
 async function audited(
   exchange: Exchange,
+  caller: Deleter,
   deleteRange: () => Promise<DeleteRangeResponse>,
 ): Promise<DeleteRangeResponse> {
   const { clock, events } = exchange.services
-  const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...callerOf(exchange) }
+  const data = { startedAt: new Date(clock.wallMs()).toISOString(), ...caller }
   try {
     const response = await deleteRange()
     if (response.deleted > 0) events.emit({ type: 'range_deleted', data: { keys: response.deleted, ...data } })
