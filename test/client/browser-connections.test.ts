@@ -1,4 +1,4 @@
-/** A frozen shard must not take all six connections of a browser. A scripted gateway, in virtual time. */
+/** Locks survive a frozen shard or a slow link on a browser's six connections. A scripted gateway, in virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -22,6 +22,9 @@ const SUCCESS = Buffer.from(JSON.stringify({ results: [{ ok: true, found: true }
 class Browser {
   isFrozen = false
   released = 0
+  latencyMs = 0
+  aborted = 0
+  busy = 0
   readonly #connections = new RequestPool(6, webTimers)
   readonly wire: HttpWire = {
     ...fetchWire(),
@@ -29,6 +32,15 @@ class Browser {
     repeatsRequests: true,
     request: async (request) => {
       if (!(await this.#connections.acquire(60_000, request.signal))) throw new WireError('aborted', true)
+      const isBusy = Buffer.from(request.body ?? []).includes(btoa('occupy'))
+      if (isBusy) this.busy++
+      const latencyMs = isBusy ? 60_000 : this.latencyMs
+      if (latencyMs > 0) await sleep(webTimers, latencyMs, request.signal)
+      if (request.signal?.aborted) {
+        this.aborted++
+        this.#connections.release()
+        throw new WireError('aborted', true)
+      }
       return { status: 200, headers: { 'content-type': RESULTS_TYPE }, body: this.#results(request) }
     },
   }
@@ -47,6 +59,49 @@ class Browser {
     for (const call of stalled) yield result(call, STATUS_INTERRUPTED)
   }
 }
+
+/** Keeps connections busy for almost a minute. */
+async function occupy(browser: Browser, client: ReturnType<typeof openHttpClient>, connections: number): Promise<void> {
+  for (let i = 0; i < connections; i++) await Promise.race([client.get('occupy', { timeout: 60_000 }), delay(600)])
+  assert.equal(browser.busy, connections)
+}
+
+for (const [ttl, latencyMs, count, busy] of [
+  [3, 450, 5, 0],
+  [2, 300, 5, 0],
+  [10, 2_000, 2, 0],
+  [3, 1_200, 6, 0],
+  [3, 450, 5, 5],
+  [2, 300, 20, 5],
+  [10, 2_000, 2, 5],
+  [45, 8_100, 2, 5],
+] as const)
+  test(`${count} locks of ${ttl} s survive round trips of ${latencyMs} ms with ${busy} busy connections`, () =>
+    withVirtualTime(1, async () => {
+      const browser = new Browser()
+      const client = openHttpClient(['http://a'], {}, browser.wire)
+      const locks: Lock[] = []
+      for (let i = 0; i < count; i++) locks.push(await delay((ttl * 333) / count, await client.lock(`l${i}`, { ttl })))
+      await occupy(browser, client, busy)
+      browser.latencyMs = latencyMs
+      await delay(30_000)
+      assert.deepEqual([locks.filter(({ isHeld }) => isHeld).length, browser.aborted], [count, 0])
+      await client.close()
+    }))
+
+for (const ttl of [3, 30])
+  test(`a lock of ${ttl} s survives sharing the last connection with a frozen shard`, () =>
+    withVirtualTime(1, async () => {
+      const browser = new Browser()
+      const client = openHttpClient(['http://a'], {}, browser.wire)
+      const healthy = await client.lock('healthy', { ttl })
+      for (let i = 0; i < 20; i++) await delay(110, await client.lock(`frozen${i}`, { ttl: 30 }))
+      await occupy(browser, client, 5)
+      browser.isFrozen = true
+      await delay(45_000)
+      assert.ok(healthy.isHeld, 'the lock was lost')
+      await client.close()
+    }))
 
 for (const calls of ['releases', 'renewals'])
   test(`20 ${calls} on a frozen shard do not affect a lock on a healthy one`, () =>

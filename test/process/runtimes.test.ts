@@ -124,6 +124,31 @@ test("stalled calls do not use up a browser's six connections", WITH_CHROMIUM, a
   assert.equal(await runInChromium(`http://${h.gateway.address}`, scenario), '0123456789')
 })
 
+test('20 stalled releases do not cause the loss of another lock in a browser', WITH_CHROMIUM, async (t) => {
+  const store = await startMember(t)
+  let stalled = 0
+  const relay = await listen(t, async (incoming, outgoing) => {
+    const { method, url, headers } = incoming
+    if (method === 'GET') return void outgoing.setHeader('content-type', 'text/html').end()
+    const body = await buffer(incoming)
+    if (body.includes('/locks/release')) return void stalled++
+    request(`http://${store.address}${url}`, { method, headers, agent: false }, (response) =>
+      response.pipe(outgoing.writeHead(response.statusCode ?? 500, response.headers)),
+    ).end(body)
+  })
+  const scenario = `async (url) => {
+    const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
+    const db = await connect(url)
+    const locks = await Promise.all(Array.from({ length: 20 }, (_, i) => db.lock('frozen' + i, { ttl: 60 })))
+    const healthy = await db.lock('healthy', { ttl: 3 })
+    for (const lock of locks) await Promise.race([lock.release(), delay(30)])
+    await delay(8000)
+    return healthy.isHeld
+  }`
+  assert.equal(await runInChromium(relay, scenario), true)
+  assert.ok(stalled > 0, 'no release was stalled')
+})
+
 test('workerd serves concurrent requests with a client and a recipe created at module level', WITH_HOSTS, async (t) => {
   const store = await startMember(t)
   const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-workerd-'))

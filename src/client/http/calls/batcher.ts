@@ -100,8 +100,6 @@ export class Batcher {
   #displace(name: LaneName, lane: Lane, nowMs: number): boolean {
     const batch = this.#connections.displacedBy(name)
     if (batch === undefined) return false
-    // The request may end too early for a readiness probe to detect a hung gateway.
-    if (name === 'renewal') for (const endpoint of batch.endpoints) this.#transport.demote(endpoint)
     for (const call of batch.unanswered) this.#cancel(call, 'TIMEOUT')
     batch.cancelled()
     this.#connections.delete(batch)

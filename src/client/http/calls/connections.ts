@@ -7,7 +7,7 @@
  * the next one with the new polls.
  *
  * Renewals and releases are not counted, except in a browser, which queues requests beyond its own limit. There,
- * releases are counted and interruptible, and renewals take turns on the one connection that the limit leaves free.
+ * both are counted and interruptible, but renewals first use a dedicated connection, which the limit leaves free.
  */
 import type { CallBatch } from './call-batch.ts'
 import type { Lane } from './lane.ts'
@@ -19,8 +19,13 @@ const HOLD_MS = 250
 const HOLD_MS_MAX = 2_000
 /** A request of polls is interrupted only at this age, so that its polls are likely to be idle. */
 const POLL_AGE_MS = 200
-/** A request of renewals is interrupted once it has taken this share of a waiting renewal's timeout. */
-const RENEWAL_WAIT_SHARE = 1 / 3
+/**
+ * With no connection left, the request on the dedicated one ends after this share of a waiting renewal's timeout. That
+ * is a quarter of the TTL, the longest round trip at which two leases can take turns on one connection.
+ */
+const RENEWAL_WAIT_SHARE = 3 / 4
+/** The timeout for all long leases. These have time to wait until the request before them ends. */
+const LONG_RENEWAL_MS = 10_000
 const NOW = Number.NEGATIVE_INFINITY
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -36,7 +41,7 @@ export class Connections {
   /** Oldest first. */
   readonly #polls = new Set<CallBatch>()
   readonly #reserved = new Map<CallBatch, LaneName>()
-  /** Only in a browser. */
+  /** The request on a browser's dedicated connection. */
   #renewals: CallBatch | undefined
 
   constructor(source: Source) {
@@ -45,15 +50,18 @@ export class Connections {
 
   /** The time from which the lane can have a connection, unless a request completes before. */
   availableAtMs(lane: LaneName, queue: Lane): number {
-    if (lane === 'renewal' && this.#renewals !== undefined)
-      return this.#renewals.startedMs + Math.max(HOLD_MS, RENEWAL_WAIT_SHARE * queue.shortestTimeoutMs)
     if (!this.#isCounted(lane)) return NOW
     if (lane === 'poll') return (this.displacedBy(lane)?.startedMs ?? NOW) + POLL_AGE_MS
-    const limit = this.#limit
-    if (this.#ordinary.size + this.#reserved.size >= limit) return NEVER
+    if (lane === 'renewal') {
+      const batch = this.displacedBy(lane)
+      if (batch === undefined) return NOW
+      const timeoutMs = queue.shortestTimeoutMs
+      return timeoutMs < LONG_RENEWAL_MS ? batch.startedMs + Math.max(HOLD_MS, RENEWAL_WAIT_SHARE * timeoutMs) : NEVER
+    }
+    if (this.#isFull) return NEVER
     if (this.#hasOrdinary) return NOW
     // These cannot be interrupted, so they leave the last connection to the others.
-    if (!isInterruptible(lane)) return this.#ordinary.size < limit - 1 ? NOW : NEVER
+    if (!isInterruptible(lane)) return this.#ordinary.size < this.#limit - 1 ? NOW : NEVER
     if ((lane === 'stalled' || lane === 'release') && [...this.#reserved.values()].includes(lane)) return NEVER
     const [oldest] = this.#ordinary
     return (oldest?.startedMs ?? NOW) + STALLED_MS
@@ -66,7 +74,7 @@ export class Connections {
 
   /** The request that has to end before the lane can send another. */
   displacedBy(lane: LaneName): CallBatch | undefined {
-    if (lane !== 'poll') return lane === 'renewal' ? this.#renewals : undefined
+    if (lane !== 'poll') return lane === 'renewal' && this.#isFull ? this.#renewals : undefined
     const [oldest] = this.#polls
     return 2 * (this.#polls.size + 1) > this.#source.connectionLimit - RESERVED ? oldest : undefined
   }
@@ -74,6 +82,8 @@ export class Connections {
   /** Undefined if the next request of the lane is an ordinary one. */
   holdMs(lane: LaneName, calls: readonly PendingCall[]): number | undefined {
     if (this.#hasOrdinary || !isInterruptible(lane) || !this.#isCounted(lane)) return undefined
+    // Renewals may take both reserved connections, so they must not keep them for long.
+    if (lane === 'renewal') return HOLD_MS
     return Math.min(HOLD_MS * 4 ** Math.min(...calls.map((call) => call.interruptions)), HOLD_MS_MAX)
   }
 
@@ -90,7 +100,11 @@ export class Connections {
   }
 
   #isCounted(lane: LaneName): boolean {
-    return this.#source.wire.isBrowser ? lane !== 'renewal' : !isControl(lane)
+    return this.#source.wire.isBrowser ? lane !== 'renewal' || this.#renewals !== undefined : !isControl(lane)
+  }
+
+  get #isFull(): boolean {
+    return this.#ordinary.size + this.#reserved.size >= this.#limit
   }
 
   get #hasOrdinary(): boolean {
@@ -107,5 +121,5 @@ function isControl(lane: LaneName): boolean {
 }
 
 function isInterruptible(lane: LaneName): boolean {
-  return lane === 'read' || lane === 'keyed' || lane === 'stalled' || lane === 'release'
+  return lane === 'read' || lane === 'keyed' || lane === 'stalled' || isControl(lane)
 }
