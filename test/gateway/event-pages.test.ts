@@ -115,3 +115,38 @@ test('the requests of one deleteRange call share a request id', async (t) => {
   assert.equal(await client.deleteRange({ prefix: 'a' }), 3)
   assert.equal(new Set(ids).size, 1)
 })
+
+const PAGE = { keys: 500 }
+const REPEAT = { keys: 500, retryId: 'x' }
+for (const [name, requests, recorded, expected] of [
+  ['a failed page', [PAGE, {}], { atLeast: 500 }, [undefined, 500]],
+  ['a failed page whose share is lost', [PAGE, {}], PAGE, [undefined, 500]],
+  ['a running page', [PAGE], { atLeast: 500 }, [undefined, 500]],
+  ['a lost share', [PAGE, PAGE], { keys: 600 }, [1_000, undefined]],
+  ['a repeated request', [REPEAT, REPEAT], REPEAT, [500, undefined]],
+] as const)
+  test(`the count of a delete allows for ${name}`, async (t) => {
+    const { listAll } = await start(t, {
+      s1: requests.map((data, i) => event(`e${i}`, 5 * i, { requestId: 'a', ...data })),
+      records: [event('r', 0, { requestId: 'a', endedAt: at(9), ...recorded })],
+    })
+    assert.deepEqual(
+      (await listAll('')).map(({ data }) => [data.keys, data.atLeast]),
+      [expected],
+    )
+  })
+
+for (const [field, second] of [
+  ['requestId', 30],
+  ['retryId', 36_000],
+] as const)
+  test(`a delete whose record was evicted is listed although another has its ${field}`, async (t) => {
+    const s1 = [event('e1', 0, { [field]: 'x', keys: 50_000 }), event('e2', second, { [field]: 'x', keys: 3 })]
+    for (const record of s1) {
+      const { listAll } = await start(t, { s1, records: [record] })
+      assert.deepEqual(
+        (await listAll('')).map(({ data }) => data.keys),
+        [3, 50_000],
+      )
+    }
+  })

@@ -10,8 +10,10 @@ import type { MissingStore } from './fan-out.ts'
 const AUDIT_TYPES = ['range_deleted', 'queue_purged']
 /** Leaves the store time to collect the latest entries from the others. */
 const AUDIT_TIMEOUT_MS = 1_500
-/** The largest distance between the start of a request and its record, on different clocks. */
-const SAME_REQUEST_MS = 60_000
+/** If the clocks of a gateway and a leader differ by more, a delete may be listed twice. */
+const CLOCK_SKEW_MS = 5_000
+/** Shards keep deduplication records for this long. A later request with the same key is a new delete. */
+const DEDUPLICATION_MS = 11 * 60_000
 
 export interface AuditResponse {
   /** By start time and id, descending. */
@@ -58,45 +60,56 @@ interface TimedRecord {
 }
 
 export class AuditRecords {
-  readonly #byCall = new Map<string, TimedRecord[]>()
-  readonly #retryIds = new Set<unknown>()
+  readonly #byCall: Map<string, TimedRecord[]>
+  readonly #byRetryId: Map<unknown, TimedRecord[]>
   readonly #listsShares: boolean
 
   constructor(records: readonly EventView[], { types }: EventQuery) {
     this.#listsShares = types?.includes('deletion_recorded') === true
-    for (const record of records) {
-      const { retryId, endedAt = record.ts } = record.data
-      const key = callOf(record)
-      const timed = this.#byCall.get(key) ?? []
-      timed.push({ record, fromMs: Date.parse(record.ts), toMs: Date.parse(String(endedAt)) })
-      this.#byCall.set(key, timed)
-      if (retryId !== undefined) this.#retryIds.add(retryId)
-    }
+    const timed = records.map((record) => ({
+      record,
+      fromMs: Date.parse(record.ts),
+      toMs: Date.parse(String(record.data.endedAt ?? record.ts)),
+    }))
+    this.#byCall = groupBy(timed, ({ record }) => callOf(record))
+    this.#byRetryId = groupBy(timed, ({ record }) => record.data.retryId)
+    this.#byRetryId.delete(undefined)
   }
 
   replaces(event: EventView): boolean {
-    if (event.type === 'deletion_recorded') return !this.#listsShares && this.#recordsOf(event, 0).length > 0
+    if (event.type === 'deletion_recorded') return !this.#listsShares && this.#includesShare(event)
     if (event.type !== 'range_deleted') return false
-    return this.#retryIds.has(event.data.retryId) || this.#recordsOf(event, SAME_REQUEST_MS).length > 0
+    const repeated = overlapping(event, DEDUPLICATION_MS, this.#byRetryId.get(event.data.retryId))
+    return repeated.length > 0 || this.#recordsOf(event).length > 0
   }
 
-  /** Completes each record of `page` with its first gateway event. A reused request id may make that ambiguous. */
+  /** Completes each record of `page` with its gateway events, except those that match several records. */
   join(page: readonly EventView[], emitted: readonly EventView[]): EventView[] {
-    const first = new Map<EventView, EventView>()
-    for (const event of emitted.filter(({ type }) => type === 'range_deleted')) {
-      const [record, other] = this.#recordsOf(event, SAME_REQUEST_MS)
-      if (record === undefined || other !== undefined) continue
-      if (event.ts <= (first.get(record) ?? event).ts) first.set(record, event)
-    }
-    return page.map((item) => joined(item, first.get(item)))
+    const deletes = emitted.filter(({ type }) => type === 'range_deleted')
+    const byRecord = groupBy(deletes, (event) => {
+      const [record, other] = this.#recordsOf(event)
+      return other === undefined ? record : undefined
+    })
+    return page.map((item) => joined(item, byRecord.get(item)))
   }
 
-  #recordsOf(event: EventView, toleranceMs: number): EventView[] {
-    const startedMs = Date.parse(String(event.data.startedAt))
-    return (this.#byCall.get(callOf(event)) ?? [])
-      .filter(({ fromMs, toMs }) => startedMs >= fromMs - toleranceMs && startedMs <= toMs + toleranceMs)
-      .map(({ record }) => record)
+  #recordsOf(event: EventView): EventView[] {
+    return overlapping(event, CLOCK_SKEW_MS, this.#byCall.get(callOf(event)))
   }
+
+  #includesShare(event: EventView): boolean {
+    const startedMs = Date.parse(String(event.data.startedAt))
+    return (this.#byCall.get(callOf(event)) ?? []).some(({ fromMs, toMs }) => startedMs >= fromMs && startedMs <= toMs)
+  }
+}
+
+/** The records that began before the event's request ended, and ended at most `gapMs` before it began. */
+function overlapping({ ts, data }: EventView, gapMs: number, records: readonly TimedRecord[] = []): EventView[] {
+  const startedMs = Date.parse(String(data.startedAt))
+  const endedMs = Date.parse(ts)
+  return records
+    .filter(({ fromMs, toMs }) => endedMs >= fromMs - CLOCK_SKEW_MS && startedMs <= toMs + gapMs)
+    .map(({ record }) => record)
 }
 
 /** A record of a call without a request id shows its own id in that field. */
@@ -105,11 +118,36 @@ function callOf({ type, data: { kind = type, requestId, record, address, token }
 }
 
 /** A record lacks the part of a leader that crashed, so the earlier start and the larger count apply. */
-function joined(record: EventView, event: EventView | undefined): EventView {
-  if (event === undefined) return record
+function joined(record: EventView, events: readonly EventView[] | undefined): EventView {
+  if (events === undefined) return record
+  const first = events.reduce((earliest, event) => (event.ts <= earliest.ts ? event : earliest))
   const { keys, atLeast, ...fields } = record.data
-  const counted =
-    Number(event.data.keys) >= Number(keys ?? atLeast) ? { keys: event.data.keys, ...fields } : record.data
-  const [startedAt] = [record.ts, String(event.data.startedAt)].sort()
-  return { ...event, ts: record.ts, data: { ...counted, startedAt } }
+  const recorded = Number(keys ?? atLeast)
+  const count = Math.max(recorded, keysDeletedBy(events))
+  // Events that add nothing to an unresolved record may lack the request that it is waiting for.
+  const isExact = events.every(({ data }) => data.keys !== undefined) && (keys !== undefined || count > recorded)
+  const [startedAt] = [record.ts, String(first.data.startedAt)].sort()
+  return { ...first, ts: record.ts, data: { [isExact ? 'keys' : 'atLeast']: count, ...fields, startedAt } }
+}
+
+/** Requests with one idempotency key may report the same keys, so only the largest of them counts. */
+function keysDeletedBy(events: readonly EventView[]): number {
+  const counts = new Map<unknown, number>()
+  for (const event of events) {
+    const request = event.data.retryId ?? event
+    counts.set(request, Math.max(counts.get(request) ?? 0, Number(event.data.keys ?? 0)))
+  }
+  return [...counts.values()].reduce((sum, count) => sum + count, 0)
+}
+
+/** Node.js 20 lacks `Map.groupBy`. */
+function groupBy<Item, Group>(items: readonly Item[], groupOf: (item: Item) => Group): Map<Group, Item[]> {
+  const groups = new Map<Group, Item[]>()
+  for (const item of items) {
+    const group = groupOf(item)
+    const members = groups.get(group) ?? []
+    members.push(item)
+    groups.set(group, members)
+  }
+  return groups
 }
