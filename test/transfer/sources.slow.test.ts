@@ -304,6 +304,17 @@ describe('Redis Cluster', { skip: SKIP.redis }, () => {
     assertFailure(await target.copy(nodes[0]), 5, 'must announce its own address')
   })
 
+  it('a slot that is left migrating is read from both of its nodes', async (t) => {
+    const [[from, to], target] = await Promise.all([startRedisNodes(t), startTarget(t)])
+    for (const key of ['b', '{b}1', '{b}2']) await from.put(key, key)
+    const slot = await from.client.cluster('KEYSLOT', 'b')
+    await to.client.call('CLUSTER', 'SETSLOT', slot, 'IMPORTING', String(await from.client.cluster('MYID')))
+    await from.client.call('CLUSTER', 'SETSLOT', slot, 'MIGRATING', String(await to.client.cluster('MYID')))
+    await from.client.call('MIGRATE', '127.0.0.1', to.port, '', 0, WAIT_MS, 'AUTH', 'secret', 'KEYS', '{b}1', '{b}2')
+    assertExit(await target.copy(from), 0)
+    await target.until({ b: 'b', '{b}1': '{b}1', '{b}2': '{b}2' })
+  })
+
   it('--timeout ends the wait for a node that hangs', async (t) => {
     const [nodes, target] = await Promise.all([startRedisNodes(t), startTarget(t)])
     const following = target.follow(nodes[0], '--timeout', '2s')

@@ -24,8 +24,11 @@ export class RedisConnections {
   readonly primaries: Redis[] = []
   readonly #access: RedisAccess
   readonly #opened: Redis[] = []
+  /** Connections to the targets of ASK redirections, by address. */
+  readonly #importing = new Map<string, Promise<Redis>>()
   /** The primary of each hash slot. Undefined for a single server. */
   #owners: Redis[] | undefined
+  #isClosed = false
 
   constructor(access: RedisAccess) {
     this.#access = access
@@ -35,9 +38,24 @@ export class RedisConnections {
     return this.#owners !== undefined
   }
 
-  /** If the key's slot has moved or is unassigned, the returned node rejects the command. */
-  primaryOf(key: Buffer): Redis {
-    return this.#owners?.[slotOf(key)] ?? present(this.primaries[0], 'the connection')
+  /** Sends one command to the key's primary, and follows ASK. Rejects if the slot has moved or is unassigned. */
+  async send<Reply>(key: Buffer, command: (node: Redis) => Promise<Reply>): Promise<Reply> {
+    const owner = this.#owners?.[slotOf(key)] ?? present(this.primaries[0], 'the connection')
+    try {
+      return await command(owner)
+    } catch (error) {
+      const redirection = error instanceof Error ? /^ASK \d+ ([^?\s]*):(\d+)$/.exec(error.message) : null
+      if (redirection === null || this.#isClosed) throw error
+      // An empty host stands for the one that was asked.
+      const address = { host: redirection[1] || owner.options.host || this.#access.host, port: Number(redirection[2]) }
+      const name = `${address.host}:${address.port}`
+      const connecting = this.#importing.get(name) ?? this.connect(address)
+      this.#importing.set(name, connecting)
+      const target = await connecting
+      // ASKING applies only to the next command, so nothing may come between them.
+      const [, reply] = await Promise.all([target.asking(), command(target)])
+      return reply
+    }
   }
 
   get isBroken(): boolean {
@@ -78,6 +96,7 @@ export class RedisConnections {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const client of this.#opened) if (client.status !== 'end') client.disconnect()
   }
 

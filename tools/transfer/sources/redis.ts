@@ -69,12 +69,13 @@ export class RedisSource implements Source {
 
   /** The cursor is the index of a primary and its SCAN cursor. */
   list(cursor: string | undefined): Promise<KeyPage> {
-    return this.#use(async ({ primaries }) => {
+    return this.#use(async (connections) => {
+      const { primaries } = connections
       if (cursor === undefined) this.unsupported.clear()
       const [index = '0', position = '0'] = cursor?.split(' ') ?? []
       const node = present(primaries[Number(index)], 'the primary of a cursor')
       const [following, names] = await node.scanBuffer(position, 'MATCH', this.#pattern, 'COUNT', SCAN_COUNT)
-      for (const type of await Promise.all(names.map((name) => node.type(name))))
+      for (const type of await Promise.all(names.map((name) => connections.send(name, (owner) => owner.type(name)))))
         if (type !== 'none' && type !== 'string') this.unsupported.set(type, (this.unsupported.get(type) ?? 0) + 1)
       const nextIndex = Number(index) + (following.toString() === '0' ? 1 : 0)
       const next = nextIndex < primaries.length ? `${nextIndex} ${following}` : undefined
@@ -87,9 +88,11 @@ export class RedisSource implements Source {
       const names = keys.map((key) => Buffer.from(key, 'latin1'))
       // MGET returns null for other types, where GET fails. In a cluster, it cannot span hash slots.
       const groups = connections.isCluster ? names.map((name) => [name]) : [names]
-      const replies = groups.map((group) => connections.primaryOf(present(group[0], 'a key')).mgetBuffer(group))
+      const replies = groups.map((group) =>
+        connections.send(present(group[0], 'a key'), (node) => node.mgetBuffer(group)),
+      )
       const values = (await Promise.all(replies)).flat()
-      const ttls = await Promise.all(names.map((name) => connections.primaryOf(name).pttl(name)))
+      const ttls = await Promise.all(names.map((name) => connections.send(name, (node) => node.pttl(name))))
       const nowMs = this.#options.clock.nowMs()
       return values.map((value, index) => {
         const ttlMs = ttls[index] ?? PTTL_NO_KEY
