@@ -69,9 +69,10 @@ test('the configuration is valid, and its data directory matches the unit and th
   assert.match(read('Containerfile'), /^VOLUME \/var\/lib\/flotilla$/m)
 })
 
-test('the unit protects the system directories, and leaves other disks writable', () => {
-  assert.deepEqual(read('flotilla.service').match(/^(ProtectSystem|ReadOnlyPaths|DynamicUser)=.*$/gm), [
-    'ProtectSystem=full',
+test('the unit makes everything read-only but its state and optional mount points', () => {
+  assert.deepEqual(read('flotilla.service').match(/^(ProtectSystem|Read\w+Paths|DynamicUser)=.*$/gm), [
+    'ProtectSystem=strict',
+    'ReadWritePaths=-/mnt -/srv',
   ])
 })
 

@@ -59,6 +59,7 @@ export async function acquireDataDirectory(
   newIncarnation: () => string,
 ): Promise<DataDirectory> {
   const root = path.resolve(directory)
+  rejectReadOnly(root)
   try {
     createDirectory(root)
     // Reject another store's directory before modifying it.
@@ -234,5 +235,19 @@ function userName(): string {
   } catch {
     // The user id has no passwd entry.
     return `user id ${process.getuid?.()}`
+  }
+}
+
+/** Checks in advance, because LevelDB, which takes the kernel lock, does not report error codes. */
+export function rejectReadOnly(directory: string): void {
+  try {
+    fs.accessSync(directory, fs.constants.W_OK)
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    if (code === 'ENOENT' && path.dirname(directory) !== directory) rejectReadOnly(path.dirname(directory))
+    // The first write reports any other failure.
+    if (code !== 'EROFS') return
+    const hint = 'check the mount; under systemd, add it to ReadWritePaths in a drop-in (systemctl edit flotilla)'
+    throw new LogStoreError('IO_ERROR', `${directory} is read-only (EROFS): ${hint}`, { cause })
   }
 }

@@ -9,7 +9,7 @@ import { removeOwnFiles, replaceFile, syncDirectory } from '../files/index.ts'
 import { diskError } from '../log-checks.ts'
 import { LogStoreError } from '../log-store.ts'
 import { LOG_DIRECTORY } from '../segment-log/index.ts'
-import type { DataDirectory } from './data-directory.ts'
+import { type DataDirectory, rejectReadOnly } from './data-directory.ts'
 import { DirectoryLock, parseObject } from './directory-lock.ts'
 import { logGenerationIn } from './log-generation.ts'
 
@@ -45,6 +45,7 @@ export async function acquireLogDirectory(
       path.join(fs.realpathSync(path.dirname(target)), path.sep).startsWith(fs.realpathSync(local) + path.sep)
     )
       throw mismatch(`storage.logDir must be outside the log ${local}`)
+    rejectReadOnly(path.dirname(target))
     lock = await DirectoryLock.take(path.dirname(target))
     if (statOf(local)?.isDirectory() ?? !hasData) {
       if (isManaged || ownerOf(local) !== undefined) requireOwn(data, local)

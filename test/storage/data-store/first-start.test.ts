@@ -7,6 +7,8 @@ import path from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { openStore } from '../../../src/server/index.ts'
 import { systemClock } from '../../../src/server/system.ts'
+import { acquireDataDirectory } from '../../../src/storage/directory/data-directory.ts'
+import { acquireLogDirectory } from '../../../src/storage/directory/log-directory.ts'
 import { openDataStore, UNKNOWN_GROUP } from '../../../src/storage/index.ts'
 
 function newDirectory(t: TestContext): string {
@@ -94,4 +96,20 @@ test('an I/O error in the sync of the parent directory fails the start', { skip 
   const directory = newDirectory(t)
   failParentSync(t, directory, 'EIO')
   await assert.rejects(openStore(directory), { code: 'IO_ERROR' })
+})
+
+test('the error for a read-only data or log directory names the systemd drop-in', async (t) => {
+  const acquire = (root: string) => acquireDataDirectory(root, { storeId: 's1', clusterId: 'c' }, () => 'i')
+  const data = await acquire(newDirectory(t))
+  const readOnly = newDirectory(t)
+  fs.mkdirSync(readOnly, { recursive: true })
+  t.mock.method(fs, 'accessSync', (name: string) => {
+    throw Object.assign(new Error(name), { code: name === readOnly ? 'EROFS' : 'ENOENT' })
+  })
+  const expected = { code: 'IO_ERROR', message: /ReadWritePaths.*systemctl edit/ }
+  await assert.rejects(
+    acquireLogDirectory(data, readOnly, false).finally(() => data.release()),
+    expected,
+  )
+  await assert.rejects(acquire(path.join(readOnly, 'new')), expected)
 })
