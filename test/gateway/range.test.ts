@@ -267,6 +267,19 @@ for (const [path, head] of [
     assert.ok(h.router.calls.length < 3)
   })
 
+  test(`through ${path}, a stream sends its head while it waits for its first line`, async (t) => {
+    const h = await startHarness(t)
+    const socket = await h.connect()
+    t.after(() => socket.destroy())
+    const received = once(socket, 'data', { signal: AbortSignal.timeout(30_000) })
+    h.router.scan = async ({ start }) => {
+      if (start === 'k5') await received
+      return { items: [], next: start === 'k5' ? undefined : 'k5', stalenessMs: 0 }
+    }
+    socket.write(request.replace('\r\n', '\r\nFlotilla-Timeout-Ms: 800\r\n'))
+    assert.match(String(await received), /^HTTP\/1\.1 200 /)
+  })
+
   test(`through ${path}, a stream sends a page before it has read the next`, async (t) => {
     const h = await startHarness(t)
     const socket = await h.connect()

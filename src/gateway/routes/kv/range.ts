@@ -32,6 +32,14 @@ const LINES_TYPE = 'application/x-ndjson'
 
 /** The longest that a request with `partial=true` keeps working before it returns a cursor. */
 const PARTIAL_MS_MAX = 1_000
+/** The longest that empty pages delay the head of a stream. */
+const HEAD_DELAY_MS_MAX = 1_000
+
+interface LineStream {
+  readonly line: OpenLine
+  /** Present if the first page was empty. */
+  headTimer?: { cancel(): void }
+}
 
 interface Listing {
   readonly range: KeyRange
@@ -326,12 +334,13 @@ async function readPage(
 /** Streams the range page by page, with backpressure. */
 async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange): Promise<void> {
   const line = new OpenLine()
+  const stream: LineStream = { line }
   let rest = range
   let left = listing.limit ?? Number.POSITIVE_INFINITY
   try {
     while (left > 0 && !isEmptyRange(rest)) {
       const request = scanRequest(listing, rest, Math.min(left, LIMITS.scanPageItemsMax))
-      const page = await streamPage(exchange, listing, request, line)
+      const page = await streamPage(exchange, listing, request, stream)
       exchange.memory.pool.shrinkTo(exchange.memory, 0)
       if (exchange.isHead || page.next === undefined) break
       left -= page.count
@@ -342,6 +351,8 @@ async function streamLines(exchange: Exchange, listing: Listing, range: KeyRange
     exchange.endStream()
   } catch (error) {
     await exchange.failStream(error, (failure, requestId) => line.withheld + errorLine(failure, requestId))
+  } finally {
+    stream.headTimer?.cancel()
   }
 }
 
@@ -354,23 +365,23 @@ async function streamPage(
   exchange: Exchange,
   listing: Listing,
   request: ScanRequest,
-  line: OpenLine,
+  stream: LineStream,
 ): Promise<{ readonly count: number; readonly next: Key | undefined }> {
   const { signal, memory } = exchange
   const { clock, limits } = exchange.services
-  const timeoutMs = exchange.phase === 'streaming' ? limits.requestTimeoutMs : exchange.remainingMs
+  const isFirst = exchange.phase === 'working' && stream.headTimer === undefined
+  const timeoutMs = isFirst ? exchange.remainingMs : limits.requestTimeoutMs
   const page = await readPage(exchange, listing, request, { timeoutMs, signal, memory })
-  if (exchange.phase === 'working') {
-    // The head waits for the first line, because an empty body that is cut would be a complete result.
-    if (page.items.length === 0 && page.next !== undefined && !exchange.isHead) {
-      exchange.deadlineMs = clock.nowMs() + limits.requestTimeoutMs
-      return { count: 0, next: page.next }
-    }
+  const sendHead = (): void => {
+    if (exchange.phase !== 'working') return
     stalenessHeader(exchange, listing, page)
     exchange.startStream(LINES_TYPE)
   }
+  // The head waits briefly for the first line, because an empty body that is cut would be a complete result.
+  if (page.items.length > 0 || page.next === undefined || exchange.isHead) sendHead()
+  else if (isFirst) stream.headTimer = clock.after(Math.min(HEAD_DELAY_MS_MAX, exchange.remainingMs / 2), sendHead)
   const lines = listPieces('', page.items, (item) => itemPieces(item, listing.keysOnly), '\n', '\n')
-  if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, line.chunks(inChunks(lines)))
+  if (page.items.length > 0 && !exchange.isHead) await writeChunks(exchange, stream.line.chunks(inChunks(lines)))
   return { count: page.items.length, next: page.next }
 }
 
