@@ -274,6 +274,7 @@ test('a list that omits matches says so in every format', async (t) => {
     const path = `/events?format=sse&since=${moment(0)}&limit=${limit}`
     const { text } = await readStream(h, path, {}, (received) => received.includes('id: e-3'))
     assert.equal(text.includes('event: warning'), truncated)
+    assert.equal(text.includes('instead of -f'), truncated)
   }
   h.router.onRecall = () => ({ records: [], discardedMs: Date.parse(moment(2)) })
   assert.equal((await h.ask(`/events?since=${moment(1)}`)).json().discardedUntil, moment(2))

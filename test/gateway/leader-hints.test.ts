@@ -61,6 +61,7 @@ test('a probe names the store only if it is ready and accepts the token, also ac
   const named = await probe({ ...headers, origin: 'http://page.example' })
   assert.equal(named['flotilla-store'], store)
   assert.match(String(named['access-control-expose-headers']), /Flotilla-Store,/)
+  assert.match(String(named['access-control-expose-headers']), /Flotilla-Next,/)
   assert.equal((await probe({}))['flotilla-store'], undefined)
   ready = false
   assert.equal((await probe(headers))['flotilla-store'], undefined)

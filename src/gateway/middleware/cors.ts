@@ -4,7 +4,7 @@ import { rejection } from '../failures.ts'
 import type { Exchange } from '../http/exchange.ts'
 
 const EXPOSED_HEADERS =
-  'ETag, Request-Id, Flotilla-Request, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Store, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
+  'ETag, Request-Id, Flotilla-Request, Flotilla-Shard, Flotilla-Epoch, Flotilla-Leader, Flotilla-Store, Flotilla-Revision, Flotilla-Expires-In, Flotilla-Deleted, Flotilla-Warning, Flotilla-Next, Flotilla-Staleness-Ms, Flotilla-Missing-Stores, Server-Timing, Retry-After, Location, traceparent'
 const ALLOWED_HEADERS =
   'Authorization, Content-Type, Accept, If-Match, If-None-Match, Request-Id, Flotilla-Timeout-Ms, Flotilla-Revisions, Flotilla-Attempt-Id, Idempotency-Key, Last-Event-ID, traceparent'
 /** Hosts that DNS cannot redirect. */

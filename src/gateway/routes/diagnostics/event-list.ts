@@ -89,9 +89,13 @@ function newestPager(pagers: readonly HistoryPager[], record: EventView | undefi
 }
 
 /** Returns a warning if the list has only part of the matches. */
-export function omissionsOf({ events, truncated, discardedUntil }: EventsDocument): string | undefined {
+export function omissionsOf(
+  { events, truncated, discardedUntil }: EventsDocument,
+  isReplay = false,
+): string | undefined {
+  const advice = isReplay ? 'to list the older ones, use --all instead of -f' : 'flotilla events --all lists every page'
   const omissions = [
-    truncated && `only the newest ${events.length} matching events are shown; flotilla events --all lists every page`,
+    truncated && `only the newest ${events.length} matching events are shown; ${advice}`,
     discardedUntil && `the audit log has discarded some of the deletes and purges up to ${discardedUntil}`,
   ]
   return omissions.filter(Boolean).join('; ') || undefined

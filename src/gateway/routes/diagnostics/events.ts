@@ -149,7 +149,7 @@ async function past(
   const list = await eventsOfAll(exchange, { ...request, limit, isReplay: true })
   const seen = list.events.findIndex((event) => event.id === lastId)
   if (seen >= 0) return { events: list.events.slice(0, seen).reverse() }
-  return { events: list.events.toReversed(), warning: omissionsOf(list) }
+  return { events: list.events.toReversed(), warning: omissionsOf(list, true) }
 }
 
 function message(event: EventView): StreamMessage {
