@@ -3,18 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { ConflictPacing } from '../../src/store/contention/conflict-pacing.ts'
-import { type Call, LocalCall } from '../../src/store/replica/call.ts'
-import type { Replica } from '../../src/store/replica/replica.ts'
+import type { Call } from '../../src/store/replica/call.ts'
 import { VirtualClock } from '../transport/clocks.ts'
-
-const REPLICA = { group: 2 } as Replica
 
 function race() {
   const clock = new VirtualClock()
   let record = new Uint8Array(8)
-  const proposed: string[] = []
-  const submitters = new Map<Call, () => void>()
-  const pacing = new ConflictPacing(clock, { peek: () => record }, (_, call) => submitters.get(call)?.())
+  const pacing = new ConflictPacing(clock, { peek: () => record })
   const responded: number[] = []
   let losers = 0
   const lose = (count: number, key: string | KeySpan = 'a', timeoutMs = 10_000): void => {
@@ -28,20 +23,14 @@ function race() {
     record = new Uint8Array(8)
     pacing.releaseWritten()
   }
-  const propose = (who: string, key = 'a', timeoutMs = 10_000): void => {
-    const writer = { ranges: [], written: [key] }
-    const call = new LocalCall({ kind: 'identify', store: who }, clock.nowMs(), timeoutMs, (reply) => {
-      if (reply.kind === 'error') proposed.push(`${who} ${reply.error.code} ${reply.error.outcome}`)
-    })
-    const submit = (): void => {
-      if (!pacing.defers(writer, REPLICA, call)) proposed.push(who)
-    }
-    submitters.set(call, submit)
-    submit()
+  const acknowledged: string[] = []
+  const win = (who: string, key = 'a', timeoutMs = 10_000): void => {
+    const call = { deadlineMs: clock.nowMs() + timeoutMs, respond: () => acknowledged.push(who) } as unknown as Call
+    pacing.acknowledge({ ranges: [], written: [key] }, call, { kind: 'done' })
   }
-  const commit = (key: string, ranges: KeySpan[] = [], timeoutMs = 10_000): void =>
-    pacing.committed({ ranges, written: [key] }, { deadlineMs: clock.nowMs() + timeoutMs } as Call)
-  return { clock, pacing, responded, proposed, lose, propose, commit, write }
+  const commit = (key: string, ranges: KeySpan[] = []): void =>
+    pacing.acknowledge({ ranges, written: [key] }, { deadlineMs: 0, respond() {} } as unknown as Call, { kind: 'done' })
+  return { clock, pacing, commit, responded, acknowledged, lose, win, write }
 }
 
 test('the first conflict is returned immediately, then one per write in FIFO order', () => {
@@ -77,58 +66,34 @@ test('the loser with the earliest deadline is released first', () => {
   assert.deepEqual(responded, [0, 2, 3, 1])
 })
 
-test('a transaction waits only while a recent loser on its key is much closer to its deadline', () => {
-  const { clock, proposed, lose, propose } = race()
+test('a winner is delayed only while a recent loser on its key is much closer to its deadline', () => {
+  const { clock, pacing, acknowledged, lose, win } = race()
   lose(1, 'a', 5_000)
-  propose('young')
-  propose('as old', 'a', 5_400)
-  propose('elsewhere', 'b')
+  win('young')
+  win('as old', 'a', 5_400)
+  win('elsewhere', 'b')
   clock.advance(15)
-  assert.deepEqual(proposed.splice(0), ['as old', 'elsewhere'])
+  assert.deepEqual(acknowledged.splice(0), ['as old', 'elsewhere'])
   clock.advance(10)
-  assert.deepEqual(proposed.splice(0), ['young'])
+  assert.deepEqual(acknowledged.splice(0), ['young'])
   clock.advance(80)
-  propose('later')
-  assert.deepEqual(proposed, ['later'])
-})
-
-test('a loser that retries keeps the turn until it commits, but delays a transaction by at most 100 ms', () => {
-  const { clock, proposed, lose, propose, commit } = race()
+  win('later')
+  assert.deepEqual(acknowledged.splice(0), ['later'])
   lose(1, 'a', 5_000)
-  clock.advance(60)
-  lose(1, 'a', 4_940)
-  propose('first')
-  clock.advance(60)
-  lose(1, 'a', 4_880)
-  propose('second')
-  assert.equal(proposed.length, 0)
-  clock.advance(40)
-  assert.deepEqual(proposed, ['first'])
-  commit('a', [], 4_840)
-  clock.advance(5)
-  assert.deepEqual(proposed, ['first', 'second'])
-})
-
-test('separate calls with a short timeout do not count as retries', () => {
-  const { clock, proposed, lose, propose } = race()
-  lose(1, 'a', 5_000)
-  clock.advance(20)
-  lose(1, 'a', 5_000)
-  propose('young')
-  clock.advance(25)
-  assert.deepEqual(proposed, ['young'])
-})
-
-test('a waiting transaction is rejected, and never proposed, when its replica is removed or the store stops', () => {
-  const { clock, pacing, proposed, lose, propose } = race()
-  lose(1, 'a', 5_000)
-  propose('removed')
-  pacing.replicaRemoved(REPLICA)
-  clock.advance(30)
-  propose('stopped')
+  win('at shutdown')
   pacing.close()
-  clock.advance(200)
-  assert.deepEqual(proposed, ['removed NOT_LEADER none', 'stopped DRAINING none'])
+  assert.deepEqual(acknowledged, ['at shutdown'])
+})
+
+test('a stream of winners is no longer delayed once the loser is not recent', () => {
+  const { clock, acknowledged, lose, win } = race()
+  lose(1, 'a', 5_000)
+  for (let i = 0; i < 20; i++) {
+    win('early')
+    clock.advance(10)
+  }
+  win('late')
+  assert.equal(acknowledged.at(-1), 'late')
 })
 
 test('range conflicts are released one per commit in the range, even if the scans stop at different keys', () => {

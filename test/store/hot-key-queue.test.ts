@@ -139,17 +139,3 @@ test('waiters are rejected when the replica is removed or the store stops', () =
   quiet.clock.advance(10_000)
   assert.equal(quiet.clock.fired, fired)
 })
-
-test('an old transaction that retries slowly goes before younger ones', () => {
-  const world = new World()
-  world.write()
-  world.ask('old', 1, 5_000)
-  world.clock.advance(60)
-  world.ask('old', 1, 4_940)
-  world.ask('young')
-  world.clock.advance(60)
-  world.ask('old', 2, 4_880)
-  assert.deepEqual(world.responded, ['old', 'old', 'old'])
-  world.write()
-  assert.equal(world.responded.at(-1), 'young')
-})

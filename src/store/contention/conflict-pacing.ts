@@ -4,25 +4,25 @@
  * immediately, and one more, the one with the earliest deadline, after each write to the key. If no write follows, the
  * losers are not retrying, and the number released doubles with every sweep.
  *
- * During a loser's turn (`retry-turn.ts`), younger transactions wait here before they are proposed.
+ * A winner that starts its next transaction at once would beat every loser that is farther from the leader. Its
+ * response is therefore delayed if a recent loser outranks it.
  *
  * A scanned range is paced in the same way. It has no record to observe, so only transactions count as its writes.
  *
- * Only timing changes: held results are final, waiting transactions are validated as usual, and neither holds locks.
+ * Only the timing of responses changes: their results are final, and the transactions hold no locks.
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock, Timer } from '../../base/index.ts'
 import type { KeySpan, Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
-import { type Call, respondWithError } from '../replica/call.ts'
-import { draining, notLeader } from '../replica/errors.ts'
-import type { Replica } from '../replica/replica.ts'
-import { insertByDeadline } from './deadline-order.ts'
-import { RetryTurn } from './retry-turn.ts'
+import type { Call } from '../replica/call.ts'
+import { insertByDeadline, outranks } from './deadline-order.ts'
 
 /** Roughly the time a client needs to read again and commit. */
 const SWEEP_MS = 5
 const HELD_MS_MAX = 100
+/** The time that a loser gets to read again and commit before the winner receives its response. */
+const HEAD_START_MS = 25
 /** Every turn checks each paced key or range. Responses beyond either limit are sent immediately. */
 const KEYS_MAX = 64
 const HELD_PER_KEY_MAX = 1_000
@@ -34,11 +34,6 @@ interface Held {
   readonly untilMs: number
 }
 
-interface Waiting {
-  readonly replica: Replica
-  readonly call: Call
-}
-
 interface Writer {
   /** The ranges that it has scanned. */
   readonly ranges: readonly KeySpan[]
@@ -48,9 +43,9 @@ interface Writer {
 interface Queue {
   /** Earliest deadline first. */
   losers: Held[]
-  waiting: Waiting[]
-  /** The queue exists at least until the turn is over. */
-  readonly turn: RetryTurn
+  winners: Held[]
+  /** Of the recent losers, the one with the earliest deadline. The queue exists until this entry expires. */
+  urgent: Pick<Held, 'deadlineMs' | 'untilMs'>
   /** The key's record at the last check. Writes are detected by object identity. */
   record: Uint8Array | null | undefined
   /** Sweeps since the last write. */
@@ -60,14 +55,12 @@ interface Queue {
 export class ConflictPacing {
   readonly #clock: Clock
   readonly #data: Pick<DataStore, 'peek'>
-  readonly #resubmit: (replica: Replica, call: Call) => void
   readonly #queues = new Map<Key | KeySpan, Queue>()
   #timer: Timer | undefined
 
-  constructor(clock: Clock, data: Pick<DataStore, 'peek'>, resubmit: (replica: Replica, call: Call) => void) {
+  constructor(clock: Clock, data: Pick<DataStore, 'peek'>) {
     this.#clock = clock
     this.#data = data
-    this.#resubmit = resubmit
   }
 
   /** Whether no key or range has had a recent conflict. */
@@ -80,39 +73,31 @@ export class ConflictPacing {
     const queue = this.#queueOf(read)
     const nowMs = this.#clock.nowMs()
     const { deadlineMs } = call
-    const turn = queue?.turn ?? new RetryTurn()
-    turn.claim(deadlineMs, nowMs)
+    const urgent = { deadlineMs, untilMs: nowMs + HELD_MS_MAX }
     if (queue !== undefined) {
+      if (queue.urgent.untilMs <= nowMs || !outranks(queue.urgent, call)) queue.urgent = urgent
       if (hasTime(call, nowMs) && queue.losers.length < HELD_PER_KEY_MAX) {
-        insertByDeadline(queue.losers, { call, reply, deadlineMs, untilMs: nowMs + HELD_MS_MAX })
+        insertByDeadline(queue.losers, { call, reply, ...urgent })
         return
       }
     } else if (this.#queues.size < KEYS_MAX) {
       const record = typeof read === 'string' ? this.#data.peek(read) : undefined
-      this.#queues.set(read, { losers: [], waiting: [], turn, record, quietSweeps: 0 })
+      this.#queues.set(read, { losers: [], winners: [], urgent, record, quietSweeps: 0 })
       this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     }
     call.respond(reply)
   }
 
-  /** Whether a transaction must wait for a loser's turn. If so, it is resubmitted later. */
-  defers(writer: Writer, replica: Replica, call: Call): boolean {
+  /** Sends `reply` to a transaction that has committed, now or after the losers' head start. */
+  acknowledge(writer: Writer, call: Call, reply: Reply): void {
     const nowMs = this.#clock.nowMs()
-    const queues = [...this.#keyQueues(writer), ...this.#rangeQueues(writer)]
-    const queue = queues.find((each) => each.waiting.length < HELD_PER_KEY_MAX && mustYield(each, call, nowMs))
-    queue?.waiting.push({ replica, call })
-    return queue !== undefined
-  }
-
-  /** Passes the turn on after a commit, and releases one response for each range that it has written. */
-  committed(writer: Writer, call: Call): void {
     const ranges = this.#rangeQueues(writer)
-    for (const { turn, losers } of [...this.#keyQueues(writer), ...ranges]) {
-      turn.use(call.deadlineMs)
-      const [next] = losers
-      if (next !== undefined) turn.claim(next.deadlineMs, this.#clock.nowMs())
-    }
-    for (const queue of ranges) releaseNext(queue)
+    for (const each of ranges) releaseNext(each)
+    const queue = [...writer.written.map((key) => this.#queues.get(key)), ...ranges].find(
+      (each) => each !== undefined && each.urgent.untilMs > nowMs && outranks(each.urgent, call),
+    )
+    if (queue === undefined || queue.winners.length >= HELD_PER_KEY_MAX || !hasTime(call, nowMs)) call.respond(reply)
+    else queue.winners.push({ call, reply, deadlineMs: call.deadlineMs, untilMs: nowMs + HEAD_START_MS })
   }
 
   /** Releases one response for each key that was written since the last call. */
@@ -127,25 +112,12 @@ export class ConflictPacing {
     }
   }
 
-  replicaRemoved(replica: Replica): void {
-    for (const queue of this.#queues.values())
-      for (const { call } of takeWaiting(queue, (each) => each.replica === replica))
-        respondWithError(call, notLeader(replica.group, undefined))
-  }
-
-  /** Releases all responses, and rejects the waiting transactions. */
+  /** Releases all responses. */
   close(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    for (const { losers, waiting } of this.#queues.values()) {
-      respond(losers)
-      for (const { call } of waiting) respondWithError(call, draining('none'))
-    }
+    for (const { losers, winners } of this.#queues.values()) respond([...losers, ...winners])
     this.#queues.clear()
-  }
-
-  #keyQueues({ written }: Writer): Queue[] {
-    return written.flatMap((key) => this.#queues.get(key) ?? [])
   }
 
   #rangeQueues(writer: Writer): Queue[] {
@@ -162,16 +134,13 @@ export class ConflictPacing {
   }
 
   readonly #sweep = (): void => {
-    const nowMs = this.#clock.nowMs()
-    const nextMs = nowMs + SWEEP_MS
+    const nextMs = this.#clock.nowMs() + SWEEP_MS
     for (const [key, queue] of this.#queues) {
-      // A write has probably invalidated the waiting transactions, which then join the losers.
-      const due = takeWaiting(queue, ({ call }) => queue.quietSweeps === 0 || !mustYield(queue, call, nowMs))
-      for (const { replica, call } of due) this.#resubmit(replica, call)
       if (queue.quietSweeps > 0) respond(queue.losers.splice(0, 2 ** (queue.quietSweeps - 1)))
       queue.quietSweeps++
       queue.losers = releaseDue(queue.losers, nextMs)
-      if (queue.turn.isOver(nextMs) && queue.losers.length + queue.waiting.length === 0) this.#queues.delete(key)
+      queue.winners = releaseDue(queue.winners, nextMs)
+      if (queue.urgent.untilMs < nextMs && queue.losers.length + queue.winners.length === 0) this.#queues.delete(key)
     }
     this.#timer = this.isEmpty ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
@@ -188,16 +157,6 @@ function writesRange({ ranges, written }: Writer, range: KeySpan): boolean {
     written.some((key) => key >= start && (end === undefined || key < end))
   const scanned = ranges.find((own) => sharesBound(own, range))
   return isWritten(range) || (scanned !== undefined && isWritten(scanned))
-}
-
-function mustYield({ turn }: Queue, call: Call, nowMs: number): boolean {
-  return turn.delays(call.deadlineMs, call.arrivedMs, nowMs) && hasTime(call, nowMs)
-}
-
-function takeWaiting(queue: Queue, isDue: (waiting: Waiting) => boolean): Waiting[] {
-  const due = queue.waiting.filter(isDue)
-  queue.waiting = queue.waiting.filter((each) => !isDue(each))
-  return due
 }
 
 function releaseNext(queue: Queue): void {

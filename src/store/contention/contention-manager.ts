@@ -14,7 +14,7 @@
  */
 import type { Key } from '../../../shard-map/index.ts'
 import type { Clock } from '../../base/index.ts'
-import { isInvalidated, type LockConflict } from '../../machine/index.ts'
+import type { LockConflict } from '../../machine/index.ts'
 import type { KeySpan, QueueTicket, Reply } from '../../protocol/index.ts'
 import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
@@ -47,7 +47,7 @@ export class ContentionManager {
   constructor({ storeId, clock, data, resubmit, proposeSoon }: ContentionOptions) {
     this.#data = data
     this.#locks = new LockWaits(clock, storeId, resubmit)
-    this.#pacing = new ConflictPacing(clock, data, resubmit)
+    this.#pacing = new ConflictPacing(clock, data)
     this.#hotKeys = new HotKeyQueue(clock, data, resubmit)
     this.#deferred = new DeferredWrites(clock, proposeSoon)
   }
@@ -77,10 +77,7 @@ export class ContentionManager {
 
   /** Whether the write may be proposed now. Otherwise it has been rejected or queued again. */
   admitWrite(replica: Replica, call: Call, command: Uint8Array): boolean {
-    const filter = this.#filters.get(replica)
-    if (filter === undefined) return true
-    if (this.#waitsForTurn(replica, call, command)) return false
-    const verdict = filter.evaluate(replica.machine, command, replica.appliedIndex)
+    const verdict = this.#filters.get(replica)?.evaluate(replica.machine, command, replica.appliedIndex)
     if (verdict === 'waits') replica.writes.enqueue(call)
     else if (verdict !== undefined) this.#reject(replica, call, verdict)
     return verdict === undefined
@@ -122,10 +119,10 @@ export class ContentionManager {
     const { result } = reply
     const mayBePaced = result.kind === 'conflict' || (result.kind === 'operations' && !this.#pacing.isEmpty)
     const sets = mayBePaced && request.kind === 'write' ? replica.machine.comparison?.(request.command) : undefined
-    if (sets !== undefined && result.kind === 'operations') this.#pacing.committed(sets, call)
     const range = result.kind === 'conflict' ? sets?.ranges[result.index - sets.checks.length] : undefined
-    if (range === undefined) call.respond(reply)
-    else this.#pace(replica, { start: range.start, end: range.end }, call, reply)
+    if (range !== undefined) this.#pace(replica, { start: range.start, end: range.end }, call, reply)
+    else if (sets !== undefined && result.kind === 'operations') this.#pacing.acknowledge(sets, call, reply)
+    else call.respond(reply)
   }
 
   /** Whether a read that asks for precedence on a hot key is served now. Otherwise it is resubmitted later. */
@@ -155,7 +152,6 @@ export class ContentionManager {
     this.#filters.delete(replica)
     this.#locks.replicaRemoved(replica)
     this.#hotKeys.replicaRemoved(replica)
-    this.#pacing.replicaRemoved(replica)
   }
 
   /** Responds to all parked requests at shutdown. Deferred writes are failed with their replica's other writes. */
@@ -168,18 +164,6 @@ export class ContentionManager {
   /** Called when the loop stops, after which deferred writes can no longer be proposed. */
   stop(): void {
     this.#deferred.stop()
-  }
-
-  /** Parks a single-shard transaction that could otherwise commit during the turn of an older one. */
-  #waitsForTurn(replica: Replica, call: Call, command: Uint8Array): boolean {
-    const { machine } = replica
-    if (this.#pacing.isEmpty || machine.transactionStep?.(command) !== undefined) return false
-    const sets = machine.comparison?.(command)
-    if (sets === undefined || sets.checks.some((check) => isInvalidated(check, this.#data.peek(check.key))))
-      return false
-    if (!this.#pacing.defers(sets, replica, call)) return false
-    call.observer?.release(call)
-    return true
   }
 
   #reject(replica: Replica, call: Call, { index, key }: InvalidatedRead): void {

@@ -2,7 +2,6 @@
  * An advisory wait queue for hot keys. Of the cross-shard transactions that read the same revision, only one can
  * commit, and the others would prepare in vain. The key's leader therefore grants precedence to one and queues the
  * rest. When the key is written, the waiter with the earliest deadline receives the new value, retries and goes next.
- * A transaction that is too slow for that is protected by its turn (`retry-turn.ts`).
  *
  * Safety does not depend on the queue. A waiter that times out proceeds, and shards validate every transaction as
  * usual.
@@ -16,7 +15,6 @@ import { type Call, respondWithError } from '../replica/call.ts'
 import { draining, notLeader } from '../replica/errors.ts'
 import type { Replica } from '../replica/replica.ts'
 import { insertByDeadline, outranks } from './deadline-order.ts'
-import { RetryTurn } from './retry-turn.ts'
 
 /** Duration of a grant, several times that of a commit. A transaction that aborts releases it earlier. */
 const GRANT_MS = 100
@@ -24,7 +22,6 @@ const WAIT_MS_MAX = 250
 /** Time allowed for a woken waiter to retry before the next one is woken. */
 const RETURN_MS = 10
 const SWEEP_MS = 10
-const TURNS_MAX = 1_000
 /** The owner of a grant that the next request may take, unless the woken waiter outranks it. */
 const UNASSIGNED = -1
 
@@ -48,7 +45,6 @@ export class HotKeyQueue {
   readonly #data: Pick<DataStore, 'peek'>
   readonly #resubmit: (replica: Replica, call: Call) => void
   readonly #grants = new Map<Key, Grant>()
-  readonly #turns = new Map<Key, RetryTurn>()
   /** Earliest deadline first. */
   #waiting: Waiting[] = []
   #timer: Timer | undefined
@@ -74,21 +70,14 @@ export class HotKeyQueue {
       if (!this.isEmpty) this.wakeWaiters(replica)
       return true
     }
+    if (this.#isWritten(key, revision) || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
     const deadlineMs = call.arrivedMs + remainingMs
-    if (this.#isWritten(key, revision)) {
-      this.#claimTurn(key, deadlineMs, nowMs)
-      return true
-    }
-    if (nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
-    const turn = this.#turns.get(key)
-    const mustYield = grant?.name !== name && turn?.delays(deadlineMs, call.arrivedMs, nowMs) === true
     const isFree =
       grant === undefined || grant.name === name || (grant.name === UNASSIGNED && !outranks(grant, { deadlineMs }))
-    if (mustYield || (!isFree && !this.#isGrantOver(key, grant, nowMs))) {
+    if (!isFree && !this.#isGrantOver(key, grant, nowMs)) {
       insertByDeadline(this.#waiting, { replica, call, key, deadlineMs })
       return false
     }
-    turn?.use(deadlineMs)
     this.#grants.set(key, { name, revision, untilMs: nowMs + GRANT_MS, deadlineMs })
     this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
     return true
@@ -114,18 +103,11 @@ export class HotKeyQueue {
     )
   }
 
-  #claimTurn(key: Key, deadlineMs: number, nowMs: number): void {
-    if (!this.#turns.has(key) && this.#turns.size < TURNS_MAX) this.#turns.set(key, new RetryTurn())
-    this.#turns.get(key)?.claim(deadlineMs, nowMs)
-    this.#timer ??= this.#clock.after(SWEEP_MS, this.#sweep)
-  }
-
   readonly #sweep = (): void => {
     this.#wake(() => true)
     const nowMs = this.#clock.nowMs()
     for (const [key, grant] of this.#grants) if (this.#isGrantOver(key, grant, nowMs)) this.#grants.delete(key)
-    for (const [key, turn] of this.#turns) if (turn.isOver(nowMs)) this.#turns.delete(key)
-    const isOver = this.#grants.size + this.#turns.size === 0 && this.isEmpty
+    const isOver = this.#grants.size === 0 && this.isEmpty
     this.#timer = isOver ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
 
@@ -140,7 +122,6 @@ export class HotKeyQueue {
 
   #mayWake({ replica, call, key, deadlineMs }: Waiting, nowMs: number): boolean {
     if (!replica.isLeader || nowMs - call.arrivedMs >= WAIT_MS_MAX) return true
-    if (this.#turns.get(key)?.delays(deadlineMs, call.arrivedMs, nowMs) === true) return false
     const grant = this.#grants.get(key)
     if (grant !== undefined && !this.#isGrantOver(key, grant, nowMs)) return false
     this.#grants.set(key, {

@@ -114,7 +114,6 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/machine/participant.test.ts',
     'test/machine/lock-table.test.ts',
     'test/machine/cached-intents.test.ts',
-    'test/store/conflict-pacing.test.ts',
     'test/store/contention.test.ts',
     'test/router/lock-resolver.test.ts',
     'test/store/read-server.test.ts',

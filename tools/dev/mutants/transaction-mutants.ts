@@ -6,14 +6,6 @@ import type { Mutant } from './mutant.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
-    id: 'keep a transaction waiting after it was resubmitted',
-    area: 'transactions',
-    file: 'src/store/contention/conflict-pacing.ts',
-    before: 'queue.waiting = queue.waiting.filter((each) => !isDue(each))',
-    after: 'queue.waiting = queue.waiting.slice()',
-    breaks: 'a transaction that waited for a turn is proposed at most once, and never after its rejection',
-  },
-  {
     id: 'save the locks as they are at the flush',
     area: 'transactions',
     file: 'src/machine/kv/txn/lock-table.ts',
