@@ -1,6 +1,6 @@
 /** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
 
-import { EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
+import { Cancellation, EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
 import { clusterReplaced, FlotillaError } from '../protocol/error-api/index.ts'
@@ -91,6 +91,7 @@ export class BaseClient implements Client {
   readonly #newKey: (() => string) | undefined
   readonly #identifiesAttempts: boolean
   readonly #failure: BaseClientOptions['failure']
+  readonly #closed = new Cancellation()
   #closing: Promise<void> | undefined
 
   constructor(open: OpenBackend, { world, newKey, identifiesAttempts = false, failure }: BaseClientOptions) {
@@ -193,7 +194,7 @@ export class BaseClient implements Client {
       txn: (...call) =>
         backend === this.#backend ? this.#txn(true, ...call) : Promise.reject(new FlotillaError(clusterReplaced())),
     }
-    return await transact(client, present(this.#world, 'the clock of this client'), run, options)
+    return await transact(client, present(this.#world, 'the clock of this client'), run, options, this.#closed)
   }
 
   scan(options: ScanOptions = {}): AsyncIterableIterator<EntryOf> {
@@ -316,6 +317,7 @@ export class BaseClient implements Client {
 
   close(): Promise<void> {
     this.#closing ??= this.#locks?.close()?.then(() => this.#backend.close()) ?? this.#backend.close()
+    this.#closed.abort()
     return this.#closing
   }
 

@@ -3,10 +3,10 @@
  * and writes are buffered. The commit is one `txn` that validates the read set; on a conflict the function is retried
  * with backoff.
  */
-import { LIMITS, type Random } from '../base/index.ts'
+import { type CancelSignal, LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
 import { invalidArgument, transient } from './arguments.ts'
-import { conflictBackoff } from './conflict-backoff.ts'
+import { ConflictBackoff } from './conflict-backoff.ts'
 import { sleep } from './http/transport/index.ts'
 import { leaseOf } from './internals.ts'
 import type { LocksOptions } from './locking/locks.ts'
@@ -24,19 +24,23 @@ const CONFLICT = Symbol('changed')
 
 export type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
 
-/** See `Client.transact`. */
+/** See `Client.transact`. `closed` interrupts a pause, after which the client rejects the next request. */
 export async function transact<T>(
   client: TxClient,
   { clock, awaited, random }: ClientWorld,
   run: (tx: Tx) => Promise<T>,
   options: TransactOptions,
+  closed?: CancelSignal,
 ): Promise<T> {
   if (typeof run !== 'function') throw invalidArgument('the first argument of transact must be a function')
   toCallOptions('transact', options)
   const { attempts, timeout = LIMITS.requestTimeoutMsDefault, ifHolding, ...request } = options
   const deadlineMs = clock.nowMs() + timeout
   const left = (): RequestOptions => ({ ...request, timeout: toTimeout(deadlineMs - clock.nowMs()) })
-  const nextPauseMs = conflictBackoff(random, timeout)
+  const pause = (delayMs: number): Promise<void> => sleep(awaited, delayMs, options.signal, closed)
+  const backoff = new ConflictBackoff(clock, random, timeout, pause, (keys) =>
+    new Attempt(client, left).readRevisions(keys),
+  )
   let runMs = 0
   const timedRun = async (tx: Tx): Promise<T> => {
     const startedMs = clock.nowMs()
@@ -48,26 +52,29 @@ export async function transact<T>(
   }
   for (let attempt = 1; ; attempt++) {
     const leftBeforeMs = deadlineMs - clock.nowMs()
-    const result = await runAttempt(client, timedRun, left, ifHolding)
+    const tx = new Attempt(client, left)
+    const result = await runAttempt(client, tx, timedRun, left, ifHolding)
     if (result !== CONFLICT) return result
+    if (attempt === attempts) throw conflictError(attempt)
     const leftMs = deadlineMs - clock.nowMs()
     const attemptMs = leftBeforeMs - leftMs
     // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
     const reserveMs = Math.min(2 * attemptMs, timeout / 20)
-    const pauseMs = nextPauseMs(runMs, attemptMs - runMs, leftMs)
-    if (attempt === attempts || pauseMs + reserveMs >= leftMs) throw conflictError(attempt)
-    await sleep(awaited, pauseMs, options.signal)
+    const pauseMs = await backoff.nextPauseMs({ reads: tx.reads, runMs, attemptMs, leftMs })
+    throwIfAborted(options.signal)
+    if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
+    await pause(pauseMs)
     throwIfAborted(options.signal)
   }
 }
 
 async function runAttempt<T>(
   client: TxClient,
+  tx: Attempt,
   run: (tx: Tx) => Promise<T>,
   options: () => RequestOptions,
   lock: Lock | undefined,
 ): Promise<T | typeof CONFLICT> {
-  const tx = new Attempt(client, options)
   const send = async (request: TxnRequest): Promise<boolean> => {
     try {
       return (await client.txn(request, { ...options(), revisions: false })).succeeded

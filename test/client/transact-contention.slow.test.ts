@@ -1,7 +1,6 @@
 /** Callers of `transact` contend for a few keys or a range. With default options, none fails or starves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS, present, SeededRandom } from '../../src/base/index.ts'
 import type { Tx } from '../../src/client/index.ts'
 import { RouterClient } from '../../src/client/router-client.ts'
@@ -85,24 +84,23 @@ function seededTransact({ client }: TestCluster): (run: (tx: Tx) => Promise<void
   return (run) => transact(client, world, run, {})
 }
 
-test('a slow function commits beside a stream of fast transactions', async () => {
+test('close interrupts the backoff of a function that overwrites its own read', async () => {
   await TestCluster.with({ startsWithNewestFormat: true }, async (cluster) => {
     addLatency(cluster)
-    const commit = seededTransact(cluster)
-    let isDone = false
-    let runs = 0
-    const writeFast = async (): Promise<void> => {
-      while (!isDone) await commit(async (tx) => tx.put('a', (await tx.get('a')) ?? 'fast'))
-    }
-    const slow = commit(async (tx) => {
-      runs++
-      await tx.get('a')
-      tx.put('a', await sleep(60, 'slow'))
-    }).finally(() => {
-      isDone = true
+    const options = { clock: systemClock, random: cluster.random }
+    const transport = openMemoryTransport(cluster.hub, { ...options, clusterId: 'test', address: 'r', incarnation: '' })
+    const router = createRouter({ ...options, transport, anyStore: () => 's1', close: () => transport.close() })
+    // A long pause ends only if it is interrupted.
+    const after: typeof systemClock.after = (delayMs, wake) =>
+      delayMs < 500 ? systemClock.after(delayMs, wake) : systemClock.after(1, () => void db.close())
+    const world = { ...newClientWorld(), random: new SeededRandom(1), awaited: { after } }
+    const db = new RouterClient(router, () => router.close(), undefined, world)
+    const call = db.transact(async (tx) => {
+      tx.put('a', (await tx.get('a')) ?? '')
+      await db.put('a', '1')
     })
-    await Promise.all([slow, writeFast()])
-    assert.ok(runs > 1 && runs < 20, `${runs} runs`)
+    await assert.rejects(call, { code: 'CLOSED' })
+    await db.close()
   })
 })
 

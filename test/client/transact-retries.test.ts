@@ -36,7 +36,7 @@ function virtual(name: string, body: () => Promise<void>): void {
 
 virtual('by default, invalidated reads and lock conflicts are retried without a limit on attempts', async () => {
   const { state, transact } = scripted((commit) => commit === 200 || (commit % 2 === 0 && LOCKED))
-  await transact({ timeout: 60_000 })
+  await transact()
   assert.equal(state.commits, 200)
 })
 
@@ -69,18 +69,31 @@ virtual('an abort ends the retries', async () => {
   assert.equal(state.commits, 20)
 })
 
-virtual('a call that keeps losing its turn backs off, unless the leader has queued its commits', async () => {
-  const countRuns = async (runMs: number, commitMs: number): Promise<number> => {
-    const { state, transact } = scripted(() => false, commitMs)
-    await assert.rejects(
-      transact({}, async (tx) => tx.put('a', await sleep(runMs, '1'))),
-      CONFLICT,
-    )
-    return state.commits
+/** Counts the runs of a 60 ms function that always loses on a key with the given revision. */
+async function countRuns(revisionAt: (nowMs: number, runs: number) => number, commitMs = 5): Promise<number> {
+  const world = { ...newClientWorld(), random: new SeededRandom(1) }
+  let runs = 0
+  const client = {
+    batch: async () => [{ ok: true, revision: Math.floor(revisionAt(world.clock.nowMs(), runs)) }],
+    txn: () => sleep(commitMs, { succeeded: false }),
+  } as unknown as Client
+  const run = async (tx: Tx): Promise<void> => {
+    await tx.get('a')
+    runs++
+    tx.put('a', await sleep(60, '1'))
   }
-  // Without backoff, these take about 145, 490 and 90 runs.
-  const runs = { slow: await countRuns(60, 5), fast: await countRuns(12, 5), queued: await countRuns(5, 100) }
-  assert.ok(runs.slow < 60 && runs.fast < 90 && runs.queued > 85, JSON.stringify(runs))
+  await assert.rejects(transact(client, world, run, {}), CONFLICT)
+  return runs
+}
+
+virtual('a call backs off if its key changes much faster than it runs, or only when it runs', async () => {
+  const runs = { fastWriter: await countRuns((nowMs) => nowMs / 5), ownWrite: await countRuns((_, count) => count) }
+  assert.ok(runs.fastWriter < 35 && runs.ownWrite < 35, JSON.stringify(runs))
+})
+
+virtual('a call does not back off if it loses to peers, or if the leader queues its commits', async () => {
+  const runs = { peers: await countRuns((nowMs) => nowMs / 65), queued: await countRuns((nowMs) => nowMs / 5, 150) }
+  assert.ok(runs.peers > 125 && runs.queued > 42, JSON.stringify(runs))
 })
 
 virtual('an abort interrupts a pause', async () => {
