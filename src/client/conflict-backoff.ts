@@ -2,13 +2,13 @@
  * The pauses between the attempts of one `transact` call. A leader gives the turn to the loser that is closest to its
  * deadline, so an old call retries almost at once. Backing off would starve it among its peers.
  *
- * A call that keeps losing its turn therefore first samples the key on which it lost. Peers write it about once per
- * attempt. If it changes much faster, the function is too slow to win. If it does not change, the function invalidates
- * its own read. Only in those two cases does the call back off exponentially.
+ * A call that keeps losing its turn therefore samples its read set, which peers write about once per attempt. If it does
+ * not change, the function invalidates its own read, and the call backs off exponentially. If it changes much faster,
+ * the function is too slow to win, and the call backs off only until it observes a gap between the writes.
  */
-import type { Key } from '../../shard-map/index.ts'
-import { type Clock, LIMITS, type Random } from '../base/index.ts'
-import type { ReadRevisions } from './transaction-attempt.ts'
+import type { Clock, Random } from '../base/index.ts'
+import { originalSample } from './read-set-sample.ts'
+import type { TxnCondition } from './types.ts'
 
 const PAUSE_MS_MAX = 50
 const OLD_CALL_MS = 1_000
@@ -18,15 +18,17 @@ const QUEUED_MS = 25
 /** The leader's head start. A function that needs less, apart from round trips, can beat faster transactions. */
 const SLOW_RUN_MS = 25
 const LOST_TURNS_MIN = 4
-const SAMPLES = 4
-/** With the time to read them, samples are about half an attempt apart. */
-const SAMPLE_PAUSE_SHARE = 0.45
+const SAMPLES_MIN = 4
+/** The interval between samples, as a share of an attempt. */
+const SAMPLE_INTERVAL_SHARE = 0.5
 /** A call with time for fewer attempts spends none of it on sampling. */
 const ATTEMPTS_LEFT_MIN = 6
 const BACKOFF_MS_MAX = 2_000
 
+type ReadSet = readonly TxnCondition[]
+
 interface Conflict {
-  readonly reads: ReadRevisions
+  readonly readSet: () => ReadSet
   readonly runMs: number
   /** The duration of the run and its commit. */
   readonly attemptMs: number
@@ -38,7 +40,7 @@ export class ConflictBackoff {
   readonly #random: Random
   readonly #timeoutMs: number
   readonly #pause: (delayMs: number) => Promise<void>
-  readonly #read: (keys: readonly Key[]) => Promise<ReadRevisions>
+  readonly #sample: (readSet: ReadSet) => Promise<string>
   #conflicts = 0
   #backoffs = 0
   #fastestCommitMs = Number.POSITIVE_INFINITY
@@ -51,17 +53,17 @@ export class ConflictBackoff {
     random: Random,
     timeoutMs: number,
     pause: (delayMs: number) => Promise<void>,
-    read: (keys: readonly Key[]) => Promise<ReadRevisions>,
+    sample: (readSet: ReadSet) => Promise<string>,
   ) {
     this.#clock = clock
     this.#random = random
     this.#timeoutMs = timeoutMs
     this.#pause = pause
-    this.#read = read
+    this.#sample = sample
   }
 
-  /** Records a conflict, and returns the pause before the next attempt. Sampling takes about two attempts' time. */
-  async nextPauseMs({ reads, runMs, attemptMs, leftMs }: Conflict): Promise<number> {
+  /** Records a conflict, and returns the pause before the next attempt. Sampling can take as long as a backoff. */
+  async nextPauseMs({ readSet, runMs, attemptMs, leftMs }: Conflict): Promise<number> {
     const commitMs = attemptMs - runMs
     this.#fastestCommitMs = Math.min(this.#fastestCommitMs, commitMs)
     if (this.#timeoutMs - leftMs < OLD_CALL_MS) return this.#upTo(Math.min(PAUSE_MS_MAX, 2 ** ++this.#conflicts))
@@ -70,10 +72,14 @@ export class ConflictBackoff {
     if (this.#lostTurns >= this.#lostTurnsToSample && leftMs > ATTEMPTS_LEFT_MIN * attemptMs) {
       const isSlow = runMs > SLOW_RUN_MS + 2 * this.#fastestCommitMs
       const startedMs = this.#clock.nowMs()
+      const halfMs = Math.min(Math.max(1, attemptMs) * 3 ** this.#backoffs, BACKOFF_MS_MAX, leftMs / 2) / 2
+      const backoffMs = halfMs + this.#upTo(halfMs)
+      const observing = this.#observe(readSet(), attemptMs * SAMPLE_INTERVAL_SHARE, isSlow ? backoffMs : undefined)
       // If the reads keep failing, the next attempt reports the error.
-      if (await this.#cannotWin(reads, attemptMs * SAMPLE_PAUSE_SHARE, isSlow).catch(() => false)) {
-        const halfMs = Math.min(Math.max(1, attemptMs) * 3 ** this.#backoffs++, BACKOFF_MS_MAX, leftMs / 2) / 2
-        return halfMs + this.#upTo(halfMs)
+      const writes = await observing.catch(() => 'intermittent')
+      if (writes !== 'intermittent') {
+        this.#backoffs++
+        return writes === 'none' ? backoffMs : 1
       }
       this.#lostTurnsToSample = 2 * this.#lostTurns
       // Slow peers overtake each other gradually. Skipping whole attempts preserves the progress of this call.
@@ -83,28 +89,31 @@ export class ConflictBackoff {
     return this.#upTo(OLD_CALL_PAUSE_MS_MAX)
   }
 
-  /** Whether the first invalidated key changes in no interval or, for a slow function, in every one. */
-  async #cannotWin(reads: ReadRevisions, intervalMs: number, isSlow: boolean): Promise<boolean> {
-    const keys = [...reads.keys()].slice(0, LIMITS.batchOpsMax)
-    let previous = await this.#read(keys)
-    const key = keys.find((each) => differs(each, reads, previous))
-    if (key === undefined) return false
+  /** Classifies the writes of others. They are `constant` if every sample differs, for a further `waitMs` as well. */
+  async #observe(
+    readSet: ReadSet,
+    intervalMs: number,
+    waitMs: number | undefined,
+  ): Promise<'none' | 'intermittent' | 'constant'> {
+    let sampledMs = this.#clock.nowMs()
+    const untilMs = sampledMs + SAMPLES_MIN * intervalMs + (waitMs ?? 0)
+    let previous = await this.#sample(readSet)
+    // The attempt lost to a lock, not to a write.
+    if (previous === originalSample(readSet)) return 'intermittent'
     let changes = 0
-    for (let samples = 1; samples <= SAMPLES; samples++) {
-      await this.#pause(intervalMs)
-      const current = await this.#read([key])
-      if (differs(key, previous, current)) changes++
-      if (changes > 0 && (changes < samples || !isSlow)) return false
+    for (let samples = 1; ; samples++) {
+      await this.#pause(Math.max(1, sampledMs + intervalMs - this.#clock.nowMs()))
+      sampledMs = this.#clock.nowMs()
+      const current = await this.#sample(readSet)
+      if (current !== previous) changes++
+      if (changes === 0 && samples === SAMPLES_MIN) return 'none'
+      if (changes > 0 && (changes < samples || waitMs === undefined)) return 'intermittent'
+      if (changes > 0 && sampledMs >= untilMs) return 'constant'
       previous = current
     }
-    return true
   }
 
   #upTo(boundMs: number): number {
     return 1 + this.#random.below(Math.max(1, Math.floor(boundMs)))
   }
-}
-
-function differs(key: Key, before: ReadRevisions, after: ReadRevisions): boolean {
-  return before.get(key)?.revision !== after.get(key)?.revision
 }

@@ -21,8 +21,6 @@ interface CachedRead {
   readonly value: Uint8Array | undefined
 }
 
-export type ReadRevisions = ReadonlyMap<Key, { readonly revision: number }>
-
 export class Attempt extends TxBase implements CommitHooks {
   readonly afterCommit: (() => void)[] = []
   readonly deferred: Promise<void>[] = []
@@ -157,16 +155,6 @@ export class Attempt extends TxBase implements CommitHooks {
   async include(key: Bytes): Promise<undefined> {
     const name = toKey(key)
     if (!this.#writes.has(name) && !this.#reads.has(name)) await this.#read([name])
-  }
-
-  get reads(): ReadRevisions {
-    return this.#reads
-  }
-
-  /** Adds `keys` to the read set, and returns it. */
-  async readRevisions(keys: readonly Key[]): Promise<ReadRevisions> {
-    await this.#read(keys)
-    return this.#reads
   }
 
   /** A single read is always consistent. */

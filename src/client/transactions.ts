@@ -5,12 +5,13 @@
  */
 import { type CancelSignal, LIMITS, type Random } from '../base/index.ts'
 import { FlotillaError } from '../protocol/error-api/index.ts'
-import { invalidArgument, transient } from './arguments.ts'
+import { clientClosed, invalidArgument, transient } from './arguments.ts'
 import { ConflictBackoff } from './conflict-backoff.ts'
 import { sleep } from './http/transport/index.ts'
 import { leaseOf } from './internals.ts'
 import type { LocksOptions } from './locking/locks.ts'
 import { throwIfAborted, toCallOptions } from './options.ts'
+import { currentSample } from './read-set-sample.ts'
 import { Attempt } from './transaction-attempt.ts'
 import type { Client, Lock, RequestOptions, TransactOptions, Tx, TxnRequest } from './types.ts'
 
@@ -24,7 +25,7 @@ const CONFLICT = Symbol('changed')
 
 export type TxClient = Pick<Client, 'batch' | 'scan' | 'txn'>
 
-/** See `Client.transact`. `closed` interrupts a pause, after which the client rejects the next request. */
+/** See `Client.transact`. `closed` ends a call that is between attempts. */
 export async function transact<T>(
   client: TxClient,
   { clock, awaited, random }: ClientWorld,
@@ -38,9 +39,11 @@ export async function transact<T>(
   const deadlineMs = clock.nowMs() + timeout
   const left = (): RequestOptions => ({ ...request, timeout: toTimeout(deadlineMs - clock.nowMs()) })
   const pause = (delayMs: number): Promise<void> => sleep(awaited, delayMs, options.signal, closed)
-  const backoff = new ConflictBackoff(clock, random, timeout, pause, (keys) =>
-    new Attempt(client, left).readRevisions(keys),
-  )
+  const backoff = new ConflictBackoff(clock, random, timeout, pause, (readSet) => currentSample(client, readSet, left))
+  const throwIfEnded = (): void => {
+    throwIfAborted(options.signal)
+    if (closed?.aborted === true) throw clientClosed()
+  }
   let runMs = 0
   const timedRun = async (tx: Tx): Promise<T> => {
     const startedMs = clock.nowMs()
@@ -60,11 +63,11 @@ export async function transact<T>(
     const attemptMs = leftBeforeMs - leftMs
     // A commit that the deadline interrupts would turn a definite failure into an unknown outcome.
     const reserveMs = Math.min(2 * attemptMs, timeout / 20)
-    const pauseMs = await backoff.nextPauseMs({ reads: tx.reads, runMs, attemptMs, leftMs })
-    throwIfAborted(options.signal)
+    const pauseMs = await backoff.nextPauseMs({ readSet: () => tx.toRequest().if ?? [], runMs, attemptMs, leftMs })
+    throwIfEnded()
     if (clock.nowMs() + pauseMs + reserveMs >= deadlineMs) throw conflictError(attempt)
     await pause(pauseMs)
-    throwIfAborted(options.signal)
+    throwIfEnded()
   }
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { SeededRandom } from '../../src/base/index.ts'
 import type { Client, TransactOptions, Tx } from '../../src/client/index.ts'
 import { transact } from '../../src/client/transactions.ts'
@@ -94,6 +95,62 @@ virtual('a call backs off if its key changes much faster than it runs, or only w
 virtual('a call does not back off if it loses to peers, or if the leader queues its commits', async () => {
   const runs = { peers: await countRuns((nowMs) => nowMs / 65), queued: await countRuns((nowMs) => nowMs / 5, 150) }
   assert.ok(runs.peers > 125 && runs.queued > 42, JSON.stringify(runs))
+})
+
+/** Runs a 60 ms function against a model in which `revisionOf` gives the current revisions of `keys`. */
+async function race(keys: readonly string[], revisionOf: (key: number, atMs: number) => number, isScan: boolean) {
+  const world = { ...newClientWorld(), random: new SeededRandom(1) }
+  const startedMs = world.clock.nowMs()
+  const entries = () =>
+    keys.map((key, i) => {
+      const revision = 1 + Math.floor(revisionOf(i, world.clock.nowMs() - startedMs))
+      return { ok: true, key: Buffer.from(key), value: Buffer.from(''), revision }
+    })
+  let read = entries()
+  const client = {
+    batch: async () => entries(),
+    async *scan() {
+      yield* entries()
+    },
+    txn: () => sleep(5, { succeeded: isDeepStrictEqual(read, entries()) }),
+  } as unknown as Client
+  let runs = 0
+  const run = async (tx: Tx): Promise<void> => {
+    runs++
+    read = entries()
+    if (isScan) for await (const _ of tx.scan());
+    else await tx.getMany(keys)
+    tx.put('z', await sleep(60, '1'))
+  }
+  const outcome = await transact(client, world, run, {}).catch((error: FlotillaError) => error.code)
+  return { outcome: outcome ?? 'committed', runs }
+}
+
+for (const isScan of [false, true]) {
+  const kind = isScan ? 'scanned' : 'read'
+  virtual(`a call that backs off uses a single short gap in the writes to the keys that it ${kind}`, async () => {
+    const keys = Array.from({ length: 50 }, (_, i) => String(100 + i))
+    for (const gapAtMs of [3_000, 4_500, 6_000, 7_500]) {
+      // One key is written every 10 ms, so each key alone is quiet for most of the time.
+      const revisionOf = (key: number, atMs: number): number =>
+        ((atMs > gapAtMs && atMs < gapAtMs + 250 ? gapAtMs : atMs) + 10 * key) / 500
+      const { outcome, runs } = await race(keys, revisionOf, isScan)
+      assert.equal(outcome, 'committed')
+      assert.ok(runs < 35, `${runs} runs`)
+    }
+  })
+}
+
+virtual('a call does not run its function again after the client is closed', async () => {
+  const closed = new AbortController()
+  const client = { txn: async () => ({ succeeded: false }) } as unknown as Client
+  let runs = 0
+  const run = async (tx: Tx): Promise<void> => {
+    if (++runs === 3) closed.abort()
+    tx.put('a', '1')
+  }
+  await assert.rejects(transact(client, newClientWorld(), run, {}, closed.signal), { code: 'CLOSED' })
+  assert.equal(runs, 3)
 })
 
 virtual('an abort interrupts a pause', async () => {
