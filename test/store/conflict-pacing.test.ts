@@ -109,7 +109,31 @@ test('range conflicts are released one per commit in the range, even if the scan
   assert.deepEqual(responded, [0, 4, 1, 2])
 })
 
-test('no response is held for more than 100 ms', () => {
+test('range conflicts wait for slow retries, for at most a second or half of their remaining time', () => {
+  for (const [timeoutMs, heldMs] of [
+    [10_000, 1_000],
+    [800, 400],
+  ] as const) {
+    const { clock, responded, lose, commit } = race()
+    lose(60, { start: 'p/', end: 'p0' }, timeoutMs)
+    for (let commits = 0; commits < heldMs / 40; commits++) {
+      assert.equal(responded.length, 1 + commits)
+      clock.advance(40)
+      commit('p/1')
+    }
+    assert.equal(responded.length, 60)
+  }
+})
+
+test('without further commits, range conflicts are released quickly', () => {
+  const { clock, pacing, responded, lose } = race()
+  lose(1_000, { start: 'p/', end: 'p0' })
+  clock.advance(220)
+  assert.equal(new Set(responded).size, 1_000)
+  assert.equal(pacing.isEmpty, true)
+})
+
+test('no conflict on a key is held for more than 100 ms', () => {
   const { clock, responded, lose, write } = race()
   lose(500)
   for (let ms = 0; ms < 100; ms += 2) {

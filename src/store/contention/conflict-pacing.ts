@@ -7,7 +7,8 @@
  * A winner that starts its next transaction at once would beat every loser that is farther from the leader. Its
  * response is therefore delayed if a recent loser outranks it.
  *
- * A scanned range is paced in the same way. It has no record to observe, so only transactions count as its writes.
+ * A scanned range is paced in the same way, but more slowly, because each of its attempts costs a scan and a log
+ * entry. It has no record to observe, so only transactions count as its writes.
  *
  * Only the timing of responses changes: their results are final, and the transactions hold no locks.
  */
@@ -21,6 +22,9 @@ import { insertByDeadline, outranks } from './deadline-order.ts'
 /** Roughly the time a client needs to read again and commit. */
 const SWEEP_MS = 5
 const HELD_MS_MAX = 100
+/** Without a write, each sweep after `quietSweeps` releases losers. Their number doubles every `doublingSweeps`. */
+const KEY_PACE = { quietSweeps: 1, doublingSweeps: 1, heldMsMax: HELD_MS_MAX }
+const RANGE_PACE = { quietSweeps: 10, doublingSweeps: 4, heldMsMax: 1_000 }
 /** The time that a loser gets to read again and commit before the winner receives its response. */
 const HEAD_START_MS = 25
 /** Every turn checks each paced key or range. Responses beyond either limit are sent immediately. */
@@ -77,7 +81,8 @@ export class ConflictPacing {
     if (queue !== undefined) {
       if (queue.urgent.untilMs <= nowMs || !outranks(queue.urgent, call)) queue.urgent = urgent
       if (hasTime(call, nowMs) && queue.losers.length < HELD_PER_KEY_MAX) {
-        insertByDeadline(queue.losers, { call, reply, ...urgent })
+        const untilMs = nowMs + Math.min(paceOf(read).heldMsMax, (deadlineMs - nowMs) / 2)
+        insertByDeadline(queue.losers, { call, reply, deadlineMs, untilMs })
         return
       }
     } else if (this.#queues.size < KEYS_MAX) {
@@ -136,7 +141,8 @@ export class ConflictPacing {
   readonly #sweep = (): void => {
     const nextMs = this.#clock.nowMs() + SWEEP_MS
     for (const [key, queue] of this.#queues) {
-      if (queue.quietSweeps > 0) respond(queue.losers.splice(0, 2 ** (queue.quietSweeps - 1)))
+      const { quietSweeps, doublingSweeps } = paceOf(key)
+      respond(queue.losers.splice(0, Math.floor(2 ** ((queue.quietSweeps - quietSweeps) / doublingSweeps))))
       queue.quietSweeps++
       queue.losers = releaseDue(queue.losers, nextMs)
       queue.winners = releaseDue(queue.winners, nextMs)
@@ -144,6 +150,10 @@ export class ConflictPacing {
     }
     this.#timer = this.isEmpty ? undefined : this.#clock.after(SWEEP_MS, this.#sweep)
   }
+}
+
+function paceOf(read: Key | KeySpan): typeof KEY_PACE {
+  return typeof read === 'string' ? KEY_PACE : RANGE_PACE
 }
 
 /** A scan that stops early covers its range only up to the last key, so one bound changes between attempts. */
