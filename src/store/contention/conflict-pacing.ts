@@ -162,7 +162,7 @@ function sharesBound(one: KeySpan, other: KeySpan): boolean {
 }
 
 /** Whether the transaction writes a key in `range`, or in its own version of that scan. */
-function writesRange({ ranges, written }: Writer, range: KeySpan): boolean {
+export function writesRange({ ranges, written }: Writer, range: KeySpan): boolean {
   const isWritten = ({ start, end }: KeySpan): boolean =>
     written.some((key) => key >= start && (end === undefined || key < end))
   const scanned = ranges.find((own) => sharesBound(own, range))

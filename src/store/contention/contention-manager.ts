@@ -20,7 +20,7 @@ import type { DataStore } from '../../storage/index.ts'
 import type { Call } from '../replica/call.ts'
 import { type Replica, unloggedWriteReply } from '../replica/replica.ts'
 import { ConflictFilter, type InvalidatedRead } from './conflict-filter.ts'
-import { ConflictPacing } from './conflict-pacing.ts'
+import { ConflictPacing, writesRange } from './conflict-pacing.ts'
 import { DeferredWrites } from './deferred-writes.ts'
 import { HotKeyQueue } from './hot-key-queue.ts'
 import { LockWaits } from './lock-waits.ts'
@@ -120,7 +120,9 @@ export class ContentionManager {
     const mayBePaced = result.kind === 'conflict' || (result.kind === 'operations' && !this.#pacing.isEmpty)
     const sets = mayBePaced && request.kind === 'write' ? replica.machine.comparison?.(request.command) : undefined
     const range = result.kind === 'conflict' ? sets?.ranges[result.index - sets.checks.length] : undefined
-    if (range !== undefined) this.#pace(replica, { start: range.start, end: range.end }, call, reply)
+    // Losers that only read the range cannot invalidate each other, so they may all retry at once.
+    if (sets !== undefined && range !== undefined && writesRange(sets, range))
+      this.#pace(replica, { start: range.start, end: range.end }, call, reply)
     else if (sets !== undefined && result.kind === 'operations') this.#pacing.acknowledge(sets, call, reply)
     else call.respond(reply)
   }
