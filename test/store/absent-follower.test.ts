@@ -53,6 +53,15 @@ test('the entries are discarded after the recorded placement.downAfter', async (
   assert.equal(await countSnapshots({ placement }, () => delay(12_000)), 1)
 })
 
+test('the entries are discarded if their index would exceed its share of the memory', async () => {
+  const write = async ({ client }: TestCluster): Promise<void> => {
+    for (let i = 0; i < 1_300; i++) await client.put('c', '')
+    await delay(66_000)
+  }
+  assert.equal(await countSnapshots({ memoryBytes: 512 * 1024 }, write), 0)
+  assert.equal(await countSnapshots({ memoryBytes: 256 * 1024 }, write), 1)
+})
+
 test('every replica trims an idle log while all stores respond', () =>
   TestCluster.with({ logIdleMs: 2_000 }, async (cluster) => {
     await cluster.client.put('a', Buffer.alloc(100_000))

@@ -74,6 +74,7 @@ function storeWith(setup: Setup): { compactor: LogCompactor; logs: ReplicaLog[] 
       data: { durableState: () => encodeStateRecord(flushedIndex, 2, NO_BYTES, NO_BYTES) },
       log: { stats: () => ({ bytes: setup.fileBytes ?? 0 }) },
       logLimits: { bytes: setup.logBytes ?? 2 ** 30, isInMemory: setup.isInMemory },
+      memory: { limitBytes: 2 ** 31 },
       downAfterMs: setup.downAfterMs,
       events: silentEvents,
       raft: { compactEntries },

@@ -3,7 +3,7 @@
  *
  * 1. it exceeds `raft.compactEntries` or the size limit of one log;
  * 2. its group is idle;
- * 3. all logs together exceed their share of `storage.logBytes`, largest first;
+ * 3. all logs together exceed their share of `storage.logBytes`, or their indexes that of the memory, largest first;
  * 4. the files exceed `storage.logBytes`, or the disk is below its reserve.
  *
  * Unflushed entries, the tail of a merge and the entries after a running snapshot are always kept. So are those that a
@@ -41,6 +41,9 @@ const RETAINED_SHARE = 1 / 4
 const UNFLUSHED_SHARE = 1 / 8
 /** The approximate overhead of an entry that has a record of its own. */
 const ENTRY_OVERHEAD_BYTES = 64
+/** The most memory that the log index takes for an entry, and its limit as a share of `store.memoryBytes`. */
+const INDEX_ENTRY_BYTES = 112
+const INDEX_MEMORY_SHARE = 1 / 2
 const IDLE_MS = 60_000
 const PASSES_PER_IDLE_PERIOD = 4
 const URGENT_PASS_MS = 1_000
@@ -121,6 +124,10 @@ export class LogCompactor {
     this.#shortenLargest(sharedBytes, (replica) => {
       if (!retained.has(replica)) this.#trim(replica, 'past-watermark')
     })
+    for (const extent of ['to-watermark', 'past-watermark'] as const) {
+      const trim = (replica: Replica): void => (retained.has(replica) ? undefined : this.#trim(replica, extent))
+      this.#shortenLargest(options.memory.limitBytes * INDEX_MEMORY_SHARE, trim, indexBytes)
+    }
     if (retained.size > 0)
       this.#shortenLargest(sharedBytes, (replica, excess) => {
         if (retained.has(replica))
@@ -210,15 +217,19 @@ export class LogCompactor {
     }
   }
 
-  #shortenLargest(totalBytesMax: number, shorten: (replica: Replica, excess: number) => void): void {
+  #shortenLargest(
+    totalBytesMax: number,
+    shorten: (replica: Replica, excess: number) => void,
+    sizeOf = storedBytes,
+  ): void {
     const { replicas } = this.#store
     let excess = -totalBytesMax
-    for (const replica of replicas.values()) excess += storedBytes(replica)
+    for (const replica of replicas.values()) excess += sizeOf(replica)
     if (excess <= 0) return
-    for (const replica of [...replicas.values()].sort((a, b) => storedBytes(b) - storedBytes(a))) {
-      const before = storedBytes(replica)
+    for (const replica of [...replicas.values()].sort((a, b) => sizeOf(b) - sizeOf(a))) {
+      const before = sizeOf(replica)
       shorten(replica, excess)
-      excess -= before - storedBytes(replica)
+      excess -= before - sizeOf(replica)
       if (excess <= 0) return
     }
   }
@@ -246,6 +257,10 @@ export class LogCompactor {
 
 function storedBytes({ log: { log } }: Replica): number {
   return log.bytes + (log.lastIndex() - log.firstIndex() + 1) * ENTRY_OVERHEAD_BYTES
+}
+
+function indexBytes({ log: { log } }: Replica): number {
+  return (log.lastIndex() - log.firstIndex() + 1) * INDEX_ENTRY_BYTES
 }
 
 /** Returns the last index, up to `indexMax`, of the oldest entries that fit in `bytes`. Throws if the log is corrupt. */
