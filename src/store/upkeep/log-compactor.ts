@@ -41,7 +41,7 @@ const RETAINED_SHARE = 1 / 4
 const UNFLUSHED_SHARE = 1 / 8
 /** The approximate overhead of an entry that has a record of its own. */
 const ENTRY_OVERHEAD_BYTES = 64
-/** The most memory that the log index takes for an entry, and its limit as a share of `store.memoryBytes`. */
+/** The memory per entry of a log index that has just doubled, and its limit as a share of `store.memoryBytes`. */
 const INDEX_ENTRY_BYTES = 112
 const INDEX_MEMORY_SHARE = 1 / 2
 const IDLE_MS = 60_000
@@ -124,9 +124,10 @@ export class LogCompactor {
     this.#shortenLargest(sharedBytes, (replica) => {
       if (!retained.has(replica)) this.#trim(replica, 'past-watermark')
     })
+    const sizeOf = (replica: Replica): number => (retained.has(replica) ? 0 : indexBytes(replica))
     for (const extent of ['to-watermark', 'past-watermark'] as const) {
       const trim = (replica: Replica): void => (retained.has(replica) ? undefined : this.#trim(replica, extent))
-      this.#shortenLargest(options.memory.limitBytes * INDEX_MEMORY_SHARE, trim, indexBytes)
+      this.#shortenLargest(options.memory.limitBytes * INDEX_MEMORY_SHARE, trim, sizeOf)
     }
     if (retained.size > 0)
       this.#shortenLargest(sharedBytes, (replica, excess) => {
