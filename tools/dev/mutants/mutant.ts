@@ -84,7 +84,11 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/placement',
   ],
   comparisons: ['test/consistency/comparison.test.ts'],
-  findings: ['test/consistency/findings.test.ts', 'test/consistency/first-checks.test.ts'],
+  findings: [
+    'test/consistency/findings.test.ts',
+    'test/consistency/first-checks.test.ts',
+    'test/store/compaction.test.ts',
+  ],
   'cluster identity': ['test/server/membership'],
   growth: ['test/shard-map/plan-growth.test.ts'],
   load: [
