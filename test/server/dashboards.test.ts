@@ -30,7 +30,7 @@ interface Asked {
 }
 
 const WORDS = new Set(
-  'sum rate max min count topk by and or absent histogram_quantile increase absent le instance job group version state kind method route status'.split(
+  'sum rate max min count topk by on and or absent histogram_quantile increase absent le instance job group version state kind method route status'.split(
     ' ',
   ),
 )

@@ -58,6 +58,7 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
       logger: silentLogger,
       raft: { compactEntries: 100 },
       logLimits: { bytes: 2 ** 30 },
+      memory: { limitBytes: 2 ** 31 },
     },
     disk: { state: 'ample' },
     replicas: new Map([[7, replica]]),
