@@ -30,7 +30,7 @@ interface Asked {
 }
 
 const WORDS = new Set(
-  'sum rate max min count topk by on and or absent histogram_quantile increase absent le instance job group version state kind method route status'.split(
+  'sum rate max min count topk by and or absent histogram_quantile increase absent le instance job group version state kind method route status'.split(
     ' ',
   ),
 )
@@ -39,7 +39,10 @@ function askedIn(where: string, expr: string): Asked[] {
   const bare = expr.replace(/"[^"]*"/g, '""').replace(/\[[^\]]*\]/g, '')
   const asked: Asked[] = []
   const kept = [...bare.matchAll(/by \(([^)]*)\)/g)].flatMap(([, names = '']) => names.split(', '))
-  const withoutBy = bare.replace(/by \([^)]*\)/g, '')
+  // The right side of a join needs only the labels that are matched.
+  const joins = /and on \(([^)]*)\) (\w+)/g
+  for (const [, names = '', name = ''] of bare.matchAll(joins)) asked.push({ where, name, labels: names.split(', ') })
+  const withoutBy = bare.replace(/by \([^)]*\)/g, '').replace(joins, '')
   for (const [, name = '', matcher = ''] of withoutBy.matchAll(/\b([a-z_][a-z0-9_]*)\b(\{[^}]*\})?/g)) {
     if (WORDS.has(name)) continue
     const chosen = [...matcher.matchAll(/([a-z_]+)(?==|!=)/g)].map(([, label = '']) => label)
