@@ -3,13 +3,8 @@
 export { type ConnectOptions, connect } from './connect.ts'
 export type { TracingOptions } from './diagnostics/embedded-tracing.ts'
 export { type CreateEventsOptions, createEvents } from './diagnostics/events.ts'
-export {
-  type Cluster,
-  type CreateClusterOptions,
-  createCluster,
-  type OpenStoreOptions,
-  openStore,
-} from './embedded.ts'
+export { type Cluster, type CreateClusterOptions, createCluster } from './embedded/create-cluster.ts'
+export { type OpenStoreOptions, openStore } from './embedded/open-store.ts'
 export { type GenerationRecord, readGenerations } from './identity/generation-record.ts'
 export { IdentityError } from './identity/identity-error.ts'
 export { type DirectoryInventory, inspectDirectory } from './inspect-directory.ts'

@@ -1,0 +1,85 @@
+/** A node inside an application, on an in-memory transport. */
+import { DEFAULTS, silentEvents, silentLogger } from '../../base/index.ts'
+import { toMachineTable } from '../../executor/index.ts'
+import { PLACEMENT_DEFAULTS } from '../../placement/index.ts'
+import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
+import { type MemoryHub, openMemoryTransport } from '../../transport/index.ts'
+import { type EmbeddedTracer, openEmbeddedTracer } from '../diagnostics/embedded-tracing.ts'
+import { withSpans } from '../diagnostics/event-spans.ts'
+import { type Node, openNode } from '../node.ts'
+import { keepAlive, publicStartError } from '../runtime/embedding.ts'
+import { defaultMemoryBytes } from '../runtime/memory-limit.ts'
+import { systemClock, systemRandom } from '../system.ts'
+
+import type { InProcessOptions } from './options.ts'
+
+export const CLUSTER_ID = 'embedded'
+/** Thresholds that no shard can reach. */
+const WITHOUT_SPLITS = {
+  ...PLACEMENT_DEFAULTS,
+  splitBytes: Number.MAX_SAFE_INTEGER,
+  splitOpsPerSecond: Number.MAX_SAFE_INTEGER,
+}
+
+export function openTracer(name: string, { tracing }: InProcessOptions): Promise<EmbeddedTracer> {
+  return openEmbeddedTracer(name, tracing, { clock: systemClock, random: systemRandom })
+}
+
+export async function openEmbedded(
+  hub: MemoryHub,
+  id: string,
+  dir: string | undefined,
+  bootstrap: { stores: readonly string[]; replicas: number; shards: number },
+  options: InProcessOptions,
+  traces: EmbeddedTracer,
+): Promise<Node> {
+  const { logger = silentLogger } = options
+  const events = withSpans(options.events?.of(id) ?? silentEvents, traces.tracer, systemClock, systemRandom)
+  const release = keepAlive()
+  try {
+    const node = await openNode({
+      id,
+      address: '',
+      labels: {},
+      dir,
+      engine: options.engine,
+      ...DEFAULTS.storage,
+      memoryBytes: defaultMemoryBytes('embedded'),
+      bootstrap,
+      ...(options.splits === false ? { placement: WITHOUT_SPLITS } : {}),
+      raft: RAFT_SETTINGS_DEFAULT,
+      clock: systemClock,
+      random: systemRandom,
+      logger,
+      events,
+      tracer: traces.tracer,
+      machines: toMachineTable(options.machines),
+      openTransport: async (incarnation) =>
+        openMemoryTransport(hub, {
+          clusterId: CLUSTER_ID,
+          address: id,
+          incarnation,
+          clock: systemClock,
+          random: systemRandom,
+          logger,
+        }),
+    })
+    void node.failed.then(async (error) => {
+      logger.log('error', `the store is closing after a fatal error: ${error.message}`)
+      node.store.fail(error)
+      // A later call of `close` returns the same result.
+      await node.close().catch(() => {})
+    })
+    return {
+      ...node,
+      close: () =>
+        node
+          .close()
+          .finally(() => traces.close())
+          .finally(release),
+    }
+  } catch (error) {
+    release()
+    throw publicStartError(error)
+  }
+}

@@ -1,0 +1,44 @@
+/** The options that `openStore` and `createCluster` share. */
+import type { Logger } from '../../base/index.ts'
+import type { AnyMachine } from '../../client/index.ts'
+import type { EventBus } from '../../observe/index.ts'
+import { FlotillaError } from '../../protocol/index.ts'
+import type { TracingOptions } from '../diagnostics/embedded-tracing.ts'
+
+export interface InProcessOptions {
+  /** The initial shard count. Defaults to 1 for `openStore` and 8 for `createCluster`. */
+  readonly shards?: number
+  /**
+   * Whether large or busy shards split automatically. Defaults to true. Transactions work across shards either way, but
+   * those within one shard avoid two-phase commit.
+   */
+  readonly splits?: boolean
+  /** Defaults to the engine of an existing directory, and otherwise to `classic-level`. */
+  readonly engine?: 'classic-level' | 'rocksdb' | 'memory'
+  readonly logger?: Logger
+  /** A bus from `createEvents`. The caller must close it after the store. */
+  readonly events?: EventBus
+  /** The state machines that `execute` can run. */
+  readonly machines?: readonly AnyMachine[]
+  /** Enables tracing. */
+  readonly tracing?: TracingOptions
+}
+
+export const STORE_OPTIONS = {
+  shards: 'number',
+  splits: 'boolean',
+  engine: ['classic-level', 'rocksdb', 'memory'],
+  logger: 'object',
+  events: 'object',
+  tracing: 'object',
+  machines: 'object',
+} as const
+
+export const SHARDS_MAX = 65_536
+
+/** Throws INVALID_ARGUMENT unless the value is an integer from 1 to `max`. */
+export function within(name: string, value: number, max: number): number {
+  if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value
+  const message = `${name} must be a whole number from 1 to ${max}, not ${value}`
+  throw new FlotillaError({ code: 'INVALID_ARGUMENT', message, outcome: 'none', retryable: false })
+}
