@@ -30,6 +30,19 @@ const KEEP_MS_MAX = 365 * 86_400_000
 const MERGE_WAIT_MS = 30_000
 const POLL_MS = 200
 
+const PRESPLIT_NOTES = `
+--prefix also splits at both ends of the prefix. The alphabets hex (lower case), decimal and bytes are
+divided evenly.
+
+A file has up to ${SPLIT_KEYS_MAX} keys in UTF-8 or UTF-16, without a header or comments. Blank lines and
+surrounding spaces and double quotes are ignored. CSV columns and %XX escapes become part of the key.
+
+--keep covers every boundary from the lowest key to the highest, but does not prevent shard merge. Up to
+100 ranges can be kept. Repeating the command sets a new end time.
+
+The command returns when its own moves are done. It moves only shards of up to 1 MiB, and no learners.
+If a shard has an unreachable voter, it scatters the others and then fails.`
+
 interface PresplitFlags {
   readonly prefix?: string
   readonly count?: string
@@ -79,6 +92,7 @@ export function addShardPresplit(shard: Command, registry: Registry): void {
     .option('--key-base64', 'decode the keys or the prefix from base64')
     .option('--keep <duration>', 'do not merge the boundaries for this long, up to 365d')
     .option('--dry-run', DRY_RUN_HELP)
+    .addHelpText('after', PRESPLIT_NOTES)
     .addHelpText(
       'after',
       examples(
