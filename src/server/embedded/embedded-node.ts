@@ -32,6 +32,7 @@ export async function openEmbedded(
   bootstrap: { stores: readonly string[]; replicas: number; shards: number },
   options: InProcessOptions,
   traces: EmbeddedTracer,
+  cluster?: { readonly beforeConnect: () => Promise<void> },
 ): Promise<Node> {
   const { logger = silentLogger } = options
   const events = withSpans(options.events?.of(id) ?? silentEvents, traces.tracer, systemClock, systemRandom)
@@ -54,15 +55,18 @@ export async function openEmbedded(
       events,
       tracer: traces.tracer,
       machines: toMachineTable(options.machines),
-      openTransport: async (incarnation) =>
-        openMemoryTransport(hub, {
+      startsWithNewestFormat: cluster !== undefined,
+      openTransport: async (incarnation) => {
+        await cluster?.beforeConnect()
+        return openMemoryTransport(hub, {
           clusterId: CLUSTER_ID,
           address: id,
           incarnation,
           clock: systemClock,
           random: systemRandom,
           logger,
-        }),
+        })
+      },
     })
     void node.failed.then(async (error) => {
       logger.log('error', `the store is closing after a fatal error: ${error.message}`)
