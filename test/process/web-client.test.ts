@@ -54,7 +54,7 @@ test('the client is under 120 KB, and neither it nor the recipes import server c
   t.diagnostic(`${Buffer.byteLength(text)} bytes`)
   assert(text.length > 10_000 && Buffer.byteLength(text) < 120_000, `${text.length} bytes`)
   const allowed =
-    /<stdin>|eventsource-parser|dist\/src\/(base|client|http|recipes|protocol\/(calls|coordination|[\w-]*error))/
+    /<stdin>|eventsource-parser|@msgpack|dist\/src\/(base|client|http|recipes|protocol\/(calls|coordination|[\w-]*error))/
   assert.deepEqual(
     (await bundle(PROGRAM)).inputs.filter((input) => !allowed.test(input)),
     [],

@@ -9,7 +9,6 @@
  *
  * Results are not MessagePack, whose decoder would add a tenth to the size of the client.
  */
-export { encodeRequest, type RequestValue } from './requests.ts'
 export { encodeResults, joinChunks, ResultReader, type WireResult } from './results.ts'
 
 export const CALLS_PATH = '/calls'

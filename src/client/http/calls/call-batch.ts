@@ -3,7 +3,6 @@ import { Cancellation, EMPTY_BYTES, LIMITS } from '../../../base/index.ts'
 import {
   CALLS_PATH,
   CALLS_TYPE,
-  encodeRequest,
   FLAG_HINT,
   FLAG_RENEWAL,
   FLAG_REPEATABLE,
@@ -25,6 +24,7 @@ import {
   type WireResponse,
 } from '../transport/index.ts'
 import type { PendingCall } from './pending-call.ts'
+import { encodeBody } from './request-body.ts'
 
 const HEADERS = { 'content-type': CALLS_TYPE }
 /** Any proxy is assumed to accept a body of this size. */
@@ -116,7 +116,7 @@ export class CallBatch {
       return [request.method, request.path, timeoutMs, request.headers ?? null, request.body ?? null, flags]
     })
     return {
-      body: encodeRequest(holdMs === undefined ? { calls } : { calls, holdMs }),
+      body: encodeBody(holdMs === undefined ? { calls } : { calls, holdMs }),
       consume: (_, response) => this.#consume(endpoint, response, sent),
     }
   }

@@ -1,6 +1,6 @@
 /** Sends calls in batches, or on their own routes if the gateway or a proxy does not accept `POST /calls`. */
 import { utf8Encode } from '../../../base/index.ts'
-import { CALLS_TYPE, encodeRequest } from '../../../protocol/calls/index.ts'
+import { CALLS_TYPE } from '../../../protocol/calls/index.ts'
 import { randomName } from '../../web-world.ts'
 import {
   type HttpRequest,
@@ -15,6 +15,7 @@ import {
 } from '../transport/index.ts'
 import { Batcher, type Fallback } from './batcher.ts'
 import { type CallRequest, isRetriedWrite } from './pending-call.ts'
+import { encodeBody } from './request-body.ts'
 
 /** After this time the route is tried again, because the gateways may have been upgraded. */
 const UNBATCHED_MS = 30_000
@@ -104,7 +105,7 @@ export class CallSender {
       const post = {
         method: 'POST',
         headers: { ...headers, 'content-type': CALLS_TYPE },
-        body: encodeRequest({ value: body }),
+        body: encodeBody({ value: body }),
       }
       return await this.#sendAlone({ ...request, ...post })
     }
