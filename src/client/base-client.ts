@@ -1,13 +1,12 @@
 /** The implementation of `Client`. It validates arguments and adds locks and transactions on top of a `Backend`. */
 
-import { Cancellation, EMPTY_BYTES, LIMITS, present } from '../base/index.ts'
+import { Cancellation, EMPTY_BYTES, type KeyRange, LIMITS, present } from '../base/index.ts'
 import type { KvOperation } from '../machine/index.ts'
 import { isQuery, isWaiting } from '../protocol/coordination/index.ts'
 import { clusterReplaced, FlotillaError } from '../protocol/error-api/index.ts'
 import { type Admin, AdminApi } from './admin/index.ts'
 import {
   clientClosed,
-  invalid,
   invalidArgument,
   requireBound,
   toKey,
@@ -61,7 +60,8 @@ import { jsonCodec, TEXT } from './views/codecs.ts'
 import { KeyPrefix } from './views/key-prefix.ts'
 import { createNamespace, type Execute } from './views/namespace.ts'
 import type { Schema } from './views/schema.ts'
-import { clientView, withViews } from './views/typed-views.ts'
+import { snapshotClosed, withViews } from './views/snapshot-views.ts'
+import { clientView } from './views/typed-views.ts'
 
 export interface BaseClientOptions {
   /** Required for `lock` and `transact`. */
@@ -235,9 +235,8 @@ export class BaseClient implements Client {
 
   async snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     const call = this.#begin('snapshot', options)
-    return this.#snapshotOf(
-      await this.#send('read', call, (backend, own) => backend.snapshot(toOneRange(options), own)),
-    )
+    const range = toOneRange(options)
+    return this.#snapshotOf(await this.#send('read', call, (backend, own) => backend.snapshot(range, own)), range)
   }
 
   watch(options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
@@ -325,23 +324,22 @@ export class BaseClient implements Client {
     return this.close()
   }
 
-  #snapshotOf(reader: SnapshotReader): Snapshot {
+  #snapshotOf(reader: SnapshotReader, range: KeyRange): Snapshot {
     let closing: Promise<void> | undefined
     const begin = (name: Call, options: ReadOptions): CallContext => {
-      if (closing !== undefined) throw invalid('CLOSED', 'the snapshot is closed')
+      if (closing !== undefined) throw snapshotClosed()
       return this.#begin(name, options)
     }
     const close = (): Promise<void> => {
       closing ??= reader.close()
       return closing
     }
-    return withViews({
+    return withViews(range, {
       id: reader.id,
       get: async (key, options = {}) => (await getMany(reader, [key], begin('get', options)))[0],
       getMany: async (keys, options = {}) => await getMany(reader, keys, begin('getMany', options)),
       scan: (options = {}) => scan(reader, options, () => begin('scan', options)),
       close,
-      [Symbol.asyncDispose]: close,
     })
   }
 

@@ -61,7 +61,6 @@ export type {
   WatchOptions,
   WriteOptions,
 } from './types.ts'
-export { PrefixedTx } from './views/key-prefix.ts'
 export type { Schema } from './views/schema.ts'
 export { TxBase } from './views/tx-base.ts'
 export { randomName, webWorld } from './web-world.ts'

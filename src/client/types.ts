@@ -131,6 +131,12 @@ export interface Snapshot extends AsyncDisposable {
   /** See `Client.json`. */
   json<Value = unknown>(schema?: Schema<Value, unknown>): SnapshotView<Value>
   text(): SnapshotView<string>
+  /**
+   * Returns the same snapshot with keys relative to `prefix`. Closing the result leaves this snapshot open.
+   * @example
+   * const ada = await snapshot.namespace('user/').json().get('1')
+   */
+  namespace(prefix: Bytes): Snapshot
   /** Releases the snapshot on the stores. */
   close(): Promise<void>
 }
@@ -283,6 +289,12 @@ export interface Tx {
   /** See `Client.json`. A schema must be synchronous to validate a put. */
   json<Value = unknown, Input = Value>(schema?: Schema<Value, Input>): TxView<Value, Input>
   text(): TxView<string>
+  /**
+   * Returns the same transaction with keys relative to `prefix`. It shares the reads, writes, limits and commit.
+   * @example
+   * tx.namespace('user/').json().put('1', { name: 'Ada' })
+   */
+  namespace(prefix: Bytes): Tx
 }
 
 /** A snapshot with string keys and decoded values. */
@@ -290,6 +302,8 @@ export interface SnapshotView<Value> {
   get(key: string, options?: RequestOptions): Promise<Value | undefined>
   getMany(keys: readonly string[], options?: RequestOptions): Promise<(Value | undefined)[]>
   scan(options?: SnapshotScanOptions): AsyncIterableIterator<EntryOf<string, Value>>
+  /** See `Snapshot.namespace`. */
+  namespace(prefix: Bytes): SnapshotView<Value>
 }
 
 /** A transaction with string keys and decoded values. */
@@ -298,6 +312,8 @@ export interface TxView<Value, Input = Value> extends Pick<Tx, 'del' | 'incremen
   getMany(keys: readonly string[]): Promise<(Value | undefined)[]>
   scan(options?: Parameters<Tx['scan']>[0]): AsyncIterableIterator<{ readonly key: string; readonly value: Value }>
   put(key: string, value: Input, options?: Parameters<Tx['put']>[2]): void
+  /** See `Tx.namespace`. */
+  namespace(prefix: Bytes): TxView<Value, Input>
 }
 
 /** A client with string keys and decoded values. `Input` differs from `Value` if the schema transforms values. */

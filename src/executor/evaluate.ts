@@ -1,6 +1,6 @@
 /** Runs the application's `apply` function for one command, within its limits of time and memory. */
 import { type Clock, LIMITS, latin1ToBytes, utf8Decode } from '../base/index.ts'
-import { type AnyMachine, type Attempt, PrefixedTx, toJsonText } from '../client/index.ts'
+import { type AnyMachine, type Attempt, toJsonText } from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { type CommandLimits, CommandTx } from './command-tx.ts'
 import { outOfMemory } from './group-memory.ts'
@@ -98,7 +98,7 @@ async function apply(machine: AnyMachine, { request, checksIncrements }: Command
   try {
     const instance = utf8Decode(latin1ToBytes(key.slice(namespaceBytes)))
     if (instance === undefined) return rejectionOf('the instance key must be valid UTF-8')
-    const scoped = namespaceBytes === 0 ? tx : new PrefixedTx(tx, latin1ToBytes(key.slice(0, namespaceBytes)))
+    const scoped = namespaceBytes === 0 ? tx : tx.namespace(latin1ToBytes(key.slice(0, namespaceBytes)))
     const result = await machine.apply(new HandledTx(scoped), instance, JSON.parse(command) as never)
     if (checksIncrements) await tx.getMany(tx.incremented)
     return { kind: 'result', json: toJsonText(result ?? null, 'the result') }

@@ -44,6 +44,10 @@ export class HandledTx implements Tx {
   text(): TxView<string> {
     return handledView(this.#tx.text())
   }
+
+  namespace(...call: Parameters<Tx['namespace']>): Tx {
+    return new HandledTx(this.#tx.namespace(...call))
+  }
 }
 
 function handledView<Value, Input>(view: TxView<Value, Input>): TxView<Value, Input> {
@@ -52,6 +56,7 @@ function handledView<Value, Input>(view: TxView<Value, Input>): TxView<Value, In
     get: (key) => handled(view.get(key)),
     getMany: (keys) => handled(view.getMany(keys)),
     scan: (options) => handledSteps(view.scan(options)),
+    namespace: (prefix) => handledView(view.namespace(prefix)),
   }
 }
 

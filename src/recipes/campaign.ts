@@ -1,4 +1,4 @@
-import { onAbort } from '../client/http/transport/index.ts'
+import { onAbort } from '../base/index.ts'
 import {
   type Bytes,
   type Client,

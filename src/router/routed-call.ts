@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../shard-map/index.ts'
-import { type CancelSignal, LIMITS } from '../base/index.ts'
+import { type CancelSignal, LIMITS, withoutListenerLimit } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
@@ -93,9 +93,9 @@ export class RoutedCall {
     this.account = { startedMs, sentMs: 0, shard: undefined, store: undefined, isRead, detours: NONE }
     this.#deadlineMs =
       startedMs + Math.min(options.timeoutMs ?? LIMITS.requestTimeoutMsDefault, LIMITS.requestTimeoutMsMax)
-    this.#signal = options.signal
+    this.#signal = withoutListenerLimit(options.signal)
     this.#options = options
-    if (options.signal !== undefined) options.signal.addEventListener('abort', this.#abort)
+    this.#signal?.addEventListener('abort', this.#abort)
     options.witness?.sent(this.account)
   }
 

@@ -2,7 +2,7 @@
  * The admin API of clients that have a router instead of a gateway. It calls the gateway's own routes in this process,
  * so every client returns the same documents. This gateway has no port, and is created on first use.
  */
-import { silentLogger } from '../base/index.ts'
+import { onAbort, silentLogger } from '../base/index.ts'
 import { problemError, type SendAdmin } from '../client/index.ts'
 import { type Gateway, type GatewayOptions, startGateway } from '../gateway/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
@@ -23,11 +23,15 @@ export class LocalAdmin {
     this.#store = store
   }
 
-  readonly send: SendAdmin = async ({ method, path, body, isWrite, limits: { timeoutMs, signal = null } }) => {
+  readonly send: SendAdmin = async ({ method, path, body, isWrite, limits: { timeoutMs, signal } }) => {
     this.#gateway ??= this.#open()
     const headers = timeoutMs === undefined ? {} : { 'flotilla-timeout-ms': String(Math.ceil(timeoutMs)) }
-    const init = { method, headers, signal, body: body === undefined ? null : JSON.stringify(body) }
-    const response = await (await this.#gateway).fetch(new Request(`http://localhost${path}`, init))
+    // A Request would add a lasting listener to the caller's signal, and raise that signal's listener limit.
+    const controller = new AbortController()
+    const init = { method, headers, signal: controller.signal, body: body === undefined ? null : JSON.stringify(body) }
+    const request = new Request(`http://localhost${path}`, init)
+    const unsubscribe = onAbort(signal, () => controller.abort())
+    const response = await this.#gateway.then((gateway) => gateway.fetch(request)).finally(unsubscribe)
     if (signal?.aborted === true)
       throw new FlotillaError(
         errorValue('ABORTED', 'the request was aborted', { outcome: isWrite ? 'unknown' : 'none' }),

@@ -1,10 +1,12 @@
 /** Typed views, namespaces, machines and the admin API, which behave the same in-process, over NATS and over HTTP. */
 import assert from 'node:assert/strict'
-import { after, before, describe, it } from 'node:test'
+import { getEventListeners, getMaxListeners } from 'node:events'
+import { after, before, describe, it, mock } from 'node:test'
 import { z } from 'zod'
 import type * as documents from '../../src/gateway/documents/index.ts'
 import type * as flotilla from '../../src/index.ts'
 import { type Client, connect, defineMachine, type EmbeddedStore, startStore } from '../../src/index.ts'
+import { Queue } from '../../src/recipes/index.ts'
 import { freePort } from '../../tools/dev/cluster/ports.ts'
 
 /** Fails to compile if a public admin type differs from the gateway's schema. */
@@ -24,6 +26,21 @@ const remember = defineMachine({
   },
 })
 
+const nested = defineMachine({
+  name: 'nested',
+  async apply(tx, key) {
+    // Neither rejection is awaited, and neither may end the process.
+    void tx.namespace('a/').get('')
+    void tx.json().namespace('a/').get('')
+    tx.namespace('a/').json().namespace('b/').put(key, 1)
+    return (await all(tx.namespace('a/').json().scan())).map((entry) => entry.key)
+  },
+})
+
+async function keysOf(entries: AsyncIterable<{ readonly key: string }>): Promise<string[]> {
+  return (await all(entries)).map(({ key }) => key)
+}
+
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = []
   for await (const item of items) list.push(item)
@@ -41,7 +58,7 @@ before(async () => {
     transport: { servers: [broker] },
     gateway: { listen: `127.0.0.1:${await freePort()}` },
     logger: { log() {} },
-    machines: [remember],
+    machines: [remember, nested],
   })
   clients
     .set('http', await connect(`http://${store.address}`))
@@ -154,6 +171,150 @@ each('closing a namespace ends its watches and locks, and leaves the parent open
   await Promise.all([waiter, ended, assert.rejects(db.get('k'), { code: 'CLOSED' })])
   assert.equal(lock.isHeld, false)
   await (await root.lock(`${prefix}lock`, { ttl: 30 })).release()
+})
+
+each('the namespaces of a transaction share its writes and its commit', async (db) => {
+  for (const key of ['user', 'user/', 'user/1', 'user/2', 'user0']) await db.put(key, '1')
+  const run = async (tx: flotilla.Tx): Promise<void> => {
+    const prefix = Buffer.from('user/')
+    const users = tx.namespace(prefix).json(z.number())
+    prefix.fill(0)
+    users.put('3', 3)
+    users.del('1')
+    users.increment('2', 4)
+    tx.text().namespace('order/').namespace('7/').put('state', 'open')
+    assert.deepEqual(await users.getMany(['1', '2', '3']), [undefined, 5, 3])
+    assert.equal(await tx.text().get('order/7/state'), 'open')
+    assert.deepEqual(await keysOf(users.scan()), ['2', '3'])
+    assert.deepEqual(await keysOf(users.scan({ reverse: true, limit: 1 })), ['3'])
+    assert.deepEqual(await keysOf(users.scan({ end: '3' })), ['2'])
+    assert.throws(() => users.namespace('x/').put('1', 'text' as never), INVALID)
+    assert.throws(() => users.del(''), INVALID)
+    assert.throws(() => tx.namespace(5 as never), INVALID)
+    assert.throws(() => tx.namespace('x'.repeat(4096)), { code: 'KEY_TOO_LARGE' })
+    assert.throws(() => users.del('x'.repeat(4096)), { code: 'KEY_TOO_LARGE' })
+  }
+  const stored = () => db.text().getMany(['user/1', 'user/2', 'user/3', 'order/7/state'])
+  const failing = db.transact((tx) => run(tx).then(() => Promise.reject(new Error('as requested'))))
+  await assert.rejects(failing, { message: 'as requested' })
+  assert.deepEqual(await stored(), ['1', '1', undefined, undefined])
+  await db.transact(run)
+  assert.deepEqual(await stored(), [undefined, '5', '3', 'open'])
+  const ended = await db.transact(async (tx) => tx.namespace('user/'))
+  assert.throws(() => ended.put('4', '4'), INVALID)
+})
+
+each('a scan in the namespace of a transaction conflicts only with writes to that namespace', async (db) => {
+  for (const [key, expected] of [
+    ['user0', 1],
+    ['user/1', 2],
+  ] as const) {
+    let runs = 0
+    await db.transact(async (tx) => {
+      tx.put('count', String((await all(tx.namespace('user/').scan())).length))
+      if (++runs === 1) await db.put(key, 'concurrent')
+    })
+    assert.equal(runs, expected)
+  }
+})
+
+each('a queue takes part in a transaction through any namespace that contains it', async (db) => {
+  const queue = new Queue(db.namespace('shop/'), 'jobs')
+  await db.transact(async (tx) => {
+    queue.pushIn(tx.namespace('shop/'), 'first')
+    Queue.pushIn(tx.json().namespace('shop/'), 'jobs', 'second')
+    assert.throws(() => queue.pushIn(tx.namespace('user/'), 'third'), INVALID)
+  })
+  const values: string[] = []
+  for (let i = 0; i < 2; i++) {
+    const job = (await queue.take({ ttl: 30, wait: 10_000 })) ?? assert.fail()
+    values.push(Buffer.from(job.value).toString())
+    await db.transact((tx) => job.doneIn(tx.text().namespace('shop/')))
+    assert.equal(job.signal.aborted, true)
+  }
+  assert.deepEqual([values.sort(), await queue.take({ ttl: 30 })], [['first', 'second'], undefined])
+})
+
+each('a namespace of a snapshot reads the same point in time, and closes alone', async (db) => {
+  for (const key of ['user', 'user/', 'user/1', 'user/a/2', 'user0']) await db.put(key, '1')
+  const snapshot = await db.snapshot()
+  await db.put('user/1', '2')
+  const users = snapshot.namespace('user/')
+  const inner = users.namespace('a/')
+  assert.equal(users.id, snapshot.id)
+  assert.deepEqual(await users.json().getMany(['1', '2']), [1, undefined])
+  assert.deepEqual(await keysOf(users.json().scan()), ['1', 'a/2'])
+  assert.deepEqual(await keysOf(users.json().scan({ reverse: true, limit: 1 })), ['a/2'])
+  assert.equal(await snapshot.json().namespace('user/').namespace('a/').get('2'), 1)
+  await assert.rejects(users.get(''), INVALID)
+  await users[Symbol.asyncDispose]()
+  for (const read of [() => users.get('1'), () => all(users.scan()), () => inner.getMany(['2'])])
+    await assert.rejects(read, { code: 'CLOSED' })
+  const other = snapshot.namespace('user/')
+  assert.equal(await other.text().get('1'), '1')
+  await snapshot.close()
+  await assert.rejects(other.get('1'), { code: 'CLOSED' })
+})
+
+each('a namespace clips the open ends of a scan to the range of its snapshot', async (db, root, prefix) => {
+  for (const key of ['user/1', 'user/2', 'user/3', 'order/1']) await db.put(key, '1')
+  for (const [client, base] of [
+    [db, ''],
+    [root, prefix],
+  ] as const) {
+    await using snapshot = await client.snapshot({ start: `${base}user/2`, end: `${base}user/3` })
+    const view = snapshot.text()
+    assert.deepEqual(await keysOf(view.scan()), [`${base}user/2`])
+    assert.deepEqual(await keysOf(view.namespace('').scan()), [`${base}user/2`])
+    assert.deepEqual(await keysOf(view.namespace(`${base}us`).namespace('er/').scan({ reverse: true })), ['2'])
+    await assert.rejects(all(view.namespace(`${base}user/`).scan({ start: '1' })), INVALID)
+    for (const outside of ['order/', 'user/3', 'zone/'])
+      await assert.rejects(all(view.namespace(base + outside).scan()), INVALID)
+  }
+})
+
+each('a machine can use namespaces of its transaction', async (db) => {
+  assert.deepEqual(await db.execute(nested, 'k', null), ['b/k'])
+  assert.equal(await db.json().get('a/b/k'), 1)
+})
+
+each('concurrent calls add one listener to their signal, and remove it', async (db, root, prefix) => {
+  const controller = new AbortController()
+  const { signal } = controller
+  const limit = getMaxListeners(signal)
+  const added = mock.method(signal, 'addEventListener')
+  const listeners = (): number => getEventListeners(signal, 'abort').length
+  let most = 0
+  added.mock.mockImplementation((...call: Parameters<AbortSignal['addEventListener']>) => {
+    EventTarget.prototype.addEventListener.apply(signal, call)
+    most = Math.max(most, listeners())
+  })
+  const fifty = (call: (key: string) => Promise<unknown>) =>
+    Promise.all(Array.from({ length: 50 }, (_, i) => call(`${prefix}${i}`)))
+  await using snapshot = await db.snapshot()
+  await fifty((key) => root.put(key, '1', { signal }))
+  await fifty((key) => root.get(key, { signal }))
+  await fifty((key) => all(root.scan({ prefix: key, signal })))
+  await fifty((key) => snapshot.get(key, { signal }))
+  await fifty((key) => root.transact(async (tx) => tx.put(key, (await tx.get(key)) ?? ''), { signal }))
+  await fifty((key) => root.namespace(`${key}/`).execute(nested, 'k', null, { signal }))
+  await fifty(async (key) => (await root.lock(`${key}/lock`, { ttl: 30, signal })).release())
+  await fifty((key) => new Queue(root, `${key}/jobs`).push('job', { signal }))
+  await fifty(() => root.admin.status({ signal }))
+  assert.equal(listeners(), 0)
+
+  await using _held = await root.lock(`${prefix}held`, { ttl: 30 })
+  const watches = Array.from({ length: 50 }, () => root.watch({ prefix: `${prefix}quiet/`, signal }))
+  await Promise.all(watches.map((watch) => watch.next()))
+  const waiting = [
+    ...watches.map(all),
+    ...watches.map(() => root.lock(`${prefix}held`, { ttl: 30, signal })),
+    ...watches.map(() => new Queue(db, 'empty').take({ ttl: 30, wait: 30_000, signal })),
+  ].map((call) => assert.rejects(call, { code: 'ABORTED' }))
+  await root.get('k')
+  controller.abort()
+  await Promise.all(waiting)
+  assert.deepEqual([most, listeners(), getMaxListeners(signal)], [1, 0, limit])
 })
 
 each('a machine is confined to the namespace of its caller', async (db) => {

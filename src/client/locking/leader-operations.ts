@@ -1,6 +1,6 @@
 /** Sends lock and queue operations to their leaders, and detects clusters that lack them. */
 import type { Key } from '../../../shard-map/index.ts'
-import { Cancellation, LIMITS } from '../../base/index.ts'
+import { Cancellation, LIMITS, onAbort } from '../../base/index.ts'
 import {
   type Arguments,
   abandonOf,
@@ -11,7 +11,6 @@ import {
 } from '../../protocol/coordination/index.ts'
 import { FlotillaError, needsUpgrade } from '../../protocol/error-api/index.ts'
 import { clientClosed } from '../arguments.ts'
-import { onAbort } from '../http/transport/index.ts'
 import { throwIfAborted } from '../options.ts'
 import type { RepeatableOptions, RequestOptions } from '../types.ts'
 import { type CleanUpTimers, cleanUp } from './clean-up.ts'

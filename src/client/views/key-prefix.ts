@@ -1,10 +1,8 @@
 /** Adds a namespace's prefix to keys and ranges, and removes it from results. */
-import { invalidArgument, toBytes, toList } from '../arguments.ts'
-import { TX_SCOPE, type TxScope, txScopeOf } from '../internals.ts'
+import { LIMITS } from '../../base/index.ts'
+import { invalid, invalidArgument, toBytes, toList } from '../arguments.ts'
 import { checkObject } from '../options.ts'
-import type { Bytes, OwnedBytes, ScanOptions, Tx } from '../types.ts'
-import { mapIterator } from './map-iterator.ts'
-import { TxBase } from './tx-base.ts'
+import type { Bytes, OwnedBytes, ScanOptions } from '../types.ts'
 
 type Bounds = Pick<ScanOptions, 'prefix' | 'start' | 'end'>
 
@@ -56,39 +54,9 @@ export class KeyPrefix {
   })
 }
 
-/** A transaction confined to a prefix. */
-export class PrefixedTx extends TxBase {
-  readonly #tx: Tx
-  readonly #prefix: KeyPrefix
-
-  constructor(tx: Tx, prefix: Uint8Array) {
-    super()
-    this.#tx = tx
-    this.#prefix = new KeyPrefix(prefix)
-  }
-
-  override get [TX_SCOPE](): TxScope {
-    const { namespace = new Uint8Array(), hooks } = txScopeOf(this.#tx) ?? {}
-    return { namespace: new KeyPrefix(namespace).join(this.#prefix.bytes, 'a namespace'), tx: this, hooks }
-  }
-
-  async getMany(keys: readonly Bytes[]): Promise<(OwnedBytes | undefined)[]> {
-    return await this.#tx.getMany(this.#prefix.keys(keys))
-  }
-
-  scan(options: Parameters<Tx['scan']>[0] = {}): ReturnType<Tx['scan']> {
-    return mapIterator(() => this.#tx.scan(this.#prefix.range(options)), this.#prefix.strip)
-  }
-
-  put(...[key, ...rest]: Parameters<Tx['put']>): void {
-    this.#tx.put(this.#prefix.key(key), ...rest)
-  }
-
-  increment(...[key, ...rest]: Parameters<Tx['increment']>): void {
-    this.#tx.increment(this.#prefix.key(key), ...rest)
-  }
-
-  del(key: Bytes): void {
-    this.#tx.del(this.#prefix.key(key))
-  }
+/** Validates the argument of `namespace`, and copies it because the caller may reuse its buffer. */
+export function toNamespace(name: Bytes): Uint8Array {
+  const bytes = toBytes(name, 'a namespace')
+  if (bytes.length < LIMITS.keyBytesMax) return new Uint8Array(bytes)
+  throw invalid('KEY_TOO_LARGE', `a namespace must have fewer than ${LIMITS.keyBytesMax} bytes`)
 }

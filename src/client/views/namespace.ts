@@ -1,7 +1,6 @@
 /** A client confined to a key prefix. It shares its parent's connections, and the parent keeps no reference to it. */
-import { LIMITS } from '../../base/index.ts'
-import { invalid, requireBound, toBytes, toList } from '../arguments.ts'
-import { onAbort } from '../http/transport/index.ts'
+import { onAbort } from '../../base/index.ts'
+import { invalid, requireBound, toList, toRange } from '../arguments.ts'
 import { CLIENT_SCOPE, type ClientScope, clientScopeOf } from '../locking/client-scope.ts'
 import { checkObject, toCallOptions } from '../options.ts'
 import type {
@@ -9,16 +8,16 @@ import type {
   Bytes,
   Client,
   RepeatableOptions,
-  Snapshot,
   TxnCondition,
   TxnRequest,
   WatchEvent,
   WatchOptions,
 } from '../types.ts'
 import { jsonCodec, TEXT } from './codecs.ts'
-import { KeyPrefix, PrefixedTx } from './key-prefix.ts'
+import { KeyPrefix, toNamespace } from './key-prefix.ts'
 import { mapIterator } from './map-iterator.ts'
-import { clientView, withViews } from './typed-views.ts'
+import { prefixSnapshot } from './snapshot-views.ts'
+import { clientView } from './typed-views.ts'
 
 /** `Client.execute` within a namespace. */
 export type Execute = (
@@ -30,9 +29,7 @@ export type Execute = (
 ) => Promise<unknown>
 
 export function createNamespace(parent: Client, execute: Execute, name: Bytes): Client {
-  const prefix = new KeyPrefix(new Uint8Array(toBytes(name, 'a namespace')))
-  if (prefix.bytes.length >= LIMITS.keyBytesMax)
-    throw invalid('KEY_TOO_LARGE', `a namespace must have fewer than ${LIMITS.keyBytesMax} bytes`)
+  const prefix = new KeyPrefix(toNamespace(name))
   const scope = new Scope(parent)
   const executeIn: Execute = async (inner, ...call) => {
     scope.checkOpen()
@@ -62,8 +59,7 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
     del: async (key, ...rest) => await scope.parent.del(prefix.key(key), ...rest),
     batch: async (operations, ...rest) => await scope.parent.batch(prefix.items(operations, 'operations'), ...rest),
     txn: async (request, ...rest) => await scope.parent.txn(prefixTxn(prefix, request), ...rest),
-    transact: async (run, ...rest) =>
-      await scope.parent.transact((tx) => run(new PrefixedTx(tx, prefix.bytes)), ...rest),
+    transact: async (run, ...rest) => await scope.parent.transact((tx) => run(tx.namespace(prefix.bytes)), ...rest),
     execute: (machine, key, command, options) => executeIn(new Uint8Array(), machine, key, command, options) as never,
     scan: (options = {}) => mapIterator(() => scope.parent.scan(prefix.range(options)), prefix.strip),
     keys: (options = {}) =>
@@ -74,7 +70,12 @@ export function createNamespace(parent: Client, execute: Execute, name: Bytes): 
     count: async (options = {}) => await scope.parent.count(prefix.range(options)),
     deleteRange: async (options, extra?: never) =>
       await scope.parent.deleteRange(prefix.range(requireBound(options, extra))),
-    snapshot: async (options = {}) => prefixSnapshot(prefix, await scope.parent.snapshot(prefix.range(options))),
+    snapshot: async (options = {}) => {
+      const absolute = prefix.range(options)
+      const range = toRange(options)
+      const snapshot = await scope.parent.snapshot(absolute)
+      return prefixSnapshot(snapshot, prefix, range, () => snapshot.close())
+    },
     lock: async (key, options) =>
       (await scope.track(options, async (linked) => ({ lock: await parent.lock(prefix.key(key), linked) }))).lock,
     watch: (options = {}) =>
@@ -177,15 +178,4 @@ function prefixTxn(prefix: KeyPrefix, request: TxnRequest): TxnRequest {
     then: prefix.items(whenTrue, 'operations'),
     else: prefix.items(whenFalse, 'operations'),
   }
-}
-
-function prefixSnapshot(prefix: KeyPrefix, snapshot: Snapshot): Snapshot {
-  return withViews({
-    id: snapshot.id,
-    get: async (key, options) => await snapshot.get(prefix.key(key), options),
-    getMany: async (keys, options) => await snapshot.getMany(prefix.keys(keys), options),
-    scan: (options = {}) => mapIterator(() => snapshot.scan(prefix.range(options)), prefix.strip),
-    close: () => snapshot.close(),
-    [Symbol.asyncDispose]: () => snapshot.close(),
-  })
 }

@@ -16,7 +16,7 @@ import type {
   View,
   WatchEvent,
 } from '../types.ts'
-import { type Codec, jsonCodec, keyText, TEXT } from './codecs.ts'
+import { type Codec, keyText } from './codecs.ts'
 import { mapIterator } from './map-iterator.ts'
 
 export function clientView<Value, Input>(client: Client, codec: Codec<Value, Input>): View<Value, Input> {
@@ -63,12 +63,12 @@ export function txView<Value, Input>(tx: Tx, codec: Codec<Value, Input>): TxView
     },
     increment: (...call) => tx.increment(...call),
     del: (key) => tx.del(key),
+    namespace: (prefix) => txView(tx.namespace(prefix), codec),
   }
 }
 
-/** Adds `json` and `text` to a snapshot. */
-export function withViews(snapshot: Omit<Snapshot, 'json' | 'text'>): Snapshot {
-  return { ...snapshot, json: (schema) => readView(snapshot, jsonCodec(schema)), text: () => readView(snapshot, TEXT) }
+export function snapshotView<Value>(snapshot: Snapshot, codec: Codec<Value, never>): SnapshotView<Value> {
+  return { ...readView(snapshot, codec), namespace: (prefix) => snapshotView(snapshot.namespace(prefix), codec) }
 }
 
 /** The entries of a transaction's scan have no revision. */

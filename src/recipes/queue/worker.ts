@@ -2,7 +2,9 @@
  * The loop of `Queue.work`. One take requests jobs for all free slots, and only one take waits. While takes come back
  * full, further ones that do not wait overlap with it.
  */
-import { onAbort, sleep, webTimers } from '../../client/http/transport/index.ts'
+
+import { onAbort } from '../../base/index.ts'
+import { sleep, webTimers } from '../../client/http/transport/index.ts'
 import { invalidArgument, type LockOptions, rejectUnknownFields, toCallOptions } from '../../client/index.ts'
 import { isTransient, TAKE_JOBS_MAX } from '../../protocol/coordination/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'

@@ -3,7 +3,7 @@
  * progress events. `ShardFeed` polls the shards, `Watcher` queues events, and `InitialScan` sends existing keys.
  */
 import type { Shard } from '../../../shard-map/index.ts'
-import { fnv1a, LIMITS, type Timer } from '../../base/index.ts'
+import { fnv1a, LIMITS, type Timer, withoutListenerLimit } from '../../base/index.ts'
 import {
   commonSpan,
   type ErrorValue,
@@ -89,7 +89,9 @@ export class WatchHub {
     return this.#watches.size
   }
 
-  watch(request: WatchRequest, { timeoutMs = LIMITS.requestTimeoutMsDefault, signal, memory }: CallOptions): Watch {
+  watch(request: WatchRequest, options: CallOptions): Watch {
+    const { timeoutMs = LIMITS.requestTimeoutMsDefault, memory } = options
+    const signal = withoutListenerLimit(options.signal)
     const positions = startPositionsOf(request)
     const nowMs = this.#context.clock.nowMs()
     const watcher = new Watcher(

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { onAbort } from '../../../src/base/index.ts'
 import { openHttpClient } from '../../../src/client/http/connect.ts'
 import {
   fetchWire,
   type HttpWire,
-  onAbort,
   WireError,
   type WireRequest,
   type WireResponse,

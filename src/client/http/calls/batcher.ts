@@ -2,7 +2,7 @@
  * Groups concurrent calls into requests. Each call keeps its own result, deadline and signal. Concurrent calls have no
  * order, so any grouping is linearizable. A write is sent again only if it certainly had no effect.
  */
-import type { Timer } from '../../../base/index.ts'
+import { onAbort, type Timer } from '../../../base/index.ts'
 import { STATUS_INTERRUPTED } from '../../../protocol/calls/index.ts'
 import {
   backoffMs,
@@ -10,7 +10,6 @@ import {
   type HttpTransport,
   NoResponseError,
   OVERLOADED_STATUS,
-  onAbort,
   RESEND_MS_MIN,
   type Timers,
   verdictOf,

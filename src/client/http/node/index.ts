@@ -6,10 +6,10 @@ import http from 'node:http'
 import https from 'node:https'
 import { setImmediate } from 'node:timers'
 import { urlToHttpOptions } from 'node:url'
+import { onAbort } from '../../../base/index.ts'
 import {
   type HttpWire,
   isHandshakeFailure,
-  onAbort,
   WireError,
   type WireRequest,
   type WireResponse,

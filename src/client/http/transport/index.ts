@@ -1,5 +1,4 @@
 /** The HTTP transport that the SDK and the CLI share. It uses only web-standard APIs. */
-export { onAbort } from './abort.ts'
 export type { BoundCluster } from './cluster-binding.ts'
 export { fetchWire } from './fetch-wire.ts'
 export {

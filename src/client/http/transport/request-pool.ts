@@ -1,7 +1,6 @@
 /** A FIFO semaphore that bounds concurrent requests, and with them the connections to each gateway. */
 
-import type { CancelSignal } from '../../../base/index.ts'
-import { onAbort } from './abort.ts'
+import { type CancelSignal, onAbort } from '../../../base/index.ts'
 import type { Timers } from './timers.ts'
 
 export class RequestPool {

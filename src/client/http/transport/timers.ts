@@ -1,6 +1,5 @@
 /** The transport's source of time. */
-import type { CancelSignal, Clock, Timer } from '../../../base/index.ts'
-import { onAbort } from './abort.ts'
+import { type CancelSignal, type Clock, onAbort, type Timer } from '../../../base/index.ts'
 
 export type Timers = Pick<Clock, 'nowMs' | 'after'>
 

@@ -5,8 +5,7 @@
  * certainly had no effect: it was never sent, or the gateway rejected it with outcome `none`.
  */
 import { createParser } from 'eventsource-parser'
-import { Cancellation, type CancelSignal } from '../../../base/index.ts'
-import { onAbort } from './abort.ts'
+import { Cancellation, type CancelSignal, onAbort } from '../../../base/index.ts'
 import { mayBeErrorPage, rejectMisdirected } from './attribution.ts'
 import { type BindingOptions, CLUSTER_HEADER, ClusterBinding } from './cluster-binding.ts'
 import { EndpointHealth, type ProbeFailure } from './endpoint-health.ts'

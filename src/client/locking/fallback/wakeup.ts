@@ -1,6 +1,5 @@
 /** An interruptible sleep that remembers notifications, so that none is lost between a check and the sleep. */
-import type { Clock } from '../../../base/index.ts'
-import { onAbort } from '../../http/transport/index.ts'
+import { type Clock, onAbort } from '../../../base/index.ts'
 
 /** Reaches a sleeper whatever topic it waits for. */
 export const ANY_TOPIC = '*'
