@@ -5,6 +5,7 @@ import { AssertionFailure, type Clock } from '../src/base/index.ts'
 import { LaunchError } from '../src/subprocess/index.ts'
 import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
+import { addEmbedded } from './embedded/index.ts'
 import { addLarge } from './large/index.ts'
 import { OperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
@@ -107,6 +108,7 @@ export async function runProgram(words: readonly string[], context: ProgramConte
     exitCode = await compareCommand(options, context.clock, context.print, judgeRest)
   })
   addBulk(program, (options) => bulkCommand(options, context.print))
+  addEmbedded(program, `${context.command} ${words.join(' ')}`, context.print)
   addLarge(program, context.print)
   addPrimitives(program, context.print)
   addTenants(program, context.print)

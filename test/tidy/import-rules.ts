@@ -112,7 +112,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   '@aws-sdk/client-s3': ['tools'],
   ioredis: ['tools', 'bench'],
   '@msgpack/msgpack': ['machine', 'transport', 'gateway', 'client'], // documents, frames and HTTP bodies
-  'classic-level': ['storage', 'tools'], // tools: the migration ledger
+  'classic-level': ['storage', 'tools', 'bench'], // tools: the migration ledger; bench: the embedded comparison
   'abstract-level': ['storage', 'level'], // storage: the LevelDB engine; level: the adapter
   piscina: ['storage'],
   'eventsource-parser': ['client'],

@@ -1,0 +1,2 @@
+/** `bench embedded`: `openStore` beside plain `classic-level`. */
+export { addEmbedded } from './embedded-command.ts'
