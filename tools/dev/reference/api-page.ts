@@ -193,8 +193,16 @@ function signatureOf(node: ts.Node): string {
   return body === undefined ? node.getText() : upTo(body.getStart()).replace(REJECTED_ARGUMENTS, '')
 }
 
+/** Whether the member is the implementation of overload signatures. A static and an instance method can share a name. */
 function implementsOverloads(member: ts.ClassElement, { members }: ts.ClassDeclaration): boolean {
-  const isNamesake = (other: ts.ClassElement): boolean =>
-    other !== member && other.name?.getText() === member.name?.getText()
-  return ts.isMethodDeclaration(member) && member.body !== undefined && members.some(isNamesake)
+  const isOverload = (other: ts.ClassElement): boolean =>
+    ts.isMethodDeclaration(other) &&
+    other.body === undefined &&
+    other.name.getText() === member.name?.getText() &&
+    isStatic(other) === isStatic(member)
+  return ts.isMethodDeclaration(member) && member.body !== undefined && members.some(isOverload)
+}
+
+function isStatic(member: ts.ClassElement): boolean {
+  return (ts.getCombinedModifierFlags(member) & ts.ModifierFlags.Static) !== 0
 }
