@@ -46,8 +46,8 @@ import { emitLogEvents, recordLeadership, recordSync } from './turn-events.ts'
 /**
  * The store loop performs the effects of all Raft groups of a store. One iteration, called a turn, delivers queued
  * messages, ticks, proposes, handles the Ready of every dirty replica, applies committed entries and responds. All
- * groups share one log write (group commit). Event sources queue their work and call `wake`; there is no promise, timer
- * or closure per entry.
+ * groups share one log write (group commit). Event sources queue their work and call `wake`; an ordinary entry needs no
+ * promise or timer of its own.
  *
  * Messages are delivered before ticks, so that after a process stall a queued heartbeat still prevents an election.
  */

@@ -98,7 +98,10 @@ function keyRoutesAt(path: string, suffix: string, description: string): RouteDe
       handler: putKey,
       operationId: `putKey${suffix}`,
       summary: 'Store the body under the key',
-      body: { description: 'The value: 0 bytes to 1 MiB', content: [{ type: RAW_TYPE }] },
+      body: {
+        description: 'The value: 0 bytes to 1 MiB, stored as sent. `Content-Encoding` is neither decoded nor stored',
+        content: [{ type: RAW_TYPE }],
+      },
       responses: [{ status: 204, description: 'Stored', headers: written }, preconditionFailed, keyTooLarge, keyReused],
     },
     {
