@@ -107,6 +107,7 @@ const HOUSE: readonly House[] = [
       { [KV]: 'async function x() {}\n' },
       { 'src/store/a.ts': 'const id = randomUUID()\n' },
       { 'src/store/a.ts': 'const now = performance.now()\n' },
+      { 'src/store/a.ts': 'const isBytes = value instanceof Uint8Array\n' },
       { 'src/a.ts': 'class X {\n  private hidden = 1\n}\n' },
       { 'test/a.test.ts': 'it(name, { skip: true }, run)\n' },
       // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the source of a template

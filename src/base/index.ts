@@ -71,6 +71,7 @@ export {
 } from './metadata-rows.ts'
 export { isCount } from './numbers.ts'
 export { POLICY_SETTING, type Policy, recordedPolicy, toPolicy } from './policy-record.ts'
+export { errorMessage, inThisRealm, isBytes, isDate, isError, isPromise } from './realms.ts'
 export { revisionFloor } from './revision-floor.ts'
 export { RPC_KIND, type RpcKind, type RpcRecorder } from './rpc-recorder.ts'
 export { SeededRandom } from './seeded-random.ts'

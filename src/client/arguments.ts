@@ -1,5 +1,5 @@
 import type { Key } from '../../shard-map/index.ts'
-import { bytesToLatin1, type KeyRange, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
+import { bytesToLatin1, isBytes, type KeyRange, LIMITS, prefixEnd, utf8Encode } from '../base/index.ts'
 import { type ErrorCode, FlotillaError } from '../protocol/error-api/index.ts'
 import type { Bytes, ScanOptions, WatchOptions } from './types.ts'
 
@@ -26,7 +26,7 @@ export function toBytes(value: Bytes, what: string): Uint8Array {
     if (!value.isWellFormed()) throw invalidArgument(`${what} must be valid Unicode, or bytes`)
     return utf8Encode(value)
   }
-  if (value instanceof Uint8Array) return value
+  if (isBytes(value)) return value
   throw invalidArgument(`${what} must be a string or a Uint8Array, not ${typeof value}`)
 }
 

@@ -1,4 +1,6 @@
 /** Serialises values as JSON, and rejects those that `JSON.stringify` would silently change into something else. */
+
+import { errorMessage, isDate } from '../base/index.ts'
 import { invalidArgument } from './arguments.ts'
 
 const SHOWN_CHARS_MAX = 50
@@ -9,7 +11,7 @@ export function stringify(value: unknown, what: string): string {
   try {
     text = JSON.stringify(value, rejectLoss)
   } catch (error) {
-    const [reason] = (error instanceof Error ? error.message : String(error)).split('\n')
+    const [reason] = errorMessage(error).split('\n')
     throw invalidArgument(`${what} must be a JSON value: ${reason}`)
   }
   if (text !== undefined) return text
@@ -17,7 +19,7 @@ export function stringify(value: unknown, what: string): string {
 }
 
 function rejectLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
-  const lost = value === null && this[name] instanceof Date ? 'an invalid Date' : describeLoss(value, this)
+  const lost = value === null && isDate(this[name]) ? 'an invalid Date' : describeLoss(value, this)
   if (lost === undefined) return value
   throw new TypeError(
     `${name === '' ? 'it' : `the field ${JSON.stringify(name.slice(0, SHOWN_CHARS_MAX))}`} is ${lost}`,

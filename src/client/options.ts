@@ -1,4 +1,4 @@
-import { isCount, LIMITS } from '../base/index.ts'
+import { isBytes, isCount, LIMITS } from '../base/index.ts'
 import { invalidArgument, transient } from './arguments.ts'
 import type { RequestOptions } from './types.ts'
 
@@ -37,12 +37,11 @@ interface Rule {
 }
 
 const isBoolean = (value: unknown): boolean => typeof value === 'boolean'
-const isBytes = (value: unknown): boolean => typeof value === 'string' || value instanceof Uint8Array
 
 const FLAG = { is: 'true or false', accepts: isBoolean }
 const BOUND: Rule = {
   is: 'a string or a Uint8Array',
-  accepts: isBytes,
+  accepts: (value) => typeof value === 'string' || isBytes(value),
   calls: ['scan', 'keys', 'count', 'deleteRange', 'snapshot', 'watch'],
 }
 const INTEGER = { is: 'a safe integer', accepts: Number.isSafeInteger }

@@ -1,5 +1,5 @@
 /** Records the `request` span for calls on an embedded client, as the gateway does for HTTP requests. */
-import { type Clock, parseTraceParent, type TraceContext, type Tracer } from '../base/index.ts'
+import { type Clock, isError, parseTraceParent, type TraceContext, type Tracer } from '../base/index.ts'
 
 const SAMPLED = 1
 
@@ -27,7 +27,7 @@ export async function tracedCall<T>(
     return result
   } catch (error) {
     // Only the error code is recorded.
-    if (error instanceof Error && 'code' in error) failure = String(error.code)
+    if (isError(error) && 'code' in error) failure = String(error.code)
     throw error
   } finally {
     tracer.record({

@@ -1,4 +1,6 @@
 /** Converts what a machine throws into a verdict. A *fault* is a rejection that indicates a bug in the machine. */
+
+import { isError } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import type { Verdict } from './machine-host.ts'
 
@@ -41,7 +43,7 @@ export function overdue(limitMs: number): Verdict {
 
 export function stackOf(thrown: unknown): string {
   try {
-    return truncate(thrown instanceof Error ? (thrown.stack ?? thrown) : thrown, 2 * MESSAGE_CHARS_MAX)
+    return truncate(isError(thrown) ? (thrown.stack ?? thrown) : thrown, 2 * MESSAGE_CHARS_MAX)
   } catch {
     return 'a value without a string form'
   }

@@ -7,7 +7,7 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level'
-import { LIMITS, present, utf8Encode } from '../base/index.ts'
+import { isBytes, LIMITS, present, utf8Encode } from '../base/index.ts'
 import type { Client } from '../client/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
 import { type Bounds, KeySpace } from './key-space.ts'
@@ -216,7 +216,7 @@ function checkPlace(place: string | Client): void {
 
 /** Other types would make distinct prefixes collide. */
 function checkPrefix(prefix: string | Uint8Array): void {
-  if (typeof prefix !== 'string' && !(prefix instanceof Uint8Array))
+  if (typeof prefix !== 'string' && !isBytes(prefix))
     throw new TypeError("The option 'prefix' must be a string or a Uint8Array")
 }
 

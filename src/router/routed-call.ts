@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, type Shard, type StoreId } from '../../shard-map/index.ts'
-import { type CancelSignal, LIMITS, withoutListenerLimit } from '../base/index.ts'
+import { type CancelSignal, isPromise, LIMITS, withoutListenerLimit } from '../base/index.ts'
 import {
   type ErrorValue,
   FlotillaError,
@@ -205,7 +205,7 @@ export class RoutedCall {
     if (this.#backpressure === undefined && !tryReserveReply(reply, this.#options.memory))
       this.#backpressure = new Backpressure(this.#context, this.#options.memory, this.#deadlineMs)
     const admitted = this.#backpressure?.admit(reply) ?? reply
-    if (!(admitted instanceof Promise)) {
+    if (!isPromise(admitted)) {
       this.#onReply(admitted, shard, store)
       return
     }

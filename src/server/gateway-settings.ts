@@ -1,7 +1,7 @@
 /** Maps the configuration to gateway options, and applies reloads. Used by stores and storeless gateways. */
 
 import { createSecureContext } from 'node:tls'
-import { bytesToLatin1, type EventSink, utf8Encode } from '../base/index.ts'
+import { bytesToLatin1, type EventSink, errorMessage, utf8Encode } from '../base/index.ts'
 import type { AccessToken, Gateway, GatewayOptions, GatewayTls } from '../gateway/index.ts'
 import { type Config, digestOf } from './config/index.ts'
 import type { DynamicSettings } from './dynamic-settings.ts'
@@ -64,7 +64,7 @@ export function reloadGateway(
     if (renewed !== undefined) gateway.setTls(renewed)
   } catch (error) {
     // Keep using the previous certificates.
-    return error instanceof Error ? error.message : String(error)
+    return errorMessage(error)
   }
   gateway.setTokens(accessTokens(changed))
   events.emit({ type: 'config_reloaded', data: { tokens: changed.gateway.tokens.length } })

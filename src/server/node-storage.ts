@@ -28,6 +28,7 @@ import {
   NodeFiles,
   type Ownership,
   openSegmentLog,
+  requireFsync,
   reserveBytes,
   type SmallRecord,
   segmentBytesFor,
@@ -101,6 +102,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
       release: async () => {},
     }
   }
+  requireFsync()
   const dir = path.resolve(options.dir)
   const engine = engineOfDirectory(dir, options.engine)
   const directory = await acquireDataDirectory(dir, { storeId: id, clusterId }, uniqueName)

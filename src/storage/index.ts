@@ -38,6 +38,7 @@ export {
 } from './directory/disk-space.ts'
 export { flushBytesFor, logBytesFor, segmentBytesFor, tableBytesFor } from './directory/file-sizes.ts'
 export { type FormatMark, MemoryFormatMark } from './directory/format-mark.ts'
+export { requireFsync } from './directory/fsync-permission.ts'
 export { acquireLogDirectory } from './directory/log-directory.ts'
 export { withLogGeneration } from './directory/log-generation.ts'
 export { type ProcessIdentity, parseProcessIdentity, processState, thisProcess } from './directory/process-identity.ts'

@@ -185,7 +185,16 @@ function packageOf(specifier: string): string {
 
 const COMMAND_LINE = 'tools/program.ts'
 /** The modules that every command loads. */
-const LIGHT_FOLDERS = new Set(['tools', 'base', 'protocol', 'client', 'chunks', 'shard-map', 'gateway/documents'])
+const LIGHT_FOLDERS = new Set([
+  'tools',
+  'base',
+  'protocol',
+  'client',
+  'chunks',
+  'shard-map',
+  'gateway/documents',
+  'storage/files',
+])
 
 /** Client commands such as `flotilla get` must not load the server, to keep start-up fast. */
 export function heavyCommandLine({ sources }: Repository): string[] {

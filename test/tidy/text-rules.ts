@@ -44,6 +44,12 @@ const CODE_RULES: readonly WordRule[] = [
       'src/subprocess/ports.ts': 'concurrent launchers must choose different ports',
     },
   },
+  {
+    word: /\binstanceof (?:Uint8Array|ArrayBuffer|Error|Promise|Date|AbortSignal)\b/,
+    why: 'fails for values of another realm; use the tests in src/base/realms.ts',
+    within: LIBRARY,
+    except: { 'src/base/realms.ts': 'tries this realm first', 'src/console/': 'a page has one realm' },
+  },
   { word: /\bonly:\s*true/, why: 'the other tests would not run', within: ALL },
   { word: /\b(?:it|test|describe|suite)\.todo\b/, why: 'a test exists or does not', within: ALL },
   { word: /\b(?:it|test|describe|suite)\.skip\b|\bskip:\s*true\b/, why: 'a skipped test says why', within: ALL },

@@ -1,5 +1,5 @@
 /** Converts between stored bytes and the values of JSON and text views. */
-import { utf8Decode } from '../../base/index.ts'
+import { isPromise, utf8Decode } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/error-api/index.ts'
 import { invalidArgument } from '../arguments.ts'
 import { stringify } from '../json-values.ts'
@@ -90,5 +90,5 @@ function locationOf({ issues }: SchemaResult<unknown>): string {
 }
 
 function andThen<From, To>(value: From | Promise<From>, next: (value: From) => To): To | Promise<To> {
-  return value instanceof Promise ? value.then(next) : next(value)
+  return isPromise(value) ? value.then(next) : next(value)
 }

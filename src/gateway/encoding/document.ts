@@ -2,7 +2,7 @@
 import { isAscii } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { decode, encode } from '@msgpack/msgpack'
-import { bytesToLatin1, utf8Decode } from '../../base/index.ts'
+import { bytesToLatin1, isDate, utf8Decode } from '../../base/index.ts'
 import { invalidArgument } from '../failures.ts'
 import { preferredType } from '../http/request-headers.ts'
 import { checkJsonShape, checkMsgpackShape } from './document-shape.ts'
@@ -85,7 +85,7 @@ export class Fields {
       value === null ||
       Array.isArray(value) ||
       ArrayBuffer.isView(value) ||
-      value instanceof Date
+      isDate(value)
     ) {
       throw invalidArgument(`${this.where} must be an object`)
     }

@@ -3,6 +3,7 @@
  * thousand times, so a large response must never be in memory as a whole.
  */
 import { isUtf8 } from 'node:buffer'
+import { isBytes } from '../../base/index.ts'
 import { encodeMsgpack } from './document.ts'
 
 /** A response with more bytes of values than this is streamed. */
@@ -20,8 +21,8 @@ export function* objectPieces(object: object): Generator<string> {
     if (field === undefined) continue
     yield `${separator}"${name}":`
     separator = ','
-    if (field instanceof Uint8Array) yield* valuePieces(field)
-    else if (field?.value instanceof Uint8Array) yield* objectPieces(field)
+    if (isBytes(field)) yield* valuePieces(field)
+    else if (isBytes(field?.value)) yield* objectPieces(field)
     else yield JSON.stringify(field)
   }
   yield '}'

@@ -3,7 +3,7 @@
  * batches.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { bytesToLatin1, LIMITS, utf8Encode } from '../../base/index.ts'
+import { bytesToLatin1, isBytes, LIMITS, utf8Encode } from '../../base/index.ts'
 import { rejection } from '../failures.ts'
 import type { Fields } from './document.ts'
 import { isAscii } from './json-bytes.ts'
@@ -25,7 +25,7 @@ function encodingOf(fields: Fields, name: string, encoding: unknown): Encoding {
 
 /** Converts UTF-8 or base64 text to bytes. Rejects lone surrogates, since replacing them would alter the data. */
 function fieldBytes(fields: Fields, name: string, field: unknown, encoding: Encoding): Uint8Array {
-  if (field instanceof Uint8Array && encoding === undefined) return field
+  if (isBytes(field) && encoding === undefined) return field
   if (typeof field !== 'string') throw fields.wrongType(name, 'a string')
   if (encoding === 'base64') {
     const bytes = base64Decode(field)

@@ -8,6 +8,7 @@ import {
   Cancellation,
   type CancelSignal,
   isBulk,
+  isError,
   type MemoryPool,
   present,
   Reservation,
@@ -398,7 +399,7 @@ export class Exchange implements BodySink, CallWitness {
     this.services.logger.log('error', 'a request failed unexpectedly', {
       requestId: this.requestId,
       route: this.route,
-      error: error instanceof Error ? error.stack : String(error),
+      error: isError(error) ? error.stack : String(error),
     })
     const data = { requestId: this.requestId, route: this.route }
     this.services.events.emit({ type: 'request_failed', data })

@@ -1,5 +1,6 @@
 /** The adapter for a web-standard `Request` from an application that has mounted the gateway. It has no socket. */
 
+import { isBytes } from '../../base/index.ts'
 import { invalidArgument } from '../failures.ts'
 import { BodyBuffer, type BodySink } from './body.ts'
 import type { ConnectionAdapter, ResponseBody, ResponseStream } from './connection-adapter.ts'
@@ -62,7 +63,7 @@ export class MountedAdapter implements ConnectionAdapter {
 
   send(status: number, headers: string[], body: ResponseBody | undefined): void {
     // A value may alias the store's memory, which the application must not be able to modify.
-    this.builder.send(status, headers, body instanceof Uint8Array ? new Uint8Array(body) : body)
+    this.builder.send(status, headers, isBytes(body) ? new Uint8Array(body) : body)
   }
 
   stream(headers: string[]): ResponseStream {

@@ -10,7 +10,7 @@
  *         [7, ms]                                                                         note-time
  */
 import { changeFromPlain, changeToPlain, foreignChange, isUnreadable, shown } from '../../../shard-map/index.ts'
-import { isCount, unreachable } from '../../base/index.ts'
+import { isBytes, isCount, unreachable } from '../../base/index.ts'
 import { pack, unpack } from '../msgpack.ts'
 import { foreignOperatorCommand, operatorCommandFromPlain, operatorCommandToPlain } from './operator-codec.ts'
 import type { JsonValue, PlacementCommand } from './types.ts'
@@ -137,7 +137,7 @@ export function readSettings(plain: readonly unknown[]): (readonly [string, Json
 function isJson(value: unknown, depthMax: number): value is JsonValue {
   if (value === null || typeof value === 'boolean' || typeof value === 'string') return true
   if (typeof value === 'number') return Number.isFinite(value)
-  if (typeof value !== 'object' || value instanceof Uint8Array || depthMax === 0) return false
+  if (typeof value !== 'object' || isBytes(value) || depthMax === 0) return false
   return Object.values(value).every((part) => isJson(part, depthMax - 1))
 }
 

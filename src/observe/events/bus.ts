@@ -9,6 +9,7 @@ import {
   type EventRecord,
   type EventSink,
   type EventType,
+  errorMessage,
   eventDefinition,
   type LogLevel,
   utf8Encode,
@@ -230,7 +231,7 @@ export class EventBus implements EventSink {
     // Notify only the other outputs. Notifying the failed one would cause an endless loop.
     const record: EventRecord = {
       type: 'event_output_failed',
-      data: { output: failing.output.name, error: error instanceof Error ? error.message : String(error) },
+      data: { output: failing.output.name, error: errorMessage(error) },
     }
     const waiting: QueuedEvent = {
       record,

@@ -5,7 +5,7 @@
  */
 import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
-import { alignedDelayMs, type Clock, type RpcRecorder, type Timer } from '../../base/index.ts'
+import { alignedDelayMs, type Clock, isError, type RpcRecorder, type Timer } from '../../base/index.ts'
 import { CALL_ERRORS, CALL_TYPES, type Call, type CallFilter, type CallPosition, type CompletedCall } from './call.ts'
 import { type CallStats, StatsBuilder } from './call-stats.ts'
 import { Matcher } from './matcher.ts'
@@ -202,7 +202,7 @@ export class RpcLog {
         // A disk error here disables only the RPC log. The storage layer decides whether the store must stop.
         this.#isBusy = false
         this.#hasFailed = true
-        this.#options.onFailure?.(error instanceof Error ? error : new Error(String(error)))
+        this.#options.onFailure?.(isError(error) ? error : new Error(String(error)))
       },
     )
   }

@@ -12,7 +12,7 @@ import {
   storeFromPlain,
   type Unreadable,
 } from '../../../shard-map/index.ts'
-import { EMPTY_BYTES, isCount, type KeyRange, LIMITS } from '../../base/index.ts'
+import { EMPTY_BYTES, isBytes, isCount, type KeyRange, LIMITS } from '../../base/index.ts'
 import { unpack } from '../../machine/index.ts'
 
 /** Placeholders after a failure, in which case the whole message is discarded. */
@@ -87,7 +87,7 @@ export class FieldReader {
 
   bytes(): Uint8Array {
     const value = this.any()
-    if (value instanceof Uint8Array) return value
+    if (isBytes(value)) return value
     this.#failed = true
     return EMPTY_BYTES
   }

@@ -1,4 +1,4 @@
-import { assert, EMPTY_BYTES, LIMITS, SeededRandom } from '../../base/index.ts'
+import { assert, EMPTY_BYTES, isBytes, LIMITS, SeededRandom } from '../../base/index.ts'
 import { EMPTY_MEMBERSHIP } from '../membership.ts'
 import { decodeMembershipChange } from '../membership-codec.ts'
 import { RaftNode } from '../raft-node.ts'
@@ -108,7 +108,7 @@ export class Raft {
 
   /** Appends a command, which must be neither empty nor modified afterwards. */
   propose(command: Uint8Array): Proposal {
-    if (!(command instanceof Uint8Array) || command.length === 0) return { ok: false, reason: 'invalid' }
+    if (!isBytes(command) || command.length === 0) return { ok: false, reason: 'invalid' }
     const result = this.#node.propose([command])
     if (!result.ok) return rejection(result.reason)
     assert(!result.forwarded, 'a proposal was forwarded')

@@ -1,5 +1,5 @@
 /** Tracing for embedded stores, configured once when they are opened. */
-import { type Clock, DEFAULTS, type Random, silentTracer, type Tracer } from '../../base/index.ts'
+import { type Clock, DEFAULTS, errorMessage, type Random, silentTracer, type Tracer } from '../../base/index.ts'
 import { openOtlpExporter, RequestTracer } from '../../observe/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import { VERSION } from '../version.ts'
@@ -33,7 +33,7 @@ export async function openEmbeddedTracer(
     return { tracer: new RequestTracer({ clock, random, exporter, ratio }), close: () => exporter.close() }
   } catch (error) {
     // The message lists the optional packages to install.
-    throw refused(error instanceof Error ? error.message : String(error), error)
+    throw refused(errorMessage(error), error)
   }
 }
 

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import v8 from 'node:v8'
 import { gzip } from 'node:zlib'
 import type { Shard } from '../../../shard-map/index.ts'
-import type { Clock } from '../../base/index.ts'
+import { type Clock, errorMessage } from '../../base/index.ts'
 import type { EventsPort, MetricsPage } from '../../gateway/index.ts'
 import { type Config, formatConfig, redactConfig } from '../config/index.ts'
 import type { Node } from '../node.ts'
@@ -47,7 +47,7 @@ async function contentOrError(make: () => Promise<string> | string): Promise<str
   try {
     return await make()
   } catch (error) {
-    return `could not be collected: ${error instanceof Error ? error.message : String(error)}\n`
+    return `could not be collected: ${errorMessage(error)}\n`
   }
 }
 

@@ -1,6 +1,7 @@
 /** A tracer that is reconfigured as the tracing settings change at run time. */
 import {
   type Clock,
+  errorMessage,
   type Logger,
   type Random,
   type SpanRecord,
@@ -47,7 +48,7 @@ export class Tracing implements Tracer {
   configure(config: Config): Promise<void> {
     const change = this.#changing.then(() => this.#change(config))
     this.#changing = change.catch((error: unknown) => {
-      this.#logger.log('error', error instanceof Error ? error.message : String(error))
+      this.#logger.log('error', errorMessage(error))
     })
     return change
   }

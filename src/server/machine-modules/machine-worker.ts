@@ -3,6 +3,7 @@
 import { Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
 import { workerData } from 'node:worker_threads'
+import { isError } from '../../base/index.ts'
 import { type AnyMachine, invalidArgument } from '../../client/index.ts'
 import {
   type GroupReads,
@@ -72,7 +73,7 @@ async function serve({ paths, activity }: ThreadData): Promise<void> {
 }
 
 await serve(workerData).catch((error: unknown) =>
-  sendReport({ kind: 'failed', owner: undefined, message: error instanceof Error ? error.message : stackOf(error) }),
+  sendReport({ kind: 'failed', owner: undefined, message: isError(error) ? error.message : stackOf(error) }),
 )
 
 /** The channel delivers views of a buffer that also holds other messages. */

@@ -1,5 +1,5 @@
 /** Runs the machines of modules in a child process, and replaces that process when it ends. */
-import type { Clock } from '../../base/index.ts'
+import { type Clock, isError } from '../../base/index.ts'
 import { invalidArgument } from '../../client/index.ts'
 import type { GroupReads, GroupTask, IsolatedHost } from '../../executor/index.ts'
 import { errorValue, FlotillaError } from '../../protocol/index.ts'
@@ -30,7 +30,7 @@ export class ModuleHost implements IsolatedHost {
     for (const inheritsPreloads of [false, true]) {
       const host = new ModuleHost(createLauncher(modules, heapBytes, inheritsPreloads), clock)
       const loaded = await host.#child.loaded
-      if (!(loaded instanceof Error)) {
+      if (!isError(loaded)) {
         host.names = loaded
         return host
       }
@@ -66,7 +66,7 @@ export class ModuleHost implements IsolatedHost {
     const child = this.#child
     const loaded = await child.loaded
     // The files may have changed since the store started.
-    const missing = task.commands.find(({ request }) => loaded instanceof Error || !loaded.includes(request.machine))
+    const missing = task.commands.find(({ request }) => isError(loaded) || !loaded.includes(request.machine))
     if (missing === undefined) {
       const result = await child.evaluate(this.#culprits.withVerdicts(task, this.#clock.nowMs()), reads, isIsolated)
       if (result.kind === 'interrupted' && result.culprit) this.#culprits.add(task, result.culprit, this.#clock.nowMs())
@@ -75,8 +75,7 @@ export class ModuleHost implements IsolatedHost {
     const { machine } = missing.request
     const nowMs = this.#clock.nowMs()
     if (child.hasExited && nowMs >= this.#reloadAtMs) this.#reloadAtMs = nowMs + RELOAD_DELAY_MS
-    if (!this.#isClosed)
-      this.onStrayFault(machine, loaded instanceof Error ? loaded.message : 'it is no longer exported')
+    if (!this.#isClosed) this.onStrayFault(machine, isError(loaded) ? loaded.message : 'it is no longer exported')
     throw new FlotillaError(errorValue('NOT_READY', `the store cannot reload the machine ${machine}; see its log`))
   }
 

@@ -1,5 +1,5 @@
 /** Support for stores that run inside an application's process. */
-import type { Logger } from '../../base/index.ts'
+import { isError, type Logger } from '../../base/index.ts'
 import type { MachineTable } from '../../executor/index.ts'
 import type { EventBus } from '../../observe/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
@@ -21,7 +21,7 @@ export function keepAlive(): () => void {
 
 /** Converts STORE_LOCKED, which is part of the public API, to a `FlotillaError`. Other errors keep their own codes. */
 export function publicStartError(error: unknown): unknown {
-  if (!(error instanceof Error) || !('code' in error) || error.code !== 'STORE_LOCKED') return error
+  if (!isError(error) || !('code' in error) || error.code !== 'STORE_LOCKED') return error
   const { code, message } = error
   return new FlotillaError({ code, message, outcome: 'none', retryable: true }, { cause: error })
 }

@@ -1,12 +1,14 @@
 /** Start-up checks of the snapshot workers, on which a cluster's members move replicas and encode backups. */
 import { invalidArgument } from '../../client/index.ts'
-import { checkSnapshotWorkers, snapshotWorkersUnavailable } from '../../storage/index.ts'
+import { checkSnapshotWorkers, requireFsync, snapshotWorkersUnavailable } from '../../storage/index.ts'
 
 /**
  * Rejects with INVALID_ARGUMENT unless the workers can run. An application may have been packaged in any way, so there
  * a worker is started. A dedicated store runs from the installed package, and avoids that delay.
  */
 export async function requireSnapshotWorkers(kind: 'embedded' | 'dedicated'): Promise<void> {
+  // Comes first, because --allow-worker would not help.
+  requireFsync()
   const reason = kind === 'embedded' ? await checkSnapshotWorkers() : snapshotWorkersUnavailable()
   if (reason === undefined) return
   throw invalidArgument(

@@ -5,7 +5,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { isMissing, type NodeFiles } from '../files/index.ts'
+import { isMissing, type NodeFiles, openFile } from '../files/index.ts'
 import { DirectoryLostError, type LockFile } from './lock-file.ts'
 
 /** The log and the engine have separate directories, which may be on different volumes. */
@@ -58,7 +58,7 @@ export class DiskProbe {
 
   async #write(): Promise<void> {
     if (this.#file === undefined) {
-      this.#file = await fs.open(this.#path, 'w')
+      this.#file = await openFile(this.#path, 'w')
       await fs.unlink(this.#path)
     }
     await this.#file.write(PAGE, 0, PAGE.length, 0)

@@ -10,7 +10,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { engineError } from '../engines/engine-error.ts'
-import { type Ownership, syncDirectory } from '../files/index.ts'
+import { type Ownership, openFile, syncDirectory } from '../files/index.ts'
 
 export interface SmallRecord {
   /** The newest valid text, if any. */
@@ -70,7 +70,7 @@ export class FileRecord implements SmallRecord {
     const loss = await this.#ownership?.check()
     if (loss !== undefined) throw loss
     const isNew = !fs.existsSync(file)
-    const handle = await fs.promises.open(file, isNew ? 'w' : 'r+')
+    const handle = await openFile(file, isNew ? 'w' : 'r+')
     try {
       if (isNew) await handle.write(Buffer.alloc(PREALLOCATED_BYTES), 0, PREALLOCATED_BYTES, 0)
       // Unlike `write`, this fails if the disk has room for only a part.

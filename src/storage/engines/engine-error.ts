@@ -1,13 +1,15 @@
 /**
  * Converts engine and file system errors to `DataStoreError`. Engines lack some error codes, so messages are matched.
  */
+
+import { errorMessage, isError } from '../../base/index.ts'
 import { DataStoreError } from '../data-store.ts'
 
 /** `action` completes the sentence "the data store could not ...". */
 export function engineError(error: unknown, action: string): DataStoreError {
   if (error instanceof DataStoreError) return error
-  const message = error instanceof Error ? error.message : String(error)
-  const code = error instanceof Error && 'code' in error ? error.code : undefined
+  const message = errorMessage(error)
+  const code = isError(error) && 'code' in error ? error.code : undefined
   if (code === 'LEVEL_LOCKED' || /\block\b.*(held|unavailable)/i.test(message)) {
     const text = `the data directory is open in another process; stop that process first (${message})`
     return new DataStoreError('STORE_LOCKED', text, { cause: error })

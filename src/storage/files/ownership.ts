@@ -1,4 +1,6 @@
 /** Tells a writer whether its directory still belongs to this process. Both checks yield an error if it does not. */
+import { isPromise } from '../../base/index.ts'
+
 export interface Ownership {
   /** Blocks until the file system answers, so it suits only operations that block anyway. */
   checkSync(): Error | undefined
@@ -12,5 +14,5 @@ export function afterCheck<Result>(
   next: (loss: Error | undefined) => Result,
 ): Result | Promise<Awaited<Result>> {
   const loss = ownership?.check()
-  return loss instanceof Promise ? loss.then((found) => Promise.resolve(next(found))) : next(loss)
+  return isPromise(loss) ? loss.then((found) => Promise.resolve(next(found))) : next(loss)
 }

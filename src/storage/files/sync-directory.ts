@@ -1,5 +1,6 @@
 /** Makes the entries of a directory durable. Every directory fsync goes through this file. */
 import fs from 'node:fs'
+import { openFile } from './open-file.ts'
 
 /** Windows rejects fsync on a directory, and NTFS journals its entries instead. */
 function isSupported(): boolean {
@@ -18,7 +19,7 @@ export function syncDirectory(directory: string): void {
 
 export async function syncDirectoryAsync(directory: string): Promise<void> {
   if (!isSupported()) return
-  const handle = await fs.promises.open(directory, 'r')
+  const handle = await openFile(directory, 'r')
   try {
     await handle.sync()
   } finally {

@@ -1,4 +1,4 @@
-import { assert, type Logger, type Random } from '../../base/index.ts'
+import { assert, isError, type Logger, type Random } from '../../base/index.ts'
 import type { FileSystem } from '../file-system.ts'
 import { diskError } from '../log-checks.ts'
 import { type LogStore, LogStoreError } from '../log-store.ts'
@@ -45,5 +45,5 @@ export function openSegmentLog(options: SegmentLogOptions): LogStore {
 
 /** Distinguishes file system errors from bugs. */
 function isFileError(error: unknown): error is NodeJS.ErrnoException {
-  return error instanceof Error && 'code' in error && 'syscall' in error
+  return isError(error) && 'code' in error && 'syscall' in error
 }

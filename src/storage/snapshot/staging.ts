@@ -4,7 +4,7 @@ import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { engineError } from '../engines/engine-error.ts'
-import { syncDirectoryAsync } from '../files/index.ts'
+import { openFile, syncDirectoryAsync } from '../files/index.ts'
 import { CHUNK_HEAD_BYTES, chunkLength, damaged, mayBeginSnapshot } from './format.ts'
 
 export interface StagingWriter {
@@ -56,7 +56,7 @@ export class FileStaging implements Staging {
           // The folder exists, or opening the file reports why it cannot.
         },
       )
-      const file = await fs.open(this.#path(name), 'wx')
+      const file = await openFile(this.#path(name), 'wx')
       let unsyncedBytes = 0
       return {
         append: (bytes) =>
@@ -79,7 +79,7 @@ export class FileStaging implements Staging {
 
   open(name: string): Promise<StagingReader> {
     return translated('open a received snapshot', async () => {
-      const file = await fs.open(this.#path(name), 'r').catch((error: NodeJS.ErrnoException) => {
+      const file = await openFile(this.#path(name), 'r').catch((error: NodeJS.ErrnoException) => {
         // A missing staging file is data loss in one group, not a disk failure.
         throw error.code === 'ENOENT' ? damaged(`its staging file ${name} is gone`) : error
       })

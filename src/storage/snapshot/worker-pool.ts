@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Piscina } from 'piscina'
+import { errorMessage } from '../../base/index.ts'
 
 /** More threads would compete with request processing. */
 const THREADS_MAX = availableParallelism() < 4 ? 1 : 2
@@ -83,7 +84,7 @@ export async function checkSnapshotWorkers(): Promise<string | undefined> {
     await pool.run('ping', {}, [])
     return undefined
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorMessage(error)
   } finally {
     await pool?.close()
   }

@@ -1,5 +1,5 @@
 import type { StoreId } from '../../../shard-map/index.ts'
-import { type Clock, type EventSink, LIMITS, type Timer } from '../../base/index.ts'
+import { type Clock, type EventSink, errorMessage, LIMITS, type Timer } from '../../base/index.ts'
 import { encodeSnapshotItem, type SnapshotItem } from '../../protocol/index.ts'
 import type { Message, ReplicaId } from '../../raft/index.ts'
 import type { DataStore, KeyRange, SnapshotExport } from '../../storage/index.ts'
@@ -185,7 +185,7 @@ export class SnapshotSender {
     this.#events.emit({ type: 'snapshot_created', group, index: message.snapshot.index, peer: store })
     this.#run(transfer, message).catch((error: unknown) => {
       // The export failed, for example because the worker died. Only corruption also stops the replica.
-      this.#fail(transfer, error instanceof Error ? error.message : String(error))
+      this.#fail(transfer, errorMessage(error))
       const reason = corruptionIn(error)
       if (reason !== undefined) this.#damaged(replica, reason)
     })

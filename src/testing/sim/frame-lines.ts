@@ -1,4 +1,6 @@
 /** Decodes frames into trace lines, only when a trace is printed. */
+
+import { isBytes } from '../../base/index.ts'
 import { decodeRaftMessage, decodeReply, decodeRequest } from '../../protocol/index.ts'
 import type { Message } from '../../raft/index.ts'
 import { type FrameEntry, readFrame } from '../../transport/index.ts'
@@ -65,6 +67,6 @@ function messageText(message: Message): string {
 const TEXT_CHARS_MAX = 200
 
 function shorten(value: unknown): string {
-  const text = JSON.stringify(value, (_name, each: unknown) => (each instanceof Uint8Array ? `<${each.length}>` : each))
+  const text = JSON.stringify(value, (_name, each: unknown) => (isBytes(each) ? `<${each.length}>` : each))
   return text.length > TEXT_CHARS_MAX ? `${text.slice(0, TEXT_CHARS_MAX)}…` : text
 }

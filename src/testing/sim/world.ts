@@ -1,7 +1,7 @@
 /** The composition root of a simulation: time, network, disks, stores and clients. `scenario.ts` defines the phases. */
 
 import { type Key, locate, PLACEMENT_SHARD } from '../../../shard-map/index.ts'
-import { AssertionFailure, type EventRecord, SeededRandom } from '../../base/index.ts'
+import { AssertionFailure, type EventRecord, errorMessage, isError, SeededRandom } from '../../base/index.ts'
 import { createRouter, type Router } from '../../router/index.ts'
 import { DataStoreError, LogStoreError } from '../../storage/index.ts'
 import { CONNECTIONS, FrameTransport } from '../../transport/index.ts'
@@ -346,7 +346,7 @@ export class World {
 
   #onExit(store: SimulatedStore, reason: unknown): void {
     for (const [process, of] of this.#storeOf) if (of === store && !process.isAlive) this.#onProcessExit(process)
-    this.log(store.id, `has ended: ${reason instanceof Error ? reason.message : String(reason)}`)
+    this.log(store.id, `has ended: ${errorMessage(reason)}`)
     if (!this.#isExpectedExit(store, reason)) {
       this.fail(`${store.id} ended without a fault that explains it: ${errorText(reason)}`)
       return
@@ -360,8 +360,7 @@ export class World {
     if (error instanceof AssertionFailure) return false
     if (store.isLost) return true
     // A rollback or a duplicate explains an identity conflict.
-    if (error instanceof Error && error.name === 'IdentityError')
-      return store.disk.isSetBack || this.#duplicatesStarted > 0
+    if (isError(error) && error.name === 'IdentityError') return store.disk.isSetBack || this.#duplicatesStarted > 0
     const isStorage = error instanceof LogStoreError || error instanceof DataStoreError
     return isStorage && (store.disk.errorsInjected > 0 || store.disk.isDamaged)
   }
@@ -473,7 +472,7 @@ function isSound({ errorsInjected, isDamaged, isSetBack }: SimulatedDisk): boole
 }
 
 function errorText(error: unknown): string {
-  return error instanceof Error ? (error.stack ?? error.message) : String(error)
+  return isError(error) ? (error.stack ?? error.message) : String(error)
 }
 
 /** A simulated process with a router and no store, like an application connected over NATS. */

@@ -3,7 +3,7 @@
  * a client process.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { SeededRandom } from '../../base/index.ts'
+import { isError, type SeededRandom } from '../../base/index.ts'
 import type { Router } from '../../router/index.ts'
 import type { SimulatedProcess } from '../sim/simulated-process.ts'
 import type { Timeline } from '../sim/timeline.ts'
@@ -143,7 +143,7 @@ export class SimulatedClient {
           this.#end(open, { kind: 'error', error: expected })
           return
         }
-        const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+        const text = isError(error) ? (error.stack ?? error.message) : String(error)
         if (open.gateway.process.isAlive)
           this.#hooks.fail(
             `${this.name} was answered with an error that the contract does not know: ${text}`,

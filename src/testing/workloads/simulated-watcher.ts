@@ -3,7 +3,7 @@
  * checked at the end of the run.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import type { SeededRandom } from '../../base/index.ts'
+import { isError, type SeededRandom } from '../../base/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Watch, WatchEvent, WatchRequest } from '../../router/index.ts'
 import type { KeyChange, WatchRecord } from '../check/index.ts'
@@ -148,9 +148,7 @@ export class SimulatedWatcher {
       this.#token = undefined
       this.#restart()
     } else if (expectedError(error) === undefined) {
-      this.#hooks.fail(
-        `${this.name} ended in an unexpected way: ${error instanceof Error ? error.stack : String(error)}`,
-      )
+      this.#hooks.fail(`${this.name} ended in an unexpected way: ${isError(error) ? error.stack : String(error)}`)
       return
     }
     this.#leave(connection)

@@ -1,12 +1,13 @@
 /** Translates connection errors into messages with a hint for the operator. Never includes secrets. */
 import { ErrorCode, NatsError } from 'nats'
+import { isError } from '../../base/index.ts'
 import { TransportError } from '../transport-error.ts'
 
 /** Returns a TransportError if the configuration must change, and a message for a transient failure. */
 export function explainNatsError(error: unknown): TransportError | string {
   if (error instanceof TransportError) return error
   if (error instanceof NatsError) return explainCode(error)
-  if (!(error instanceof Error)) return 'the connection ended'
+  if (!isError(error)) return 'the connection ended'
   const { code = '' } = error as NodeJS.ErrnoException
   return isTlsError(code) ? tlsFailed(error.message) : (SYSTEM_ERRORS[code] ?? error.message)
 }

@@ -3,7 +3,7 @@
  * client: throwing on a closed connection, and silently stopping its reader when a callback throws.
  */
 import { ErrorCode, Events, type NatsConnection, NatsError, type Status } from 'nats'
-import { type Clock, LIMITS, type Logger } from '../../base/index.ts'
+import { type Clock, inThisRealm, LIMITS, type Logger } from '../../base/index.ts'
 import { TransportError } from '../transport-error.ts'
 import type { Wire } from '../wire.ts'
 import { hostPort } from './broker-address.ts'
@@ -145,7 +145,7 @@ export class NatsWire implements Wire {
     if (!this.#isOpen || client === undefined || client.socket.destroyed) return false
     try {
       // Copy, because the client retains the buffer until it writes.
-      client.connection.publish(subject, Buffer.from(bytes))
+      client.connection.publish(subject, inThisRealm(Buffer.from(bytes)))
       return true
     } catch (error) {
       // The client throws if the connection is closing or the payload exceeds the broker's limit. Nothing was sent.
@@ -178,7 +178,11 @@ export class NatsWire implements Wire {
     const connection = this.#client?.connection
     if (!this.#isOpen || connection?.info?.headers !== true) return undefined
     try {
-      await connection.request(subject, bytes, { timeout: NO_RESPONDERS_MS, noMux: true, reply: statusSubject })
+      await connection.request(subject, inThisRealm(bytes), {
+        timeout: NO_RESPONDERS_MS,
+        noMux: true,
+        reply: statusSubject,
+      })
       return true
     } catch (error) {
       if (!(error instanceof NatsError)) throw error

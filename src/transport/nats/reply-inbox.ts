@@ -1,6 +1,7 @@
 /** Publishes a batch of messages with reply subjects, and collects JetStream's replies and the broker's denials. */
 import { type Msg, type NatsConnection, NatsError, headers as newHeaders } from 'nats'
 import type { Clock } from '../../base/index.ts'
+import { inThisRealm } from '../../base/index.ts'
 import type { NatsWire } from './nats-wire.ts'
 
 export interface OutgoingMessage {
@@ -91,7 +92,10 @@ export class ReplyInbox {
     for (const [index, message] of messages.entries()) {
       const headers = newHeaders()
       for (const [name, value] of Object.entries(message.headers)) headers.set(name, value)
-      connection.publish(message.subject, message.payload, { headers, reply: `${this.#prefix}.${id}.${index}` })
+      connection.publish(message.subject, inThisRealm(message.payload), {
+        headers,
+        reply: `${this.#prefix}.${id}.${index}`,
+      })
     }
   }
 

@@ -1,8 +1,9 @@
 /** The storage adapter for a file system. Shared files are hard links, so each backup folder is self-contained. */
 import { randomUUID } from 'node:crypto'
-import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { link, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { fileFailureCode } from '../../../src/base/index.ts'
+import { openFile } from '../../../src/storage/files/index.ts'
 import { fileError } from '../../cli/index.ts'
 import { isSameContent, type Storage, StorageError, type StoredFile, type Upload } from './storage.ts'
 
@@ -42,7 +43,7 @@ export class FolderStorage implements Storage {
   /** Writes in place, which needs no free space. A file server dates a write, whereas `utimes` sends this host's time. */
   touch(name: string): Promise<void> {
     return this.#writing(name, async (file) => {
-      const handle = await open(file, 'r+')
+      const handle = await openFile(file, 'r+')
       try {
         const { buffer, bytesRead } = await handle.read(Buffer.alloc(1), 0, 1, 0)
         await handle.write(buffer, 0, bytesRead, 0)
@@ -81,7 +82,7 @@ export class FolderStorage implements Storage {
   async upload(name: string): Promise<Upload> {
     // Use a new inode, because a stalled process may still have the old one open.
     await this.remove(name)
-    const handle = await this.#writing(name, (file) => open(file, 'wx'))
+    const handle = await this.#writing(name, (file) => openFile(file, 'wx'))
     return {
       append: (bytes) => this.#writing(name, () => handle.appendFile(bytes)),
       finish: () =>
@@ -136,7 +137,7 @@ function storageError(action: 'read' | 'written', file: string, error: unknown):
 }
 
 async function writeSynced(file: string, content: Buffer | string): Promise<void> {
-  const handle = await open(file, 'w')
+  const handle = await openFile(file, 'w')
   try {
     await handle.writeFile(content)
     await handle.sync()
@@ -164,7 +165,7 @@ async function createFolder(folder: string): Promise<boolean> {
 
 /** Makes file creations and renames in a directory durable. */
 export async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder)
+  const handle = await openFile(folder, 'r')
   try {
     await handle.sync()
   } catch (error) {

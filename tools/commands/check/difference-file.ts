@@ -2,8 +2,9 @@
  * The NDJSON file in which a repair saves the differing records. Each line is an item of
  * `GET /admin/comparisons/{id}/differences`, with the `shard`, the compared log `index` and the `kept` store.
  */
-import { type FileHandle, open, rm } from 'node:fs/promises'
+import { type FileHandle, rm } from 'node:fs/promises'
 import path from 'node:path'
+import { openFile } from '../../../src/storage/files/index.ts'
 import { syncFolder } from '../../backup/storage/folder-storage.ts'
 import { fileError } from '../../cli/index.ts'
 
@@ -19,7 +20,7 @@ export class DifferenceFile {
 
   /** Rejects if the file exists. Only its owner can read it, because it holds values. */
   static async create(name: string): Promise<DifferenceFile> {
-    return new DifferenceFile(name, await writing(name, open(name, 'wx', 0o600)))
+    return new DifferenceFile(name, await writing(name, openFile(name, 'wx', 0o600)))
   }
 
   async append(records: readonly object[]): Promise<void> {

@@ -3,11 +3,12 @@
  * written, so an export survives store failures and can resume from its output file.
  */
 
-import { type FileHandle, open, stat } from 'node:fs/promises'
+import { type FileHandle, stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { bytesToLatin1, fileFailureCode } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
+import { openFile } from '../../../src/storage/files/index.ts'
 import {
   argumentBytes,
   asFileError,
@@ -121,7 +122,7 @@ async function exportToFile(
 ): Promise<void> {
   const isResumed = resume === true
   if (isResumed) await requireSameSource(session, path, prefix)
-  const file = await openFile(path, prefix, isResumed)
+  const file = await openOutputFile(path, prefix, isResumed)
   let exported: Exported
   let isInterrupted = false
   session.context.onSignal(() => {
@@ -164,13 +165,13 @@ async function exportToFile(
   })
 }
 
-async function openFile(path: string, prefix: Uint8Array, isResumed: boolean): Promise<FileHandle> {
+async function openOutputFile(path: string, prefix: Uint8Array, isResumed: boolean): Promise<FileHandle> {
   try {
     const status = await stat(path).catch(() => undefined)
     // Only regular files can be truncated and resumed.
     if (status !== undefined && !status.isFile())
       throw new UsageError(`${path} must be a regular file; omit --file to write to standard output`)
-    return await open(path, isResumed ? 'a+' : 'ax')
+    return await openFile(path, isResumed ? 'a+' : 'ax')
   } catch (error) {
     if (fileFailureCode(error) !== 'EEXIST') throw asFileError(error, path) ?? error
     throw new CliError(EXIT.usage, 'INVALID_ARGUMENT', `${path} already exists`, [

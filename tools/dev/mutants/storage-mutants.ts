@@ -503,6 +503,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'every engine batch is durable when its write resolves',
   },
   {
+    id: "skip fdatasync under Yarn Plug'n'Play",
+    area: 'data store',
+    file: 'src/storage/files/open-file.ts',
+    before: 'datasync: () => syncWith(fs.fdatasync),',
+    after: 'datasync: async () => {},',
+    breaks: 'nothing is acknowledged before its fsync',
+  },
+  {
     id: 'ignore a rotation of the RocksDB log',
     area: 'data store',
     file: 'src/storage/engines/rocks/wal-syncer.ts',

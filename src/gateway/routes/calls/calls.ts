@@ -2,7 +2,7 @@
  * `POST /calls`. Each call becomes an exchange of its own, so it has the handler, access checks, admission, memory
  * accounting and metrics of the route that it names.
  */
-import { LIMITS } from '../../../base/index.ts'
+import { isBytes, LIMITS } from '../../../base/index.ts'
 import { CALLS_PATH, CALLS_TYPE, RESULTS_TYPE, type WireCall } from '../../../protocol/calls/index.ts'
 import { decodeDocument, Fields } from '../../encoding/document.ts'
 import { invalidArgument, rejection } from '../../failures.ts'
@@ -118,7 +118,7 @@ function unmetRequirement(call: unknown): string | undefined {
     return 'have the method and the percent-encoded path of a key, range, batch, transaction, machine, lock or queue route'
   if (!isDuration(timeoutMs, 1)) return `have a timeout from 1 to ${LIMITS.requestTimeoutMsMax} milliseconds`
   if (headers !== null && !areCallHeaders(headers)) return `have only these text headers: ${CALL_HEADERS.join(', ')}`
-  if (body !== null && !(body instanceof Uint8Array)) return 'have a binary body or nil'
+  if (body !== null && !isBytes(body)) return 'have a binary body or nil'
   return Number.isInteger(flags) ? undefined : 'have a whole number as its flags'
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Shard, ShardMap, StoreInfo } from '../../../../shard-map/index.ts'
+import { isError } from '../../../base/index.ts'
 import {
   type Condition,
   type ConsistencyDocument,
@@ -208,5 +209,5 @@ const UNREACHABLE: readonly string[] = [
 ]
 
 function isUnreachable(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && UNREACHABLE.includes(String(error.code))
+  return isError(error) && 'code' in error && UNREACHABLE.includes(String(error.code))
 }

@@ -157,7 +157,7 @@ export const handRequests = {
       // MessagePack can carry the key as bytes.
       key: z
         .unknown()
-        .refine((key) => typeof key === 'string' || key instanceof Uint8Array, 'a string')
+        .refine((key) => typeof key === 'string' || ArrayBuffer.isView(key), 'a string')
         .meta({ type: 'string' })
         .optional(),
       keyEncoding: encoding.optional(),

@@ -1,4 +1,6 @@
 /** Sends a history query to all stores. Those that do not respond within a short timeout are reported as missing. */
+
+import { errorMessage } from '../../../base/index.ts'
 import type { DiagnosticsTopic } from '../../../protocol/index.ts'
 import type { MissingStoreDocument } from '../../documents/index.ts'
 import type { Exchange } from '../../http/exchange.ts'
@@ -39,7 +41,7 @@ export async function queryStores(
       else if (!isMine) missing.push({ store, reason: 'the store has no such history' })
     } catch (error) {
       // After any error, return the results of the other stores.
-      missing.push({ store, reason: error instanceof Error ? error.message : String(error) })
+      missing.push({ store, reason: errorMessage(error) })
     }
   }
   const stores = only === undefined ? await targetStores(exchange, mine) : [only]

@@ -2,7 +2,7 @@
  * Merges live events from all stores for one reader. Local events are pushed and other stores are long-polled. Events
  * are buffered briefly to sort them by time. A store that reconnects replays what was missed.
  */
-import type { Timer } from '../../../base/index.ts'
+import { errorMessage, type Timer } from '../../../base/index.ts'
 import { pause } from '../../delays.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import type { EventQuery, EventsPort, EventView } from '../../ports/history-port.ts'
@@ -103,8 +103,7 @@ export class FollowedEvents {
         await pause(clock, HOLD_MS)
       } catch (error) {
         // Retry after any error. Other stores are unaffected.
-        if (!isMissing && !this.#isOver)
-          this.#reader.missing({ store, reason: error instanceof Error ? error.message : String(error) })
+        if (!isMissing && !this.#isOver) this.#reader.missing({ store, reason: errorMessage(error) })
         isMissing = true
         isNew = true
         feed = nextRequestId()

@@ -2,6 +2,8 @@
  * Early validation on the shard leader. Revisions never repeat, so a transaction that has read an overwritten revision
  * is certain to fail and can be rejected without a log entry.
  */
+
+import { isBytes } from '../../../base/index.ts'
 import { decodeKvCommand, transactionOf, transactionStepOf } from '../command.ts'
 import { recordRevision } from '../record.ts'
 import type { Comparison, KvCheck, KvTransaction } from '../types.ts'
@@ -22,7 +24,7 @@ export function comparisonOf(command: Uint8Array): Comparison | undefined {
  * Whether the record is newer than the revision read. If the key was or is absent, only applying the entry can decide.
  */
 export function isInvalidated({ revision }: KvCheck, record: Uint8Array | null | undefined): boolean {
-  return revision > 0 && record instanceof Uint8Array && (recordRevision(record) ?? 0) > revision
+  return revision > 0 && isBytes(record) && (recordRevision(record) ?? 0) > revision
 }
 
 function transactionIn(command: Uint8Array): KvTransaction | undefined {

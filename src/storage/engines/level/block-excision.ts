@@ -5,6 +5,7 @@
  */
 import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
+import { openFile } from '../../files/index.ts'
 import { encodeFooter, FOOTER_BYTES, withTrailer } from './block.ts'
 import type { LiveTable } from './manifest.ts'
 import type { Defect } from './table-check.ts'
@@ -15,7 +16,7 @@ const STEP_BYTES = 64 * 1024
 
 /** Durable on return. A missing file is recreated as an empty table. */
 export async function exciseBlocks(path: string, table: LiveTable, defects: readonly Defect[]): Promise<void> {
-  const file = await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT)
+  const file = await openFile(path, fs.constants.O_RDWR | fs.constants.O_CREAT)
   try {
     for (const defect of defects) {
       if (defect.kind === 'table') await emptyTable(file, table)

@@ -10,6 +10,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import type { ClassicLevel } from 'classic-level'
+import { isError } from '../../../base/index.ts'
 import { ENGINE_FILE, fileId, fileIdAt, isMissing } from '../../files/index.ts'
 import { engineError } from '../engine-error.ts'
 import { loadClassicLevel } from './load-binding.ts'
@@ -115,7 +116,7 @@ async function openShared(Level: typeof ClassicLevel, directory: string): Promis
 
 /** Unwraps the engine's error from an open failure. */
 function reasonOf(error: unknown): unknown {
-  return error instanceof Error && error.cause !== undefined ? error.cause : error
+  return isError(error) && error.cause !== undefined ? error.cause : error
 }
 
 function isLocked(error: unknown): boolean {

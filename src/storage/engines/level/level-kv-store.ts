@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { assert, extended } from '../../../base/index.ts'
+import { assert, extended, isError } from '../../../base/index.ts'
 import { tableBytesFor } from '../../directory/file-sizes.ts'
 import { removeOwnFiles } from '../../files/index.ts'
 import type {
@@ -130,7 +130,7 @@ export class LevelKvStore implements KvStore {
       await level.open()
     } catch (error) {
       // Lock, corruption and I/O errors arrive wrapped in an open error.
-      throw engineError(error instanceof Error && error.cause !== undefined ? error.cause : error, 'open the database')
+      throw engineError(isError(error) && error.cause !== undefined ? error.cause : error, 'open the database')
     }
     return new LevelKvStore(level, options, verifier)
   }

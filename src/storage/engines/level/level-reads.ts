@@ -5,7 +5,7 @@
  */
 import type { AbstractSnapshot } from 'abstract-level'
 import type { ClassicLevel, Iterator } from 'classic-level'
-import { assert } from '../../../base/index.ts'
+import { assert, isError } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import type {
   BriefSnapshot,
@@ -138,7 +138,7 @@ class LevelIterator implements EngineIterator {
       this.#reading = (this.#iterator as unknown as IteratorHooks)._nextv(itemsMax)
       return await this.#reading
     } catch (error) {
-      if (error instanceof Error && 'code' in error && error.code === 'LEVEL_ABORTED') return []
+      if (isError(error) && 'code' in error && error.code === 'LEVEL_ABORTED') return []
       throw engineError(error, 'iterate')
     } finally {
       this.#reading = undefined

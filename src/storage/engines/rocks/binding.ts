@@ -1,4 +1,6 @@
 /** The part of the public API of `rocksdb-native` that Flotilla uses. The package has no type declarations. */
+
+import { isError } from '../../../base/index.ts'
 import { DataStoreError } from '../../data-store.ts'
 import { engineError } from '../engine-error.ts'
 
@@ -59,8 +61,8 @@ const CORRUPTION =
 /** `action` completes the sentence "the data store could not ...". */
 export function rocksError(error: unknown, action: string): DataStoreError {
   // A failed batch wraps the engine's error.
-  const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
-  const isCorruption = cause instanceof Error && CORRUPTION.test(cause.message)
+  const cause = isError(error) && error.cause !== undefined ? error.cause : error
+  const isCorruption = isError(cause) && CORRUPTION.test(cause.message)
   return engineError(isCorruption ? new Error(`Corruption: ${cause.message}`, { cause }) : cause, action)
 }
 

@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isError } from '../../../base/index.ts'
 import type { KvStore } from '../../kv-store.ts'
 import { bindingUnavailable, GUARD_COLUMN_FAMILY, type RocksConstructor } from './binding.ts'
 import { loadLegacyBinding } from './legacy-binding.ts'
@@ -45,7 +46,7 @@ function load(require: NodeJS.Require, file: string): RocksConstructor {
     binding = require(file)
   } catch (error) {
     // The package wraps the error of the dynamic linker.
-    const [reason = ''] = String((error instanceof Error && error.cause) || error).split('\n')
+    const [reason = ''] = String((isError(error) && error.cause) || error).split('\n')
     const hint = reason.includes('libatomic') ? 'install the system package libatomic1 or libatomic' : undefined
     throw bindingUnavailable(
       `rocksdb-native failed to load on ${process.platform}-${process.arch} (${reason})`,

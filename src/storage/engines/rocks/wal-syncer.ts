@@ -4,7 +4,7 @@
  */
 import { promises as fs } from 'node:fs'
 import path from 'node:path'
-import { syncDirectoryAsync } from '../../files/index.ts'
+import { openFile, syncDirectoryAsync } from '../../files/index.ts'
 import type { RocksSession } from './binding.ts'
 
 const WAL_FILE = /^\d+\.log$/
@@ -52,7 +52,7 @@ export class WalSyncer {
 
   async #open(name: string): Promise<fs.FileHandle | undefined> {
     try {
-      return await fs.open(path.join(this.#directory, name), 'r+')
+      return await openFile(path.join(this.#directory, name), 'r+')
     } catch (error) {
       // RocksDB deletes a WAL file only after syncing the table and the manifest that replace it.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined

@@ -14,7 +14,7 @@ import { promises as fs } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { DataStoreError } from '../../../data-store.ts'
-import { ENGINE_FILE, type FolderLayout } from '../../../files/index.ts'
+import { ENGINE_FILE, type FolderLayout, openFile } from '../../../files/index.ts'
 import { ChecksummedKvStore } from '../../../integrity/checksummed-kv-store.ts'
 import { addChecksum, ENVELOPE_BYTES, verifyChecksum } from '../../../integrity/envelope.ts'
 import type { EngineKey, EngineRange, KvStore } from '../../../kv-store.ts'
@@ -65,7 +65,7 @@ export class UndoFile {
 
   static async create(directory: string, openIndex: OpenIndex): Promise<UndoFile> {
     await fs.mkdir(directory, { recursive: true })
-    const values = await fs.open(path.join(directory, 'values'), 'ax+')
+    const values = await openFile(path.join(directory, 'values'), 'ax+')
     try {
       return new UndoFile(await openIndex(path.join(directory, 'index')), values)
     } catch (error) {

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { errorMessage } from '../../../../base/index.ts'
 import { inRange } from '../../../data-keys.ts'
 import { DataStoreError } from '../../../data-store.ts'
 import { diskSpaceOf } from '../../../directory/disk-space.ts'
@@ -215,7 +216,7 @@ export class UndoSegment {
     try {
       return await operation
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : String(cause)
+      const reason = errorMessage(cause)
       throw new DataStoreError('IO_ERROR', `its overwritten values could not be retained: ${reason}`, { cause })
     } finally {
       this.#operations.delete(operation)

@@ -1,0 +1,38 @@
+/**
+ * Type tests that also accept values of other realms. Test runners such as Jest and Vitest replace global constructors,
+ * so `instanceof` fails there for Buffers, errors and promises that Node itself has created.
+ */
+
+export function isBytes(value: unknown): value is Uint8Array {
+  return (
+    value instanceof Uint8Array ||
+    (ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array')
+  )
+}
+
+/** For libraries that test their arguments with `instanceof`. It does not copy. */
+export function inThisRealm(bytes: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = bytes
+  return bytes instanceof Uint8Array ? bytes : new Uint8Array(buffer, byteOffset, length)
+}
+
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || hasTag(value, 'Error') || hasTag(value, 'DOMException')
+}
+
+export function isDate(value: unknown): value is Date {
+  return hasTag(value, 'Date')
+}
+
+export function isPromise(value: unknown): value is Promise<unknown> {
+  return (value as Promise<unknown> | undefined)?.[Symbol.toStringTag] === 'Promise'
+}
+
+/** Returns the message of an error, or any other thrown value as text. */
+export function errorMessage(thrown: unknown): string {
+  return isError(thrown) ? thrown.message : String(thrown)
+}
+
+function hasTag(value: unknown, tag: string): boolean {
+  return typeof value === 'object' && Object.prototype.toString.call(value) === `[object ${tag}]`
+}
