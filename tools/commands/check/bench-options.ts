@@ -70,6 +70,19 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: 'embedded',
+    description: 'measure the start-up, memory, reads and writes of openStore, beside plain classic-level',
+    options: [
+      ['--documents <n>', 'number of JSON documents, of about 500 bytes each'],
+      ['--rounds <n>', 'how often each figure is measured on each system'],
+      ['-d, --duration <time>', 'measurement time per workload'],
+      ['--warm-up <time>', 'load before each measurement'],
+      ['--idle <time>', 'pause after the documents are loaded'],
+      ['--dir <path>', 'directory for temporary data'],
+      ['--json <file>', 'also write the results as JSON'],
+    ],
+  },
+  {
     name: 'large',
     description: 'fill one local store with gigabytes of data, and compare the cost of each operation between sizes',
     options: [
