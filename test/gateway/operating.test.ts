@@ -34,6 +34,20 @@ test('GET /admin/status summarises the cluster', async (t) => {
   assert.match(status.next, /^Start s1, s2 and s3 again/)
 })
 
+test('the network report omits silent peers that have been decommissioned or forgotten', async (t) => {
+  const peers = ['s2', 's3', 'forgotten'].map((store) => ({ store, reachable: false, rttMs: null }))
+  const joining = { store: 'joining', reachable: true, rttMs: 1 }
+  const report = { broker: 'b', brokerRttMs: 1, brokers: 1, switches: 0, peers: [...peers, joining] }
+  const h = await startHarness(t, { network: () => report })
+  const { placementStatus } = h.router.admin
+  h.router.admin.placementStatus = async (options) => {
+    const status = await placementStatus(options)
+    const stores = status.map.stores.map((store) => (store.id === 's3' ? { ...store, state: 'gone' as const } : store))
+    return { ...status, map: { ...status.map, stores } }
+  }
+  assert.deepEqual((await h.ask('/admin/status')).json().network[0].peers, [peers[0], joining])
+})
+
 test('a leader change during a status query is not reported as an outage', async (t) => {
   const h = await startHarness(t)
   const isLeaderless = (looks: number, leaderlessMs: number): void => {

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { EMPTY_MAP, planRound, type SchedulerName } from '../../shard-map/index.ts'
+import { backlogOf, EMPTY_MAP, PLAN_SETTINGS_DEFAULT, planRound, type SchedulerName } from '../../shard-map/index.ts'
 import type { OperatorDocument } from '../../src/gateway/documents/index.ts'
 import type { OperatorRecord } from '../../src/machine/index.ts'
 import { CopyRate } from '../../src/placement/progress/copy-rate.ts'
 import { Movements } from '../../src/placement/progress/movements.ts'
-import { MiB, cluster as modelCluster, planned, stores } from '../shard-map/plan-clusters.ts'
+import type { ModelCluster } from '../../tools/dev/sim-placement/model.ts'
+import { MiB, cluster as modelCluster, planned, settle, stores } from '../shard-map/plan-clusters.ts'
 import { TestCluster } from '../store/cluster.ts'
 import { ask, ended, movements } from './admin.ts'
 
@@ -61,6 +62,30 @@ test('the imbalance that a repair is removing is not listed as a rebalance', () 
     listed.map(({ kind }) => kind),
     ['repair'],
   )
+})
+
+test('a rebalance is listed between its moves, but not for an excess that no move can improve', () => {
+  const listedAfterMove = (model: ModelCluster): number[] => {
+    const plan = { scheduler: 'balance-replicas', shard: 2, steps: [{ what: 'add-learner', store: 's4' }] }
+    const tracker = new Movements()
+    tracker.onFinished({ plan, state: 'finished', createdMs: 0, endedMs: 1 } as unknown as OperatorRecord, EMPTY_MAP)
+    const inputs = { map: EMPTY_MAP, running: new Map(), index: model.index, paused: new Set<SchedulerName>() }
+    const listed = tracker.list({ ...inputs, wallMs: 2, snapshotBytesPerSecond: 1, repairBytesPerSecond: 1 })
+    return listed.map(({ replicasLeft }) => replicasLeft)
+  }
+  // Three stores must hold the large shard, so they always exceed their share of the bytes.
+  const sizes = [600, 1, 1, 1, 1, 1, 1, 1]
+  const uneven = modelCluster(
+    stores(4),
+    sizes.map((size) => ({ on: 's1 s2 s3', statistics: { bytes: size * MiB } })),
+  )
+  settle(uneven)
+  assert.ok(backlogOf(uneven.index, { kind: 'rebalance' }, { nowMs: 0, round: 0 }).replicas > 0)
+  assert.deepEqual(listedAfterMove(uneven), [])
+
+  const shards = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3', statistics: { lastMoveMs: 0 } }))
+  const inCooldown = modelCluster(stores(4), shards, PLAN_SETTINGS_DEFAULT)
+  assert.deepEqual(listedAfterMove(inCooldown), [9])
 })
 
 test('a repair at the repair rate names that setting, but only on a store that serves requests', () => {

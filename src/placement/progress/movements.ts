@@ -9,6 +9,8 @@ import {
   isStoreOperator,
   type PlacementIndex,
   type PlannedOperator,
+  planRound,
+  SCHEDULERS,
   type SchedulerName,
   type ShardId,
   type ShardMap,
@@ -104,13 +106,7 @@ export class Movements {
   list(inputs: MovementInputs): Movement[] {
     return subjectsOf(inputs.map)
       .map((subject) => this.describe(subject, inputs))
-      .filter(({ kind, replicasLeft, running, limit }) => {
-        if (replicasLeft === 0) return false
-        // An imbalance that no move can improve is not a rebalance in progress. Nor is one during a repair or
-        // decommission, whose own copies may remove it.
-        const isActive = running > 0 || (limit?.code !== 'priority' && this.#recent(kind, inputs) !== undefined)
-        return kind !== 'rebalance' || isActive
-      })
+      .filter(({ replicasLeft }) => replicasLeft > 0)
   }
 
   describe(subject: BacklogSubject, inputs: MovementInputs): Movement {
@@ -125,9 +121,14 @@ export class Movements {
   #measure(subject: BacklogSubject, inputs: MovementInputs): Movement {
     const { map, running, index, paused, wallMs } = inputs
     const key = keyOf(subject)
-    // A fixed sample keeps the obstacle stable. Blocked shards enter it as the others leave.
-    const backlog = backlogOf(index, subject, { nowMs: wallMs, round: 0, paused })
     const copies = [...running.values()].flatMap((each) => copiesOf(each, map)).filter((copy) => copy.key === key)
+    // An imbalance is a rebalance in progress only while replicas move, or between one move and the next.
+    const isIdle =
+      subject.kind === 'rebalance' &&
+      copies.length === 0 &&
+      (this.#recent(key, inputs) === undefined || !hasBalancingMove(inputs))
+    // A fixed sample keeps the obstacle stable. Blocked shards enter it as the others leave.
+    const backlog = isIdle ? NO_BACKLOG : backlogOf(index, subject, { nowMs: wallMs, round: 0, paused })
     const copyingBytes = copies.reduce((sum, { bytes }) => sum + bytes, 0)
     const busySinceMs = copies.reduce((first, { startMs }) => Math.min(first, startMs), wallMs)
     const rate = this.#histories.get(key)?.rate.at(wallMs, busySinceMs)
@@ -170,6 +171,17 @@ export function isRepairing(running: MovementInputs['running'], map: ShardMap): 
   return false
 }
 
+/**
+ * Whether replica balancing would copy a replica once the cooldowns have ended. The backlog cannot tell, because it
+ * also counts an excess that no move can improve.
+ */
+function hasBalancingMove({ index, wallMs }: MovementInputs): boolean {
+  const paused = new Set(SCHEDULERS.filter((name) => name !== 'balance-replicas'))
+  const { operators } = planRound(index, { nowMs: wallMs + index.settings.balance.restMs, round: 0, paused })
+  return operators.some(({ steps }) => steps.some(({ what }) => what === 'add-learner'))
+}
+
+const NO_BACKLOG: Backlog = { replicas: 0, bytes: 0 }
 const COPYING = { code: 'copying', message: 'the speed of the disks and the network' }
 const SCHEDULING = { code: 'scheduling', message: 'the next scheduling round or the end of a cooldown' }
 

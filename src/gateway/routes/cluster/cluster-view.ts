@@ -129,7 +129,10 @@ async function viewConsistency(
   }
 }
 
-/** The broker and the peers of each store that responds. `own` is the report of this process. */
+/**
+ * The broker and the peers of each store that responds. `own` is the report of this process. A store remembers a silent
+ * peer for minutes, so peers that have been decommissioned or forgotten are omitted.
+ */
 async function viewNetwork(
   exchange: Inquiry,
   stores: readonly StoreDocument[],
@@ -140,9 +143,10 @@ async function viewNetwork(
       .filter(({ answers }) => answers)
       .map(({ id }) => queryStores(exchange, async () => own, 'network', null, id)),
   )
-  return replies.flatMap(({ answers }) =>
-    answers.map(({ store, document }) => ({ store, ...document }) as StoreNetworkDocument),
-  )
+  const expected = new Set(stores.filter(isExpected).map(({ id }) => id))
+  return replies
+    .flatMap(({ answers }) => answers.map(({ store, document }) => ({ store, ...document }) as StoreNetworkDocument))
+    .map((report) => ({ ...report, peers: report.peers.filter((peer) => peer.reachable || expected.has(peer.store)) }))
 }
 
 /** Retries shards that have only just lost their leader, so that a leadership transfer is not reported as an outage. */
