@@ -69,7 +69,7 @@ test('tables on a terminal', async () => {
   )
   const shards = (await flotilla('shard ls', ON_TERMINAL)).stdout
   assert.match(shards, /^ID +KIND +START +END +EPOCH +LEADER/)
-  assert.match(shards, /^ 3 +data +m%FF +- +2\.1 +- +- +s1 s2 +\(4\.0 KiB\) +\(7\)$/m)
+  assert.match(shards, /^ 3 +data +m\\xff +- +2\.1 +- +- +s1 s2 +\(4\.0 KiB\) +\(7\)$/m)
   assert.match(shards, /^bytes and keys are estimates/m)
   assert.match(shards, /\n\n\(in brackets\): .+\n$/)
   const shard = (await flotilla('shard show 2', ON_TERMINAL)).stdout

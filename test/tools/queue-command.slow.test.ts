@@ -29,3 +29,23 @@ test('an operator inspects, retries and purges several pages of dead letters', a
   const { waiting, oldestAge } = await json('show', 'mails')
   assert.deepEqual([waiting, oldestAge > 0 && oldestAge <= Date.now() - retriedMs], [50, true])
 })
+
+test('an unknown name is reported, but an empty queue is not', async (t) => {
+  const { base } = await startStore(t)
+  await using db = await connect(base)
+  const cli = (...words: string[]) => run(['queue', ...words, '-e', base])
+  await db.put('ls/other', 'not a job')
+  for (const words of [['ls'], ['dead', 'ls'], ['retry', 'ls'], ['purge', 'ls', '-y']]) {
+    const { exitCode, stdout } = await cli(...words, '-o', 'table')
+    assert.deepEqual([exitCode, stdout], [0, 'no queue has the name ls\n'])
+  }
+  const piped = await cli('ls')
+  assert.deepEqual(JSON.parse(piped.stdout), { waiting: 0, active: 0, delayed: 0, dead: 0, oldestAge: null })
+  assert.deepEqual([piped.exitCode, piped.stderr], [0, 'warning: no queue has the name ls\n'])
+
+  await new Queue(db, 'geleert ü').push('text')
+  await cli('purge', 'geleert ü', '--state', 'all', '-y')
+  assert.match((await cli('geleert ü', '-o', 'table')).stdout, /^0 +0 +0 +0 +-$/m)
+  await new Queue(db, 'later').push('text', { delay: 600_000 })
+  assert.equal((await cli('retry', 'later', '-o', 'table')).stdout, 'retried 0 jobs\n')
+})

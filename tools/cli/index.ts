@@ -6,7 +6,8 @@ export { callData, type DataOptions } from './data.ts'
 export { type StreamedEvent, streamEvents } from './event-stream.ts'
 export { asFileError, fileError, rejectShellPath } from './file-error.ts'
 export type { ClientRequest, ClientResponse, HttpClient } from './http-client.ts'
-export { argumentBytes, type JsonKey, jsonKey, keyArgument, keyPath, percentEncode } from './keys.ts'
+export { displayBound, displayJsonKey, displayKey, displayKeyForInput, displayRange, isEscaped } from './key-text.ts'
+export { argumentBytes, type JsonKey, jsonKey, keyArgument, keyOf, keyOfBound, keyPath, percentEncode } from './keys.ts'
 export { lostArgument } from './lost-argument.ts'
 export {
   type Column,

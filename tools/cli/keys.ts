@@ -1,4 +1,5 @@
 /** Converts keys between arguments (text or base64), URLs and JSON. */
+import type { Key } from '../../shard-map/index.ts'
 import { utf8Decode } from '../../src/base/index.ts'
 import { UsageError } from './cli-error.ts'
 
@@ -39,6 +40,11 @@ export function percentEncode(bytes: Uint8Array): string {
   return text
 }
 
+/** Decodes a percent-encoded bound of the admin API. */
+export function keyOfBound(text: string): Key {
+  return text.replace(/%([0-9A-Fa-f]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+}
+
 /** A key in JSON: text if it is valid UTF-8, and base64 otherwise. */
 export interface JsonKey {
   readonly key: string
@@ -48,4 +54,14 @@ export interface JsonKey {
 export function jsonKey(key: Uint8Array): JsonKey {
   const text = utf8Decode(key)
   return text === undefined ? { key: Buffer.from(key).toString('base64'), keyEncoding: 'base64' } : { key: text }
+}
+
+/** The key fields of any response. */
+export interface EncodedKey {
+  readonly key: string
+  readonly keyEncoding?: 'utf8' | 'base64' | undefined
+}
+
+export function keyOf({ key, keyEncoding }: EncodedKey): Key {
+  return Buffer.from(key, keyEncoding ?? 'utf8').toString('latin1')
 }

@@ -10,7 +10,7 @@ export function printable(text: string, encoding: 'utf8' | 'base64' = 'utf8'): s
   return bytes.toString('latin1').replace(/[^ -~]/g, escapeCharacter)
 }
 
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu
+export const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu
 
 function escapeCharacter(character: string): string {
   const code = character.codePointAt(0) ?? 0

@@ -4,7 +4,7 @@ import { type Key, shardOverlaps } from '../../shard-map/index.ts'
 import type { ShardDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
 import { callAdmin } from './admin.ts'
-import { CliError, type HttpClient, type Session } from './index.ts'
+import { CliError, type HttpClient, keyOfBound, type Session } from './index.ts'
 
 export type ShardRange = Pick<
   ShardDocument,
@@ -18,8 +18,15 @@ export async function allShards(client: HttpClient): Promise<readonly ShardRange
 
 /** Returns the data shards in key order. */
 export async function dataShards(session: Session): Promise<readonly ShardRange[]> {
-  const shards = (await allShards(session.client)).filter(({ start }) => start !== undefined)
-  return shards.sort((left, right) => Buffer.compare(boundBytes(left.start ?? ''), boundBytes(right.start ?? '')))
+  return inKeyOrder((await allShards(session.client)).filter(({ start }) => start !== undefined))
+}
+
+/** The placement shard has no range, and comes first. Percent-encoded bounds do not sort like their bytes. */
+export function inKeyOrder<Shard extends Pick<ShardRange, 'start'>>(shards: readonly Shard[]): Shard[] {
+  return shards
+    .map((shard) => ({ shard, rank: shard.start === undefined ? '' : `+${keyOfBound(shard.start)}` }))
+    .sort((left, right) => Number(left.rank > right.rank) - Number(left.rank < right.rank))
+    .map(({ shard }) => shard)
 }
 
 /**
@@ -47,19 +54,18 @@ export async function estimateBytes(session: Session): Promise<number | undefine
   }
 }
 
-function overlaps(shard: ShardRange, span: KeySpan): boolean {
+export function overlaps(shard: ShardRange, span: KeySpan): boolean {
   const [start, end] = boundsOfShard(shard)
   return shardOverlaps({ start, end }, span.start, span.end)
 }
 
 export function boundsOfShard({ start = '', end }: ShardRange): [Key, Key | undefined] {
-  return [boundBytes(start).toString('latin1'), end ? boundBytes(end).toString('latin1') : undefined]
+  return [keyOfBound(start), end ? keyOfBound(end) : undefined]
 }
 
 /** The bytes of a percent-encoded bound. */
 export function boundBytes(text: string): Buffer {
-  const units = text.replace(/%([0-9A-Fa-f]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
-  return Buffer.from(units, 'latin1')
+  return Buffer.from(keyOfBound(text), 'latin1')
 }
 
 /** The lowest key that a shard may hold. */

@@ -5,11 +5,11 @@
 import type { Key } from '../../shard-map/index.ts'
 import type { WatchDocument } from '../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { CliError, EXIT, type StreamedEvent, streamEvents } from '../cli/index.ts'
+import { CliError, EXIT, keyOf, type StreamedEvent, streamEvents } from '../cli/index.ts'
 import { asTransient, pause } from '../cli/retry.ts'
 import { ChangeStream, lacksChangeStream } from './change-stream.ts'
 import { type ClusterConnection, explainOldGateway, watchPath } from './cluster-connection.ts'
-import { isUserKey, keyOf } from './keys.ts'
+import { isUserKey } from './keys.ts'
 
 export interface KeyChange {
   readonly key: Key

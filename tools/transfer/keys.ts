@@ -2,7 +2,7 @@
 import { type Key, keySuccessor } from '../../shard-map/index.ts'
 import { BACKUP_STATUS_PREFIX, bytesToLatin1, LIMITS, latin1ToBytes, prefixEnd } from '../../src/base/index.ts'
 import type { KeySpan } from '../../src/protocol/index.ts'
-import { type JsonKey, percentEncode, printable } from '../cli/index.ts'
+import { percentEncode } from '../cli/index.ts'
 
 export const ALL_KEYS: KeySpan = { start: '', end: undefined }
 export const MIRROR_CHECKPOINTS = 'flotilla/mirrors/'
@@ -33,10 +33,6 @@ export function keyAfter(key: Key): Key | undefined {
   return key.length < LIMITS.keyBytesMax ? keySuccessor(key) : spanOf(latin1ToBytes(key)).end
 }
 
-export function keyOf({ key, keyEncoding }: JsonKey): Key {
-  return Buffer.from(key, keyEncoding ?? 'utf8').toString('latin1')
-}
-
 export function keyFromBase64(text: string): Key {
   return Buffer.from(text, 'base64').toString('latin1')
 }
@@ -47,11 +43,6 @@ export function keyToBase64(key: Key): string {
 
 export function jsonKeyOf(key: Key): { readonly key: string; readonly keyEncoding: 'base64' } {
   return { key: keyToBase64(key), keyEncoding: 'base64' }
-}
-
-/** Formats a key for a message, with control characters escaped. */
-export function displayKey(key: Key): string {
-  return printable(keyToBase64(key), 'base64')
 }
 
 /** Returns the query parameters that select a span. */

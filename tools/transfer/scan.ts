@@ -3,9 +3,9 @@ import type { Key } from '../../shard-map/index.ts'
 import type { PageRequest } from '../../src/client/index.ts'
 import type { EntryDocument } from '../../src/gateway/documents/index.ts'
 import type { Consistency, KeySpan } from '../../src/protocol/index.ts'
-import { callData, type HttpClient, type Session } from '../cli/index.ts'
+import { callData, type HttpClient, keyOf, type Session } from '../cli/index.ts'
 import { withRetries } from '../cli/retry.ts'
-import { ALL_KEYS, intersect, keyAfter, keyOf } from './keys.ts'
+import { ALL_KEYS, intersect, keyAfter } from './keys.ts'
 import type { PageSize } from './page-size.ts'
 
 export interface ScanOptions {

@@ -3,7 +3,7 @@
 import type { Key } from '../../../shard-map/index.ts'
 import { CHUNK_BYTES, RecordCursor, RecordPacker, readBlock } from '../../../src/chunks/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { keyOf } from '../../transfer/keys.ts'
+import { keyOf } from '../../cli/index.ts'
 import { mergedLines } from '../changes.ts'
 import { type BackupFile, formatOfFile } from '../manifest.ts'
 import { blocksOf, type readRecordFile } from '../record-file.ts'

@@ -3,11 +3,11 @@
  * target, writes the records, and verifies them. An interrupted restore resumes from its checkpoint.
  */
 import type { Key } from '../../../shard-map/index.ts'
-import { CliError, EXIT, type Session, shellWord } from '../../cli/index.ts'
+import { CliError, displayKey, EXIT, type Session, shellWord } from '../../cli/index.ts'
 import { withRetries } from '../../cli/retry.ts'
 import { presplit } from '../../transfer/bulk/presplit.ts'
 import { checkpointIds, sharesId } from '../../transfer/identity.ts'
-import { displayKey, isUserKey } from '../../transfer/keys.ts'
+import { isUserKey } from '../../transfer/keys.ts'
 import { raiseRevisions } from '../../transfer/raise-revisions.ts'
 import { hasKey } from '../../transfer/scan.ts'
 import { onInterruption } from '../interruption.ts'

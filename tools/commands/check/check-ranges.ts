@@ -1,9 +1,9 @@
 /** `flotilla check ranges`: checks key coverage, leaders and replicas, and that all stores have the same shard map. */
 
 import { callAdmin } from '../../cli/admin.ts'
-import { CliError, type Session } from '../../cli/index.ts'
+import { CliError, displayBound, type Session } from '../../cli/index.ts'
 import { clusterMembers, unreachableMember } from '../../cli/members.ts'
-import { allShards, boundBytes, type ShardRange } from '../../cli/shard-ranges.ts'
+import { allShards, boundBytes, inKeyOrder, type ShardRange } from '../../cli/shard-ranges.ts'
 import { type Finding, finding } from './check-finding.ts'
 
 const ATTEMPTS_MAX = 10
@@ -74,24 +74,22 @@ async function healthFindings({ client }: Session): Promise<Finding[]> {
 
 /** Lists gaps, overlaps and empty ranges in key order. */
 export function coverageProblems(shards: readonly ShardRange[]): readonly string[] {
-  const sorted = [...shards].sort((left, right) =>
-    Buffer.compare(boundBytes(left.start ?? ''), boundBytes(right.start ?? '')),
-  )
+  const sorted = inKeyOrder(shards)
   const problems: string[] = []
   const [first] = sorted
   if (first === undefined) return ['there are no data shards']
-  if (first.start !== '') problems.push(`keys below ${first.start} belong to no shard`)
+  if (first.start !== '') problems.push(`keys below ${displayBound(first.start)} belong to no shard`)
   for (const [position, shard] of sorted.entries()) {
     const next = sorted[position + 1]
     const end = shard.end ?? null
     if (end !== null && Buffer.compare(boundBytes(shard.start ?? ''), boundBytes(end)) >= 0)
-      problems.push(`shard ${shard.id} is empty: from ${shard.start} to ${end}`)
+      problems.push(`shard ${shard.id} is empty: from ${displayBound(shard.start)} to ${displayBound(end)}`)
     if (next === undefined) {
-      if (end !== null) problems.push(`keys from ${end} on belong to no shard`)
+      if (end !== null) problems.push(`keys from ${displayBound(end)} on belong to no shard`)
       continue
     }
     const order = end === null ? 1 : Buffer.compare(boundBytes(end), boundBytes(next.start ?? ''))
-    if (order < 0) problems.push(`keys from ${end} to ${next.start} belong to no shard`)
+    if (order < 0) problems.push(`keys from ${displayBound(end)} to ${displayBound(next.start)} belong to no shard`)
     if (order > 0) problems.push(`shards ${shard.id} and ${next.id} overlap`)
   }
   return problems

@@ -5,12 +5,12 @@
 
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { type HttpClient, printable, type Session } from '../../cli/index.ts'
+import { displayJsonKey, type HttpClient, keyOf, type Session } from '../../cli/index.ts'
 import { clusterMembers, type Member, unreachableMember } from '../../cli/members.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { pause } from '../../cli/retry.ts'
 import { allShards } from '../../cli/shard-ranges.ts'
-import { keyAfter, keyOf } from '../../transfer/keys.ts'
+import { keyAfter } from '../../transfer/keys.ts'
 import { scanPages } from '../../transfer/scan.ts'
 
 interface Reader extends Member {
@@ -89,7 +89,7 @@ export function differencesOf(
     const descriptions = versions.map((entry, position) => {
       return `${members[position]?.store} ${entry === undefined ? 'lacks the key' : `has revision ${entry.revision}`}`
     })
-    return [[name, `${printable(key?.key ?? '', key?.keyEncoding)}: ${descriptions.join(', ')}`]]
+    return [[name, `${displayJsonKey(key ?? { key: '' })}: ${descriptions.join(', ')}`]]
   })
   return new Map(differences)
 }

@@ -2,9 +2,8 @@
  * Describes a shard's differing records in a few words. Once revision counters have diverged, every later write differs
  * in its revision, so the keys whose values differ come first: they decide which store to keep.
  */
-import type { Key } from '../../../shard-map/index.ts'
-import { boundBytes } from '../../cli/shard-ranges.ts'
-import { displayKey } from '../../transfer/keys.ts'
+
+import { displayBound } from '../../cli/index.ts'
 import { SHOWN_MAX } from './check-finding.ts'
 import type { Difference } from './comparisons.ts'
 
@@ -34,10 +33,6 @@ export class DifferenceSummary {
   }
 }
 
-function keyIn({ key }: Difference): Key {
-  return boundBytes(key).toString('latin1')
-}
-
 function describe(difference: Difference): string {
   const { versions, metadataRow } = difference
   const descriptions = versions.map(({ store, record }) => {
@@ -47,5 +42,5 @@ function describe(difference: Difference): string {
     if (peer?.value !== record.value) return `${text} with another value`
     return peer.expiresAtMs === record.expiresAtMs ? text : `${text} with another TTL`
   })
-  return `${displayKey(keyIn(difference))}${metadataRow === null ? '' : ' (metadata)'}: ${descriptions.join(', ')}`
+  return `${displayBound(difference.key)}${metadataRow === null ? '' : ' (metadata)'}: ${descriptions.join(', ')}`
 }

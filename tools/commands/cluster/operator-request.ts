@@ -40,7 +40,7 @@ const STEP_COLUMNS: readonly Column<OperatorDocument['steps'][number]>[] = [
 
 export const WAIT_DEFAULT = 'unlimited'
 export const DRY_RUN_HELP = 'show what would be done, without changing anything'
-const POLL_MS = 100
+export const POLL_MS = 100
 
 export interface OperatorFlags {
   readonly wait?: string
@@ -65,6 +65,8 @@ export function completeWait(words: readonly string[]): string[] {
   return words.map((word, index) => (word === '--wait' && isAlone(index) ? `--wait=${WAIT_DEFAULT}` : word))
 }
 
+type Details = Parameters<typeof formatDetails>[0]
+
 interface OperatorRequest {
   readonly start: (admin: AdminApi, options: ChangeOptions) => Promise<OperatorDocument>
   /** Suggested if the operator fails. */
@@ -79,10 +81,10 @@ export function requestOperator(
   request: OperatorRequest,
 ): Promise<void> {
   const waitMs = parseWait(flags)
-  const isDryRun = flags.dryRun === true
   return withSession(registry, command, async (session) => {
-    const { raw, operator } = await start(session, request, isDryRun, waitMs)
-    if (!isDryRun) throwIfUnsuccessful(operator, waitMs, request.inspectCommand)
+    const started = await startOperator(session, flags, request.start)
+    const { raw, operator } =
+      flags.dryRun === true ? started : await awaitOperator(session, started, waitMs, request.inspectCommand)
     await printOperator(session, operator, raw)
   })
 }
@@ -92,22 +94,43 @@ export function parseWait(flags: OperatorFlags): number | undefined {
   return flags.wait === undefined ? undefined : parseDuration('--wait', flags.wait, Number.POSITIVE_INFINITY)
 }
 
-interface OperatorResponse {
+export interface OperatorResponse {
   readonly raw: string
   readonly operator: OperatorDocument
 }
 
-async function start(
+export async function startOperator(
   session: Session,
-  request: OperatorRequest,
-  isDryRun: boolean,
-  waitMs: number | undefined,
+  flags: OperatorFlags,
+  start: OperatorRequest['start'],
 ): Promise<OperatorResponse> {
   // The CLI does its own waiting, to display progress.
-  const options = { dryRun: isDryRun, wait: 0 }
-  const { document: operator, text: raw } = await callAdmin(session.client, (admin) => request.start(admin, options))
-  if (waitMs === undefined || isDryRun || operator.id === null || operator.state !== 'running') return { raw, operator }
-  return await waitForOperator(session, operator.id, waitMs, true)
+  const options = { dryRun: flags.dryRun === true, wait: 0 }
+  const { document: operator, text: raw } = await callAdmin(session.client, (admin) => start(admin, options))
+  return { raw, operator }
+}
+
+/** Applies `--wait` to an operator that has just started, and throws if it fails or the wait times out. */
+export async function awaitOperator(
+  session: Session,
+  started: OperatorResponse,
+  waitMs: number | undefined,
+  inspectCommand: string,
+): Promise<OperatorResponse> {
+  const { id, state } = started.operator
+  const isAwaited = waitMs !== undefined && id !== null && state === 'running'
+  const response = isAwaited ? await waitForOperator(session, id, waitMs, true) : started
+  throwIfUnsuccessful(response.operator, waitMs, inspectCommand)
+  return response
+}
+
+/** Makes a signal stop the wait without cancelling the work. */
+export function detachOnSignal(session: Session, work: string, nextCommand: string): void {
+  const { stderr, onSignal, exit } = session.context
+  onSignal(() => {
+    const text = `${work} continues in the background\n  try: ${session.suggest(nextCommand)}\n`
+    void write(stderr, text).then(() => exit(EXIT.interrupted))
+  })
 }
 
 /** Polls an operator until it ends or `waitMs` passes. On a terminal, prints each step, and otherwise only obstacles. */
@@ -117,14 +140,8 @@ export async function waitForOperator(
   waitMs: number,
   isKnown = false,
 ): Promise<OperatorResponse> {
-  const { clock, stderr, onSignal, exit } = session.context
-  onSignal(() => {
-    // A signal stops the wait but does not cancel the operator.
-    const next = session.suggest(`flotilla operator wait ${id}`)
-    void write(stderr, `operator ${id} continues in the background\n  try: ${next}\n`).then(() =>
-      exit(EXIT.interrupted),
-    )
-  })
+  const { clock, stderr } = session.context
+  detachOnSignal(session, `operator ${id}`, `flotilla operator wait ${id}`)
   const untilMs = clock.nowMs() + waitMs
   let lastObstacle: string | undefined
   let lastLine = ''
@@ -180,17 +197,23 @@ export function throwIfUnsuccessful(
   }
 }
 
-export function printOperator(session: Session, operator: OperatorDocument, raw: string): Promise<void> {
+/** `results` are further rows for the table. */
+export function printOperator(
+  session: Session,
+  operator: OperatorDocument,
+  raw: string,
+  results: Details = [],
+): Promise<void> {
   return session.print({
     document: operator,
     items: [operator],
     columns: OPERATOR_COLUMNS,
-    table: () => operatorTable(operator),
+    table: () => operatorTable(operator, results),
     raw,
   })
 }
 
-function operatorTable(operator: OperatorDocument): string {
+function operatorTable(operator: OperatorDocument, results: Details): string {
   const isPreview = operator.id === null && operator.state === 'running'
   const { movement, waitsFor } = operator
   const details = formatDetails([
@@ -199,6 +222,7 @@ function operatorTable(operator: OperatorDocument): string {
     operator.store === undefined
       ? ['shard', operator.shard === 0 ? 'all' : operator.shard]
       : ['store', printable(operator.store)],
+    ...results,
     ['state', isPreview ? 'not started' : operator.state],
     ['reason', printable(operator.reason)],
     ...(movement === undefined ? [] : movementRows('data', movement)),

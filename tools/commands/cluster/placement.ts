@@ -1,10 +1,17 @@
-/** Placement commands: `flotilla scheduler ls|pause|resume`, `rebalance plan|run` and `hot read|write|keys`. */
+/** Placement commands: `flotilla scheduler ls|pause|resume` and `hot read|write|keys`. */
 import type { Command } from 'commander'
 import type { SchedulerDocument } from '../../../src/gateway/documents/index.ts'
-import { callAdmin } from '../../cli/admin.ts'
-import { type Column, formatTable, parseResponse, parseWhole, percentEncode } from '../../cli/index.ts'
+import {
+  type Column,
+  displayKeyForInput,
+  formatTable,
+  keyOf,
+  parseResponse,
+  parseWhole,
+  percentEncode,
+} from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
-import { DRY_RUN_HELP, OPERATOR_COLUMNS, withDryRun } from './operator-request.ts'
+import { DRY_RUN_HELP, withDryRun } from './operator-request.ts'
 
 const SCHEDULER_COLUMNS: readonly Column<SchedulerDocument>[] = [
   { name: 'name', value: (scheduler) => scheduler.name },
@@ -34,7 +41,11 @@ interface HotKey {
 }
 
 const HOT_KEY_COLUMNS: readonly Column<HotKey>[] = [
-  { name: 'key', value: (hot) => (hot.keyEncoding === undefined ? hot.key : `base64:${hot.key}`) },
+  {
+    name: 'key',
+    value: (hot) => (hot.keyEncoding === undefined ? hot.key : `base64:${hot.key}`),
+    show: (hot) => displayKeyForInput(keyOf(hot)),
+  },
   { name: 'shard', value: (hot) => hot.shard, align: 'right' },
   { name: 'readsPerSecond', title: 'reads/s', value: (hot) => hot.readsPerSecond, align: 'right' },
   { name: 'writesPerSecond', title: 'writes/s', value: (hot) => hot.writesPerSecond, align: 'right' },
@@ -92,32 +103,6 @@ export function addScheduler(parent: Command, registry: Registry): void {
     .option('--dry-run', DRY_RUN_HELP)
     .addHelpText('after', examples('flotilla scheduler resume balance-replicas'))
     .action((name: string, _flags: object, command: Command) => change(command, name, 'resume', {}))
-}
-
-export function addRebalance(parent: Command, registry: Registry): void {
-  const rebalance = parent.command('rebalance').description('run all schedulers now')
-  const run = (command: Command, isDryRun: boolean): Promise<void> =>
-    withSession(registry, command, async (session) => {
-      const { document, text: raw } = await callAdmin(session.client, async (admin) => ({
-        operators: await admin.rebalance({ dryRun: isDryRun, wait: 0 }),
-      }))
-      const table = (): string =>
-        document.operators.length === 0
-          ? `${isDryRun ? 'no changes needed' : 'no operators were started'}; see flotilla explain`
-          : formatTable(document.operators, OPERATOR_COLUMNS)
-      await session.print({ document, items: document.operators, columns: OPERATOR_COLUMNS, table, raw })
-    })
-  rebalance
-    .command('plan')
-    .description('show the operators that the schedulers would start')
-    .addHelpText('after', examples('flotilla rebalance plan'))
-    .action((_flags: object, command: Command) => run(command, true))
-  rebalance
-    .command('run')
-    .description('plan and start operators now')
-    .option('--dry-run', DRY_RUN_HELP)
-    .addHelpText('after', examples('flotilla rebalance run'))
-    .action((flags: { dryRun?: true }, command: Command) => run(command, flags.dryRun === true))
 }
 
 export function addHot(parent: Command, registry: Registry): void {

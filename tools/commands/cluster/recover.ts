@@ -6,6 +6,7 @@ import {
   CliError,
   type Column,
   confirm,
+  displayBound,
   EXIT,
   formatTable,
   parseResponse,
@@ -39,8 +40,8 @@ const PLACEMENT_SHARD = 1
 const COLUMNS: readonly Column<LostShard>[] = [
   { name: 'shard', value: ({ shard }) => shard, align: 'right' },
   { name: 'state', value: ({ state }) => state },
-  { name: 'start', value: ({ start }) => start },
-  { name: 'end', value: ({ end }) => end },
+  { name: 'start', value: ({ start }) => start, show: ({ start }) => displayBound(start) },
+  { name: 'end', value: ({ end }) => end, show: ({ end }) => displayBound(end) },
   { name: 'missing', value: ({ missing }) => missing.join(' ') },
   { name: 'from', value: ({ from }) => from },
   { name: 'behind', title: 'others behind', value: othersText },

@@ -1,9 +1,9 @@
-/** `flotilla shard split|merge|move|transfer-leader|add-replica|promote|remove-replica|compact|flush`. */
+/** `flotilla shard merge|move|transfer-leader|add-replica|promote|remove-replica|compact|flush`. */
 import type { Command } from 'commander'
-import { keyArgument, UsageError } from '../../cli/index.ts'
 import { parseShardId } from '../../cli/shard-id.ts'
 import { examples, type Registry } from '../registry.ts'
 import { type OperatorFlags, operatorOptions, requestOperator } from './operator-request.ts'
+import { addShardSplit } from './shard-split.ts'
 
 type Send = (command: Command, flags: OperatorFlags, kind: string, id: string, body: object) => Promise<void>
 
@@ -31,21 +31,7 @@ export function addShardChanges(shard: Command, registry: Registry): void {
       send(command, flags, 'transfer-leader', id, { store }),
     )
   addReplicaChanges(shard, send)
-  operatorOptions(shard.command('split'))
-    .description('split a shard at a key or at its midpoint')
-    .argument('<id>', 'shard id')
-    .argument('[key]', 'first key of the right shard (default: the midpoint)')
-    .option('--key-base64', 'decode the key from base64')
-    .option('--policy <policy>', 'choose the midpoint by size or by load')
-    .addHelpText('after', examples('flotilla shard split 2', 'flotilla shard split 2 m --wait'))
-    .action(
-      (
-        id: string,
-        key: string | undefined,
-        flags: OperatorFlags & { keyBase64?: true; policy?: string },
-        command: Command,
-      ) => send(command, flags, 'split', id, splitBody(key, flags.keyBase64 === true, flags.policy)),
-    )
+  addShardSplit(shard, registry)
   operatorOptions(shard.command('merge'))
     .description('merge two adjacent shards into the left one')
     .argument('<id>', 'shard id')
@@ -80,15 +66,6 @@ function addShardMaintenance(shard: Command, registry: Registry): void {
         inspectCommand: 'flotilla store ls',
       }),
     )
-}
-
-function splitBody(key: string | undefined, isBase64: boolean, policy: string | undefined): object {
-  if (policy !== undefined && policy !== 'size' && policy !== 'load') {
-    throw new UsageError(`--policy must be size or load, but is ${JSON.stringify(policy)}`)
-  }
-  if (key === undefined) return policy === undefined ? {} : { policy }
-  if (policy !== undefined) throw new UsageError('a split key and --policy cannot be used together')
-  return { key: Buffer.from(keyArgument(key, isBase64)).toString('base64'), keyEncoding: 'base64' }
 }
 
 function addReplicaChanges(shard: Command, send: Send): void {

@@ -1,28 +1,18 @@
 /** Renders `flotilla shard map`: one row per shard in key order, and one column per store. */
 import type { ShardDocument } from '../../../src/gateway/documents/index.ts'
-import { formatTable, printable } from '../../cli/index.ts'
+import { displayBound, formatTable } from '../../cli/index.ts'
 
 /** Width of the largest shard's bar. */
 const BAR_WIDTH = 12
 
+/** `shards` must be in key order. */
 export function shardMapText(shards: readonly ShardDocument[]): string {
   const data = shards.filter((shard) => shard.kind !== 'placement')
-  // Percent-encoded bounds do not sort like their bytes, so follow each range's end to the next range's start.
-  const byStart = new Map(data.map((shard) => [shard.start ?? '', shard]))
-  const ordered: ShardDocument[] = []
-  for (let next: string | null | undefined = ''; typeof next === 'string'; ) {
-    const shard = byStart.get(next)
-    if (shard === undefined || ordered.includes(shard)) break
-    ordered.push(shard)
-    next = shard.end
-  }
-  // Pages read during a split or merge may be inconsistent. In that case, show all shards unsorted.
-  const drawn = ordered.length === data.length ? ordered : data
   const stores = [...new Set(shards.flatMap(({ replicas }) => replicas.map(({ store }) => store)))].sort()
   const sizeOf = ({ bytes, lastKnown }: ShardDocument): number => bytes ?? lastKnown?.bytes ?? 0
   const bytesMax = Math.max(1, ...data.map(sizeOf))
-  return formatTable(drawn, [
-    { name: 'from', value: ({ start }) => (start ? printable(start) : '(lowest)') },
+  return formatTable(data, [
+    { name: 'from', value: ({ start }) => (start ? displayBound(start) : '(lowest)') },
     { name: 'shard', value: ({ id }) => id, align: 'right' },
     { name: 'size', value: (shard) => '#'.repeat(Math.max(1, Math.round((sizeOf(shard) / bytesMax) * BAR_WIDTH))) },
     ...stores.map((store) => ({ name: store, value: (shard: ShardDocument) => roleOn(shard, store) })),

@@ -7,6 +7,7 @@ import {
   argumentBytes,
   CliError,
   type Column,
+  displayBound,
   EXIT,
   formatTable,
   keyArgument,
@@ -62,7 +63,7 @@ interface Boundary {
 }
 
 const BOUNDARY_COLUMNS: readonly Column<Boundary>[] = [
-  { name: 'start', value: ({ start }) => start },
+  { name: 'start', value: ({ start }) => start, show: ({ start }) => displayBound(start) },
   { name: 'shard', value: ({ shard }) => shard, align: 'right' },
   { name: 'leader', value: ({ leader }) => leader },
   { name: 'replicas', value: ({ replicas }) => replicas.join(' ') },
@@ -70,8 +71,8 @@ const BOUNDARY_COLUMNS: readonly Column<Boundary>[] = [
 
 const KEPT_COLUMNS: readonly Column<KeptRangeDocument>[] = [
   { name: 'id', value: ({ id }) => id },
-  { name: 'first', value: ({ first }) => first },
-  { name: 'last', value: ({ last }) => last },
+  { name: 'first', value: ({ first }) => first, show: ({ first }) => displayBound(first) },
+  { name: 'last', value: ({ last }) => last, show: ({ last }) => displayBound(last) },
   { name: 'keptUntil', value: ({ keptUntil }) => keptUntil },
 ]
 
@@ -166,7 +167,7 @@ async function splitKeys({ context }: Session, words: readonly string[], flags: 
   }
   if (keys.some((key) => key.length > LIMITS.keyBytesMax))
     throw new UsageError(`a split key must have at most ${LIMITS.keyBytesMax} bytes`)
-  // Boundaries are printed with percent-encoding, so users may copy them in that form.
+  // JSON and CSV output percent-encode boundaries, so users may copy them in that form.
   if (!isBase64 && (prefix === undefined ? keys : [prefix]).some((key) => /%[0-9A-F]{2}/.test(key)))
     await write(context.stderr, 'warning: keys are taken literally, so escapes such as %2F are not decoded\n')
   if (!isBase64 && file !== undefined && keys.some((key) => /[,;]/.test(key)))

@@ -1,12 +1,18 @@
 /** `flotilla shard ls|show|lookup|map`. Commands that modify shards are in shard-changes.ts. */
 import type { Command } from 'commander'
 import type { ReplicaDocument, ShardDocument } from '../../../src/gateway/documents/index.ts'
+import type { KeySpan } from '../../../src/protocol/index.ts'
 import { callAdmin } from '../../cli/admin.ts'
 import {
+  argumentBytes,
   type Column,
+  displayBound,
+  displayKeyForInput,
   formatDetails,
   formatTable,
+  isEscaped,
   keyArgument,
+  keyOfBound,
   known,
   knownOrLast,
   percentEncode,
@@ -16,6 +22,8 @@ import {
   shortDuration,
 } from '../../cli/index.ts'
 import { parseShardId } from '../../cli/shard-id.ts'
+import { inKeyOrder, overlaps } from '../../cli/shard-ranges.ts'
+import { spanOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { addShardChanges } from './shard-changes.ts'
 import { shardMapText } from './shard-map-text.ts'
@@ -24,8 +32,8 @@ import { addShardPresplit } from './shard-presplit.ts'
 const COLUMNS: readonly Column<ShardDocument>[] = [
   { name: 'id', value: (shard) => shard.id, align: 'right' },
   { name: 'kind', value: (shard) => shard.kind },
-  { name: 'start', value: (shard) => shard.start, show: (shard) => shard.start || '-' },
-  { name: 'end', value: (shard) => shard.end },
+  { name: 'start', value: (shard) => shard.start, show: (shard) => displayBound(shard.start) },
+  { name: 'end', value: (shard) => shard.end, show: (shard) => displayBound(shard.end) },
   { name: 'epoch', value: (shard) => `${shard.epoch.membership}.${shard.epoch.range}` },
   { name: 'leader', value: (shard) => shard.leader },
   { name: 'term', value: (shard) => shard.term, align: 'right' },
@@ -41,6 +49,7 @@ const COLUMNS: readonly Column<ShardDocument>[] = [
 /** The subset of columns that fits a terminal. */
 const TABLE_COLUMNS = COLUMNS.filter(({ name }) => !/^(commitIndex|appliedIndex|lastKnown.*)$/.test(name))
 const ESTIMATES_NOTE = 'bytes and keys are estimates; flotilla count is exact'
+const ESCAPES_NOTE = 'to enter a boundary that has escapes, use --key-base64 with the form in flotilla shard show'
 
 function bytesText({ bytes, lastKnown }: ShardDocument): string {
   return knownOrLast(bytes, lastKnown?.bytes, shortBytes)
@@ -50,10 +59,11 @@ function keysText({ keys, lastKnown }: ShardDocument): string {
   return knownOrLast(keys, lastKnown?.keys, String)
 }
 
-/** Appends a legend, which also explains last known values if there are any. */
+/** Appends a legend, which also explains escapes and last known values if there are any. */
 function withNote(shards: readonly ShardDocument[], text: string): string {
   const isOld = shards.some(({ lastKnown }) => lastKnown !== null && lastKnown !== undefined)
-  const noted = `${text}\n\n${ESTIMATES_NOTE}`
+  const hasEscapes = shards.some(({ start, end }) => [start, end].some((bound) => isEscaped(keyOfBound(bound ?? ''))))
+  const noted = `${text}\n\n${ESTIMATES_NOTE}${hasEscapes ? `\n${ESCAPES_NOTE}` : ''}`
   return isOld ? `${noted}\n\n(in brackets): last known value from a replica; the shard has no leader` : noted
 }
 
@@ -68,13 +78,19 @@ export function addShard(parent: Command, registry: Registry): void {
   const shard = parent.command('shard').description('inspect and manage shards (key ranges)')
   shard
     .command('ls')
-    .description('list all shards with their estimated sizes; shard 1 is the placement driver')
-    .addHelpText('after', examples('flotilla shard ls', 'flotilla shard ls -o ndjson'))
-    .action((_flags: object, command: Command) =>
-      withSession(registry, command, (session) =>
-        listShards(session, (shards) => withNote(shards, formatTable(shards, TABLE_COLUMNS))),
-      ),
+    .description('list shards with their ranges and estimated sizes; shard 1 is the placement driver')
+    .option('--prefix <prefix>', 'list only the shards that can hold keys with this prefix')
+    .option('--key-base64', 'decode the prefix from base64')
+    .addHelpText(
+      'after',
+      `${examples('flotilla shard ls', 'flotilla shard ls --prefix t/globex/', 'flotilla shard ls -o ndjson')}\n\nThe table is in key order. Other formats are ordered by id, and percent-encode the boundaries.`,
     )
+    .action(({ prefix, keyBase64 }: { prefix?: string; keyBase64?: true }, command: Command) => {
+      const span = prefix === undefined ? undefined : spanOf(argumentBytes('--prefix', prefix, keyBase64 === true))
+      return withSession(registry, command, (session) =>
+        listShards(session, (shards) => withNote(shards, formatTable(shards, TABLE_COLUMNS)), span),
+      )
+    })
   shard
     .command('show')
     .description('show one shard with its replicas')
@@ -111,14 +127,20 @@ export function addShard(parent: Command, registry: Registry): void {
   addShardPresplit(shard, registry)
 }
 
-async function listShards(session: Session, draw: (shards: readonly ShardDocument[]) => string): Promise<void> {
-  const { document: shards, text } = await callAdmin(session.client, (admin) => admin.shards())
+/** `draw` receives the shards in key order. */
+async function listShards(
+  session: Session,
+  draw: (shards: readonly ShardDocument[]) => string,
+  span?: KeySpan,
+): Promise<void> {
+  const { document: all, text } = await callAdmin(session.client, (admin) => admin.shards())
+  const shards = span === undefined ? all : all.filter((shard) => shard.kind !== 'placement' && overlaps(shard, span))
   await session.print({
     document: { shards },
     items: shards,
     columns: COLUMNS,
-    table: () => draw(shards),
-    raw: text,
+    table: () => draw(inKeyOrder(shards)),
+    raw: span === undefined ? text : JSON.stringify({ shards, next: null }),
   })
 }
 
@@ -135,8 +157,8 @@ function shardTable(shard: ShardDocument): string {
     shard.start === undefined
       ? []
       : [
-          ['start', shard.start === '' ? 'the lowest key' : shard.start],
-          ['end', shard.end === null || shard.end === undefined ? 'the highest key' : shard.end],
+          ['start', shard.start === '' ? 'the lowest key' : displayKeyForInput(keyOfBound(shard.start))],
+          ['end', shard.end ? displayKeyForInput(keyOfBound(shard.end)) : 'the highest key'],
         ]
   const details = formatDetails([
     ['shard', shard.id],

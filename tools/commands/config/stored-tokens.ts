@@ -4,6 +4,7 @@ import type { TokenDocument } from '../../../src/gateway/documents/index.ts'
 import { parseInterval } from '../../backup/schedule.ts'
 import {
   type Column,
+  displayJsonKey,
   formatTable,
   parseResponse,
   parseWhole,
@@ -31,7 +32,7 @@ const COLUMNS: readonly Column<TokenDocument>[] = [
   {
     name: 'prefixes',
     value: ({ prefixes }) => prefixes.join(' '),
-    show: ({ prefixes }) => printable(prefixes.join(' ')) || '(all keys)',
+    show: ({ prefixes }) => prefixes.map((key) => displayJsonKey({ key })).join(' ') || '(all keys)',
   },
 ]
 

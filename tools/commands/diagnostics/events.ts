@@ -1,7 +1,16 @@
 /** `flotilla events [-f]`: lists cluster events, newest first, or streams them. */
 import { type Command, Option } from 'commander'
 import { LIMITS } from '../../../src/base/index.ts'
-import { CliError, type Column, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
+import {
+  CliError,
+  type Column,
+  displayBound,
+  displayJsonKey,
+  formatTable,
+  printable,
+  type Session,
+  UsageError,
+} from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { type Event, listEvents, listEventsAsCsv } from './event-pages.ts'
 import { follow, type HistoryFlags, queryOf, warn, warnAboutMissingStores } from './history-query.ts'
@@ -26,14 +35,27 @@ const COLUMNS: readonly Column<Event>[] = [
   { name: 'term', value: (event) => event.term, align: 'right' },
   { name: 'index', value: (event) => event.index, align: 'right' },
   { name: 'peer', value: (event) => (event.peer === undefined ? undefined : printable(event.peer)) },
-  { name: 'data', value: (event) => dataText(event) },
+  { name: 'data', value: ({ data }) => dataText(data), show: (event) => dataText(withKeysDisplayed(event)) ?? '-' },
 ]
 
-function dataText({ data }: Event): string | undefined {
+function dataText(data: Event['data']): string | undefined {
   const words = Object.entries(data ?? {}).map(
     ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )
   return words.length === 0 ? undefined : printable(words.join(' '))
+}
+
+/** Audit events have percent-encoded bounds, and a slow request may have a key. */
+function withKeysDisplayed({ type, data = {} }: Event): Event['data'] {
+  const { keyEncoding, ...rest } = data
+  if (type === 'slow_request' && typeof data.key === 'string')
+    return {
+      ...rest,
+      key: displayJsonKey({ key: data.key, keyEncoding: keyEncoding === 'base64' ? 'base64' : 'utf8' }),
+    }
+  if (type !== 'range_deleted' && type !== 'queue_purged') return data
+  const bounds = ['start', 'end'].filter((name) => typeof data[name] === 'string')
+  return { ...data, ...Object.fromEntries(bounds.map((name) => [name, displayBound(String(data[name]))])) }
 }
 
 export function addEvents(parent: Command, registry: Registry): void {
@@ -143,6 +165,6 @@ function lineOf(event: Event): string {
   const where = Object.entries({ group, term, index, peer }).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${value}`],
   )
-  const words = [ts, level.padEnd(5), store, type, ...where, dataText(event) ?? '']
+  const words = [ts, level.padEnd(5), store, type, ...where, dataText(withKeysDisplayed(event)) ?? '']
   return printable(words.join(' ').trimEnd())
 }

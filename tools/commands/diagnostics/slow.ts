@@ -1,7 +1,7 @@
 /** `flotilla slow`: shows the slow-request log. */
 import type { Command } from 'commander'
 import type { MissingStoreDocument, SlowRequestDocument } from '../../../src/gateway/documents/index.ts'
-import { type Column, printable } from '../../cli/index.ts'
+import { type Column, displayJsonKey, printable } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { type HistoryFlags, queryOf, warnAboutMissingStores } from './history-query.ts'
 
@@ -67,13 +67,14 @@ function linesOf({
   method,
   route,
   key,
+  keyEncoding,
   status,
   store,
   shard,
   sentence,
   untold,
 }: SlowRequestDocument): string {
-  const what = key === undefined ? route : route.replace('{key}', key)
+  const what = key === undefined ? route : route.replace('{key}', () => displayJsonKey({ key, keyEncoding }))
   const where = shard === undefined ? '' : `  shard ${shard}`
   const others = untold === undefined ? '' : ` (and ${untold} more in that second)`
   const head = `${ts}  ${String(Math.round(tookMs)).padStart(5)} ms  ${method} ${what}  ${status}${where}  at ${store}${others}`

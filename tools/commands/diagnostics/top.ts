@@ -6,6 +6,7 @@ import type { Command } from 'commander'
 import type { ShardDocument, StatusDocument, StoreDocument } from '../../../src/gateway/documents/index.ts'
 import {
   CliError,
+  displayBound,
   EXIT,
   formatTable,
   known,
@@ -215,7 +216,7 @@ export function screen({ ts, status, stores, shards }: Sample, rows: number): st
       align: 'right',
     },
     ...loadColumns,
-    { name: 'start', value: ({ start, kind }) => (kind === 'placement' ? '(placement)' : start || '-') },
+    { name: 'start', value: ({ start, kind }) => (kind === 'placement' ? '(placement)' : displayBound(start)) },
   ])
   const next = status.next ? [printable(status.next)] : []
   const lines = [

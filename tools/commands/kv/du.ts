@@ -4,10 +4,10 @@ import type { UsageDocument } from '../../../src/gateway/documents/index.ts'
 import {
   argumentBytes,
   type Column,
+  displayJsonKey,
   formatTable,
   parseWhole,
   percentEncode,
-  printable,
   type Session,
   shortBytes,
 } from '../../cli/index.ts'
@@ -49,7 +49,7 @@ async function show(session: Session, parent: Uint8Array, limit: number): Promis
   trim()
   const labelled = prefixes.map((row) => ({
     ...row,
-    label: isParent(row, parent) ? '(other keys)' : printable(row.prefix, row.keyEncoding),
+    label: isParent(row, parent) ? '(other keys)' : displayJsonKey({ ...row, key: row.prefix }),
   }))
   const last = { ...total, label: omitted === 0 ? '(total)' : `(total, with ${omitted} more prefixes)` }
   const document = { prefixes, omitted, total }

@@ -1,11 +1,11 @@
 /** Output columns for key-value entries. */
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { type Column, printable } from '../../cli/index.ts'
+import { type Column, displayJsonKey, printable } from '../../cli/index.ts'
 
 const SHOWN_CHARS_MAX = 80
 
 const KEY_COLUMNS: readonly Column<EntryDocument>[] = [
-  { name: 'key', value: (entry) => entry.key, show: (entry) => printable(entry.key, entry.keyEncoding) },
+  { name: 'key', value: (entry) => entry.key, show: displayJsonKey },
   { name: 'keyEncoding', value: (entry) => entry.keyEncoding ?? 'utf8' },
 ]
 const VALUE_COLUMNS: readonly Column<EntryDocument>[] = [

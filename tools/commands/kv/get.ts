@@ -5,7 +5,16 @@ import type { Command } from 'commander'
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, present } from '../../../src/base/index.ts'
 import type { EntryDocument } from '../../../src/gateway/documents/index.ts'
-import { callData, formatDetails, jsonKey, keyArgument, printable, type Session, write } from '../../cli/index.ts'
+import {
+  callData,
+  displayJsonKey,
+  formatDetails,
+  jsonKey,
+  keyArgument,
+  printable,
+  type Session,
+  write,
+} from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { entryColumns } from './entry-columns.ts'
 
@@ -49,7 +58,7 @@ async function get(session: Session, key: Key): Promise<void> {
     columns: entryColumns(false),
     table: () =>
       formatDetails([
-        ['key', printable(entry.key, entry.keyEncoding)],
+        ['key', displayJsonKey(entry)],
         ['value', printable(entry.value ?? '', entry.encoding)],
         ['revision', entry.revision],
         ...(entry.expiresIn === undefined ? [] : [['expires in', `${entry.expiresIn} s`] as const]),

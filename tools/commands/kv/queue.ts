@@ -1,8 +1,24 @@
 /** `flotilla queue`: shows the state of a job queue, and retries or deletes its jobs. */
 import { type Command, Option } from 'commander'
-import type { Arguments, OperationName, Results } from '../../../src/protocol/coordination/index.ts'
+import {
+  type Arguments,
+  type OperationName,
+  QueueLayout,
+  type Results,
+} from '../../../src/protocol/coordination/index.ts'
 import { confirm } from '../../cli/confirm.ts'
-import { CliError, callData, EXIT, formatTable, printable, type Session, UsageError } from '../../cli/index.ts'
+import {
+  CliError,
+  callData,
+  displayJsonKey,
+  EXIT,
+  formatTable,
+  keyOf,
+  printable,
+  type Session,
+  UsageError,
+  write,
+} from '../../cli/index.ts'
 import { known, shortDuration } from '../../cli/output.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
@@ -41,6 +57,7 @@ export function addQueue(parent: Command, registry: Registry): void {
 
 async function show(session: Session, queue: string): Promise<void> {
   const counts = await send(session, 'queues/counts', queue, {})
+  if (jobCount(counts) === 0 && (await reportIfUnknown(session, queue))) return
   const { oldestAge } = counts
   const columns = [
     ...STATES.map((name) => ({ name, value: () => counts[name] })),
@@ -64,6 +81,7 @@ async function listDead(session: Session, queue: string, flags: { limit: string 
     jobs.push(...page.jobs)
     cursor = page.next
   }
+  if (jobs.length === 0 && (await reportIfUnknown(session, queue))) return
   const columns = [
     { name: 'id', value: ({ id }: Letter) => id, show: ({ id }: Letter) => printable(id) },
     ...(['attempts', 'encoding'] as const).map((name) => ({ name, value: (job: Letter) => job[name] })),
@@ -85,18 +103,47 @@ async function listDead(session: Session, queue: string, flags: { limit: string 
 async function retry(session: Session, queue: string, { id }: { id?: string }): Promise<void> {
   const count = await sumPages((cursor) => send(session, 'queues/retry', queue, { id, cursor }))
   if (id !== undefined && count === 0) throw new CliError(EXIT.notFound, 'KEY_NOT_FOUND', 'no dead letter has this id')
+  if (count === 0 && (await reportIfUnknown(session, queue))) return
   await printCount(session, 'retried', count)
 }
 
 async function purge(session: Session, queue: string, flags: { state: State | 'all'; yes?: true }): Promise<void> {
   const state = flags.state === 'all' ? undefined : flags.state
   const selection = state === undefined ? 'all jobs' : `the ${state} jobs`
-  await confirm(session.context, flags.yes === true, `delete ${selection} of queue ${JSON.stringify(queue)}`)
-  await printCount(
-    session,
-    'deleted',
-    await sumPages((cursor) => send(session, 'queues/purge', queue, { state, cursor })),
-  )
+  await confirm(session.context, flags.yes === true, `delete ${selection} of queue ${displayJsonKey({ key: queue })}`)
+  const count = await sumPages((cursor) => send(session, 'queues/purge', queue, { state, cursor }))
+  if (count === 0 && (await reportIfUnknown(session, queue))) return
+  await printCount(session, 'deleted', count)
+}
+
+/**
+ * Reports a name that no queue has: in place of a table, or as a warning beside the other formats. Returns true if the
+ * report replaces the result.
+ */
+async function reportIfUnknown(session: Session, queue: string): Promise<boolean> {
+  if (await mayExist(session, queue)) return false
+  const { stdout, stderr } = session.context
+  const isTable = session.format === 'table'
+  const text = `no queue has the name ${displayJsonKey({ key: queue })}\n`
+  await (isTable ? write(stdout, text) : write(stderr, `warning: ${text}`))
+  return isTable
+}
+
+/** A drained queue keeps its item counter. A queue that has only had delayed jobs has no counter yet. */
+async function mayExist(session: Session, queue: string): Promise<boolean> {
+  const { last } = new QueueLayout(keyOf({ key: queue }))
+  try {
+    const counter = await callData(session.client, (data, call) => data.count({ start: last, end: `${last}\0` }, call))
+    return counter.result > 0 || jobCount(await send(session, 'queues/counts', queue, {})) > 0
+  } catch (error) {
+    // The command has succeeded, so this check must not change its exit code.
+    if (!(error instanceof CliError)) throw error
+    return true
+  }
+}
+
+function jobCount(counts: Results['queues/counts']): number {
+  return STATES.reduce((sum, state) => sum + counts[state], 0)
 }
 
 async function sumPages(page: (cursor: string | undefined) => Promise<Results['queues/purge']>): Promise<number> {
@@ -125,7 +172,7 @@ async function send<Name extends OperationName>(
   queue: string,
   fields: Arguments[Name],
 ): Promise<Results[Name]> {
-  const key = Buffer.from(queue).toString('latin1')
+  const key = keyOf({ key: queue })
   const { result } = await callData(session.client, (data, call) => data.coordinate(name, key, fields, call))
   return result as Results[Name]
 }

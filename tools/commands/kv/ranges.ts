@@ -1,7 +1,7 @@
 /** `flotilla count` and `flotilla delete-range`. Both send a series of short requests, so a range can have any size. */
 import type { Command } from 'commander'
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { callData, confirmOnTerminal, type Session, UsageError } from '../../cli/index.ts'
+import { callData, confirmOnTerminal, displayRange, type Session, UsageError } from '../../cli/index.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 import { DeleteProgress } from './delete-progress.ts'
 import { type ScanFlags, selectedSpan, withRange } from './scan.ts'
@@ -19,21 +19,23 @@ export function addCount(parent: Command, registry: Registry): void {
 export function addDeleteRange(parent: Command, registry: Registry): void {
   withRange(parent.command('delete-range'), 'delete')
     .description('delete the keys in a range')
+    .option('--dry-run', 'count the keys that would be deleted, without deleting them')
     .addHelpText(
       'after',
-      `${examples('flotilla delete-range session:', 'flotilla delete-range --start log:2024 --end log:2025')}\n\nOn a terminal, the command counts the keys and asks first, unless you pass -y. The delete is not atomic. After a failure, run it again.`,
+      `${examples('flotilla delete-range session:', 'flotilla delete-range --start log:2024 --end log:2025 --dry-run')}\n\nOn a terminal, the command counts the keys and asks first, unless you pass -y. The delete is not atomic. After a failure, run it again.`,
     )
-    .action((prefix: string | undefined, flags: ScanFlags, command: Command) => {
+    .action((prefix: string | undefined, flags: ScanFlags & { dryRun?: true }, command: Command) => {
       const bounds = [prefix, flags.start, flags.end].filter((bound) => bound !== undefined)
       // An empty bound is usually an unset shell variable, and would widen the range.
       if (bounds.length === 0 || bounds.includes(''))
         throw new UsageError('delete-range must have a prefix, --start or --end, and none of them may be empty')
       const span = selectedSpan(prefix, flags)
       return withSession(registry, command, async (session) => {
+        if (flags.dryRun === true) return printPreview(session, span, await count(session, span))
         await confirmOnTerminal(
           session.context,
           command.optsWithGlobals<{ yes?: true }>().yes === true,
-          async () => `delete ${keysText(await count(session, span))} from ${session.endpoints[0]}`,
+          async () => `delete ${keysText(await count(session, span))} ${displayRange(span)} at ${session.endpoints[0]}`,
         )
         await print(session, 'deleted', await deleteRange(session, span))
       })
@@ -58,6 +60,17 @@ async function deleteRange(session: Session, span: KeySpan): Promise<number> {
 
 function keysText(count: number): string {
   return `${count} ${count === 1 ? 'key' : 'keys'}`
+}
+
+function printPreview(session: Session, span: KeySpan, deleted: number): Promise<void> {
+  const document = { deleted, dryRun: true }
+  return session.print({
+    document,
+    items: [document],
+    columns: (['deleted', 'dryRun'] as const).map((name) => ({ name, value: () => document[name] })),
+    table: () => `would delete ${keysText(deleted)} ${displayRange(span)}`,
+    raw: `${JSON.stringify(document)}\n`,
+  })
 }
 
 async function print(session: Session, field: 'count' | 'deleted', total: number): Promise<void> {

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { WatchDocument } from '../../../src/gateway/documents/index.ts'
 import {
   argumentBytes,
+  displayJsonKey,
   parseWhole,
   percentEncode,
   printable,
@@ -85,7 +86,7 @@ async function watch(session: Session, path: string, limit: number): Promise<voi
 function lineOf(type: string, change: WatchDocument): string {
   const { key, keyEncoding, value, encoding, previous, expired } = change
   const words = [type.padEnd(TYPE_CHARS)]
-  if (key !== undefined) words.push(printable(key, keyEncoding))
+  if (key !== undefined) words.push(displayJsonKey({ key, keyEncoding }))
   if (value !== undefined) words.push(`= ${printable(value, encoding)}`)
   if (expired === true) words.push('(expired)')
   if (previous !== undefined) words.push(`(before: ${printable(previous.value, previous.encoding)})`)

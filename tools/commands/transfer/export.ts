@@ -13,7 +13,9 @@ import {
   argumentBytes,
   asFileError,
   CliError,
+  displayBound,
   EXIT,
+  keyOf,
   type Session,
   shellWord,
   UsageError,
@@ -23,7 +25,7 @@ import { ProgressLine } from '../../cli/progress.ts'
 import { boundsOfShard, dataShards, estimateKeys } from '../../cli/shard-ranges.ts'
 import { removeSource, requireSameSource, saveSource } from '../../transfer/export-source.ts'
 import { headOfFile, lastWholeLine } from '../../transfer/import/line-file.ts'
-import { intersect, keyOf, spanOf } from '../../transfer/keys.ts'
+import { intersect, spanOf } from '../../transfer/keys.ts'
 import { PageSize } from '../../transfer/page-size.ts'
 import { type ScanPage, scanPages } from '../../transfer/scan.ts'
 import { closeSnapshot, isSnapshotLost, takeSnapshot } from '../../transfer/snapshot.ts'
@@ -248,7 +250,7 @@ async function exportStale(
       const { stderr } = session.context
       await write(
         stderr,
-        `shard ${id} is missing, from "${start}" to ${end ? `"${end}"` : 'the end'}: ${error.message}\n`,
+        `shard ${id} is missing, from ${start ? displayBound(start) : 'the start'} to ${end ? displayBound(end) : 'the end'}: ${error.message}\n`,
       )
     }
   }

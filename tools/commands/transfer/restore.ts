@@ -17,7 +17,9 @@ import {
   type Column,
   type Context,
   confirmOnTerminal,
+  displayKey,
   EXIT,
+  keyOf,
   type Session,
   shellWord,
   UsageError,
@@ -25,7 +27,7 @@ import {
 } from '../../cli/index.ts'
 import { CONCURRENCY_DEFAULT, parseConcurrency } from '../../transfer/bulk/parallel.ts'
 import { isReplaced } from '../../transfer/identity.ts'
-import { displayKey, jsonKeyOf, keyOf } from '../../transfer/keys.ts'
+import { jsonKeyOf } from '../../transfer/keys.ts'
 import { examples, type Registry, withSession } from '../registry.ts'
 
 interface RestoreFlags {

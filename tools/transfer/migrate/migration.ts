@@ -1,13 +1,13 @@
 /** One run of `flotilla migrate`: copy, follow until stopped, then compare until both sides agree. */
 import type { KeySpan } from '../../../src/protocol/index.ts'
-import { CliError, EXIT, printable, type Session, write } from '../../cli/index.ts'
+import { CliError, displayJsonKey, EXIT, keyOf, printable, type Session, write } from '../../cli/index.ts'
 import { ProgressLine } from '../../cli/progress.ts'
 import { pause, withRetries } from '../../cli/retry.ts'
 import { StopRequest } from '../../cli/stop-request.ts'
 import { ClusterConnection } from '../cluster-connection.ts'
 import { SourceDataLoss, Transfer } from '../engine.ts'
 import { clusterIds, isReplaced } from '../identity.ts'
-import { displayKey, isUserKey, keyOf, spanOf } from '../keys.ts'
+import { isUserKey, keyToBase64, spanOf } from '../keys.ts'
 import { hasKey } from '../scan.ts'
 import type { Source } from '../source.ts'
 import { KeyOwnership } from './key-ownership.ts'
@@ -124,7 +124,7 @@ async function resumePoint(
     if (stored !== undefined) await write(session.context.stderr, 'resuming an interrupted migration\n')
     return stored
   }
-  const message = `the cluster already has keys${span.start === '' ? '' : ` under ${printable(addPrefix + prefix)}`}`
+  const message = `the cluster already has keys${span.start === '' ? '' : ` under ${displayJsonKey({ key: addPrefix + prefix })}`}`
   const reason = resume === true ? `${message}, and this machine has no ledger of an interrupted migration` : message
   throw new CliError(EXIT.precondition, 'PRECONDITION_FAILED', reason, [
     stored === undefined
@@ -228,11 +228,16 @@ function migrationResult(
   for (const [type, count] of source.unsupported ?? []) leftOut[`${type} keys`] = count
   for (const reason of new Set(oversized.values())) {
     const keys = [...oversized.keys()].filter((key) => oversized.get(key) === reason)
-    const shown = keys.slice(0, NAMES_SHOWN).map(displayKey).join(', ')
+    const shown = keys.slice(0, NAMES_SHOWN).map(resultKey).join(', ')
     leftOut[`${reason} (${shown}${keys.length > NAMES_SHOWN ? ', ...' : ''})`] = keys.length
   }
   const { keys, others, kept } = ownership.counts
-  const conflicts = [...ownership.conflicts].sort().map(displayKey)
+  const conflicts = [...ownership.conflicts].sort().map(resultKey)
   const isEqual = isStable && conflicts.length === 0
   return { source: source.name, keys: keys + oversized.size, others, kept, conflicts, leftOut, isEqual }
+}
+
+/** The result is also printed as JSON, where scripts rely on this form. */
+function resultKey(key: string): string {
+  return printable(keyToBase64(key), 'base64')
 }

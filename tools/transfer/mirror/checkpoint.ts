@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Key } from '../../../shard-map/index.ts'
-import { CliError, callData, EXIT, printable } from '../../cli/index.ts'
+import { CliError, callData, displayJsonKey, EXIT } from '../../cli/index.ts'
 import { pause } from '../../cli/retry.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { isGone, type LeaseHolder, newHolder } from '../lease-holder.ts'
@@ -59,7 +59,7 @@ export async function readCheckpoint(cluster: ClusterConnection, key: Key): Prom
   if (entry === undefined) return undefined
   const stored = parseCheckpoint(entry)
   if (stored !== undefined) return stored
-  const message = `${printable(key)} in the ${cluster.name} is not a mirror checkpoint of a supported format`
+  const message = `${displayJsonKey({ key })} in the ${cluster.name} is not a mirror checkpoint of a supported format`
   throw new CliError(EXIT.failed, 'INVALID_ARGUMENT', message)
 }
 

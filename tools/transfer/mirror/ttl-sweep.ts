@@ -3,9 +3,10 @@
  * which does not report `touch`.
  */
 import type { KeySpan } from '../../../src/protocol/index.ts'
+import { keyOf } from '../../cli/index.ts'
 import { type ClusterConnection, expiryTime } from '../cluster-connection.ts'
 import type { Transfer } from '../engine.ts'
-import { isUserKey, keyOf } from '../keys.ts'
+import { isUserKey } from '../keys.ts'
 import type { ScanPage } from '../scan.ts'
 
 /** The first sweep runs at full speed. Later ones pause after each page and between sweeps. */

@@ -2,11 +2,11 @@
 import type { Key } from '../../../shard-map/index.ts'
 import type { KeySpan } from '../../../src/protocol/index.ts'
 import { tokenRevision } from '../../../src/router/index.ts'
-import { write } from '../../cli/index.ts'
+import { keyOf, write } from '../../cli/index.ts'
 import type { ClusterConnection } from '../cluster-connection.ts'
 import { clusterIds, type Identity } from '../identity.ts'
 import { KeyStream } from '../key-stream.ts'
-import { isUserKey, keyAfter, keyOf } from '../keys.ts'
+import { isUserKey, keyAfter } from '../keys.ts'
 import { Changes, type Entry, type KeyPage, type Source } from '../source.ts'
 
 /** Backpressure: the watch is not read while this many changed keys are buffered. */

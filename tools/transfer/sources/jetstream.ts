@@ -19,9 +19,8 @@ import {
 } from 'nats'
 import type { Key } from '../../../shard-map/index.ts'
 import { bytesToLatin1, type Clock } from '../../../src/base/index.ts'
-import { CliError, EXIT } from '../../cli/index.ts'
+import { CliError, EXIT, keyOf } from '../../cli/index.ts'
 import type { Identity } from '../identity.ts'
-import { keyOf } from '../keys.ts'
 import { Changes, type Entry, type KeyPage, type Source, type SourceTls } from '../source.ts'
 
 const TIMEOUT_MS = 5_000
