@@ -88,6 +88,15 @@ test('a rebalance is listed between its moves, but not for an excess that no mov
   assert.deepEqual(listedAfterMove(inCooldown), [9])
 })
 
+test('a rebalance whose first move awaits a comparison is listed', () => {
+  const shards = Array.from({ length: 12 }, () => ({ on: 's1 s2 s3' }))
+  const model = modelCluster(stores(4), shards)
+  const inputs = { map: EMPTY_MAP, running: new Map(), index: model.index, paused: new Set<SchedulerName>(), wallMs: 0 }
+  const deferred = planned(model, 'balance-replicas')
+  const [movement] = new Movements().list({ ...inputs, deferred, snapshotBytesPerSecond: 1, repairBytesPerSecond: 1 })
+  assert.deepEqual([movement?.kind, movement?.limit?.code], ['rebalance', 'comparison'])
+})
+
 test('a repair at the repair rate names that setting, but only on a store that serves requests', () => {
   /** The limit of a repair that copies 30 MiB in 10 s. */
   const limitOf = (readsPerSecond: number, repairMiB: number, snapshotMiB = 512): string => {

@@ -122,10 +122,12 @@ export class Movements {
     const { map, running, index, paused, wallMs } = inputs
     const key = keyOf(subject)
     const copies = [...running.values()].flatMap((each) => copiesOf(each, map)).filter((copy) => copy.key === key)
-    // An imbalance is a rebalance in progress only while replicas move, or between one move and the next.
+    const comparison = comparisonLimit(key, inputs)
+    // An imbalance is a rebalance in progress only while a move runs or is deferred, or between one move and the next.
     const isIdle =
       subject.kind === 'rebalance' &&
       copies.length === 0 &&
+      comparison === null &&
       (this.#recent(key, inputs) === undefined || !hasBalancingMove(inputs))
     // A fixed sample keeps the obstacle stable. Blocked shards enter it as the others leave.
     const backlog = isIdle ? NO_BACKLOG : backlogOf(index, subject, { nowMs: wallMs, round: 0, paused })
@@ -149,7 +151,7 @@ export class Movements {
       secondsLeft: isPredictable ? secondsFor(replicasLeft, bytesLeft, rate) : null,
       limit:
         copies.length === 0
-          ? (comparisonLimit(key, inputs) ?? idleLimit(backlog, this.#recent(key, inputs)))
+          ? (comparison ?? idleLimit(backlog, this.#recent(key, inputs)))
           : (stall ?? bandwidthLimit(flows, inputs) ?? floor ?? backlog.limit ?? COPYING),
       obstacle: backlog.obstacle ?? null,
     }

@@ -48,7 +48,8 @@ async function run(session: Session, dryRun: boolean, waitMs: number | undefined
   const started = await callAdmin(session.client, (admin) => admin.rebalance({ dryRun, wait: 0 }))
   const isAwaited = waitMs !== undefined && !dryRun
   const operators = isAwaited ? await awaitRebalance(session, started.document, waitMs) : started.document
-  const idleText = session.format === 'table' && operators.length === 0 ? await describeIdleRound(session, dryRun) : ''
+  const outcome = dryRun ? 'no changes needed' : isAwaited ? 'no rebalance is running' : 'no operators were started'
+  const idleText = session.format === 'table' && operators.length === 0 ? await describeIdleRound(session, outcome) : ''
   await session.print({
     document: { operators },
     items: operators,
@@ -59,14 +60,13 @@ async function run(session: Session, dryRun: boolean, waitMs: number | undefined
 }
 
 /** A round also starts nothing while the remaining moves wait for running operators, a cooldown or a paused scheduler. */
-async function describeIdleRound(session: Session, isDryRun: boolean): Promise<string> {
+async function describeIdleRound(session: Session, outcome: string): Promise<string> {
   const { movements = [] } = await fetchActivity(session).catch((error: unknown): Activity => {
     // The round has succeeded, so this request must not change the exit code.
     if (!(error instanceof CliError)) throw error
     return { operators: [] }
   })
-  if (movements.length === 0)
-    return `${isDryRun ? 'no changes needed' : 'no operators were started'}; see flotilla explain`
+  if (movements.length === 0) return `${outcome}; see flotilla explain`
   const rows = movements.flatMap((each) => movementRows(`${each.kind} ${each.store ?? ''}`.trim(), each))
   return `no further operators can start now\n\n${formatDetails(rows)}`
 }
