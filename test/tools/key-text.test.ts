@@ -8,7 +8,7 @@ import { sendJson, startFakeGateway } from './fake-gateway.ts'
 import { run } from './run.ts'
 
 test('text is shown as it is typed', () => {
-  for (const text of ['t/globex/', 'user:{1} é/東京', '100%2F', 'C:\\data', "it's", '-1'])
+  for (const text of ['t/globex/', 'user:{1} é/東京', '100%2F', 'a\\b', "it's", '-1'])
     assert.equal(displayKeyForInput(keyFromText(text)), text)
 })
 
