@@ -10,8 +10,8 @@ export function isBytes(value: unknown): value is Uint8Array {
   )
 }
 
-/** For libraries that test their arguments with `instanceof`. It does not copy. */
-export function inThisRealm(bytes: Uint8Array): Uint8Array {
+/** For libraries and applications that test bytes with `instanceof`. It does not copy. */
+export function inThisRealm<Backing extends ArrayBufferLike>(bytes: Uint8Array<Backing>): Uint8Array<Backing> {
   const { buffer, byteOffset, length } = bytes
   return bytes instanceof Uint8Array ? bytes : new Uint8Array(buffer, byteOffset, length)
 }

@@ -38,6 +38,11 @@ test('Buffers are keys, values and bounds on every transport', async () => {
     const isEqual: boolean[] = []
     for await (const entry of db.scan({ prefix: key })) isEqual.push(value.equals(entry.value))
     assert.deepEqual(isEqual, [true, true, true])
+    await db.put('text', 'value')
+    const [sum] = await db.batch([{ op: 'increment', key: 'sum' }])
+    const { value: entry } = await db.scan({ prefix: 'text' }).next()
+    const results = [await db.get(key), ...(await db.getMany(['text'])), sum?.ok && sum.value, entry.key, entry.value]
+    for (const bytes of results) assert.equal(bytes instanceof Uint8Array, true)
     await assert.rejects(db.put(key, new Uint16Array(1) as never), { code: 'INVALID_ARGUMENT' })
     await assert.rejects(db.put(key, { [Symbol.toStringTag]: 'Uint8Array' } as never), { code: 'INVALID_ARGUMENT' })
   }

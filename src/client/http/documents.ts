@@ -1,6 +1,6 @@
 /** The JSON bodies of the HTTP API. Requests encode keys and values in base64, so that any bytes are preserved. */
 
-import { bytesToLatin1, latin1ToBytes, utf8Encode } from '../../base/index.ts'
+import { bytesToLatin1, inThisRealm, latin1ToBytes, utf8Encode } from '../../base/index.ts'
 import type { KvOperation } from '../../machine/index.ts'
 import type { TxnRequest } from '../../router/index.ts'
 import type { BatchResult, EntryOf, OwnedBytes } from '../types.ts'
@@ -20,7 +20,7 @@ export function base64(bytes: Uint8Array): string {
 }
 
 export function bytesOf(text: string, encoding: string | undefined): OwnedBytes {
-  return encoding === 'base64' ? new Uint8Array(latin1ToBytes(atob(text))) : utf8Encode(text)
+  return encoding === 'base64' ? new Uint8Array(latin1ToBytes(atob(text))) : inThisRealm(utf8Encode(text))
 }
 
 export function toJsonOperation(operation: KvOperation): object {
