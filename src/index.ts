@@ -1,6 +1,4 @@
 /** The public API of the `flotilla` package. */
-import './bundling/index.ts'
-
 export type { CustomEvent, EventRecord, Logger, LogLevel } from './base/index.ts'
 export type {
   Admin,
@@ -65,6 +63,7 @@ export {
   createCluster,
   createEvents,
   type EmbeddedStore,
+  type HostedGateway,
   type Latency,
   type LocalShard,
   type OpenStoreOptions,
@@ -72,6 +71,7 @@ export {
   type StartStoreOptions,
   type StoreSettings,
   type StoreStats,
+  type StoreWithGateway,
   startStore,
   type TracingOptions,
 } from './server/index.ts'

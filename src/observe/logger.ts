@@ -1,6 +1,7 @@
 import pino from 'pino'
-import { type Logger, type LogLevel, writeOrDrop } from '../base/index.ts'
+import type { Logger, LogLevel } from '../base/index.ts'
 import { LEVEL_RANK } from './levels.ts'
+import { LEVEL_COLOUR, prettyLine, standardError } from './log-lines.ts'
 
 /** The process logger writes JSON or human-readable lines to standard error, leaving standard output for data. */
 export type LogFormat = 'json' | 'pretty'
@@ -12,27 +13,6 @@ export interface LogOptions {
   readonly store: string
   /** An application's logger, which replaces standard error. */
   readonly destination?: Logger | undefined
-}
-
-/** A destination for log lines, such as `process.stderr`. */
-export interface LineStream {
-  readonly isTTY?: boolean
-  write(text: string): unknown
-}
-
-/** Drops the lines that a closed or stalled standard error cannot take. */
-export const standardError: LineStream = {
-  get isTTY() {
-    return process.stderr.isTTY
-  },
-  write: (text) => writeOrDrop(process.stderr, text),
-}
-
-export const LEVEL_COLOUR: Readonly<Record<LogLevel, string>> = {
-  debug: '\u001b[2m',
-  info: '\u001b[36m',
-  warn: '\u001b[33m',
-  error: '\u001b[31m',
 }
 
 /** A logger that can be reconfigured at run time. */
@@ -90,34 +70,4 @@ function prettyLogger(options: LogOptions): Logger {
       standardError.write(prettyLine(new Date().toISOString(), colour, level, options.store, message, fields))
     },
   }
-}
-
-/** Formats the time, level, store, message and fields as one line. */
-export function prettyLine(
-  isoTime: string,
-  colour: string | undefined,
-  level: LogLevel,
-  store: string,
-  message: string,
-  fields: Record<string, unknown> | undefined,
-): string {
-  const name = colour === undefined ? level.padEnd(5) : `${colour}${level.padEnd(5)}\u001b[0m`
-  return `${isoTime.slice(11)} ${name} ${store} ${oneLine(message)}${fieldsToText(fields)}\n`
-}
-
-function fieldsToText(fields: Record<string, unknown> | undefined): string {
-  if (fields === undefined) return ''
-  let text = ''
-  for (const [name, value] of Object.entries(fields)) {
-    if (value !== undefined) text += ` ${name}=${oneLine(typeof value === 'string' ? value : JSON.stringify(value))}`
-  }
-  return text
-}
-
-/** Escapes control characters, to prevent log injection and terminal escape sequences. */
-function oneLine(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what is looked for
-  return text.replace(/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/g, (character) =>
-    JSON.stringify(character).slice(1, -1),
-  )
 }

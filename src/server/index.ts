@@ -1,16 +1,25 @@
 /** Composition roots, which connect the components to real disks, networks and clocks. */
 
-export { type ConnectOptions, connect } from './connect.ts'
+export { connect } from './connect.ts'
+export type { ConnectOptions } from './connect-options.ts'
+export { type CreateEventsOptions, createEvents } from './diagnostics/create-events.ts'
 export type { TracingOptions } from './diagnostics/embedded-tracing.ts'
-export { type CreateEventsOptions, createEvents } from './diagnostics/events.ts'
 export { type Cluster, type CreateClusterOptions, createCluster } from './embedded/create-cluster.ts'
-export { type OpenStoreOptions, openStore } from './embedded/open-store.ts'
+export { openStore } from './embedded/open-store.ts'
+export type { OpenStoreOptions, StoreWithGateway } from './embedded/standalone-types.ts'
 export { type GenerationRecord, readGenerations } from './identity/generation-record.ts'
 export { IdentityError } from './identity/identity-error.ts'
 export { type DirectoryInventory, inspectDirectory } from './inspect-directory.ts'
 export type { StoreSettings } from './member/settings.ts'
 export { startStore } from './member/start-store.ts'
-export type { EmbeddedStore, Latency, LocalShard, StartStoreOptions, StoreStats } from './member/types.ts'
+export type {
+  EmbeddedStore,
+  HostedGateway,
+  Latency,
+  LocalShard,
+  StartStoreOptions,
+  StoreStats,
+} from './member/types.ts'
 export { composeNode, type Node } from './node.ts'
 export type { NodeOptions } from './node-options.ts'
 export type { NodeStorage } from './node-storage.ts'

@@ -1,10 +1,12 @@
 /**
  * The admin API of clients that have a router instead of a gateway. It calls the gateway's own routes in this process,
- * so every client returns the same documents. This gateway has no port, and is created on first use.
+ * so every client returns the same documents. This gateway has no port, and is loaded on first use.
  */
+
 import { onAbort, silentLogger } from '../base/index.ts'
+import { importLazily } from '../bundling/index.ts'
 import { problemError, type SendAdmin } from '../client/index.ts'
-import { type Gateway, type GatewayOptions, startGateway } from '../gateway/index.ts'
+import type { Gateway, GatewayOptions } from '../gateway/index.ts'
 import { errorValue, FlotillaError } from '../protocol/index.ts'
 import type { Router } from '../router/index.ts'
 import { systemClock, systemRandom } from './system.ts'
@@ -44,9 +46,10 @@ export class LocalAdmin {
     await (await this.#gateway)?.close()
   }
 
-  #open(): Promise<Gateway> {
+  async #open(): Promise<Gateway> {
+    const { startGateway } = await importLazily(() => import('../gateway/index.ts'))
     const store = this.#store
-    return startGateway({
+    return await startGateway({
       storeId: 'client',
       ...store,
       hasStore: store !== undefined,

@@ -70,3 +70,17 @@ export interface SharedId {
 
 /** The options of a caller that supplies its own storage. */
 export type ComposeOptions = Omit<NodeOptions, 'dir' | 'engine' | 'logBytes' | 'segmentBytes'>
+
+/** The options that describe a node and its transport, without the services of its process. */
+export type NodeSettings = Omit<
+  NodeOptions,
+  | 'clock'
+  | 'random'
+  | 'logger'
+  | 'events'
+  | 'tracer'
+  | 'openRpcLog'
+  | 'acceptsSetting'
+  | 'queryDiagnostics'
+  | 'machines'
+>

@@ -3,35 +3,19 @@ import path from 'node:path'
 import { LIMITS } from '../base/index.ts'
 import type { ProcessInfo } from '../protocol/index.ts'
 import type { Config, SettingSource } from './config/index.ts'
-import type { NodeOptions } from './node-options.ts'
+import type { NodeSettings } from './node-options.ts'
 
 /** Maps the configuration to node options. */
-
-type Settings = Omit<
-  NodeOptions,
-  | 'clock'
-  | 'random'
-  | 'logger'
-  | 'events'
-  | 'tracer'
-  | 'openRpcLog'
-  | 'openTransport'
-  | 'shared'
-  | 'acceptsSetting'
-  | 'queryDiagnostics'
-  | 'machines'
-  | 'startsWithNewestFormat'
->
 
 export function nodeSettings(
   { store, cluster, gateway, storage, watch, placement, raft }: Config,
   sources: ReadonlyMap<string, SettingSource>,
-): Settings {
+): Omit<NodeSettings, 'openTransport'> {
   const isSet = (name: string): boolean => (sources.get(name) ?? 'default') !== 'default'
   return {
     id: store.id,
     clusterId: cluster.id,
-    address: (gateway.advertise ?? gateway.listen).text,
+    address: advertisedAddress(gateway),
     labels: store.labels,
     dir: store.dir,
     engine: storage.engine,
@@ -66,6 +50,10 @@ export function nodeSettings(
       repairBytesPerSecond: placement.limits.repairBytesPerSecond,
     },
   }
+}
+
+export function advertisedAddress({ advertise, listen }: Config['gateway']): string {
+  return (advertise ?? listen).text
 }
 
 /** Describes this process for identity conflict messages. */

@@ -1,3 +1,4 @@
+import type { Logger } from '../base/index.ts'
 import { invalidArgument } from '../client/index.ts'
 import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
@@ -22,8 +23,8 @@ import { followCluster, gatewaySettings, reloadGateway } from './gateway-setting
 import { ModuleHost } from './machine-modules/module-host.ts'
 import { natsConnection } from './nats-connection.ts'
 import { type Node, openNode } from './node.ts'
-import type { NodeOptions } from './node-options.ts'
-import { nodeSettings, processInfo } from './node-settings.ts'
+import type { NodeOptions, NodeSettings } from './node-options.ts'
+import { advertisedAddress, nodeSettings, processInfo } from './node-settings.ts'
 import { runAll } from './runtime/closers.ts'
 import type { Host } from './runtime/embedding.ts'
 import { defaultMemoryBytes } from './runtime/memory-limit.ts'
@@ -73,9 +74,9 @@ export async function startNode(
   let gateway: Gateway | undefined
   try {
     const opened = await openNode({
-      ...nodeSettings(config, sources),
+      ...(host?.standalone ?? { ...nodeSettings(config, sources), ...brokerOptions(config, services.logger) }),
       ...serviceOptions(config, services),
-      ...(listens ? {} : { address: '' }),
+      address: listens ? advertisedAddress(config.gateway) : '',
       memoryBytes,
       machines: host?.machines ?? new Map(),
       modules,
@@ -152,24 +153,34 @@ interface Phase {
   isStopping: boolean
 }
 
-/** Returns the node options that come from process services and broker connections. */
+/** Returns the node options that come from process services. */
 function serviceOptions(
   config: Config,
   { logger, events, tracing, rpcLog, diagnostics }: ProcessServices,
-): Omit<NodeOptions, keyof ReturnType<typeof nodeSettings>> {
-  const world = { clock: systemClock, random: systemRandom, logger }
-  const connection = natsConnection(config, logger)
+): Omit<NodeOptions, keyof NodeSettings> {
   return {
-    ...world,
+    clock: systemClock,
+    random: systemRandom,
+    logger,
     events: withSpans(events, tracing, systemClock, systemRandom),
     tracer: tracing,
     acceptsSetting: (name, value) => isTokenSetting(name) || isKeptRangeSetting(name) || acceptsSetting(name, value),
-    startsWithNewestFormat: true,
     queryDiagnostics: diagnostics.query,
     openRpcLog: async () => {
       await rpcLog.configure(config)
       return rpcLog
     },
+  }
+}
+
+/** Returns the node options of a store that reaches its cluster through a broker. */
+function brokerOptions(
+  config: Config,
+  logger: Logger,
+): Pick<NodeSettings, 'startsWithNewestFormat' | 'openTransport' | 'shared'> {
+  const connection = natsConnection(config, logger)
+  return {
+    startsWithNewestFormat: true,
     openTransport: (incarnation, instance) =>
       openNatsTransport({ ...connection, address: config.store.id, incarnation, role: 'store', ...instance }),
     shared: {

@@ -2,7 +2,6 @@
  * The entry point `flotilla/testing`: a deterministic cluster simulator with fault injection, and checkers for
  * simulated or real histories.
  */
-import '../bundling/index.ts'
 
 export {
   type Action,

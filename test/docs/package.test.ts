@@ -83,6 +83,9 @@ await using store = await startStore({ store: { id: 'a' }, storage: { overlayByt
 export const left: number = (await store.execute(stock, 'anchor', { reserve: 2 })).left
 // @ts-expect-error The command has the wrong type.
 await store.execute(stock, 'anchor', { reserve: '2' })
+export const address: string | undefined = (await openStore('./data', { gateway: { listen: '127.0.0.1:0' } })).address
+// @ts-expect-error Only a store with a gateway has an address.
+export const none = (await openStore('./data')).address
 export const isHealthy: boolean = (await store.admin.status()).ok
 export const light: Client = (await connectOverHttp('http://127.0.0.1:8080')).namespace('a/')
 export const result: SimulationResult = await simulate({ seed: 1 })
@@ -177,9 +180,9 @@ describe('the package has no dangling references', () => {
   it('in modules or source maps', () => {
     const modules = files.filter((file) => /\.(?:js|d\.ts)$/.test(file))
     const imported = modules.flatMap((file) =>
-      [...textOf(file).matchAll(/^(?:import|export)\b.*?'(\.[^']+)';?$|\bimport\('(\.[^']+)'\)/gm)].map(
-        ([, fixed, late]) => path.posix.join(path.posix.dirname(file), fixed ?? late ?? ''),
-      ),
+      [
+        ...textOf(file).matchAll(/^(?:import|export|\})\s.*?['"](\.[^'"]+)['"];?$|\bimport\(['"](\.[^'"]+)['"]\)/gm),
+      ].map(([, fixed, late]) => path.posix.join(path.posix.dirname(file), fixed ?? late ?? '')),
     )
     assert.ok(imported.length > 2_000, `${imported.length} imports`)
     const there = new Set(files.flatMap((file) => [file, file.replace(/\.d\.ts$/, '.ts')]))
@@ -189,7 +192,7 @@ describe('the package has no dangling references', () => {
     )
     const maps = files.filter((file) => file.endsWith('.map'))
     const mapped = modules.filter((file) => /^\/\/# sourceMappingURL=/m.test(textOf(file)))
-    assert.ok(maps.includes('dist/tools/program/flotilla.js.map'))
+    assert.ok(maps.includes('dist/tools/program/flotilla.js.map') && maps.includes('dist/library/index.js.map'))
     assert.deepEqual(maps.sort(), mapped.map((file) => `${file}.map`).sort())
   })
 })

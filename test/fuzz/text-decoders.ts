@@ -21,6 +21,8 @@ import { decodeLock, encodeLock } from '../../src/protocol/coordination/lock-val
 import { FlotillaError } from '../../src/protocol/index.ts'
 import { decodeSnapshotId, encodeSnapshotId } from '../../src/router/snapshot/snapshot-id.ts'
 import { decodeToken, encodeToken } from '../../src/router/watch/watch-token.ts'
+import { parseQuery } from '../../src/server/audit/documents.ts'
+import { AuditTable } from '../../src/server/audit/table.ts'
 import { parseListen } from '../../src/server/config/address.ts'
 import type { StartedWith } from '../../src/server/config/effective.ts'
 import { readFileLayer } from '../../src/server/config/file-layer.ts'
@@ -47,6 +49,18 @@ const BATCH = {
     { op: 'get', key: 'a' },
   ],
 }
+
+const AUDIT_SUBJECT = { id: 'e1', start: 'a', end: null, address: '127.0.0.1', requestId: 'r1', deleted: 3 }
+const AUDIT_ENTRY = {
+  ...AUDIT_SUBJECT,
+  ...{ type: 'range_deleted', isInferred: false, token: null, state: null, retryId: 'k' },
+  ...{ version: 1, store: 's1', startedMs: 5, endedMs: 9, unresolved: 0 },
+}
+const AUDIT_QUERIES = [
+  { contents: { format: 1, discardedMs: 0, entries: [AUDIT_ENTRY] }, after: { instance: '', sequence: 0 } },
+  { restore: { ...AUDIT_SUBJECT, phase: 'started', elapsedMs: 0 } },
+  { types: ['range_deleted'], stores: [], sinceMs: 0, limit: 10 },
+]
 
 const YAML = [
   'cluster: { id: dev, bootstrap: { stores: [s1, s2, s3], replicas: 3 } }',
@@ -297,6 +311,18 @@ export const TEXT_DECODERS: readonly Decoder[] = [
     decode: (bytes) => planPatch(STARTED, new Map(), decodeDocument(bytes, 'json')).ok,
     allows: isRefusal,
     seeds: [bytesOf('{"placement":{"downAfter":"9s","split":{"bytes":5e8}},"gateway":{"limits":null}}')],
+    bytesPerByteMax: 4000,
+  },
+  {
+    name: 'audit log query',
+    covers: ['src/server/audit/documents.ts#parseQuery'],
+    decode: (bytes) => {
+      const query = parseQuery(decodeDocument(bytes, 'json'))
+      if (query !== undefined && 'contents' in query) new AuditTable().merge(query.contents)
+      return query !== undefined
+    },
+    allows: isRefusal,
+    seeds: AUDIT_QUERIES.map((query) => bytesOf(JSON.stringify(query))),
     bytesPerByteMax: 4000,
   },
   {

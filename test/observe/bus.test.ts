@@ -189,6 +189,18 @@ test('closing does not wait for an output that hangs', async () => {
   await closed
 })
 
+test('the JSON output writes big integers and cycles', async () => {
+  let text = ''
+  const output = jsonOutput({ write: (line) => (text += line) })
+  const bus = new EventBus({ store: 'app', clock: virtualClock(), outputs: [{ output }] })
+  const data: Record<string, unknown> = { total: 12n }
+  data.self = data
+  bus.emit({ type: 'custom_order', level: 'error', data })
+  await bus.flush()
+  const { level, data: written } = JSON.parse(text)
+  assert.deepEqual([level, written], [50, { total: 12, self: '[Circular]' }])
+})
+
 test('text and JSON outputs write one line per event', async () => {
   const lines = { json: '', text: '' }
   const stream = (name: keyof typeof lines) => ({

@@ -11,7 +11,7 @@ const DENO = process.env.DENO_BIN ?? 'deno'
 const skip = spawnSync(DENO, ['--version']).status !== 0 && 'requires deno on PATH or in DENO_BIN'
 
 const PROGRAM = `
-import { connect } from './dist/src/index.js'
+import { connect } from './dist/library/index.js'
 const db = await connect(Deno.args[0])
 await Promise.all(Array.from({ length: 50 }, (_, i) => db.put('deno/' + i, 'value ' + i)))
 await db.put('large', new Uint8Array(900_000).fill(7))

@@ -71,7 +71,7 @@ async function check(t: TestContext, expected: unknown[], run: (url: string) => 
 }
 
 async function runIn([program = '', ...args]: string[], entry: string, url: string): Promise<unknown> {
-  const source = `import { connect } from './dist/src/${entry}'; console.log(JSON.stringify(await (${SCENARIO})('${url}')))`
+  const source = `import { connect } from './dist/library/${entry}'; console.log(JSON.stringify(await (${SCENARIO})('${url}')))`
   const options = { cwd: ROOT, env: { ...process.env, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }, timeout: 60_000 }
   return JSON.parse((await promisify(execFile)(program, [...args, source], options)).stdout)
 }
@@ -94,7 +94,7 @@ for (const [name, command] of Object.entries({
   Bun: [process.env.BUN_BIN ?? 'bun', '--no-install', '-e'],
 })) {
   const skip = spawnSync(command[0] ?? '', ['--version']).status !== 0 && `SKIPPED: ${name} is not installed`
-  for (const entry of ['client/web/index.js', 'index.js'])
+  for (const entry of ['client.js', 'index.js'])
     test(`${name} with ${entry}`, { skip }, (t) => check(t, RETRIED, (url) => runIn(command, entry, url)))
 }
 

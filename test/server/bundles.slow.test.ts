@@ -17,7 +17,7 @@ const modules = path.join(project, 'node_modules')
 
 // The package is copied, because a link would resolve the optional peer dependencies from the repository.
 before(() => {
-  for (const name of ['package.json', 'dist/src', 'dist/shard-map'])
+  for (const name of ['package.json', 'dist/library', 'dist/src', 'dist/shard-map'])
     cpSync(path.join(ROOT, name), path.join(modules, 'flotilla', name), { recursive: true })
   for (const name of Object.keys(JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')).dependencies)) {
     mkdirSync(path.dirname(path.join(modules, name)), { recursive: true })
@@ -75,6 +75,18 @@ for (const format of ['cjs', 'esm'] as const) {
       const { output } = await run(format, `import { connect } from '${entry}'`, roundTrip(`connect('${url}')`))
       assert.equal(output, 'v', `${entry} at ${url}`)
     }
+  })
+
+  test(`${format}: parts that load on first use work side by side, and leave no global require`, async () => {
+    const body = `await new Promise((resolve) => setTimeout(resolve))
+      const failure = connect('nats://127.0.0.1:${await freePort()}').catch((error) => error.code)
+      const db = await openStore('data', { engine: 'memory', gateway: { allowAnonymous: true } })
+      const cluster = await createCluster({ stores: 1, shards: 1 })
+      const found = [await failure, (await db.fetch(new Request('http://localhost/livez'))).status, (await cluster.admin.stores()).length]
+      await Promise.all([db.close(), cluster.close()])
+      return [...found, 'require' in globalThis].join()`
+    const { output } = await run(format, "import { connect, createCluster, openStore } from 'flotilla'", body)
+    assert.equal(output, 'UNAVAILABLE,200,1,false')
   })
 
   test(`${format}: each server entry point loads and leaves no global require`, async () => {

@@ -16,6 +16,8 @@ export function manifestTargets({ texts }: Repository): string[] {
   const scripts = Object.values(manifest.scripts ?? {}).join(' ')
   for (const [target] of scripts.matchAll(/[\w./-]+\.(?:js|mjs|ts|json)\b/g)) named.push(target)
   return named.flatMap((target) => {
+    // A bundle is built from the source of the entry point's types.
+    if (target.startsWith('./dist/library/')) return []
     const source = target
       .replace(/^\.\//, '')
       .replace(/^dist(?:-test)?\/(?:types\/)?/, '')

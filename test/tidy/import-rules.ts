@@ -40,6 +40,7 @@ export const IMPORT_TABLE: Readonly<Record<string, Arrows>> = {
   console: { uses: [], types: ['gateway'] },
   server: {
     uses: [
+      'bundling',
       'base',
       'shard-map',
       'raft',
@@ -122,6 +123,7 @@ export const PACKAGE_OWNERS: Readonly<Record<string, readonly string[]>> = {
   yaml: ['server', 'tools'], // reading the configuration; writing the demo's
   'prom-client': ['observe'],
   pino: ['observe'],
+  'safe-stable-stringify': ['observe'],
   '@opentelemetry/exporter-trace-otlp-http': ['observe'], // loaded only if tracing is enabled, like the next two
   '@opentelemetry/resources': ['observe'],
   '@opentelemetry/sdk-trace': ['observe'],

@@ -1,7 +1,10 @@
 /** Event outputs for terminals, log collectors and callbacks. */
-import pino from 'pino'
-import { LEVEL_COLOUR, type LineStream, prettyLine, standardError } from '../logger.ts'
+import { configure } from 'safe-stable-stringify'
+import type { LogLevel } from '../../base/index.ts'
+import { LEVEL_COLOUR, type LineStream, prettyLine, standardError } from '../log-lines.ts'
 import type { Event, EventOutput } from './event.ts'
+
+const PINO_LEVELS: Readonly<Record<LogLevel, number>> = { debug: 20, info: 30, warn: 40, error: 50 }
 
 /**
  * Writes one human-readable line per event.
@@ -31,11 +34,13 @@ export function consoleOutput(stream: LineStream = standardError): EventOutput {
  * bus.add({ output: jsonOutput(), level: 'debug' })
  */
 export function jsonOutput(stream: LineStream = standardError): EventOutput {
-  const lines = pino({ level: 'trace', base: null, timestamp: false }, stream)
+  // pino's own serialiser accepts big integers and cycles. Importing pino would slow every application's start.
+  const stringify = configure({ deterministic: false })
   return {
     name: 'json',
     write(events): void {
-      for (const { level, type, ts, ...rest } of events) lines[level]({ time: ts, ...rest }, type)
+      for (const { level, type, ts, ...rest } of events)
+        stream.write(`${stringify({ level: PINO_LEVELS[level], time: ts, ...rest, msg: type })}\n`)
     },
   }
 }

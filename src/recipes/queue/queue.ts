@@ -36,6 +36,9 @@ import type {
 } from './types.ts'
 import { type Batch, work } from './worker.ts'
 
+/** Orders the pushes of this process that have no `Queue` object. */
+const UNNAMED_QUEUE = new Layout('')
+
 /**
  * A FIFO work queue with at-least-once delivery. A worker holds a lease on a job until it is done, so the job is
  * redelivered if the worker dies. The queue owns all keys under `<prefix>/`.
@@ -45,8 +48,6 @@ import { type Batch, work } from './worker.ts'
  * await queue.work((job) => sendMail(job.value), { concurrency: 10, signal })
  */
 export class Queue {
-  /** Orders the pushes of this process that have no `Queue` object. */
-  static readonly #unnamed = new Layout('')
   readonly #client: Client
   readonly #keys: Layout
   readonly #link: QueueLink
@@ -69,7 +70,7 @@ export class Queue {
   static pushIn(tx: AnyTx, prefix: string, value: Bytes, options: DelayOptions = {}, ...extra: never[]): void {
     rejectArguments('pushIn', extra)
     const delay = delayIn(options)
-    const key = checkName(prefix) + Queue.#unnamed.newScheduledKey(world, delay && world.clock.wallMs() + delay)
+    const key = checkName(prefix) + UNNAMED_QUEUE.newScheduledKey(world, delay && world.clock.wallMs() + delay)
     withoutCodec(tx).put(key, value)
   }
 

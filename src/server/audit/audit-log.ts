@@ -2,16 +2,16 @@
  * The audit log of range deletes and queue purges. The leader that serves a request records it, and anti-entropy copies
  * the entries to every store. No delete waits for that, and it needs no quorum, placement driver or cluster format.
  */
-import { z } from 'zod'
 import { alignedDelayMs, type Clock, type EventSink, type Timer } from '../../base/index.ts'
 import { callStore, type Reply } from '../../protocol/index.ts'
 import type { SmallRecord } from '../../storage/index.ts'
 import type { Call } from '../../store/index.ts'
 import type { Transport } from '../../transport/index.ts'
 import { deletedBy, deletionOf } from './deletion.ts'
-import { contentsSchema, type Entry, eventOf, mayHaveDeleted } from './entry.ts'
+import { type Cursor, parseContents, parseQuery, parseReply } from './documents.ts'
+import { type Entry, eventOf, mayHaveDeleted } from './entry.ts'
 import { AuditRecorder } from './recorder.ts'
-import { recordRestore, restoreReportSchema } from './restore-entry.ts'
+import { recordRestore } from './restore-entry.ts'
 import { AuditTable } from './table.ts'
 
 /** The shortest intervals between pushes and between writes of the file. A change after a pause is not delayed. */
@@ -21,25 +21,10 @@ const SAVE_MS = 1_000
 const REPAIR_MS = 5_000
 const EXCHANGE_TIMEOUT_MS = 500
 
-/** A position in the changes of one run of a store. */
-const cursorSchema = z.object({ instance: z.string(), sequence: z.int() })
-const replySchema = z.object({ contents: contentsSchema, cursor: cursorSchema })
-const querySchema = z.union([
-  z.object({ contents: contentsSchema, after: cursorSchema }),
-  z.object({ restore: restoreReportSchema }),
-  z.object({
-    types: z.array(z.string()),
-    /** Selects the records in which all of these stores took part. */
-    stores: z.array(z.string()),
-    sinceMs: z.number(),
-    limit: z.int().min(1),
-  }),
-])
-
 interface Peer {
   /** The local sequence number that it has acknowledged. */
   sent: number
-  received: z.infer<typeof cursorSchema>
+  received: Cursor
   hasFailed: boolean
   exchange: Promise<void> | undefined
 }
@@ -82,8 +67,8 @@ export class AuditLog {
     const onChange = (): void => this.#publish()
     this.#recorder = new AuditRecorder({ ...options, instance: this.#instance, table: this.#table, onChange })
     // The other stores replace a copy that is unreadable.
-    const stored = contentsSchema.safeParse(JSON.parse(options.file?.read() ?? 'null'))
-    if (stored.success) this.#table.merge(stored.data)
+    const stored = parseContents(JSON.parse(options.file?.read() ?? 'null'))
+    if (stored !== undefined) this.#table.merge(stored)
     this.#saved = this.#table.sequence
     const { entries } = this.#table.changesAfter(0)
     this.#savedVersions = versionsOf(entries)
@@ -101,7 +86,7 @@ export class AuditLog {
 
   /** Serves a store's exchange, or a gateway's report or listing. Resolves with undefined if the query is invalid. */
   async query(query: unknown): Promise<object | undefined> {
-    const { data } = querySchema.safeParse(query)
+    const data = parseQuery(query)
     if (data === undefined) return undefined
     const table = this.#table
     if ('contents' in data) {
@@ -237,7 +222,7 @@ export class AuditLog {
   }
 
   #receive(peer: Peer, reply: Reply | undefined, sent: number): void {
-    const { data } = replySchema.safeParse(reply?.kind === 'recall' ? reply.document : undefined)
+    const data = parseReply(reply?.kind === 'recall' ? reply.document : undefined)
     peer.exchange = undefined
     peer.hasFailed = data === undefined
     if (data === undefined) return

@@ -5,7 +5,6 @@
  *
  * Stores exchange the same document. Times are Unix milliseconds on the clock of the entry's store.
  */
-import { z } from 'zod'
 import { ORIGIN_CHARS_MAX } from '../../protocol/index.ts'
 
 /** Entries with the same subject belong to one record unless they are further apart than this. */
@@ -13,43 +12,41 @@ export const RECORD_GAP_MS = 10_000
 /** An entry accepts requests, and a record accepts entries, for this long after its start. */
 export const GROUPING_MS_MAX = 60_000
 
-const time = z.int().min(0).max(8e15)
-
-const subjectSchema = z.object({
-  type: z.enum(['range_deleted', 'queue_purged']),
+export interface Subject {
+  readonly type: 'range_deleted' | 'queue_purged'
   /** Latin-1. `end` is null at the end of the key space. */
-  start: z.string(),
-  end: z.string().nullable(),
+  readonly start: string
+  readonly end: string | null
   /** The caller did not send its range, so the bounds enclose the slices that removed keys. */
-  isInferred: z.boolean(),
-  address: z.string(),
-  requestId: z.string().nullable(),
-  token: z.string().nullable(),
+  readonly isInferred: boolean
+  readonly address: string
+  readonly requestId: string | null
+  readonly token: string | null
   /** The state of the purged jobs, or the phase of the restore that replaces the range. */
-  state: z.string().nullable(),
+  readonly state: string | null
   /** Equal for all attempts of an idempotent HTTP request. Release 0.5.0 drops it. */
-  retryId: z.string().exactOptional(),
-})
+  readonly retryId?: string
+}
 
-const entrySchema = subjectSchema.extend({
-  id: z.string(),
+export interface Entry extends Subject {
+  readonly id: string
   /** Only the process that created an entry changes it, so the highest version is the current one. */
-  version: z.int(),
-  store: z.string(),
+  readonly version: number
+  readonly store: string
   /** Read before the first proposal, so that it precedes every effect. */
-  startedMs: time,
-  endedMs: time,
-  deleted: z.int().min(0),
+  readonly startedMs: number
+  readonly endedMs: number
+  readonly deleted: number
   /** The requests that are running, or whose outcome is unknown. */
-  unresolved: z.int().min(0),
-})
+  readonly unresolved: number
+}
 
-/** `discardedMs` is the end of the newest record that was evicted, or 0. */
-export const contentsSchema = z.object({ format: z.literal(1), discardedMs: time, entries: z.array(entrySchema) })
-
-export type Subject = z.infer<typeof subjectSchema>
-export type Entry = Readonly<z.infer<typeof entrySchema>>
-export type Contents = z.infer<typeof contentsSchema>
+export interface Contents {
+  readonly format: 1
+  /** The end of the newest record that was evicted, or 0. */
+  readonly discardedMs: number
+  readonly entries: Entry[]
+}
 
 /** Equal for all slices of one delete. */
 export function subjectKey({ type, start, end, isInferred, address, requestId, token, state }: Subject): string {

@@ -5,7 +5,7 @@
  */
 import { type Policy, recordedPolicy } from '../../base/index.ts'
 import { dependentDefaults } from './dependent-defaults.ts'
-import type { SettingSource } from './load.ts'
+import type { SettingSource } from './merge.ts'
 import { parseSetting } from './parse-setting.ts'
 import { redactValue } from './redact.ts'
 import type { Config } from './schema.ts'

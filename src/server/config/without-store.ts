@@ -1,5 +1,5 @@
 /** Determines which settings apply to a storeless gateway, which accepts the same configuration file as a store. */
-import type { SettingSource } from './load.ts'
+import type { SettingSource } from './merge.ts'
 import type { Config } from './schema.ts'
 import { getAt, SETTINGS, type Setting } from './settings.ts'
 

@@ -25,8 +25,7 @@ export async function openEmbeddedTracer(
 ): Promise<EmbeddedTracer> {
   if (options === undefined) return { tracer: silentTracer, close: async () => {} }
   const { otlp, ratio = DEFAULTS.tracing.ratio } = options
-  if (!(ratio >= 0 && ratio <= 1)) throw refused(`tracing.ratio must be a number from 0 to 1, but is ${ratio}`)
-  if (!isHttpAddress(otlp)) throw refused(`tracing.otlp must be an HTTP URL, but is ${otlp}`)
+  checkTracingOptions(options)
   const wallOffsetMs = clock.wallMs() - clock.nowMs()
   try {
     const exporter = await openOtlpExporter({ url: otlp, store, version: VERSION, wallOffsetMs })
@@ -35,6 +34,11 @@ export async function openEmbeddedTracer(
     // The message lists the optional packages to install.
     throw refused(errorMessage(error), error)
   }
+}
+
+export function checkTracingOptions({ otlp, ratio = DEFAULTS.tracing.ratio }: TracingOptions): void {
+  if (!(ratio >= 0 && ratio <= 1)) throw refused(`tracing.ratio must be a number from 0 to 1, but is ${ratio}`)
+  if (!isHttpAddress(otlp)) throw refused(`tracing.otlp must be an HTTP URL, but is ${otlp}`)
 }
 
 function isHttpAddress(text: string): boolean {

@@ -1,4 +1,4 @@
-/** Creates event buses: one for embedding applications, and one with log output and history for server processes. */
+/** The event bus of a server process, with its log output and history. */
 import path from 'node:path'
 import { EVENT_CATALOGUE, type Logger, type LogLevel } from '../../base/index.ts'
 import type { EventsPort } from '../../gateway/index.ts'
@@ -8,29 +8,11 @@ import {
   EventBus,
   EventHistory,
   type EventOutput,
-  type EventSubscription,
   jsonOutput,
   type LogFormat,
   passes,
 } from '../../observe/index.ts'
 import { systemClock } from '../system.ts'
-
-export interface CreateEventsOptions {
-  /** The `store` field of the application's own events. Defaults to `app`. */
-  readonly source?: string
-  readonly outputs?: readonly EventSubscription[]
-}
-
-/**
- * Creates a bus for `startStore`, `openStore` and `createCluster`. Close it after closing the stores.
- *
- * @example
- * const events = createEvents({ outputs: [{ output: consoleOutput() }] })
- * const db = await openStore('./data', { events })
- */
-export function createEvents(options: CreateEventsOptions = {}): EventBus {
-  return new EventBus({ store: options.source ?? 'app', clock: systemClock, outputs: options.outputs ?? [] })
-}
 
 export interface ProcessEvents {
   readonly bus: EventBus

@@ -10,8 +10,9 @@ import v8 from 'node:v8'
 import { gzip } from 'node:zlib'
 import type { Shard } from '../../../shard-map/index.ts'
 import { type Clock, errorMessage } from '../../base/index.ts'
+import { importLazily } from '../../bundling/index.ts'
 import type { EventsPort, MetricsPage } from '../../gateway/index.ts'
-import { type Config, formatConfig, redactConfig } from '../config/index.ts'
+import { type Config, redactConfig } from '../config/index.ts'
 import type { Node } from '../node.ts'
 import { VERSION } from '../version.ts'
 import { type TarFile, writeTar } from './tar.ts'
@@ -51,6 +52,12 @@ async function contentOrError(make: () => Promise<string> | string): Promise<str
   }
 }
 
+async function configText(config: Config): Promise<string> {
+  // An embedded store needs YAML for nothing else.
+  const { formatConfig } = await importLazily(() => import('../config/print.ts'))
+  return formatConfig(redactConfig(config))
+}
+
 type Part = readonly [name: string, make: () => Promise<string> | string]
 
 function parts({ node, config, metrics, events, clock }: BundleSources): Part[] {
@@ -59,7 +66,7 @@ function parts({ node, config, metrics, events, clock }: BundleSources): Part[] 
   return [
     ['README.txt', () => ('store' in node ? README : README_WITHOUT_STORE)],
     ['process.json', () => json(describeProcess(clock))],
-    ['config.yaml', () => formatConfig(redactConfig(config))],
+    ['config.yaml', () => configText(config)],
     ['ready.json', () => json({ reasons: node.notReady() })],
     ['metrics.txt', () => metrics.metrics()],
     [

@@ -1,5 +1,5 @@
 /** A node inside an application, on an in-memory transport. */
-import { DEFAULTS, silentEvents, silentLogger } from '../../base/index.ts'
+import { DEFAULTS, type Logger, silentEvents, silentLogger } from '../../base/index.ts'
 import { toMachineTable } from '../../executor/index.ts'
 import { PLACEMENT_DEFAULTS } from '../../placement/index.ts'
 import { RAFT_SETTINGS_DEFAULT } from '../../store/index.ts'
@@ -7,10 +7,10 @@ import { type MemoryHub, openMemoryTransport } from '../../transport/index.ts'
 import { type EmbeddedTracer, openEmbeddedTracer } from '../diagnostics/embedded-tracing.ts'
 import { withSpans } from '../diagnostics/event-spans.ts'
 import { type Node, openNode } from '../node.ts'
+import type { NodeOptions, NodeSettings } from '../node-options.ts'
 import { keepAlive, publicStartError } from '../runtime/embedding.ts'
 import { defaultMemoryBytes } from '../runtime/memory-limit.ts'
 import { systemClock, systemRandom } from '../system.ts'
-
 import type { InProcessOptions } from './options.ts'
 
 export const CLUSTER_ID = 'embedded'
@@ -25,11 +25,53 @@ export function openTracer(name: string, { tracing }: InProcessOptions): Promise
   return openEmbeddedTracer(name, tracing, { clock: systemClock, random: systemRandom })
 }
 
+export function inProcessSettings(
+  hub: MemoryHub,
+  id: string,
+  dir: string | undefined,
+  bootstrap: NodeOptions['bootstrap'],
+  { engine, splits, logger = silentLogger }: InProcessOptions,
+  cluster?: { readonly beforeConnect: () => Promise<void> },
+): NodeSettings {
+  return {
+    id,
+    address: '',
+    labels: {},
+    dir,
+    engine,
+    ...DEFAULTS.storage,
+    bootstrap,
+    ...(splits === false ? { placement: WITHOUT_SPLITS } : {}),
+    raft: RAFT_SETTINGS_DEFAULT,
+    startsWithNewestFormat: cluster !== undefined,
+    openTransport: async (incarnation) => {
+      await cluster?.beforeConnect()
+      return openMemoryTransport(hub, {
+        clusterId: CLUSTER_ID,
+        address: id,
+        incarnation,
+        clock: systemClock,
+        random: systemRandom,
+        logger,
+      })
+    },
+  }
+}
+
+export function closeOnFailure(node: Node, logger: Logger): void {
+  void node.failed.then(async (error) => {
+    logger.log('error', `the store is closing after a fatal error: ${error.message}`)
+    node.store.fail(error)
+    // A later call of `close` returns the same result.
+    await node.close().catch(() => {})
+  })
+}
+
 export async function openEmbedded(
   hub: MemoryHub,
   id: string,
   dir: string | undefined,
-  bootstrap: { stores: readonly string[]; replicas: number; shards: number },
+  bootstrap: NodeOptions['bootstrap'],
   options: InProcessOptions,
   traces: EmbeddedTracer,
   cluster?: { readonly beforeConnect: () => Promise<void> },
@@ -39,41 +81,16 @@ export async function openEmbedded(
   const release = keepAlive()
   try {
     const node = await openNode({
-      id,
-      address: '',
-      labels: {},
-      dir,
-      engine: options.engine,
-      ...DEFAULTS.storage,
+      ...inProcessSettings(hub, id, dir, bootstrap, options, cluster),
       memoryBytes: defaultMemoryBytes('embedded'),
-      bootstrap,
-      ...(options.splits === false ? { placement: WITHOUT_SPLITS } : {}),
-      raft: RAFT_SETTINGS_DEFAULT,
       clock: systemClock,
       random: systemRandom,
       logger,
       events,
       tracer: traces.tracer,
       machines: toMachineTable(options.machines),
-      startsWithNewestFormat: cluster !== undefined,
-      openTransport: async (incarnation) => {
-        await cluster?.beforeConnect()
-        return openMemoryTransport(hub, {
-          clusterId: CLUSTER_ID,
-          address: id,
-          incarnation,
-          clock: systemClock,
-          random: systemRandom,
-          logger,
-        })
-      },
     })
-    void node.failed.then(async (error) => {
-      logger.log('error', `the store is closing after a fatal error: ${error.message}`)
-      node.store.fail(error)
-      // A later call of `close` returns the same result.
-      await node.close().catch(() => {})
-    })
+    closeOnFailure(node, logger)
     return {
       ...node,
       close: () =>

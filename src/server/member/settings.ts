@@ -1,6 +1,6 @@
 /** The configuration file as a TypeScript type. It is written out, so that the public types do not depend on zod. */
 import type { LogLevel } from '../../base/index.ts'
-import type { ConnectTls } from '../connect.ts'
+import type { ConnectTls } from '../connect-options.ts'
 
 /** A number of bytes, or a string such as `64MiB`. */
 type Size = number | string

@@ -49,9 +49,8 @@ export interface StoreStats {
   readonly batchSize: number | null
 }
 
-/** A cluster member inside the application's process, and a client of that cluster. */
-export interface EmbeddedStore extends Client {
-  readonly id: string
+/** The HTTP API of a store inside the application's process. */
+export interface HostedGateway {
   /** The gateway's `host:port`, if `gateway.listen` is set. */
   readonly address: string | undefined
   /**
@@ -67,6 +66,11 @@ export interface EmbeddedStore extends Client {
    * app.use('/db', store.handler) // Express, before any body parser
    */
   readonly handler: (request: { readonly url?: string | undefined }, response: { statusCode: number }) => Promise<void>
+}
+
+/** A cluster member inside the application's process, and a client of that cluster. */
+export interface EmbeddedStore extends Client, HostedGateway {
+  readonly id: string
   /**
    * Returns this store's replicas in key order.
    * @example

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { Piscina } from 'piscina'
+import type { Piscina } from 'piscina'
 import { errorMessage } from '../../base/index.ts'
 
 /** More threads would compete with request processing. */
@@ -15,7 +15,7 @@ const TASKS_PER_THREAD_MAX = 16
 const IDLE_MS_MAX = 30_000
 
 export class WorkerPool {
-  readonly #pool: Piscina
+  readonly #pool: Promise<Piscina>
   /** The reject functions of unfinished tasks. A race with one shared promise would retain every task's result. */
   readonly #unfinished = new Set<(error: unknown) => void>()
   #broken = false
@@ -23,8 +23,18 @@ export class WorkerPool {
   constructor() {
     const reason = snapshotWorkersUnavailable()
     if (reason !== undefined) throw new Error(reason)
+    this.#pool = this.#open()
+    // `run` reports the failure.
+    this.#pool.catch(() => {
+      this.#broken = true
+    })
+  }
+
+  async #open(): Promise<Piscina> {
+    // Most short-lived embedded stores never need a worker.
+    const { Piscina } = await import('piscina')
     const filename = workerFile()
-    this.#pool = new Piscina({
+    const pool = new Piscina({
       filename,
       ...(filename.endsWith('.ts') ? sourceLoader() : withoutPreloads()),
       minThreads: 0,
@@ -36,11 +46,12 @@ export class WorkerPool {
       atomics: 'disabled',
     })
     // If a thread dies outside a task, such as at start-up, Piscina leaves the tasks queued.
-    this.#pool.on('error', (error: unknown) => {
+    pool.on('error', (error: unknown) => {
       this.#broken = true
       for (const reject of this.#unfinished) reject(error)
       this.#unfinished.clear()
     })
+    return pool
   }
 
   /** Whether a new pool is needed. */
@@ -50,7 +61,8 @@ export class WorkerPool {
 
   /** Calls the function `name` of the worker file with `task`. Rejects when the thread dies. */
   async run<T>(name: string, task: object, transferList: readonly object[]): Promise<T> {
-    const running: Promise<T> = this.#pool.run(task, { name, transferList: [...transferList] as never })
+    const options = { name, transferList: [...transferList] as never }
+    const running = this.#pool.then((pool): Promise<T> => pool.run(task, options))
     return await new Promise<T>((resolve, reject) => {
       this.#unfinished.add(reject)
       void running.then(resolve, reject).finally(() => this.#unfinished.delete(reject))
@@ -59,7 +71,8 @@ export class WorkerPool {
 
   /** Stops the threads. No task may be running. */
   async close(): Promise<void> {
-    await this.#pool.destroy()
+    const pool = await this.#pool.catch(() => undefined)
+    await pool?.destroy()
   }
 }
 

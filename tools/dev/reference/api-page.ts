@@ -20,15 +20,15 @@ const REJECTED_ARGUMENTS = /(,\s*)?\.\.\.extra: never\[\]/
 
 /** Returns the pages with their repository paths. */
 export function apiPages(): [string, string][] {
-  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { default?: string }> }
-  const entries = Object.entries(exports).flatMap(([subpath, { default: built }]) =>
-    built === undefined
+  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { types?: string }> }
+  const entries = Object.entries(exports).flatMap(([subpath, { types }]) =>
+    types === undefined
       ? []
       : [
           {
             title: `\`${path.posix.join('flotilla', subpath)}\``,
             page: subpath === '.' ? 'api.md' : `api-${path.basename(subpath)}.md`,
-            file: path.join(path.dirname(MANIFEST), built.replace('/dist', '').replace(/\.js$/, '.ts')),
+            file: path.join(path.dirname(MANIFEST), types.replace('/dist/types', '').replace(/\.d\.ts$/, '.ts')),
           },
         ],
   )

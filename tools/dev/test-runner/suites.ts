@@ -17,6 +17,7 @@ export const LISTED = {
     'server/client-arguments.test.',
     'server/directory/contents.test.',
     'server/embedded-splits.test.',
+    'server/library-bundle.test.',
     'server/stored-tokens.test.',
     'sim/seeds.test.',
     'storage/data-store/beside.test.',

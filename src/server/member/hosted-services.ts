@@ -1,0 +1,22 @@
+/** The parts of a running store that `startStore` and `openStore` offer to the application. */
+import { LocalAdmin } from '../local-admin.ts'
+import type { RunningStore } from '../start-node.ts'
+import type { HostedGateway } from './types.ts'
+
+export function adminOf({ parts: { node, feeds, services } }: RunningStore): LocalAdmin {
+  return new LocalAdmin(node.router, {
+    storeId: node.id,
+    notReady: node.notReady,
+    network: () => node.transport.selector?.report(),
+    feeds: () => feeds.describe(),
+    events: services.events,
+  })
+}
+
+export function hostedGatewayOf({ address, parts: { gateway } }: RunningStore): HostedGateway {
+  return {
+    address: address || undefined,
+    fetch: (request: Request, bindings?: unknown) => gateway.fetch(request, bindings),
+    handler: gateway.handler as HostedGateway['handler'],
+  }
+}

@@ -1,0 +1,163 @@
+/** The built library, as an application imports it: what it loads, and what its entry points share. Requires the build. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { after, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { freePort } from '../../tools/dev/cluster/ports.ts'
+import { ROOT } from '../support/places.ts'
+
+const cwd = mkdtempSync(path.join(tmpdir(), 'flotilla-library-'))
+mkdirSync(path.join(cwd, 'node_modules'))
+symlinkSync(ROOT, path.join(cwd, 'node_modules/flotilla'))
+after(() => rmSync(cwd, { recursive: true, force: true }))
+
+const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
+  exports: Record<string, { types?: string }>
+}
+const ENTRY_POINTS = Object.entries(exports).flatMap(([subpath, { types }]) =>
+  types === undefined ? [] : [{ name: path.posix.join('flotilla', subpath), types }],
+)
+const HEAVY_PACKAGES = ['nats', 'hono', 'zod', 'yaml', 'pino', 'prom-client', 'piscina', 'classic-level']
+
+/** Runs the body of an async function, and returns its result. */
+async function evaluate<Result>(body: string, flags: string[] = [], file = 'app.mjs'): Promise<Result> {
+  writeFileSync(
+    path.join(cwd, file),
+    `(async () => { ${body} })().then((result) => console.log(JSON.stringify(result)))`,
+  )
+  const env = { ...process.env, NODE_OPTIONS: '' }
+  return JSON.parse((await promisify(execFile)(process.execPath, [...flags, file], { cwd, env })).stdout)
+}
+
+/** Lists the files that the main thread evaluates. */
+async function loadedBy(body: string): Promise<{ files: string[]; packages: string[] }> {
+  const urls = await evaluate<string[]>(`
+    const session = new (await import('node:inspector')).Session()
+    const urls = []
+    session.connect()
+    session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url))
+    session.post('Debugger.enable')
+    const flotilla = await import('flotilla')
+    ${body}
+    session.disconnect()
+    return urls`)
+  const files = urls.filter((url) => url.startsWith('file:'))
+  return {
+    files,
+    packages: HEAVY_PACKAGES.filter((name) => files.some((url) => url.includes(`/node_modules/${name}/`))),
+  }
+}
+
+test('an HTTP client loads neither a store nor its packages', async () => {
+  const { files, packages } = await loadedBy("await (await flotilla.connect('http://127.0.0.1:1')).close()")
+  assert.deepEqual(packages, [])
+  assert.ok(files.length > 5 && files.length < 100, `${files.length} files`)
+  const withStore = files.filter((url) =>
+    /^\/\/ src\/(store|storage|raft)\/(?!.*index)/m.test(readFileSync(new URL(url), 'utf8')),
+  )
+  assert.deepEqual(withStore, [])
+})
+
+test('openStore loads only its engine, also after a range delete', async () => {
+  const { files, packages } = await loadedBy(`for (const round of [1, 2]) {
+    const db = await flotilla.openStore('plain', { events: flotilla.createEvents() })
+    await db.put('k', 'v')
+    await db.deleteRange({ prefix: 'k' })
+    await db.close()
+  }`)
+  assert.deepEqual(packages, ['classic-level'])
+  assert.ok(files.length < 150, `${files.length} files`)
+})
+
+test('the first administrative call loads the gateway', async () => {
+  const { packages } = await loadedBy(`const db = await flotilla.createCluster({ stores: 1, shards: 1 })
+    await db.admin.stores()
+    await db.close()`)
+  assert.deepEqual(packages, ['hono', 'zod'])
+})
+
+test('every entry point has the exports of its source, under their own names, for import and require', async () => {
+  const describe = (module: object): string[] =>
+    Object.entries(module).map(([name, value]) => `${name} ${typeof value === 'function' ? value.name : typeof value}`)
+  const expected = await Promise.all(
+    ENTRY_POINTS.map(async ({ types }) => {
+      const compiled = types.replace('/types', '').replace(/\.d\.ts$/, '.js')
+      return describe(await import(pathToFileURL(path.join(ROOT, compiled)).href))
+    }),
+  )
+  const names = JSON.stringify(ENTRY_POINTS.map(({ name }) => name))
+  const imported = await evaluate(`return (await Promise.all(${names}.map((name) => import(name)))).map(${describe})`)
+  assert.deepEqual(imported, expected)
+  const required = await evaluate<string[][]>(
+    `return ${names}.map((name) => require(name)).map(${describe})`,
+    [],
+    'app.cjs',
+  )
+  assert.deepEqual(
+    required.map((each) => each.filter((line) => !line.startsWith('__esModule'))),
+    expected,
+  )
+})
+
+test('entry points, lazily loaded parts and require share their classes', async () => {
+  const body = `const { FlotillaError, openStore } = require('flotilla')
+    const client = await import('flotilla/client')
+    const { Semaphore } = await import('flotilla/recipes')
+    const db = await openStore('classes', { engine: 'memory' })
+    const isOurs = (call) => (async () => call())().then(() => 'no error', (error) => error instanceof FlotillaError)
+    const found = [
+      client.FlotillaError === FlotillaError,
+      await isOurs(() => db.put('k', 'v', { ifRevision: 7 })),
+      await isOurs(() => db.admin.split(999)),
+      await isOurs(() => new Semaphore(db, 's', { permits: -1 })),
+    ]
+    await db.close()
+    return found`
+  assert.deepEqual(await evaluate(body, [], 'classes.cjs'), [true, true, true, true])
+})
+
+test('a machine module shares its classes with the process that evaluates it', async () => {
+  writeFileSync(
+    path.join(cwd, 'machine.mjs'),
+    `import { defineMachine, FlotillaError } from 'flotilla'
+    export default defineMachine({
+      name: 'probe',
+      apply: (tx) => (async () => tx.put('k', 5))().catch((error) => error instanceof FlotillaError),
+    })`,
+  )
+  const body = `const store = await (await import('flotilla')).startStore({
+      cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
+      storage: { engine: 'memory' },
+      transport: { servers: ['nats://127.0.0.1:${await freePort()}'], embedded: true },
+      machines: ['./machine.mjs'],
+    })
+    return await store.execute('probe', 'k', null).finally(() => store.close())`
+  assert.equal(await evaluate(body), true)
+})
+
+test('with source maps, stack traces name source files and lines', async () => {
+  const body = "return await (await import('flotilla')).openStore('maps', { shards: 0 }).catch((error) => error.stack)"
+  const stack = await evaluate<string>(body, ['--enable-source-maps'])
+  assert.doesNotMatch(stack, /dist\/library/)
+  const [, file = '', line] = /openStore \(.*(src\/[\w/-]+\.ts):(\d+)/.exec(stack) ?? assert.fail(stack)
+  assert.match(readFileSync(path.join(ROOT, file), 'utf8').split('\n')[Number(line) - 1] ?? '', /within\('shards'/)
+})
+
+test('a relative directory is resolved when the call is made, before the store is loaded', async () => {
+  const body = `const { openStore, startStore } = await import('flotilla')
+    const fs = await import('node:fs')
+    fs.mkdirSync('elsewhere')
+    const opening = [openStore('first'), startStore({
+      cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
+      store: { dir: 'second' },
+      transport: { servers: ['nats://127.0.0.1:${await freePort()}'], embedded: true },
+    })]
+    process.chdir('elsewhere')
+    for (const db of await Promise.all(opening)) await db.close()
+    return [fs.readdirSync('.'), fs.existsSync('../first/flotilla.json'), fs.existsSync('../second/flotilla.json')]`
+  assert.deepEqual(await evaluate(body), [[], true, true])
+})

@@ -1,0 +1,112 @@
+/**
+ * Build step: bundles the library into `dist/library/` and the CLI into `dist/tools/program/`, so that Node loads a few
+ * files instead of about 600 modules. npm packages stay external, and source maps make stack traces name source files.
+ * A profiled CLI runs the unbundled modules, because profilers ignore source maps.
+ */
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
+import { DirectImports } from './direct-imports.mjs'
+import { toLineMap } from './line-map.mjs'
+
+const ROOT = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../..')
+const LIBRARY = 'dist/library'
+const PROGRAM = 'dist/tools/program'
+const REQUIRE_SHIM = 'src/bundling/index.ts'
+/** Evaluates an application's machine modules, which must see the same classes when they import `flotilla`. */
+const MACHINE_WORKER = 'src/server/machine-modules/machine-worker.ts'
+
+const sourceOf = (file) => path.relative(ROOT, file).replaceAll(path.sep, '/')
+const compiledOf = (source) => `dist/${source.replace(/\.ts$/, '.js')}`
+const relativeUrl = (directory, file) => path.posix.relative(directory, file)
+
+/**
+ * Rewrites `import.meta.url`, so that modules find their adjacent files as they would unbundled. Inside an application's
+ * bundle, the pattern does not match, and a module sees that bundle's URL, or none.
+ */
+function withModuleUrl(text, file, outdir) {
+  const url = `import.meta.url?.replace(${new RegExp(`/${outdir}/[^/]+$`)}, '/${compiledOf(sourceOf(file))}')`
+  return text.replaceAll('import.meta.url', () => url)
+}
+
+function sources(outdir, imports) {
+  return {
+    name: 'sources',
+    setup({ onLoad }) {
+      onLoad({ filter: /\.ts$/ }, ({ path: file }) => {
+        const text = withModuleUrl(readFileSync(file, 'utf8'), file, outdir)
+        return { contents: imports?.rewrite(text, file) ?? text, loader: 'ts' }
+      })
+    },
+  }
+}
+
+/** Keeps `REQUIRE_SHIM` unbundled; see its comment. */
+function externalShim(outdir) {
+  return {
+    name: 'external shim',
+    setup({ onResolve }) {
+      onResolve({ filter: /[\\/]bundling[\\/]index\.ts$/ }, () => ({
+        path: relativeUrl(outdir, compiledOf(REQUIRE_SHIM)),
+        external: true,
+      }))
+    },
+  }
+}
+
+/** `entries` maps output names to sources. They share their chunks, and therefore their classes. */
+async function bundle(outdir, entries, imports) {
+  rmSync(path.join(ROOT, outdir), { recursive: true, force: true })
+  const { metafile } = await build({
+    absWorkingDir: ROOT,
+    entryPoints: Object.entries(entries).map(([out, source]) => ({ in: path.join(ROOT, source), out })),
+    outdir,
+    bundle: true,
+    splitting: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    target: 'node20.19',
+    logLevel: 'warning',
+    sourcemap: true,
+    sourcesContent: false,
+    metafile: true,
+    plugins: [sources(outdir, imports), externalShim(outdir)],
+  })
+  for (const name of Object.keys(metafile.outputs).filter((output) => output.endsWith('.js'))) {
+    const file = path.join(ROOT, name)
+    const map = JSON.parse(readFileSync(`${file}.map`, 'utf8'))
+    writeFileSync(`${file}.map`, JSON.stringify(toLineMap(map, readFileSync(file, 'utf8'))))
+  }
+}
+
+async function bundleLibrary() {
+  const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
+  const entries = Object.values(exports)
+    .filter(({ types }) => types !== undefined)
+    .map(({ types, default: file }) => [
+      path.basename(file, '.js'),
+      types.replace(/^\.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts'),
+    ])
+  await bundle(LIBRARY, { ...Object.fromEntries(entries), 'machine-worker': MACHINE_WORKER }, new DirectImports())
+  const worker = compiledOf(MACHINE_WORKER)
+  const bundled = relativeUrl(path.posix.dirname(worker), `${LIBRARY}/machine-worker.js`)
+  writeFileSync(path.join(ROOT, worker), `import '${bundled}'\n`)
+}
+
+async function bundleProgram() {
+  await bundle(PROGRAM, { flotilla: 'tools/flotilla.ts' })
+  const entry = path.join(ROOT, 'dist/tools/flotilla.js')
+  // An incremental build may have left the previous generated entry in place.
+  if (!readFileSync(entry, 'utf8').includes('./program/flotilla.js'))
+    renameSync(entry, path.join(ROOT, 'dist/tools/flotilla-modules.js'))
+  const text = `#!/usr/bin/env node
+process.setSourceMapsEnabled(true)
+const isProfiled = process.execArgv.some((word) => /^--(perf|prof|cpu-prof|heap-prof)/.test(word))
+await import(isProfiled ? './flotilla-modules.js' : './program/flotilla.js')
+`
+  writeFileSync(entry, text)
+}
+
+await Promise.all([bundleLibrary(), bundleProgram()])
