@@ -256,9 +256,9 @@ export interface DataStore {
   /**
    * A more accurate estimate for repeated use. The range is counted incrementally, up to `itemsMax` records per call,
    * and sampled until that count is complete. The caller changes `version` with every write; `isSettled` means that the
-   * result is final for that version.
+   * result is final for that version. `signal` interrupts the sampling, and the call then rejects with its reason.
    */
-  scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize>
+  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize>
   /**
    * Corrects the sampled number of keys in `part` of a range with the last count of `scanSize`. The result is exact if
    * that count is of this version. It usually reads a few MiB at each end of the part.

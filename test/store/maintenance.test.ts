@@ -13,6 +13,7 @@ import { VirtualClock } from '../transport/clocks.ts'
 interface Estimate {
   readonly answer: (size: { readonly bytes: number; readonly keys: number; readonly isSettled: boolean }) => void
   readonly refuse: (error: Error) => void
+  readonly signal: AbortSignal
 }
 
 function logOf(flushedIndex: number, onCompact: (index: number) => void) {
@@ -31,9 +32,9 @@ function storeWith(clock: VirtualClock, estimates: Estimate[]): { readonly store
     overlayBytes: 0,
     reclaim: () => {},
     durableState: () => undefined,
-    scanSize: () =>
+    scanSize: (_range: unknown, _version: number, _itemsMax: number, signal: AbortSignal) =>
       new Promise((answer, refuse) => {
-        estimates.push({ answer, refuse })
+        estimates.push({ answer, refuse, signal })
       }),
   }
   const log = { collectGarbage: () => {}, stats: () => ({ bytes: 0, bytesWritten: 0 }) }
@@ -89,6 +90,22 @@ test('a failed size estimate is retried', async () => {
   await settle()
   assert.deepEqual([replica.bytes, replica.keys], [90, 3])
   await maintenance.stop(true)
+})
+
+test('stopping interrupts a size estimate, and keeps the previous one', async () => {
+  const clock = new VirtualClock()
+  const estimates: Estimate[] = []
+  const { store, replica } = storeWith(clock, estimates)
+  const maintenance = new Maintenance(store, {} as SnapshotSender)
+  maintenance.start(() => {})
+  clock.advance(6_000)
+  const { signal, refuse } = estimates[0] ?? assert.fail('no estimate has started')
+  assert.equal(signal.aborted, false)
+  const stopped = maintenance.stop(true)
+  assert.equal(signal.aborted, true)
+  refuse(signal.reason)
+  await stopped
+  assert.deepEqual([replica.bytes, replica.keys], [1, 1])
 })
 
 test('disk errors in a flush are left to the data store, and other errors propagate', async () => {

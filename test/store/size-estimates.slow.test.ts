@@ -194,3 +194,14 @@ test('a growing shard is not overestimated when sampled records leave the memtab
     assert.ok(size.keys <= 1.2 * keys && size.bytes <= 1.2 * 4_000 * keys, JSON.stringify({ keys, size }))
   }
 })
+
+test('a signal interrupts the sampling of a shard, and the next estimate is complete', async (t) => {
+  const engine = engines.find(({ name }) => name === 'classic-level') ?? assert.fail('LevelDB is missing')
+  const store = await load(
+    t,
+    engine,
+    run('', 6_000, () => random(2_000)),
+  )
+  await assert.rejects(store.scanSize(SHARD, 1, 200, AbortSignal.abort('stopping')), (error) => error === 'stopping')
+  assertNear({ keys: (await store.scanSize(SHARD, 1, 200)).keys }, { keys: 6_000 })
+})

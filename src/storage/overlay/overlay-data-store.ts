@@ -395,8 +395,8 @@ export class OverlayDataStore implements DataStore {
     return this.#kv.approximateBytes(engineRange(range))
   }
 
-  scanSize(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
-    return this.#sizer.measure(range, version, itemsMax)
+  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize> {
+    return this.#sizer.measure(range, version, itemsMax, signal)
   }
 
   correctedKeys(range: KeyRange, version: number, part: KeyRange, sample: Count): Promise<number> {

@@ -24,7 +24,7 @@ export class RangeSizer {
     this.#parts = parts
   }
 
-  async measure(range: KeyRange, version: number, itemsMax: number): Promise<RangeSize> {
+  async measure(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize> {
     const { kv, overlay, scanner, keyCounts, compactor, track } = this.#parts
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(overlay, range)
@@ -36,7 +36,7 @@ export class RangeSizer {
     const isCounted = scan.asOf === version
     // A sample is never final, because it can miss many small records between large ones.
     const isSettled = isCounted && !compactor.isDue(scan.walked)
-    const sampled = isCounted ? undefined : await keyCounts.estimate(range, asOf, scanner.scans)
+    const sampled = isCounted ? undefined : await keyCounts.estimate(range, asOf, scanner.scans, signal)
     const countedKeys = Math.round(scan.count.keys + pending.keys)
     if (scan.isWhole && !scan.isLarge) {
       // A count takes minutes, so it may predate most of a load or a deletion that a sample has seen.

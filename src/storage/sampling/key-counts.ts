@@ -58,7 +58,12 @@ export class KeyCounts {
    * Returns undefined if the range is small, or must wait for its first sample. `version` is undefined while the range
    * has unflushed writes. `scan` is the number of size scans so far, which orders samples and counts.
    */
-  async estimate(range: KeyRange, version: number | undefined, scan: number): Promise<KeyCount | undefined> {
+  async estimate(
+    range: KeyRange,
+    version: number | undefined,
+    scan: number,
+    signal?: AbortSignal,
+  ): Promise<KeyCount | undefined> {
     const diskBytes = await this.#data.diskBytes(range)
     let sample = this.#samples.get(range.start)
     if (sample?.end !== range.end || diskBytes < SAMPLED_BYTES_MIN) {
@@ -67,7 +72,8 @@ export class KeyCounts {
     }
     if (diskBytes < SAMPLED_BYTES_MIN) return undefined
     const isDue = sample === undefined || this.#isOutdated(sample, version, diskBytes)
-    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs) sample = await this.#take(range, version, diskBytes, scan)
+    if (isDue && this.#clock.nowMs() >= this.#spentUntilMs)
+      sample = await this.#take(range, version, diskBytes, scan, signal)
     if (sample === undefined) return undefined
     sample.seenVersion = version
     const isCurrent = version !== undefined && version === sample.version
@@ -84,10 +90,16 @@ export class KeyCounts {
     return this.#clock.nowMs() - sample.takenMs >= refreshMs
   }
 
-  async #take(range: KeyRange, version: number | undefined, diskBytes: number, scan: number): Promise<Sample> {
+  async #take(
+    range: KeyRange,
+    version: number | undefined,
+    diskBytes: number,
+    scan: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Sample> {
     const takenMs = this.#clock.nowMs()
     const { start, end } = range
-    const { keys, bytes, costBytes } = await sampleRange(this.#data, { start, end }, storedSize)
+    const { keys, bytes, costBytes } = await sampleRange(this.#data, { start, end }, storedSize, signal)
     // An idle store saves up for a burst of samples.
     const savedFromMs = takenMs - SAMPLE_COST_BYTES_MAX / COST_BYTES_PER_MS
     this.#spentUntilMs = Math.max(this.#spentUntilMs, savedFromMs) + costBytes / COST_BYTES_PER_MS

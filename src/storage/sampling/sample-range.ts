@@ -54,20 +54,30 @@ interface Gap {
 
 type Measure = 'keys' | 'bytes'
 
-/** `sizeOf` defines the bytes of a record. The result is not a snapshot. Rejects with DataStoreError. */
-export function sampleRange(data: SampledData, range: KeyRange, sizeOf: (item: Item) => number): Promise<RangeSample> {
-  return new Sampler(data, sizeOf).sample(range)
+/**
+ * `sizeOf` defines the bytes of a record. The result is not a snapshot. Rejects with DataStoreError, or with the reason
+ * of `signal`.
+ */
+export function sampleRange(
+  data: SampledData,
+  range: KeyRange,
+  sizeOf: (item: Item) => number,
+  signal?: AbortSignal,
+): Promise<RangeSample> {
+  return new Sampler(data, sizeOf, signal).sample(range)
 }
 
 class Sampler {
   readonly #data: SampledData
   readonly #sizeOf: (item: Item) => number
+  readonly #signal: AbortSignal | undefined
   readonly #gaps = new Set<Gap>()
   readonly #read = { keys: 0, bytes: 0 }
 
-  constructor(data: SampledData, sizeOf: (item: Item) => number) {
+  constructor(data: SampledData, sizeOf: (item: Item) => number, signal: AbortSignal | undefined) {
     this.#data = data
     this.#sizeOf = sizeOf
+    this.#signal = signal
   }
 
   async sample(range: KeyRange): Promise<RangeSample> {
@@ -110,6 +120,7 @@ class Sampler {
     let keys = 0
     let bytes = 0
     for (let rest = range; ; ) {
+      this.#signal?.throwIfAborted()
       const { items, more } = await this.#data.scan({ ...rest, ...PAGE, reverse })
       let edge = ''
       for (const item of items) {

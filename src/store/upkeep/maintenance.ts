@@ -57,6 +57,8 @@ export class Maintenance {
   readonly #sampling = new SamplingThreshold()
   #lastEstimateMs = Number.NEGATIVE_INFINITY
   #estimating: Promise<void> | undefined
+  /** Sampling a large shard takes long enough to delay a shutdown. */
+  readonly #estimateAbort = new AbortController()
   #isSized = false
   /** Replicas whose size may be out of date. */
   readonly #toSize = new Set<Replica>()
@@ -108,6 +110,7 @@ export class Maintenance {
   async stop(flush: boolean): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
+    this.#estimateAbort.abort(STOPPING)
     await this.#estimating
     await this.#flushing
     if (!flush || this.#defersFlushes) return
@@ -288,11 +291,13 @@ export class Maintenance {
     }
   }
 
-  /** Returns undefined if the scan, which may touch rarely read data, finds the replica corrupt. */
+  /** Returns undefined if the store is stopping, or if the scan, which may touch rarely read data, finds corruption. */
   async #scanSize(replica: Replica, itemsMax: number): Promise<RangeSize | undefined> {
+    const { signal } = this.#estimateAbort
     try {
-      return await this.#store.options.data.scanSize(replica.shard, replica.changedIndex, itemsMax)
+      return await this.#store.options.data.scanSize(replica.shard, replica.changedIndex, itemsMax, signal)
     } catch (error) {
+      if (signal.aborted && error === signal.reason) return undefined
       if (corruptionIn(error) === undefined) throw error
       this.#store.loop.isolateFault(replica, error)
       return undefined
