@@ -21,6 +21,8 @@ export interface IterateOptions {
   readonly keysOnly: boolean
   /** Limits the read-ahead of one `next` call. */
   readonly pageBytes: number
+  /** If set, the caller does not call `next` again once it has this many entries. That can make `verify` cheaper. */
+  readonly limit?: number
 }
 
 export interface EngineIterator {
@@ -42,7 +44,7 @@ export interface EngineSnapshot {
   /** Must not be called while an iterator is open, because one engine has only a single cursor. */
   getMany(keys: readonly EngineKey[]): Promise<(Uint8Array | undefined)[]>
   /** Only one iterator may be open at a time. */
-  iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly'>): EngineIterator
+  iterate(range: EngineRange, options: Omit<IterateOptions, 'keysOnly' | 'limit'>): EngineIterator
   close(): Promise<void>
 }
 

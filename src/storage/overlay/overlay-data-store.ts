@@ -2,7 +2,7 @@
  * The data store: an in-memory overlay of unflushed writes over an ordered engine. It merges reads, flushes on request,
  * and sequences snapshot installation and range deletion so that they survive crashes.
  */
-import { assert, type Clock, EMPTY_BYTES, extended, isMetadataRow } from '../../base/index.ts'
+import { assert, type Clock, EMPTY_BYTES, isMetadataRow } from '../../base/index.ts'
 import { belongsTo, EXPIRY_INDEX, expiryOf, expiryRowKey, metadataRowsOf, USER_KEYS_END } from '../data-keys.ts'
 import {
   type BulkWork,
@@ -46,7 +46,7 @@ import { fillBatch } from './fill-batch.ts'
 import { MetadataFilter } from './metadata-filter.ts'
 import { Overlay } from './overlay.ts'
 import { estimateSize } from './overlay-estimate.ts'
-import { captureOverlay, scanMerged } from './overlay-scan.ts'
+import { captureOverlay, engineEntriesMax, scanMerged } from './overlay-scan.ts'
 import { PinnedView } from './pinned-view.ts'
 import { RangeSizer } from './range-sizer.ts'
 import { ReadCache } from './read-cache.ts'
@@ -204,8 +204,10 @@ export class OverlayDataStore implements DataStore {
     // exempt: readers verify them against the record.
     const keysOnly = options.keysOnly && options.start >= EXPIRY_INDEX.start
     // Capture the overlay and open the iterator synchronously, for a consistent view.
-    return scanMerged(captureOverlay(this.#overlay.generations(options), options), options, (iterated) =>
-      this.#tombstones.iterate(engineRange(options), extended(iterated, { keysOnly })),
+    const slice = captureOverlay(this.#overlay.generations(options), options)
+    const limit = engineEntriesMax(slice, options)
+    return scanMerged(slice, options, ({ reverse, pageBytes }) =>
+      this.#tombstones.iterate(engineRange(options), { reverse, pageBytes, keysOnly, limit }),
     )
   }
 

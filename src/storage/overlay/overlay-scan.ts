@@ -101,6 +101,13 @@ function nextCursor(cursors: readonly RunCursor[], reverse: boolean): RunCursor 
   return best
 }
 
+/** The most engine entries that a page needs: one per item, one to determine `more`, and one per unflushed delete. */
+export function engineEntriesMax(slice: OverlaySlice, { itemsMax }: ScanOptions): number {
+  let entries = itemsMax + 1
+  for (const value of slice.values) if (value === null) entries++
+  return entries
+}
+
 /** The engine's read-ahead per page. */
 const PAGE_BYTES_MAX = 1024 * 1024
 /** Visited records are read in batches that rarely survive a garbage collection. */

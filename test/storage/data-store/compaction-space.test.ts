@@ -110,14 +110,18 @@ test('verifying a LevelDB iterator reports the blocks that it skipped, and reads
   writeFileSync(file, content)
   const kv = await openKv({ kind: 'classic-level', directory })
   t.after(() => kv.close())
-  const readTwo = async (key: string) => {
-    const options = { reverse: false, keysOnly: true, pageBytes: MiB }
+  const readTwo = async (key: string, limit = Number.POSITIVE_INFINITY) => {
+    const options = { reverse: false, keysOnly: true, pageBytes: MiB, limit }
     const iterator = kv.iterate({ start: engineKey(key), end: DATA_RANGE.end }, options)
     assert.equal((await iterator.next(2)).length, 2)
     return iterator
   }
   await (await readTwo('k1')).verify()
   await assert.rejects((await readTwo('k47')).verify(), withCode('DAMAGED'))
+  // An iterator that reaches its limit reports them with that read.
+  await (await readTwo('k1', 2)).verify()
+  await assert.rejects(readTwo('k47', 2), withCode('DAMAGED'))
+  await assert.rejects((await readTwo('k47', 3)).verify(), withCode('DAMAGED'))
 })
 
 test('a compaction needs room for the live data in and around its range, whatever garbage lies elsewhere', () => {

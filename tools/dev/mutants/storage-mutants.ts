@@ -318,6 +318,14 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: 'a deleted key is absent before the flush too',
   },
   {
+    id: 'limit a scan without counting unflushed deletes',
+    area: 'data store',
+    file: 'src/storage/overlay/overlay-scan.ts',
+    before: 'if (value === null) entries++',
+    after: 'if (value === undefined) entries++',
+    breaks: 'a scan returns a full page, however many records the overlay hides',
+  },
+  {
     id: 'scan shows what the overlay hides',
     area: 'data store',
     file: 'src/storage/overlay/overlay-scan.ts',

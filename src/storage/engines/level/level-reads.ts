@@ -28,6 +28,9 @@ interface IteratorHooks {
   _nextv(itemsMax: number): Promise<EngineEntry[]>
 }
 
+/** The binding truncates a limit to 32 bits. */
+const LIMIT_MAX = 2 ** 31 - 1
+
 export class LevelReads {
   readonly #level: Level
   readonly #coordinator: Coordinator
@@ -64,12 +67,13 @@ export class LevelReads {
   }
 
   iterate(range: EngineRange, options: IterateOptions, check: ReadCheck | undefined): EngineIterator {
-    const stop = new AbortController()
-    const native = this.#openDetached(range, options, stop.signal)
-    return new LevelIterator(native, stop, new ScanPosition(range, options.reverse), check, this.#iterators)
+    const stop = new StopSignal()
+    const native = this.#openDetached(range, options, stop)
+    const position = new ScanPosition(range, options.reverse)
+    return new LevelIterator(native, stop, position, limitOf(options), check, this.#iterators)
   }
 
-  #openDetached(range: EngineRange, options: IterateOptions, signal: AbortSignal): NativeIterator {
+  #openDetached(range: EngineRange, options: IterateOptions, signal: StopSignal): NativeIterator {
     const endRead = this.#coordinator.beginRead()
     let snapshot: AbstractSnapshot | undefined
     try {
@@ -80,8 +84,9 @@ export class LevelReads {
         reverse: options.reverse,
         values: !options.keysOnly,
         highWaterMarkBytes: options.pageBytes,
+        limit: limitOf(options),
         snapshot,
-        signal,
+        signal: signal as unknown as AbortSignal,
       })
     } finally {
       // This releases the native snapshot synchronously, and cannot fail.
@@ -97,36 +102,64 @@ export class LevelReads {
   }
 }
 
+/** The part of an `AbortSignal` that the binding uses. A real one adds a tenth to the cost of a short scan. */
+class StopSignal {
+  #listener: (() => void) | undefined
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.#listener = listener
+  }
+
+  removeEventListener(): void {
+    this.#listener = undefined
+  }
+
+  abort(): void {
+    this.#listener?.()
+  }
+}
+
+function limitOf({ limit }: IterateOptions): number {
+  return limit !== undefined && limit < LIMIT_MAX ? limit : Number.POSITIVE_INFINITY
+}
+
 /**
  * Reads through the `_nextv` hook, because the public method rejects a closed snapshot. The hook has no guard: the binding
  * aborts the process if an iterator is closed during a read, or read after it was closed.
  */
 class LevelIterator implements EngineIterator {
   readonly #iterator: NativeIterator
-  readonly #stop: AbortController
+  readonly #stop: StopSignal
   readonly #position: ScanPosition
   readonly #check: ReadCheck | undefined
   readonly #open: Set<LevelIterator>
   #reading: Promise<EngineEntry[]> | undefined
+  /** The entries left until the native iterator's limit. */
+  #remaining: number
   #isClosed = false
 
   /** The iterator is a member of `open` until it is closed. */
   constructor(
     iterator: NativeIterator,
-    stop: AbortController,
+    stop: StopSignal,
     position: ScanPosition,
+    limit: number,
     check: ReadCheck | undefined,
     open: Set<LevelIterator>,
   ) {
     this.#iterator = iterator
     this.#stop = stop
     this.#position = position
+    this.#remaining = limit
     this.#check = check
     this.#open = open.add(this)
   }
 
   async next(itemsMax: number): Promise<EngineEntry[]> {
-    const page = await this.#read(itemsMax)
+    assert(this.#remaining > 0, 'an iterator is not read past its limit, which would look like the end of its range')
+    // Asking for more than the limit ends the iterator within this read, so `verify` needs no trip to the thread pool.
+    const page = await this.#read(itemsMax < this.#remaining ? itemsMax : this.#remaining + 1)
+    this.#remaining -= page.length
     if (this.#check !== undefined) await this.#check([this.#position.advance(page)])
     return page
   }
@@ -150,8 +183,7 @@ class LevelIterator implements EngineIterator {
    * walk over all tombstones at the end of the engine. An aborted iterator ends in place.
    */
   async verify(): Promise<void> {
-    // Without a reason, `abort` captures a stack trace.
-    this.#stop.abort('verify')
+    this.#stop.abort()
     await this.#read(1)
   }
 
