@@ -2,10 +2,14 @@
 import { randomInt } from 'node:crypto'
 import { NPM_COMMAND, runProgram } from './program.ts'
 import { systemClock } from './system-clock.ts'
+import { Terminal } from './terminal.ts'
 
 const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const
 const RUN_ID_MIN = 1_000_000
 const KEEP_ALIVE_INTERVAL_MS = 60_000
+
+const terminal = new Terminal(process.stdin, process.stderr, systemClock)
+process.on('exit', () => terminal.clearProgress())
 
 for (const [signal, exitCode] of Object.entries(SIGNAL_EXIT_CODES)) {
   // Exit hooks kill the child processes and remove their data.
@@ -23,6 +27,7 @@ process.exitCode = await runProgram(process.argv.slice(2), {
   command: process.env.FLOTILLA_BENCH_COMMAND ?? NPM_COMMAND,
   endpoints: process.env.FLOTILLA_ENDPOINT || undefined,
   runId: randomInt(RUN_ID_MIN, 2 ** 32),
+  terminal,
   print: (line) => console.log(line),
   printError: (line) => console.error(line),
 })

@@ -1,28 +1,14 @@
 /** The benchmark's command line. */
 import { tmpdir } from 'node:os'
-import { Command, CommanderError, Option } from 'commander'
-import { AssertionFailure, type Clock } from '../src/base/index.ts'
-import { LaunchError } from '../src/subprocess/index.ts'
+import { Command, CommanderError } from 'commander'
 import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { addEmbedded } from './embedded/index.ts'
 import { addLarge } from './large/index.ts'
-import { OperatingError } from './operating-error.ts'
+import { isOperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
 import { addPrimitives } from './primitives/index.ts'
-import {
-  DEFAULT_ENDPOINTS,
-  decimal,
-  durationMs,
-  parseRunFlags,
-  type RunFlags,
-  runCommand,
-  TARGETS,
-  TRANSACTIONS_FORM,
-  UsageError,
-  WORKLOADS,
-  whole,
-} from './run/index.ts'
+import { addClean, addRun, decimal, durationMs, type RunContext, UsageError, whole } from './run/index.ts'
 import {
   GOAL_PARTS,
   measureScale,
@@ -60,6 +46,8 @@ Examples:
   ${command} run                                    256 B puts over HTTP, 64 connections, 10 s
   ${command} run --workload mix --rate 5000         fixed rate, half of it reads
   ${command} run --target etcd-grpc --workload get  the same load on an etcd
+  ${command} run --workload mix --clean             delete the benchmark's keys afterwards
+  ${command} clean                                  delete the keys of earlier runs
   ${command} compare                                Flotilla, etcd and JetStream side by side, about half an hour
   ${command} compare --rounds 1 --duration 2s       a quick look
   ${command} compare --workloads ycsb               YCSB A to F on a million keys
@@ -68,20 +56,8 @@ Examples:
 
 Exit codes: 0 ok, 1 failed or a wrong read, 2 usage, 130 interrupted.`
 
-export interface ProgramContext {
-  readonly clock: Clock
-  /** The invocation prefix, for help and reports. */
-  readonly command: string
-  /** The default endpoints of `run` for Flotilla over HTTP; undefined for the standard ports. */
-  readonly endpoints: string | undefined
-  /** Distinguishes this run's values from earlier ones. */
-  readonly runId: number
-  readonly print: (line: string) => void
-  readonly printError: (line: string) => void
-}
-
 /** Runs the command and returns its exit code. */
-export async function runProgram(words: readonly string[], context: ProgramContext): Promise<number> {
+export async function runProgram(words: readonly string[], context: RunContext): Promise<number> {
   let exitCode = 0
   const help = helpText(context.command)
   const program = new Command(context.command === NPM_COMMAND ? 'bench' : context.command)
@@ -92,14 +68,10 @@ export async function runProgram(words: readonly string[], context: ProgramConte
       writeOut: (text) => context.print(text.trimEnd()),
       writeErr: (text) => context.printError(text.trimEnd()),
     })
-  addRun(program, async (flags) => {
-    exitCode = await runCommand(
-      parseRunFlags(withEndpoints(flags, context.endpoints)),
-      context.clock,
-      context.runId,
-      context.print,
-    )
+  addRun(program, context, (code) => {
+    exitCode = code
   })
+  addClean(program, context)
   addCompare(program, async (flags) => {
     const command = `${context.command} ${words.join(' ')}`
     const options = parseCompareFlags(flags, command)
@@ -131,60 +103,21 @@ export async function runProgram(words: readonly string[], context: ProgramConte
 }
 
 /** Prints an expected error and returns the exit code. Other errors are rethrown. */
-function failure(error: unknown, context: ProgramContext): number {
+function failure(error: unknown, context: RunContext): number {
   // Commander has already printed the help or the error.
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE
   if (error instanceof UsageError) {
     context.printError(`error: ${error.message}`)
     return EXIT_USAGE
   }
-  if (!(error instanceof Error) || !isOperatingError(error)) throw error
+  if (!isOperatingError(error)) throw error
   context.printError(`error: ${describeError(error)}`)
   return EXIT_FAILED
-}
-
-/** An OperatingError, or a system, NATS or Flotilla error with a code. */
-function isOperatingError(error: Error): boolean {
-  const isProgrammerError = error instanceof AssertionFailure || error instanceof TypeError
-  return error instanceof OperatingError || error instanceof LaunchError || ('code' in error && !isProgrammerError)
 }
 
 function describeError(error: Error): string {
   const causes = error instanceof AggregateError ? error.errors.map(String).join('; ') : ''
   return error.message === '' ? causes : error.message
-}
-
-function withEndpoints(flags: RunFlags, endpoints: string | undefined): RunFlags {
-  const isDefault = flags.endpoints === undefined && flags.target === 'flotilla-http'
-  return isDefault && endpoints !== undefined ? { ...flags, endpoints } : flags
-}
-
-function addRun(program: Command, action: (flags: RunFlags) => Promise<void>): void {
-  const endpoints = TARGETS.map((target) => `${target} ${DEFAULT_ENDPOINTS[target]}`).join('; ')
-  program
-    .command('run')
-    .description('benchmark a running cluster')
-    .option('-t, --target <name>', `system to benchmark: ${TARGETS.join(', ')}`, 'flotilla-http')
-    .option('-e, --endpoints <list>', `comma-separated (default: ${endpoints})`)
-    .option('-w, --workload <name>', `workload: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`, 'put')
-    .option('--read-ratio <share>', 'share of gets in a mix, 0 to 1', '0.5')
-    .option('-c, --connections <n>', 'operations in flight; over HTTP each has a connection of its own', '64')
-    .option('-r, --rate <n>', 'operations per second in an open loop (default: closed loop)')
-    .option('-d, --duration <time>', 'length of the measured window, as 500ms, 10s or 2m', '10s')
-    .option('--warm-up <time>', 'load before the measured window', '2s')
-    .option('-s, --value-bytes <n>', 'size of a value, at least 24', '256')
-    .option('-k, --keys <n>', 'number of keys', '10000')
-    .option('--distribution <name>', 'key distribution: uniform, zipfian, sequential, single', 'uniform')
-    .option('--key-prefix <text>', 'text included in every key; concurrent runs need different values', 'bench')
-    .option('--key-layout <name>', 'spread: first characters differ; prefix: all keys begin alike', 'spread')
-    .option('--seed <n>', 'seed for the key sequence', '1')
-    .option('--timeout <time>', 'operation timeout', '10s')
-    // Not a default: help would print the secret.
-    .addOption(new Option('--token <token>', 'bearer token').env('FLOTILLA_TOKEN'))
-    .option('--leaders', 'over HTTP: send each operation directly to its shard leader', false)
-    .option('--no-preload', 'do not write all keys before a load that reads')
-    .option('--json <file>', 'also write everything as JSON')
-    .action(action)
 }
 
 /** Flags of the commands that start their own servers. */

@@ -6,6 +6,14 @@ import { assert, type Clock, type Timer } from '../../src/base/index.ts'
 import { type LoadResult, ResultRecorder } from './result.ts'
 import { Schedule } from './schedule.ts'
 
+export interface LoadProgress {
+  /** The time since the measured window began, which is negative during the warm-up. */
+  readonly windowMs: number
+  /** Operations that succeeded within the window. */
+  readonly operations: number
+  readonly errorCount: number
+}
+
 export interface LoopOptions {
   readonly lanes: number
   readonly warmUpMs: number
@@ -21,6 +29,8 @@ export interface LoopOptions {
   readonly cpuMs?: (() => number) | undefined
   /** Called when the measured window begins and when it ends. */
   readonly onWindow?: ((edge: 'start' | 'end') => void) | undefined
+  /** Called from the periodic timeout check, so it adds no work to an operation. */
+  readonly onProgress?: ((progress: LoadProgress) => void) | undefined
 }
 
 export interface LaneWork {
@@ -242,6 +252,9 @@ export class LaneLoop {
       if (nowMs >= this.#windowEndMs) {
         this.#stop(this.#windowEndMs)
         this.#finishWhenIdle()
+      } else {
+        const { operations, errorCount } = this.recorder
+        this.#options.onProgress?.({ windowMs: nowMs - this.#windowStartMs, operations, errorCount })
       }
     })
   }

@@ -40,11 +40,17 @@ export class Ledger {
   readonly #active: (ActiveWrite[] | undefined)[]
   readonly #refused = new Set<number>()
   #lastWrite = 0
+  #hasVerifiedValue = false
 
   constructor(keyCount: number) {
     this.#floors = new Array<number>(keyCount).fill(0)
     this.#overlapping = new Array<readonly number[] | undefined>(keyCount)
     this.#active = new Array<ActiveWrite[] | undefined>(keyCount)
+  }
+
+  /** Whether any read has returned a value. */
+  get hasVerifiedValue(): boolean {
+    return this.#hasVerifiedValue
   }
 
   /** Numbers a write that is about to be sent. Inserts may use key numbers beyond the initial count. */
@@ -83,6 +89,7 @@ export class Ledger {
   /** Verifies the result of the read that `ticket` started. `value` is undefined for an absent key. */
   readSettled(key: number, ticket: ReadTicket, value: ReadValue | undefined): Verdict {
     if (value === undefined) return ticket.floor === 0 ? 'ok' : 'lost'
+    this.#hasVerifiedValue = true
     switch (value.kind) {
       case 'corrupt':
         return 'corrupt'

@@ -70,6 +70,14 @@ export class ResultRecorder {
     this.#perSecond = new Float64Array(Math.max(1, Math.floor(this.#seconds)))
   }
 
+  get operations(): number {
+    return this.#puts + this.#gets
+  }
+
+  get errorCount(): number {
+    return [...this.#errors.values()].reduce((sum, count) => sum + count, 0)
+  }
+
   /** A success `intoWindowMs` after the window's start. Ends past the window count for latency, not for throughput. */
   succeeded(isGet: boolean, latencyMs: number, intoWindowMs: number, serviceMs: number): void {
     this.service.record(serviceMs)
@@ -91,7 +99,7 @@ export class ResultRecorder {
     const all = new LatencyRecorder()
     all.add(this.put)
     all.add(this.get)
-    const operations = this.#puts + this.#gets
+    const { operations, errorCount } = this
     const sorted = [...this.#errors].sort(([left], [right]) => (left < right ? -1 : 1))
     return {
       seconds: elapsedSeconds,
@@ -108,7 +116,7 @@ export class ResultRecorder {
       failureLatency: this.failure.summary(),
       conflicts: this.conflicts,
       errors: Object.fromEntries(sorted),
-      errorCount: sorted.reduce((sum, [, count]) => sum + count, 0),
+      errorCount,
       violations: { ...this.violations },
       violationCount: Object.values(this.violations).reduce((sum, count) => sum + count, 0),
       unstarted: this.unstarted,

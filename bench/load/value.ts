@@ -1,5 +1,6 @@
 /**
- * Self-describing values, which expose torn, misplaced and stale reads.
+ * Self-describing values, which expose torn, misplaced and stale reads. `bench clean` recognises the values of
+ * earlier releases by this layout, so it must not change.
  *
  * | offset | size | meaning                                            |
  * |--------|------|----------------------------------------------------|
@@ -58,15 +59,26 @@ export class ValueCodec {
 
   /** Decodes and verifies a value of any size, because other runs may use other sizes. */
   read(value: Uint8Array): ReadValue {
-    if (value.length < VALUE_BYTES_MIN) return { kind: 'corrupt', reason: `${value.length} bytes are too few` }
     const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
-    const length = bytes.readUInt32LE(16)
-    if (length !== bytes.length) return { kind: 'corrupt', reason: `length ${length} in ${bytes.length} bytes` }
-    const checksum = crc32(bytes.subarray(0, CHECKED_HEAD_BYTES), crc32(bytes.subarray(VALUE_BYTES_MIN)))
-    if (checksum !== bytes.readUInt32LE(CHECKED_HEAD_BYTES)) return { kind: 'corrupt', reason: 'checksum mismatch' }
+    const reason = corruptionOf(bytes)
+    if (reason !== undefined) return { kind: 'corrupt', reason }
     if (bytes.readUInt32LE(0) !== this.#runId) return { kind: 'foreign' }
     return { kind: 'own', key: bytes.readUInt32LE(4), write: bytes.readUIntLE(8, 6) }
   }
+}
+
+/** Whether any run wrote this value for the key with this number. */
+export function isValueOfKey(value: Uint8Array, key: number): boolean {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  return corruptionOf(bytes) === undefined && bytes.readUInt32LE(4) === key
+}
+
+function corruptionOf(bytes: Buffer): string | undefined {
+  if (bytes.length < VALUE_BYTES_MIN) return `${bytes.length} bytes are too few`
+  const length = bytes.readUInt32LE(16)
+  if (length !== bytes.length) return `length ${length} in ${bytes.length} bytes`
+  const checksum = crc32(bytes.subarray(0, CHECKED_HEAD_BYTES), crc32(bytes.subarray(VALUE_BYTES_MIN)))
+  return checksum === bytes.readUInt32LE(CHECKED_HEAD_BYTES) ? undefined : 'checksum mismatch'
 }
 
 function makeFiller(bytes: number): Buffer {

@@ -1,6 +1,7 @@
-/** `bench run` and the measuring step that `compare` shares with it. */
+/** `bench run`, `bench clean`, and the measuring step that `compare` shares with `run`. */
 
 export { preloadInBatches } from './batch-preload.ts'
+export { addClean, addRun } from './commands.ts'
 export {
   createDataSet,
   type DataSet,
@@ -12,17 +13,13 @@ export {
   preload,
 } from './measure.ts'
 export { violationsText } from './report.ts'
-export { runCommand } from './run-command.ts'
+export type { RunContext } from './run-context.ts'
 export {
-  DEFAULT_ENDPOINTS,
   decimal,
   durationMs,
   parseHttpEndpoint,
   parseRunFlags,
   type RunFlags,
-  TARGETS,
-  TRANSACTIONS_FORM,
   UsageError,
-  WORKLOADS,
   whole,
 } from './run-options.ts'

@@ -5,6 +5,7 @@ import {
   type KeyLayout,
   KeySpace,
   Ledger,
+  type LoadProgress,
   type LoadResult,
   OperationSource,
   RecordSet,
@@ -36,6 +37,7 @@ interface TimedShape {
   readonly warmUpMs: number
   readonly durationMs: number
   readonly timeoutMs: number
+  readonly onProgress?: (progress: LoadProgress) => void
 }
 
 export interface LoadShape extends TimedShape {
@@ -77,7 +79,13 @@ export function createDataSet(
 }
 
 /** Writes every key once, so that reads can be verified. */
-export function preload(target: Target, data: DataSet, timeoutMs: number, clock: Clock): Promise<LoadResult> {
+export function preload(
+  target: Target,
+  data: DataSet,
+  timeoutMs: number,
+  clock: Clock,
+  onProgress?: (progress: LoadProgress) => void,
+): Promise<LoadResult> {
   const keyCount = data.keys.count
   return runLoad(target, {
     ...data,
@@ -88,6 +96,7 @@ export function preload(target: Target, data: DataSet, timeoutMs: number, clock:
     durationMs: PRELOAD_MS_MAX,
     timeoutMs,
     clock,
+    onProgress,
   })
 }
 
@@ -140,8 +149,8 @@ export async function measureYcsb(
   return await withCosts(servers, (onWindow) => runYcsb(target, { ...options, clock, cpuMs: ownCpuMs, onWindow }))
 }
 
-function timesOf({ lanes, warmUpMs, durationMs, timeoutMs }: TimedShape) {
-  return { lanes, warmUpMs, durationMs, timeoutMs }
+function timesOf({ lanes, warmUpMs, durationMs, timeoutMs, onProgress }: TimedShape) {
+  return { lanes, warmUpMs, durationMs, timeoutMs, onProgress }
 }
 
 async function withCosts(

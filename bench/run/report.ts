@@ -1,5 +1,6 @@
-/** Formats a measurement as text. */
-import type { LatencySummary, LoadResult } from '../load/index.ts'
+/** Formats the progress and the results of `run` and `clean` as text. */
+import type { CleanResult } from '../cleanup/index.ts'
+import type { LatencySummary, LoadProgress, LoadResult } from '../load/index.ts'
 import type { Measurement } from './measure.ts'
 import type { RunOptions } from './run-options.ts'
 
@@ -24,7 +25,46 @@ function workloadText({ transaction, readRatio }: RunOptions): string {
   return `transactions of ${transaction.keys} keys ${place}${transaction.isHot ? ', one key in all of them' : ''}`
 }
 
-export function describeMeasurement(measurement: Measurement): string[] {
+export function describePreloadProgress({ operations, errorCount }: LoadProgress, keyCount: number): string {
+  const share = Math.floor((100 * operations) / keyCount)
+  return line('preloading', `${operations} of ${keyCount} keys (${share} %)${errorSuffix(errorCount)}`)
+}
+
+export function describePreload({ operations, seconds, errorCount, errors }: LoadResult): string {
+  const failures = errorCount === 0 ? '' : `, ${errorCount} failed: ${JSON.stringify(errors)}`
+  return line('preloaded', `${operations} keys in ${seconds.toFixed(1)} s${failures}`)
+}
+
+export function describeProgress(progress: LoadProgress, { warmUpMs, durationMs }: RunOptions): string {
+  const { windowMs, operations, errorCount } = progress
+  if (windowMs <= 0) return line('warming up', `${Math.floor((warmUpMs + windowMs) / 1000)} of ${seconds(warmUpMs)}`)
+  const rate = `${Math.round((operations * 1000) / windowMs)} operations/s`
+  return line(
+    'measuring',
+    `${Math.floor(windowMs / 1000)} of ${seconds(durationMs)}, ${rate}${errorSuffix(errorCount)}`,
+  )
+}
+
+function errorSuffix(errorCount: number): string {
+  return errorCount === 0 ? '' : `, ${errorCount} failed`
+}
+
+export function describeCleanProgress({ deleted }: CleanResult): string {
+  return line('cleaning', `${keysText(deleted)} deleted`)
+}
+
+export function describeClean({ deleted, kept }: CleanResult, keyPrefix: string): string[] {
+  const lines = [line('deleted', `${keysText(deleted)} of the benchmark with --key-prefix ${keyPrefix}`)]
+  if (kept > 0)
+    lines.push(line('kept', `${keysText(kept)} with such a name, but with another value or a concurrent write`))
+  return lines
+}
+
+function keysText(count: number): string {
+  return count === 1 ? '1 key' : `${count} keys`
+}
+
+export function describeMeasurement(measurement: Measurement, hasVerifiedValue: boolean): string[] {
   const { load } = measurement
   const lines = [
     line(
@@ -45,12 +85,12 @@ export function describeMeasurement(measurement: Measurement): string[] {
   }
   const cpu = cpuText(measurement)
   if (cpu !== '') lines.push(line('processor', cpu))
-  lines.push(line('verified', violationsText(load)))
+  if (load.violationCount > 0) lines.push(line('verified', violationsText(load)))
+  else lines.push(line('verified', hasVerifiedValue ? 'every value read was right' : 'nothing: no value was read'))
   return lines
 }
 
 export function violationsText(load: LoadResult): string {
-  if (load.violationCount === 0) return 'every value read was right'
   const kinds = Object.entries(load.violations).filter(([, count]) => count > 0)
   return `VIOLATIONS: ${kinds.map(([kind, count]) => `${count} ${kind}`).join(', ')}`
 }

@@ -1,6 +1,6 @@
 /** `bench run`: preloads and measures an existing cluster. */
 import { writeFileSync } from 'node:fs'
-import { type Clock, unreachable } from '../../src/base/index.ts'
+import { unreachable } from '../../src/base/index.ts'
 import { EtcdGrpcTarget, EtcdGrpcTransactionTarget } from '../grpc/index.ts'
 import {
   EtcdLeader,
@@ -9,42 +9,91 @@ import {
   FlotillaLeaders,
   flotillaDialect,
   flotillaTransactions,
-  type HttpEndpoint,
   HttpTarget,
   HttpTransactionTarget,
 } from '../http/index.ts'
-import { hasEnoughKeys, type Target, type TransactionTarget } from '../load/index.ts'
+import {
+  hasEnoughKeys,
+  type LaneObserver,
+  type LoadProgress,
+  type Target,
+  type TransactionTarget,
+} from '../load/index.ts'
 import { FlotillaClientTarget, JetStreamTarget } from '../targets/index.ts'
-import { createDataSet, measure, measureTransactions, preload } from './measure.ts'
-import { describeMeasurement, describeRun } from './report.ts'
-import { parseHttpEndpoint, type RunOptions, UsageError } from './run-options.ts'
+import { cleanCommand } from './clean-command.ts'
+import { confirmWrites } from './confirm-writes.ts'
+import { createDataSet, type DataSet, measure, measureTransactions, preload } from './measure.ts'
+import {
+  describeMeasurement,
+  describePreload,
+  describePreloadProgress,
+  describeProgress,
+  describeRun,
+} from './report.ts'
+import type { RunContext } from './run-context.ts'
+import {
+  httpUrl,
+  JETSTREAM_BUCKET,
+  parseHttpEndpoint,
+  type RunOptions,
+  type SafetyOptions,
+  UsageError,
+} from './run-options.ts'
 
 const JETSTREAM_REPLICAS = 3
+const IGNORE_RESULTS: LaneObserver = { putDone() {}, getDone() {}, failed() {} }
 
 /** Returns exit code 1 if a read was wrong or nothing succeeded. Rejects if the target is unreachable. */
-export async function runCommand(
-  options: RunOptions,
-  clock: Clock,
-  runId: number,
-  print: (line: string) => void,
-): Promise<number> {
-  const data = createDataSet(options.keyCount, options.keyPrefix, options.keyLayout, options.valueBytes, runId)
+export async function runCommand(options: RunOptions, safety: SafetyOptions, context: RunContext): Promise<number> {
+  const data = createDataSet(options.keyCount, options.keyPrefix, options.keyLayout, options.valueBytes, context.runId)
   const { transaction, lanes } = options
   if (transaction !== undefined && !hasEnoughKeys(data.keys, transaction, lanes))
     throw new UsageError(`--keys ${options.keyCount} is too few for ${lanes} such transactions at a time`)
   const target = createTarget(options)
-  for (const line of describeRun(options)) print(line)
-  if (options.preload) {
-    const loaded = await preload(target, data, options.timeoutMs, clock)
-    const failures = loaded.errorCount === 0 ? '' : `, ${loaded.errorCount} failed: ${JSON.stringify(loaded.errors)}`
-    print(`${'preloaded'.padEnd(12)} ${loaded.operations} keys in ${loaded.seconds.toFixed(1)} s${failures}`)
+  for (const line of describeRun(options)) context.print(line)
+  if (options.preload || options.readRatio < 1) {
+    await checkReachable(target, options)
+    await confirmWrites(options, safety, context)
   }
+  try {
+    return await measureAndReport(target, data, options, context)
+  } finally {
+    context.terminal.clearProgress()
+    if (safety.clean) await cleanCommand(options, [options.keyLayout], context)
+  }
+}
+
+/** Fails at once if no gateway or member listens. The check for other data would first retry, and then only warn. */
+async function checkReachable(target: Target, options: RunOptions): Promise<void> {
+  // Opening this target creates its bucket, which must wait for the confirmation.
+  if (options.target === 'jetstream') return
+  await target.open(options.endpoints.length, IGNORE_RESULTS)
+  await target.close()
+}
+
+async function measureAndReport(
+  target: Target,
+  data: DataSet,
+  options: RunOptions,
+  { clock, terminal, print }: RunContext,
+): Promise<number> {
+  if (options.preload) {
+    const loaded = await preload(target, data, options.timeoutMs, clock, (progress) =>
+      terminal.showProgress(() => describePreloadProgress(progress, options.keyCount)),
+    )
+    terminal.clearProgress()
+    print(describePreload(loaded))
+  }
+  const { transaction } = options
   const servers = { pids: [], metricsUrls: metricsUrls(options) }
+  const onProgress = (progress: LoadProgress): void => terminal.showProgress(() => describeProgress(progress, options))
+  const shape = { ...options, onProgress }
   const measurement =
     transaction === undefined
-      ? await measure(target, data, options, servers, clock)
-      : await measureTransactions(createTransactionTarget(options), data, { ...options, transaction }, servers, clock)
-  for (const line of describeMeasurement(measurement)) print(line)
+      ? await measure(target, data, shape, servers, clock)
+      : await measureTransactions(createTransactionTarget(options), data, { ...shape, transaction }, servers, clock)
+  terminal.clearProgress()
+  for (const line of describeMeasurement(measurement, data.ledger.hasVerifiedValue)) print(line)
   if (options.jsonFile !== undefined) {
     const { token: _secret, ...shown } = options
     writeFileSync(options.jsonFile, `${JSON.stringify({ options: shown, ...measurement }, undefined, 2)}\n`)
@@ -74,7 +123,7 @@ function createTarget(options: RunOptions): Target {
     case 'jetstream':
       return new JetStreamTarget({
         servers: options.endpoints,
-        bucket: 'bench',
+        bucket: JETSTREAM_BUCKET,
         replicas: Math.min(JETSTREAM_REPLICAS, options.endpoints.length),
         timeoutMs: options.timeoutMs,
       })
@@ -91,9 +140,5 @@ function createTransactionTarget({ target, endpoints }: RunOptions): Transaction
 
 function metricsUrls(options: RunOptions): string[] {
   if (options.target !== 'flotilla-http') return []
-  return options.endpoints.map(parseHttpEndpoint).map((endpoint) => `http://${authority(endpoint)}/metrics`)
-}
-
-function authority(endpoint: HttpEndpoint): string {
-  return endpoint.host.includes(':') ? `[${endpoint.host}]:${endpoint.port}` : `${endpoint.host}:${endpoint.port}`
+  return options.endpoints.map((endpoint) => `${httpUrl(endpoint)}/metrics`)
 }

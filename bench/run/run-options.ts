@@ -1,4 +1,4 @@
-/** Parses and validates the flags of `bench run`. */
+/** Parses and validates the flags of `bench run` and `bench clean`. */
 import { durationToMs, LIMITS } from '../../src/base/index.ts'
 import type { HttpEndpoint } from '../http/index.ts'
 import {
@@ -28,10 +28,19 @@ export const DEFAULT_ENDPOINTS: Readonly<Record<TargetName, string>> = {
   jetstream: 'nats://127.0.0.1:4222',
 }
 
-/** The unparsed flags. */
-export interface RunFlags {
+export const JETSTREAM_BUCKET = 'bench'
+
+/** The unparsed flags that locate the benchmark's keys. */
+export interface ClusterFlags {
   readonly target: string
   readonly endpoints?: string
+  readonly keyPrefix: string
+  readonly timeout: string
+  readonly token?: string
+}
+
+/** The unparsed flags of `run`. */
+export interface RunFlags extends ClusterFlags {
   readonly workload: string
   readonly readRatio: string
   readonly connections: string
@@ -41,19 +50,28 @@ export interface RunFlags {
   readonly valueBytes: string
   readonly keys: string
   readonly distribution: string
-  readonly keyPrefix: string
   readonly keyLayout: string
   readonly seed: string
-  readonly timeout: string
-  readonly token?: string
   readonly leaders: boolean
   readonly preload: boolean
   readonly json?: string
 }
 
-export interface RunOptions {
+export interface ClusterOptions {
   readonly target: TargetName
   readonly endpoints: readonly string[]
+  readonly keyPrefix: string
+  readonly timeoutMs: number
+  readonly token: string | undefined
+}
+
+/** These do not affect the measurement, and are not part of the JSON report. */
+export interface SafetyOptions {
+  readonly clean: boolean
+  readonly yes: boolean
+}
+
+export interface RunOptions extends ClusterOptions {
   readonly readRatio: number
   /** Instead of single puts and gets. */
   readonly transaction: TransactionShape | undefined
@@ -64,11 +82,8 @@ export interface RunOptions {
   readonly valueBytes: number
   readonly keyCount: number
   readonly distribution: KeyDistribution
-  readonly keyPrefix: string
   readonly keyLayout: KeyLayout
   readonly seed: number
-  readonly timeoutMs: number
-  readonly token: string | undefined
   /** Over HTTP, send every operation to the store that leads its key. */
   readonly leaders: boolean
   readonly preload: boolean
@@ -85,12 +100,8 @@ const RATE_MAX = 1_000_000
 const DURATION_MS_MAX = 24 * 3_600_000
 
 /** Throws UsageError with one sentence that names the flag. */
-export function parseRunFlags(flags: RunFlags): RunOptions {
+export function parseClusterFlags(flags: ClusterFlags): ClusterOptions {
   const target = oneOf('--target', flags.target, TARGETS)
-  const transaction = transactionOf(flags, target)
-  const workload = transaction === undefined ? workloadOf(flags.workload) : 'put'
-  const ratio = decimal('--read-ratio', flags.readRatio, 0, 1)
-  const readRatio = workload === 'put' ? 0 : workload === 'get' ? 1 : ratio
   if (!KEY_PREFIX_PATTERN.test(flags.keyPrefix)) {
     throw new UsageError(`--key-prefix ${flags.keyPrefix} may only contain letters, digits, "_", "-" and "/"`)
   }
@@ -101,6 +112,22 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
   return {
     target,
     endpoints: (flags.endpoints ?? DEFAULT_ENDPOINTS[target]).split(',').map((endpoint) => endpoint.trim()),
+    keyPrefix: flags.keyPrefix,
+    timeoutMs: durationMs('--timeout', flags.timeout, 1),
+    token: flags.token?.trim(),
+  }
+}
+
+/** Throws UsageError with one sentence that names the flag. */
+export function parseRunFlags(flags: RunFlags): RunOptions {
+  const { target, endpoints, keyPrefix, timeoutMs, token } = parseClusterFlags(flags)
+  const transaction = transactionOf(flags, target)
+  const workload = transaction === undefined ? workloadOf(flags.workload) : 'put'
+  const ratio = decimal('--read-ratio', flags.readRatio, 0, 1)
+  const readRatio = workload === 'put' ? 0 : workload === 'get' ? 1 : ratio
+  return {
+    target,
+    endpoints,
     readRatio,
     transaction,
     lanes: whole('--connections', flags.connections, 1, LANES_MAX),
@@ -110,11 +137,11 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     valueBytes: whole('--value-bytes', flags.valueBytes, VALUE_BYTES_MIN, LIMITS.valueBytesMax),
     keyCount: whole('--keys', flags.keys, 1, KEY_COUNT_MAX),
     distribution: oneOf('--distribution', flags.distribution, KEY_DISTRIBUTIONS),
-    keyPrefix: flags.keyPrefix,
+    keyPrefix,
     keyLayout: oneOf('--key-layout', flags.keyLayout, KEY_LAYOUTS),
     seed: whole('--seed', flags.seed, 0, 2 ** 31 - 1),
-    timeoutMs: durationMs('--timeout', flags.timeout, 1),
-    token: flags.token?.trim(),
+    timeoutMs,
+    token,
     leaders: flags.leaders,
     preload: flags.preload && (readRatio > 0 || transaction !== undefined),
     jsonFile: flags.json,
@@ -151,6 +178,12 @@ export function parseHttpEndpoint(text: string): HttpEndpoint {
     throw new UsageError(`the endpoint ${JSON.stringify(text)} is not host:port`)
   }
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) }
+}
+
+/** The URL of an endpoint in any form that `parseHttpEndpoint` accepts. */
+export function httpUrl(endpoint: string): string {
+  const { host, port } = parseHttpEndpoint(endpoint)
+  return `http://${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
 /** `500ms`, `10s`, `2m`, `1h`; a bare number is seconds. */

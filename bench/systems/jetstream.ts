@@ -45,7 +45,7 @@ export class JetStreamSystem implements System {
     return `JetStream of ${stdout.trim().replace(/: v?/, ' ')}${this.name === 'jetstream' ? '' : ' with fsync'}`
   }
 
-  async start(directory: string): Promise<RunningSystem> {
+  async start(directory: string): Promise<RunningSystem & { readonly servers: readonly string[] }> {
     assert(this.#program !== undefined, 'nats-server is missing')
     const ports = await freePorts(SERVERS.length * 2)
     const clientPorts = ports.slice(0, SERVERS.length)
@@ -74,6 +74,7 @@ export class JetStreamSystem implements System {
     })
     return {
       ...pausing(children),
+      servers,
       pids: children.map((child) => child.pid),
       metricsUrls: [],
       target: (access) =>

@@ -36,12 +36,14 @@ export async function startFakeServer(handle: Handler): Promise<FakeServer> {
   return fake
 }
 
-/** `PUT` and `GET /kv/{key}`, and `/metrics` that counts an fsync for every second write. */
+/** `PUT` and `GET /kv/{key}`, scans that find nothing, and `/metrics` that counts an fsync for every second write. */
 export const likeFlotilla: Handler = (request, body, response, { store, requests }) => {
   const key = (request.url ?? '').slice('/kv/'.length)
   if (request.url === '/metrics') {
     const writes = requests.filter(({ method }) => method === 'PUT').length
     response.end(`# HELP storage_syncs_total x\nstorage_syncs_total{store="s1"} ${Math.floor(writes / 2)}\n`)
+  } else if (request.url?.startsWith('/kv?')) {
+    response.writeHead(200, { 'Content-Type': 'application/json' }).end('{"items":[],"next":null}')
   } else if (request.method === 'PUT') {
     store.set(key, body)
     response.writeHead(204, { ETag: '"1"' }).end()

@@ -8,6 +8,13 @@ interface BenchCommand {
   readonly options: readonly (readonly [flags: string, description: string])[]
 }
 
+const RUNNING_CLUSTER_OPTIONS: BenchCommand['options'] = [
+  ['-t, --target <name>', 'system and protocol'],
+  ['-e, --endpoints <list>', 'endpoints, separated by commas'],
+  ['--timeout <time>', 'operation timeout'],
+  ['--token <token>', 'bearer token'],
+]
+
 const LOCAL_CLUSTER_OPTIONS: BenchCommand['options'] = [
   ['-k, --keys <n>', 'number of keys'],
   ['-s, --value-bytes <n>', 'value size in bytes'],
@@ -21,8 +28,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     name: 'run',
     description: 'benchmark a running cluster',
     options: [
-      ['-t, --target <name>', 'system to benchmark'],
-      ['-e, --endpoints <list>', 'endpoints, separated by commas'],
+      ...RUNNING_CLUSTER_OPTIONS,
       ['-w, --workload <name>', 'put, get, mix or txn-KEYS[-shards][-hot]'],
       ['--read-ratio <share>', 'fraction of gets in the mix workload'],
       ['-c, --connections <n>', 'operations in flight'],
@@ -35,12 +41,17 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['--key-prefix <text>', 'text included in every key'],
       ['--key-layout <name>', 'spread or prefix'],
       ['--seed <n>', 'seed for the key sequence'],
-      ['--timeout <time>', 'operation timeout'],
-      ['--token <token>', 'bearer token'],
       ['--leaders', 'send each operation directly to its shard leader'],
       ['--no-preload', 'do not write the keys before a read workload'],
+      ['--clean', "delete the benchmark's keys after the run"],
+      ['-y, --yes', 'do not ask before writing to a cluster that holds other data'],
       ['--json <file>', 'also write the results as JSON'],
     ],
+  },
+  {
+    name: 'clean',
+    description: 'delete the keys that benchmark runs left, and no others',
+    options: [...RUNNING_CLUSTER_OPTIONS, ['--key-prefix <text>', 'the --key-prefix of those runs']],
   },
   {
     name: 'compare',

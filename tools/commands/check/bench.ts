@@ -13,7 +13,7 @@ const NAME = 'bench'
 const MAIN = fileURLToPath(
   new URL(`../../../bench/main.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
 )
-/** Global options that do not apply to the benchmark. The endpoint and token are forwarded. */
+/** Global options that do not apply to the benchmark. The endpoint, the token and `--yes` are forwarded. */
 const UNSUPPORTED_OPTIONS = ['ca', 'cert', 'key', 'output', 'timeout'] as const
 
 export function addBench(parent: Command, registry: Registry): void {
@@ -30,6 +30,7 @@ export function addBench(parent: Command, registry: Registry): void {
       examples(
         'flotilla bench run',
         'flotilla bench run --workload mix --rate 5000 --leaders',
+        'flotilla bench clean',
         'flotilla bench compare --rounds 1 --duration 2s',
         'flotilla bench run --help',
       ),
@@ -62,13 +63,15 @@ export function isolateBenchArguments(words: readonly string[], program: Command
 
 async function runBench(words: readonly string[], command: Command, context: Context): Promise<ExitCode> {
   const flags = command.parent?.name() === NAME ? command.parent.parent?.opts() : command.parent?.opts()
-  const { endpoint, token, ...others } = (flags ?? {}) as Readonly<Record<string, string | undefined>>
+  const { endpoint, token, yes, ...others } = (flags ?? {}) as Readonly<Record<string, string | undefined>>
   const meaningless = UNSUPPORTED_OPTIONS.find((name) => others[name] !== undefined)
   if (meaningless !== undefined)
     throw new UsageError(`the global option --${meaningless} does not apply; benchmark options must follow "bench"`)
-  const child = spawn(process.execPath, [...process.execArgv, MAIN, ...words], {
+  const forwarded = yes !== undefined && words[0] === 'run' ? ['run', '--yes', ...words.slice(1)] : words
+  const { stdin, stdout, stderr } = context
+  const child = spawn(process.execPath, [...process.execArgv, MAIN, ...forwarded], {
     // The IPC channel lets the child detect that this process has died, and stop its own servers.
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    stdio: [terminalFd(stdin) ?? 'ignore', terminalFd(stdout) ?? 'pipe', terminalFd(stderr) ?? 'pipe', 'ipc'],
     env: {
       ...context.env,
       FLOTILLA_BENCH_COMMAND: `${context.self.command} ${NAME}`,
@@ -77,10 +80,15 @@ async function runBench(words: readonly string[], command: Command, context: Con
     },
   })
   context.onSignal((signal) => child.kill(signal))
-  child.stdout?.pipe(context.stdout, { end: false })
-  child.stderr?.pipe(context.stderr, { end: false })
+  child.stdout?.pipe(stdout, { end: false })
+  child.stderr?.pipe(stderr, { end: false })
   return await new Promise((resolve, reject) => {
     child.once('error', reject)
     child.once('close', (code) => resolve((code ?? EXIT.failed) as ExitCode))
   })
+}
+
+/** The benchmark inherits a terminal, so that it can ask for confirmation and show progress. */
+function terminalFd(stream: { readonly isTTY?: boolean; readonly fd?: unknown }): number | undefined {
+  return stream.isTTY === true && typeof stream.fd === 'number' ? stream.fd : undefined
 }

@@ -2,6 +2,7 @@
 
 import { ADMISSION_MUTANTS } from './admission-mutants.ts'
 import { AUDIT_MUTANTS } from './audit-mutants.ts'
+import { BENCH_MUTANTS } from './bench-mutants.ts'
 import { BULK_MUTANTS } from './bulk-mutants.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { CONSISTENCY_MUTANTS } from './consistency-mutants.ts'
@@ -73,6 +74,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMORY_MUTANTS,
   ...ADMISSION_MUTANTS,
   ...TRANSFER_MUTANTS,
+  ...BENCH_MUTANTS,
   ...TENANT_MUTANTS,
   ...AUDIT_MUTANTS,
 ]

@@ -45,6 +45,7 @@ export type Area =
   | 'transactions'
   | 'snapshots'
   | 'bulk'
+  | 'bench cleanup'
   | 'rebuild'
   | 'ingest'
   | 'backup'
@@ -83,6 +84,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store',
     'test/placement',
   ],
+  'bench cleanup': ['test/bench/cleanup.test.ts'],
   comparisons: ['test/consistency/comparison.test.ts'],
   findings: [
     'test/consistency/findings.test.ts',

@@ -7,6 +7,7 @@ export const LISTED = {
   core: [
     // Integration tests that do not fit in the four minutes of `npm test`.
     'adapters/keyv.test.',
+    'bench/cleanup.test.',
     'client/batching.test.',
     'client/views.test.',
     'level/level.test.',
