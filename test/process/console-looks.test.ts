@@ -166,7 +166,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
     }
   })
 
-  it('labels the shard id and the first key of a tile, and shows only the id in a narrow tile', async (t) => {
+  it('labels the shard id and the first key of a tile, and omits the words in a narrow tile', async (t) => {
     const viewer = await openBusyCluster(t)
     await story.visit(viewer, '')
     // biome-ignore lint/performance/useDomNodeTextContent: hidden labels must be excluded.

@@ -308,7 +308,7 @@ describe('the console', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false
       await page.getByRole('heading', { level: 1, name: title }).waitFor()
     }
     await page.keyboard.press('?')
-    const dialog = page.getByRole('dialog', { name: 'Keys' })
+    const dialog = page.getByRole('dialog', { name: 'Shortcuts' })
     await dialog.getByText('Heat map').waitFor()
     // The focus stays within.
     for (let i = 0; i < 6; i++) await page.keyboard.press('Tab')

@@ -259,7 +259,7 @@ export class Frame {
         },
         `Colours: ${theme}`,
       ),
-      h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Keys (?)'),
+      h('button.quiet', { type: 'button', onclick: () => this.#dialogs.show(helpDialog(this.#sections)) }, 'Shortcuts'),
       this.#status.failure?.status === 401 &&
         h('button', { type: 'button', onclick: () => this.#session.promptForToken() }, 'Enter token'),
       this.#session.token !== undefined &&

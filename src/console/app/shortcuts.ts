@@ -48,7 +48,7 @@ export function helpDialog(sections: readonly { readonly name: string; readonly 
   )
   const rows = [...views, ...OTHERS]
   return {
-    title: 'Keys',
+    title: 'Shortcuts',
     render: () =>
       h(
         'dl.keys',

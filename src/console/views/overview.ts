@@ -11,8 +11,10 @@ import { type Child, h, type VirtualNode } from '../dom/node.ts'
 import { curve } from '../parts/charts/curve.ts'
 import { paletteOf } from '../parts/charts/palette.ts'
 import { strip } from '../parts/charts/strip.ts'
+import { recentActivity } from '../parts/cluster/activity.ts'
 import { consistencySummary, differencesCard } from '../parts/cluster/consistency.ts'
-import { eventList } from '../parts/cluster/events.ts'
+import { diskBar } from '../parts/cluster/disk.ts'
+import { activityList } from '../parts/cluster/events.ts'
 import { known, lastSize, total, upOrSilent } from '../parts/cluster/known.ts'
 import { movementCard } from '../parts/cluster/movements.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
@@ -21,6 +23,8 @@ import { bytes, count, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
 const EVENTS_SHOWN = 12
+/** One move emits about thirty events, which become a single row. */
+const EVENTS_LOADED = 300
 const OPERATORS_SHOWN = 5
 
 export function openOverview(context: Context): Page {
@@ -47,7 +51,7 @@ class Overview implements Page {
     this.#shards = new Loaded(context, 'shards', () => allShards(client))
     this.#operators = new Loaded(context, 'operators', () => allOperators(client))
     this.#events = new Loaded(context, 'last events', () =>
-      lastEvents(client, { level: 'info', limit: String(EVENTS_SHOWN) }),
+      lastEvents(client, { level: 'info', limit: String(EVENTS_LOADED) }),
     )
   }
 
@@ -108,7 +112,9 @@ class Overview implements Page {
       ),
       card(
         h('span', 'Recent events ', h('a.more', { href: link('events') }, 'all')),
-        shown(this.#events, (events) => eventList(events, this.#nowMs)),
+        shown(this.#events, (events) =>
+          activityList(recentActivity(events, this.#operators.value ?? [], EVENTS_SHOWN), this.#nowMs),
+        ),
       ),
     ]
   }
@@ -182,6 +188,7 @@ class Overview implements Page {
             plural(store.replicas, 'replica'),
           ),
           h('span.muted.last', upOrSilent(store)),
+          diskBar(store.disk),
         ),
       ),
     )

@@ -17,7 +17,7 @@ import {
 import { type Palette, paletteOf } from '../parts/charts/palette.ts'
 import { inKeyOrder, strip } from '../parts/charts/strip.ts'
 import { decisionList } from '../parts/cluster/decisions.ts'
-import { eventList } from '../parts/cluster/events.ts'
+import { shardEventList } from '../parts/cluster/events.ts'
 import { known, shardSize } from '../parts/cluster/known.ts'
 import { entriesBehind, lagCell } from '../parts/cluster/lag.ts'
 import { operatorList } from '../parts/cluster/operators.ts'
@@ -124,7 +124,7 @@ class ShardPage implements Page {
         card('Recent log entries', shown(this.#replicas, logTail)),
         card(
           h('span', 'History ', h('a.more', { href: link('events', '', { group: this.#id }) }, 'all events')),
-          shown(this.#events, (events) => eventList(events, nowMs, true)),
+          shown(this.#events, (events) => shardEventList(events, nowMs)),
         ),
       ),
       card(

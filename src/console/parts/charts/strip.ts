@@ -8,10 +8,13 @@ import { h, type VirtualNode } from '../../dom/node.ts'
 import { known, lastSize, total } from '../cluster/known.ts'
 import { bytes, rate } from '../format.ts'
 import { boundText } from '../kv/keys.ts'
+import { boundLabels } from './bound-labels.ts'
 import type { Palette } from './palette.ts'
 
 /** More segments than this would be too narrow to distinguish. */
 const SEGMENTS_MAX = 240
+/** With more segments than this, none has room for labels. */
+const LABELLED_SEGMENTS_MAX = 40
 /** This fraction of the width is divided equally, so that empty shards stay visible. */
 const EQUAL_SHARE = 0.3
 
@@ -61,6 +64,8 @@ export interface StripOptions {
 
 export function strip(shards: readonly Shard[], options: StripOptions): VirtualNode {
   const segments = segmentsOf(shards)
+  const isLabelled = segments.length <= LABELLED_SEGMENTS_MAX
+  const labels = isLabelled ? boundLabels(segments.map(({ shards }) => boundText(shards[0]?.start, 'lowest'))) : []
   const busy = new Set(options.operators.filter(({ state }) => state === 'running').map(({ shard }) => shard))
   return h(
     'div.strip',
@@ -68,7 +73,7 @@ export function strip(shards: readonly Shard[], options: StripOptions): VirtualN
     h(
       'div.pieces',
       { role: 'group', 'aria-label': 'Shards in key order' },
-      segments.map((segment) => segmentNode(segment, segments.length, busy, options)),
+      segments.map((segment, i) => segmentNode(segment, labels[i], busy, options)),
     ),
     h('div.ends', { 'aria-hidden': 'true' }, h('span', 'lowest key'), h('span', 'shard ids'), h('span', 'highest key')),
   )
@@ -76,7 +81,7 @@ export function strip(shards: readonly Shard[], options: StripOptions): VirtualN
 
 function segmentNode(
   { shards, width }: Segment,
-  segments: number,
+  label: string | undefined,
   busy: ReadonlySet<number | undefined>,
   { palette, marked }: StripOptions,
 ): VirtualNode {
@@ -97,10 +102,10 @@ function segmentNode(
       title: text,
       'aria-label': text,
     },
-    segments <= 40 && h('span.id', { 'aria-hidden': 'true' }, h('span', 'shard '), String(first?.id ?? '')),
-    segments <= 16 &&
+    label !== undefined && h('span.id', { 'aria-hidden': 'true' }, h('span', 'shard '), String(first?.id ?? '')),
+    label !== undefined &&
       first?.start !== '' &&
-      h('span.from', { 'aria-hidden': 'true' }, `from "${boundText(first?.start, 'lowest')}"`),
+      h('span.from', { 'aria-hidden': 'true' }, h('span', 'from "'), label, h('span', '"')),
   )
 }
 

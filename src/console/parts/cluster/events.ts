@@ -1,9 +1,12 @@
-/** A compact event list. */
-import type { EventRow } from '../../api/shapes.ts'
+/** Compact event lists. */
+import type { EventRow, Operator } from '../../api/shapes.ts'
+import { link } from '../../app/route.ts'
 import { type Child, h, type VirtualNode } from '../../dom/node.ts'
 import { badge, shardLink, timestampNode } from '../components.ts'
 import { visible } from '../kv/keys.ts'
 import { quantity } from '../quantity.ts'
+import type { Activity } from './activity.ts'
+import { operatorSubject } from './operators.ts'
 
 const LEVEL_TONES: Readonly<Record<EventRow['level'], string>> = {
   debug: 'idle',
@@ -12,24 +15,48 @@ const LEVEL_TONES: Readonly<Record<EventRow['level'], string>> = {
   error: 'bad',
 }
 
-/** With `isOfOne`, all events belong to one shard, so its link is omitted. */
-export function eventList(events: readonly EventRow[], nowMs: number, isOfOne = false): VirtualNode {
-  if (events.length === 0) return h('p.empty', 'No events yet.')
+/** Lists the events of one shard, so its link is omitted. */
+export function shardEventList(events: readonly EventRow[], nowMs: number): VirtualNode {
+  return rowList(events.map((event) => eventRow(event, nowMs, true)))
+}
+
+export function activityList(rows: readonly Activity[], nowMs: number): VirtualNode {
+  return rowList(
+    rows.map((row) => ('event' in row ? eventRow(row.event, nowMs, false) : operatorRow(row.operator, row.ts, nowMs))),
+  )
+}
+
+function rowList(rows: readonly VirtualNode[]): VirtualNode {
+  return rows.length === 0 ? h('p.empty', 'No events yet.') : h('ul.rows.events', rows)
+}
+
+function eventRow(event: EventRow, nowMs: number, isOfOne: boolean): VirtualNode {
   return h(
-    'ul.rows.events',
-    events.map((event) =>
-      h(
-        'li',
-        { key: event.id },
-        h('span.when.muted', timestampNode(event.ts, nowMs)),
-        h('span.type', levelBadge(event.level), eventType(event.type)),
-        h(
-          'span.what',
-          event.group !== undefined && !isOfOne && [shardLink(event.group), ' '],
-          h('span.muted', `at ${visible(event.store)}${detail(event)}`),
-        ),
-      ),
+    'li',
+    { key: event.id },
+    h('span.when.muted', timestampNode(event.ts, nowMs)),
+    h('span.type', levelBadge(event.level), eventType(event.type)),
+    h(
+      'span.what',
+      event.group !== undefined && !isOfOne && [shardLink(event.group), ' '],
+      h('span.muted', `at ${visible(event.store)}${detail(event)}`),
     ),
+  )
+}
+
+function operatorRow(operator: Operator, ts: string, nowMs: number): VirtualNode {
+  const { id, kind, state, error, reason } = operator
+  return h(
+    'li',
+    { key: `operator ${id}` },
+    h('span.when.muted', timestampNode(ts, nowMs)),
+    h(
+      'span.type',
+      state === 'failed' && levelBadge('warn'),
+      h('a', { href: link('operators', id ?? '') }, visible(kind)),
+      ` ${state}`,
+    ),
+    h('span.what', operatorSubject(operator), ' ', h('span.muted', visible(error ?? reason))),
   )
 }
 
