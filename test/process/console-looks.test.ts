@@ -173,7 +173,8 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
     const tile = (id: number) => viewer.page.getByRole('link', { name: `Shard ${id}:` }).innerText()
     assert.equal(await tile(4), 'shard 4\nfrom "9"')
     assert.equal(await tile(1206), 'shard 1206\nfrom "p<b>"')
-    assert.equal(await tile(3), '3')
+    assert.equal(await tile(1207), 'shard 1207\nfrom "…000100"')
+    assert.equal(await tile(3), '3\n4')
   })
 
   it('marks events below the curves, and names those under the pointer', async (t) => {

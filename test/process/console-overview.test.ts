@@ -1,6 +1,7 @@
 /** The overview of a cluster with many shards under one prefix, after splits and moves. */
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
+import { poll } from '../../tools/dev/cluster/poll.ts'
 import { consoleStory } from '../console/story.ts'
 import { CHROMIUM_ABSENT, findChromium, picture } from '../support/browser.ts'
 
@@ -9,6 +10,7 @@ if (CHROMIUM === undefined) console.log(CHROMIUM_ABSENT)
 
 const BOUNDS = ['100', '200', '300', '400', '500', '600', '700', '800', '900', '<b>']
 const MOVES = 3
+const OPERATOR_MS_MAX = 120_000
 
 describe("the console's overview", { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT : false }, () => {
   const story = consoleStory({ stores: 4, shards: 1 })
@@ -16,11 +18,16 @@ describe("the console's overview", { skip: CHROMIUM === undefined ? CHROMIUM_ABS
   async function operate(shard: number, action: string, parameters: object): Promise<void> {
     const { status, body } = await story.cluster().http('s1', {
       method: 'POST',
-      path: `/admin/shards/${shard}/${action}?wait=60s`,
+      path: `/admin/shards/${shard}/${action}`,
       headers: { 'Content-Type': 'application/json' },
       body: JSON.stringify(parameters),
     })
-    assert.equal(status, 200, String(body))
+    assert.ok(status < 300, String(body))
+    const { id } = JSON.parse(String(body)) as { id: string }
+    await poll(`operator ${id} finishes`, OPERATOR_MS_MAX, async () => {
+      const { state } = (await story.cluster().json('s1', `/admin/operators/${id}`)) as { state: string }
+      return state === 'finished'
+    })
   }
 
   story.step('labels each tile with the part of its boundary that differs, as text', async ({ page }) => {
@@ -50,9 +57,10 @@ describe("the console's overview", { skip: CHROMIUM === undefined ? CHROMIUM_ABS
     }
     await page.reload()
     const types = page.locator('.rows.events .type')
-    await types.getByRole('link', { name: 'move' }).nth(MOVES - 1).waitFor()
-    await page.screenshot({ path: '/tmp/bench-full.png', fullPage: true })
-    console.log(JSON.stringify(await cluster.json('s1', '/events?level=info&limit=110')), JSON.stringify(await cluster.json('s1', '/admin/operators')).slice(0, 1500))
+    await types
+      .getByRole('link', { name: 'move' })
+      .nth(MOVES - 1)
+      .waitFor()
     // A busy machine can add unrelated warnings, such as a slow sync.
     const rows = (await types.allTextContents()).filter((text) => !text.startsWith('warn'))
     assert.deepEqual(
@@ -64,6 +72,7 @@ describe("the console's overview", { skip: CHROMIUM === undefined ? CHROMIUM_ABS
 
   story.step('shows the disk of each store, and opens the shortcuts', async ({ page }) => {
     await page.getByRole('meter', { name: 'Disk used' }).nth(3).waitFor()
+    await page.setViewportSize({ width: 1280, height: 1400 })
     await picture(story.viewer(), 'overview-after-moves')
     await page.getByRole('button', { name: 'Shortcuts' }).click()
     await page.getByRole('dialog', { name: 'Shortcuts' }).waitFor()

@@ -23,7 +23,7 @@ import { bytes, count, plural, rate, seconds, span } from '../parts/format.ts'
 import { visible } from '../parts/kv/keys.ts'
 
 const EVENTS_SHOWN = 12
-/** One move emits about thirty events, which become a single row. */
+/** One move emits about fifty events, which become a single row. */
 const EVENTS_LOADED = 300
 const OPERATORS_SHOWN = 5
 

@@ -15,6 +15,8 @@ import type { Palette } from './palette.ts'
 const SEGMENTS_MAX = 240
 /** With more segments than this, none has room for labels. */
 const LABELLED_SEGMENTS_MAX = 40
+/** A longer label needs a wider tile to keep the word "from" and its quotes. */
+const SHORT_LABEL_CHARS_MAX = 4
 /** This fraction of the width is divided equally, so that empty shards stay visible. */
 const EQUAL_SHARE = 0.3
 
@@ -105,7 +107,13 @@ function segmentNode(
     label !== undefined && h('span.id', { 'aria-hidden': 'true' }, h('span', 'shard '), String(first?.id ?? '')),
     label !== undefined &&
       first?.start !== '' &&
-      h('span.from', { 'aria-hidden': 'true' }, h('span', 'from "'), label, h('span', '"')),
+      h(
+        'span.from',
+        { class: label.length > SHORT_LABEL_CHARS_MAX ? 'long' : undefined, 'aria-hidden': 'true' },
+        h('span', 'from "'),
+        label,
+        h('span', '"'),
+      ),
   )
 }
 

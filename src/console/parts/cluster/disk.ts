@@ -1,6 +1,6 @@
 /** A bar for the used share of a store's disk. */
 import type { Store } from '../../api/shapes.ts'
-import { h, type VirtualNode } from '../../dom/node.ts'
+import { type Child, h } from '../../dom/node.ts'
 import { diskText } from './known.ts'
 
 type Disk = NonNullable<Store['disk']>
@@ -12,9 +12,9 @@ const TONES: Readonly<Record<Disk['state'], string | undefined>> = {
   exhausted: 'bad',
 }
 
-/** Empty if the disk is unknown, as for an unreachable store. */
-export function diskBar(disk: Disk | null): VirtualNode {
-  if (disk === null || disk.capacityBytes === 0) return h('span.disk')
+/** Omitted if the disk is unknown, as for an unreachable store. */
+export function diskBar(disk: Disk | null): Child {
+  if (disk === null || disk.capacityBytes === 0) return null
   const percent = Math.round(100 * (1 - disk.availableBytes / disk.capacityBytes))
   const free = `Free: ${diskText(disk)}`
   return h(
