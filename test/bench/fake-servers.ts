@@ -43,7 +43,7 @@ export const likeFlotilla: Handler = (request, body, response, { store, requests
     const writes = requests.filter(({ method }) => method === 'PUT').length
     response.end(`# HELP storage_syncs_total x\nstorage_syncs_total{store="s1"} ${Math.floor(writes / 2)}\n`)
   } else if (request.url?.startsWith('/kv?')) {
-    response.writeHead(200, { 'Content-Type': 'application/json' }).end('{"items":[],"next":null}')
+    response.writeHead(200, { 'Content-Type': 'application/json', 'Request-Id': '1' }).end('{"items":[],"next":null}')
   } else if (request.method === 'POST') {
     problem(response, 404, 'ROUTE_NOT_FOUND', 'none')
   } else if (request.method === 'PUT') {

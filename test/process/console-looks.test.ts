@@ -174,7 +174,7 @@ describe('console legibility', { skip: CHROMIUM === undefined ? CHROMIUM_ABSENT 
     assert.equal(await tile(4), 'shard 4\nfrom "9"')
     assert.equal(await tile(1206), 'shard 1206\nfrom "p<b>"')
     assert.equal(await tile(1207), 'shard 1207\nfrom "…000100"')
-    assert.equal(await tile(3), '3\n4')
+    assert.equal(await tile(3), '3\n"4"')
   })
 
   it('marks events below the curves, and names those under the pointer', async (t) => {

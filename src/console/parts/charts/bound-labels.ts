@@ -36,7 +36,8 @@ function labelsFrom(bounds: readonly Characters[], offset: number): string[] {
 function label(bound: Characters, offset: number): string {
   // A boundary that is itself the common prefix has no other part.
   if (offset === 0 || offset >= bound.length) return bound.join('')
-  const separator = bound.slice(0, offset).findLastIndex((character) => SEPARATOR.test(character))
+  const isSeparator = bound.slice(0, offset).map((character) => SEPARATOR.test(character))
+  const separator = isSeparator.lastIndexOf(true)
   const start = offset - (separator + 1) <= CONTEXT_CHARS ? separator + 1 : offset
   return `…${bound.slice(start).join('')}`
 }

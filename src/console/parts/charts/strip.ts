@@ -105,16 +105,15 @@ function segmentNode(
       'aria-label': text,
     },
     label !== undefined && h('span.id', { 'aria-hidden': 'true' }, h('span', 'shard '), String(first?.id ?? '')),
-    label !== undefined &&
-      first?.start !== '' &&
-      h(
-        'span.from',
-        { class: label.length > SHORT_LABEL_CHARS_MAX ? 'long' : undefined, 'aria-hidden': 'true' },
-        h('span', 'from "'),
-        label,
-        h('span', '"'),
-      ),
+    label !== undefined && first?.start !== '' && boundNode(label),
   )
+}
+
+/** Narrow tiles hide the inner elements. */
+function boundNode(label: string): VirtualNode {
+  return label.length > SHORT_LABEL_CHARS_MAX
+    ? h('span.from.long', { 'aria-hidden': 'true' }, h('span', 'from "'), label, h('span', '"'))
+    : h('span.from', { 'aria-hidden': 'true' }, h('span', 'from '), `"${label}"`)
 }
 
 function describe(shards: readonly Shard[]): string {
