@@ -59,6 +59,9 @@ export class FormatUpgrade {
   /** The highest format proposed. It may commit at any time, even if the proposal timed out. */
   #proposed = FORMAT_FIRST
   #isProposing = false
+  /** The highest mark that `takeNewMark` has reported. */
+  #announcedMark = FORMAT_FIRST
+  #isWaitingForLog = false
   #sinceMs = 0
 
   constructor(options: Pick<PlacementOptions, 'clock' | 'logger' | 'events'>, propose: Propose) {
@@ -74,6 +77,8 @@ export class FormatUpgrade {
     this.#markFormat = FORMAT_FIRST
     this.#proposed = FORMAT_FIRST
     this.#isProposing = false
+    this.#announcedMark = FORMAT_FIRST
+    this.#isWaitingForLog = false
     this.#sinceMs = this.#options.clock.nowMs()
   }
 
@@ -91,6 +96,8 @@ export class FormatUpgrade {
     if (isSettled) this.#joining.clear()
     const inUse = formatInUse(machine.config)
     this.#markFormat = inUse
+    this.#announcedMark = Math.max(this.#announcedMark, inUse)
+    this.#isWaitingForLog = false
     // A mark cannot be undone, and a stale map or the empty one before bootstrap may omit a store on an older release.
     const knowsStores = isCaughtUp && isBootstrapped(machine.map)
     let blockedReason: string | undefined
@@ -98,9 +105,22 @@ export class FormatUpgrade {
       const found = knowsStores ? this.#findBlocker(machine.map, format, ms) : STORES_UNKNOWN
       if (found?.isMark !== false) this.#markFormat = Math.max(this.#markFormat, format)
       if (found === undefined && isSettled) this.#raise(machine, format, raised)
+      if (found === undefined && !isSettled) this.#isWaitingForLog = true
       if (format === formats.wanted) blockedReason = found?.text
     }
     return { mark: this.#needed, blockedReason }
+  }
+
+  /** Whether all marks are confirmed, so that the next heartbeat after the pending proposals completes the upgrade. */
+  get isWaitingForLog(): boolean {
+    return this.#isWaitingForLog
+  }
+
+  /** Returns true once for each higher format with which the stores must mark their directories. */
+  takeNewMark(): boolean {
+    if (this.#markFormat <= this.#announcedMark) return false
+    this.#announcedMark = this.#markFormat
+    return true
   }
 
   /** Whether the store may register: its directory must be marked with every format that it could receive. */

@@ -22,7 +22,7 @@ export class Registration {
   }
 
   /** Proposes a change if one is needed, and only then calls `done`. `isAdmitted` is checked for new stores. */
-  register(info: StoreInfo, map: ShardMap, isAdmitted: () => boolean, done: () => void): void {
+  register(info: StoreInfo, map: ShardMap, isAdmitted: () => boolean, done: (isApplied: boolean) => void): void {
     const { id, incarnation, address, version } = info
     const known = map.stores.find((store) => store.id === id)
     if (this.#proposed.has(id)) return
@@ -42,7 +42,7 @@ export class Registration {
       } else if (result?.kind === 'refused') {
         this.#options.logger.log('warn', `store ${id} could not be registered: ${result.message}`, { store: id })
       }
-      done()
+      done(result?.kind === 'applied')
     })
   }
 }

@@ -73,6 +73,8 @@ export class PlacementService implements PlacementHandler {
   readonly #reports = new ShardReports()
   readonly #livenessEvents: LivenessEvents
   #reporting = false
+  /** Stores whose last heartbeat response had no cluster time. */
+  readonly #withoutTime = new Set<StoreId>()
 
   constructor(options: PlacementOptions) {
     this.#options = options
@@ -104,6 +106,7 @@ export class PlacementService implements PlacementHandler {
     this.#store = store
     this.#publisher.start(store)
     this.#driver.start(store)
+    this.#step()
     this.#arm()
   }
 
@@ -122,11 +125,34 @@ export class PlacementService implements PlacementHandler {
     this.#formats.reset()
     this.#policy.reset()
     this.#time.begin()
+    this.#withoutTime.clear()
     this.#livenessEvents.reset()
     const term = replica.raft.term
     this.#options.events.emit({ type: this.#leads ? 'placement_led' : 'placement_left', term })
     this.#driver.reset()
     if (this.#leads) this.#step()
+  }
+
+  termApplied(replica: Replica): void {
+    this.#step()
+    // Until now, a leader could register no store and serve no time. The time also needs a lease.
+    if (replica.isLeader && replica.appliedTerm === replica.raft.term)
+      this.#store?.loop.liveness.acquireLease(replica, () => this.#requestHeartbeatsForTime())
+  }
+
+  /** Heartbeats are a second apart, which is too long for a store that waits for the driver's next step. */
+  #requestHeartbeats(stores?: readonly StoreId[]): void {
+    const replica = this.#replica()
+    if (replica?.isLeader !== true) return
+    const machine = this.#machine(replica)
+    const members = (): StoreId[] => machine.map.stores.filter(({ state }) => state !== 'gone').map(({ id }) => id)
+    this.#publisher.requestHeartbeats(stores ?? members(), machine)
+  }
+
+  #requestHeartbeatsForTime(): void {
+    if (this.#withoutTime.size === 0) return
+    this.#requestHeartbeats([...this.#withoutTime])
+    this.#withoutTime.clear()
   }
 
   handle(call: Call): void {
@@ -285,8 +311,10 @@ export class PlacementService implements PlacementHandler {
     const { change } = planBootstrap({ stores, replicas: bootstrap.replicas, shards: bootstrap.shards })
     this.#propose({ kind: 'change', change }, (result) => {
       this.#bootstrapping = false
-      if (result?.kind === 'applied')
+      if (result?.kind === 'applied') {
         events.emit({ type: 'cluster_bootstrapped', data: { shards: change.shards.length } })
+        this.#requestHeartbeats()
+      }
       this.#step()
     })
   }
@@ -308,12 +336,16 @@ export class PlacementService implements PlacementHandler {
     this.#policy.onHeartbeat(heartbeat)
     if (map.shards.length > 0) {
       const isAdmitted = (): boolean => isCaughtUp && this.#formats.admits(heartbeat.info.id)
-      this.#registration.register(heartbeat.info, map, isAdmitted, () => this.#step())
+      this.#registration.register(heartbeat.info, map, isAdmitted, (isApplied) => {
+        if (isApplied) this.#requestHeartbeats([heartbeat.info.id])
+        this.#step()
+      })
       let hasChanged = false
       for (const { shard } of heartbeat.led) hasChanged = this.#reports.record(shard, map) || hasChanged
       if (hasChanged) this.#takeReports(map)
     }
     const { snapshotBytesPerSecond, repairBytesPerSecond } = this.#policy.settings(machine)
+    const timeMs = isCaughtUp ? this.#timeFor(heartbeat, replica) : undefined
     call.respond({
       kind: 'store-heartbeat',
       answer: {
@@ -326,9 +358,15 @@ export class PlacementService implements PlacementHandler {
           ? Math.round(repairBytesPerSecond)
           : undefined,
         formats,
-        timeMs: isCaughtUp ? this.#timeFor(heartbeat, replica) : undefined,
+        timeMs,
       },
     })
+    if (this.#formats.takeNewMark()) this.#requestHeartbeats()
+    if (timeMs === undefined) this.#withoutTime.add(heartbeat.info.id)
+    else {
+      this.#withoutTime.delete(heartbeat.info.id)
+      this.#requestHeartbeatsForTime()
+    }
   }
 
   #timeFor({ info, time }: StoreHeartbeat, replica: Replica): number | undefined {
@@ -414,6 +452,7 @@ export class PlacementService implements PlacementHandler {
     const call = new LocalCall(request, this.#options.clock.nowMs(), PROPOSAL_TIMEOUT_MS, (reply: Reply) => {
       // The reply type describes key-value shards, but group 1 returns placement results.
       done(reply.kind === 'write' ? (reply.result as unknown as PlacementResult) : undefined)
+      if (reply.kind === 'write' && this.#formats.isWaitingForLog) this.#store?.expediteHeartbeat()
     })
     this.#store.loop.submitWrite(replica, call)
   }

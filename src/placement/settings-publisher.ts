@@ -1,7 +1,7 @@
 /**
  * Pushes cluster settings to stores, so that a change is in effect when its request returns. There are no retries: a
  * store that misses the push receives the settings with its next heartbeat response. The push also identifies the
- * current placement leader to the store.
+ * current placement leader to the store, which then sends a heartbeat at once.
  */
 import type { StoreId } from '../../shard-map/index.ts'
 import type { ClusterConfig, PlacementMachine } from '../machine/index.ts'
@@ -51,6 +51,13 @@ export class SettingsPublisher {
       .filter((id) => id !== this.#store?.id && !this.#liveness.isLive(id, nowMs))
     // A store that receives this sends its next heartbeat here.
     if (silent.length > 0) this.#push(silent, config, () => {})
+  }
+
+  /** Makes these stores send a heartbeat now, because the response has news for them. */
+  requestHeartbeats(stores: readonly StoreId[], { config }: PlacementMachine): void {
+    const others = stores.filter((id) => id !== this.#store?.id)
+    if (others.length < stores.length) this.#store?.expediteHeartbeat()
+    if (others.length > 0) this.#push(others, config, () => {})
   }
 
   #push(stores: readonly StoreId[], config: ClusterConfig, done: Done): void {

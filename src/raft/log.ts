@@ -246,12 +246,15 @@ export class RaftLog {
     return { entries: older.entries.concat(newer.entries), bytes: older.bytes + newer.bytes }
   }
 
-  /** Whether a membership change is committed but not applied. If so, the replica must not campaign (Thesis §4.1). */
-  hasUnappliedMembershipChange(): boolean {
+  /**
+   * Whether a membership change at or before `lastIndex` is not applied. If a committed one is not, the replica must not
+   * campaign (Thesis §4.1).
+   */
+  hasUnappliedMembershipChange(lastIndex = this.#commitIndex): boolean {
     let low = this.#applying.appliedIndex + 1
     if (this.#snapshot !== undefined) low = Math.max(low, this.#snapshot.index + 1)
-    while (low <= this.#commitIndex) {
-      const page = this.slice(low, this.#commitIndex + 1, this.#options.applyingBytesMax)
+    while (low <= lastIndex) {
+      const page = this.slice(low, lastIndex + 1, this.#options.applyingBytesMax)
       assert(page !== 'compacted', `unapplied entry ${low} was compacted`)
       if (page.entries.some((entry) => changesMembership(entry.type))) return true
       low += page.entries.length

@@ -2,7 +2,12 @@
  * The queue of ReadIndex requests that wait for a quorum to confirm leadership (Thesis §6.4). Ids increase
  * monotonically, so confirming one id also confirms all earlier requests. The protocol is in `read-index.ts`.
  */
-import { NO_REPLICA, type ReplicaId } from './types.ts'
+import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
+
+export type RemoteRead = Extract<Message, { type: 'ReadIndex' }>
+
+/** A follower has about two requests in progress. Further ones are dropped, and its host retries them. */
+const POSTPONED_MAX = 16
 
 export interface PendingRead {
   readonly readId: number
@@ -15,6 +20,8 @@ export interface PendingRead {
 
 export class PendingReads {
   #pending: PendingRead[] = []
+  /** Forwarded requests that arrived before the first commit of the term. */
+  #postponed: RemoteRead[] = []
   /** The last id issued. It is never reset, so a confirmation from an earlier term cannot match a new request. */
   newestId = 0
   /** True if a request has not yet been included in a heartbeat round. */
@@ -47,6 +54,14 @@ export class PendingReads {
     this.#pending.push(read)
   }
 
+  postpone(request: RemoteRead): void {
+    if (this.#postponed.length < POSTPONED_MAX) this.#postponed.push(request)
+  }
+
+  takePostponed(): RemoteRead | undefined {
+    return this.#postponed.shift()
+  }
+
   /** Removes and returns the requests through `confirmedId`, oldest first. */
   take(confirmedId: number): readonly PendingRead[] {
     let count = 0
@@ -58,6 +73,7 @@ export class PendingReads {
   /** Drops the lease and all pending requests on a role change. The host must retry the requests. */
   reset(): void {
     this.#pending = []
+    this.#postponed = []
     this.isRoundDue = false
     this.ticks = 0
     this.leaseRoundId = 0

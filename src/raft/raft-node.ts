@@ -135,6 +135,12 @@ export class RaftNode {
     return isAboutToCampaign(this.#core)
   }
 
+  /** Whether the log has an unapplied membership change, committed or not. It reads all unapplied entries. */
+  hasPendingMembershipChange(): boolean {
+    const { log } = this.#core
+    return log.hasUnappliedMembershipChange(log.lastIndex)
+  }
+
   /** Campaigns immediately, unless this replica is the leader, is ineligible, or fortifies a leader. */
   campaign(): void {
     startCampaign(this.#core, ordinaryCampaign(this.#core))

@@ -4,7 +4,7 @@
  * requests. In `lease` mode (Thesis §6.4.1), a recent round is sufficient.
  */
 import type { RaftCore } from './core.ts'
-import { LOCAL_READ, type PendingRead } from './pending-reads.ts'
+import { LOCAL_READ, type PendingRead, type RemoteRead } from './pending-reads.ts'
 import type { ReadIndexResult } from './results.ts'
 import { type Message, NO_REPLICA, type ReplicaId } from './types.ts'
 
@@ -46,9 +46,12 @@ export function vouchedReadIndex(core: RaftCore, voter: ReplicaId, term: number)
   return core.tracker.isQuorumOf(core.id, voter) ? core.log.commitIndex : undefined
 }
 
-/** Handles a follower's ReadIndex. Before the term's first commit it is dropped, and the follower's host retries. */
-export function handleRemoteRead(core: RaftCore, message: Extract<Message, { type: 'ReadIndex' }>): void {
-  if (!hasCommittedInTerm(core)) return
+/** Handles a follower's ReadIndex. Before the term's first commit, it waits for `resumeRemoteReads`. */
+export function handleRemoteRead(core: RaftCore, message: RemoteRead): void {
+  if (!hasCommittedInTerm(core)) {
+    core.reads.postpone(message)
+    return
+  }
   const read = {
     readId: core.reads.nextId(),
     index: core.log.commitIndex,
@@ -57,6 +60,12 @@ export function handleRemoteRead(core: RaftCore, message: Extract<Message, { typ
   }
   if (vouchedReadIndex(core, message.from, message.senderTerm) === undefined) begin(core, read)
   else completeRead(core, read)
+}
+
+/** Handles the postponed requests as if they had just arrived. The leader must have committed an entry of its term. */
+export function resumeRemoteReads(core: RaftCore): void {
+  for (let read = core.reads.takePostponed(); read !== undefined; read = core.reads.takePostponed())
+    handleRemoteRead(core, read)
 }
 
 /** Handles the leader's response to a forwarded ReadIndex request. */

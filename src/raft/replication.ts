@@ -7,7 +7,7 @@ import type { RaftCore } from './core.ts'
 import { EMPTY_SLICE } from './entry.ts'
 import { UNKNOWN_TERM } from './log.ts'
 import type { AppendDue, Progress } from './progress.ts'
-import { confirmReads, startLeaseRound } from './read-index.ts'
+import { confirmReads, resumeRemoteReads, startLeaseRound } from './read-index.ts'
 import type { Message, ReplicaId } from './types.ts'
 
 const ONLY_ENTRIES = 1
@@ -152,6 +152,7 @@ export function advanceCommit(core: RaftCore): boolean {
   const index = core.tracker.committedIndex()
   if (index <= core.log.commitIndex || core.log.term(index) !== core.term) return false
   core.log.commitTo(index)
+  resumeRemoteReads(core)
   return true
 }
 

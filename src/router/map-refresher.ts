@@ -133,7 +133,12 @@ export class MapRefresher {
         const leftMs = deadlineMs - this.#clock.nowMs()
         if (this.#channel.isRetired) reject(new FlotillaError(this.#channel.closedError))
         else if (leftMs <= 0) reject(noMap(this.#channel.localId))
-        else this.refresh(leftMs, () => this.#clock.after(Math.min(RETRY_MS, leftMs), check))
+        else {
+          this.refresh(leftMs, () => {
+            if (this.#view.isEmpty) this.#clock.after(Math.min(RETRY_MS, leftMs), check)
+            else resolve()
+          })
+        }
       }
       check()
     })

@@ -124,7 +124,7 @@ export class RoutedCall {
     }
     const shard = this.#target.shard()
     if (shard === undefined) {
-      this.#retryAfterRefresh()
+      this.#attemptWithMap(remainingMs)
       return
     }
     const request = this.#target.request(shard)
@@ -411,6 +411,14 @@ export class RoutedCall {
     const now = this.#target.shard()
     if (now !== undefined && (now.id !== tried.id || now.epoch.range !== tried.epoch.range)) this.#retryAfterBackoff()
     else this.#retryAfterRefresh()
+  }
+
+  /** Fetches the map. A backoff follows only if that has not found the shard, because no attempt has failed. */
+  #attemptWithMap(waitMs: number): void {
+    this.#context.refresher.refresh(waitMs, () => {
+      if (this.#target.shard() === undefined) this.#retryAfterBackoff()
+      else this.#attempt()
+    })
   }
 
   /** Retries after the next map refresh, or without it if the deadline is near. */

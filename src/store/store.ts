@@ -93,6 +93,7 @@ export class Store implements RequestContext {
    * after data loss it could vote twice under its old replica ids.
    */
   #isConfirmed = false
+  #isNew = false
   #failure: Error | undefined
   /** Ends the wait of `stop` for a last write, which a failed log never completes. */
   #abandonCheckpoint: (() => void) | undefined
@@ -118,6 +119,7 @@ export class Store implements RequestContext {
       table,
       fence: this.fence,
       onRemoved: (replica, reason) => this.#onReplicaRemoved(replica, reason),
+      onBootstrapped: (replica) => this.#inbox.deliverEarly(replica),
       settings: () => this.settings.config,
       changed: (replica) => this.#rangeChanged(replica),
     })
@@ -159,6 +161,7 @@ export class Store implements RequestContext {
     this.#heartbeats = new HeartbeatSender(this)
     this.#requests = new RequestHandler(this, this.#maintenance, new RebuildRequests(this, this.#sender))
     this.readiness = this.#createReadiness()
+    this.settings.follow(() => this.readiness.notify())
   }
 
   #newReceiver(): SnapshotReceiver {
@@ -189,6 +192,8 @@ export class Store implements RequestContext {
       refresh: (replica) => this.loop.stale.refresh(replica),
       supportedMs: () => this.loop.liveness.respondedMs,
       checkQuorum: options.raft.checkQuorum,
+      // The placement driver then knows the leaders of a store that is ready.
+      onCaughtUp: () => this.expediteHeartbeat(),
     })
   }
 
@@ -210,6 +215,8 @@ export class Store implements RequestContext {
       responded: (call) => this.budgets.pacer.onResponse(call),
       becameActive: () => this.#maintenance.becameActive(),
       leadershipChanged: (replica) => this.#leadershipChanged(replica),
+      termApplied: (replica) => this.#termApplied(replica),
+      refreshed: (replica) => this.readiness.replicaAdvanced(replica),
       membershipChanged: (replica, before) => this.#membershipChanged(replica, before),
       changeShard: (replica, entry) => this.#lifecycle.changes.apply(replica, entry),
       createMachine: this.options.createMachine,
@@ -226,6 +233,11 @@ export class Store implements RequestContext {
   /** The fatal error, if there has been one. */
   get failure(): Error | undefined {
     return this.#failure
+  }
+
+  /** Whether it started without any data. */
+  get isNew(): boolean {
+    return this.#isNew
   }
 
   get id(): string {
@@ -267,7 +279,10 @@ export class Store implements RequestContext {
   async start(placement: PlacementHandler | undefined, found: boolean, rollback?: DirectoryRollback): Promise<void> {
     assert(this.#state === 'starting', `a store can be started only once, but is ${this.#state}`)
     this.#placement = placement
-    if (!this.#isEmpty()) this.loop.liveness.restarted()
+    this.#isNew = this.#isEmpty()
+    if (!this.#isNew) this.loop.liveness.restarted()
+    // An emptied store can join again only if it was never registered, and until then it had no other group.
+    else if (!found) this.loop.liveness.restartedEmpty(PLACEMENT_SHARD)
     this.#lifecycle.recover(rollback)
     const data = { replicas: this.replicas.size, damaged: this.damaged.size }
     this.options.events.emit({ type: 'store_recovered', data })
@@ -376,18 +391,25 @@ export class Store implements RequestContext {
     const call = acceptRemoteCall(incoming, this.options.clock.nowMs(), this.options.memory)
     if (call === undefined) return
     // Only the placement driver sends this request.
-    if (call.request.kind === 'learn-settings') this.#heartbeats.recordDriverHint(incoming.from)
+    if (call.request.kind === 'learn-settings') this.#heartbeats.onDriverPush(incoming.from)
     this.submit(call)
+  }
+
+  expediteHeartbeat(): void {
+    this.#heartbeats.expedite()
   }
 
   /** Receives messages from another store. */
   onItems(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
     if (this.#state === 'running' && this.#isConfirmed) this.#inbox.take(from, lane, items, incarnation)
+    else this.#inbox.keepEarly(from, lane, items, incarnation)
   }
 
   learnMap(map: ShardMap, leaders: Readonly<Record<number, string>>): void {
     this.map.learnLeaders(leaders)
-    if (this.map.update(map)) this.#takeMap(map)
+    if (!this.map.update(map)) return
+    this.#takeMap(map)
+    this.readiness.mapChanged()
   }
 
   /** Fails the pending work and releases the resources of a replica that has left the store. */
@@ -437,7 +459,15 @@ export class Store implements RequestContext {
     this.#heartbeats.changed(replica.group)
     if (replica.isLeader) this.#expiry.reconsider()
     this.#requests.leadershipChanged(replica)
-    if (replica.group === PLACEMENT_SHARD) this.#placement?.leadershipChanged(replica)
+    this.readiness.replicaAdvanced(replica)
+    if (replica.group !== PLACEMENT_SHARD) return
+    this.#placement?.leadershipChanged(replica)
+    if (leader !== undefined) this.expediteHeartbeat()
+  }
+
+  #termApplied(replica: Replica): void {
+    if (replica.group === PLACEMENT_SHARD) this.#placement?.termApplied(replica)
+    this.readiness.replicaAdvanced(replica)
   }
 
   #fail(error: LogStoreError | Error): void {
@@ -449,5 +479,6 @@ export class Store implements RequestContext {
     const isFull = 'code' in error && error.code === 'DISK_FULL'
     this.options.events.emit({ type: isFull ? 'disk_full' : 'store_failed', data: { error: error.message } })
     this.options.onFatal(error)
+    this.readiness.notify()
   }
 }

@@ -107,9 +107,6 @@ for (const older of ['s1', 's2', 's3']) {
     await TestCluster.with({ formatRead, startsWithNewestFormat: true }, async (cluster) => {
       await insist(cluster, older === 's1' ? 's2' : 's1', new RegExp(`store ${older} runs release 0`))
       for (const id of ['s1', 's2', 's3']) assert.equal(cluster.markOf(id), FORMAT_FIRST, id)
-      await poll('the heartbeats slow down', WAIT_MS, () =>
-        cluster.runningStores().every(({ formats }) => !formats.needsEagerHeartbeat),
-      )
     })
   })
 }
@@ -124,8 +121,7 @@ for (const delayMs of [0, 500, 1_000, 1_500]) {
         await cluster.start('s3')
         await poll('s3 is marked', WAIT_MS, () => cluster.markOf('s3') === FORMAT_TTL)
         await new Promise((resolve) => setTimeout(resolve, 400))
-        for (const { formats } of cluster.runningStores())
-          assert.deepEqual([formats.inUse, formats.needsEagerHeartbeat], [FORMAT_TTL, false])
+        for (const { formats } of cluster.runningStores()) assert.equal(formats.inUse, FORMAT_TTL)
       },
     )
   })

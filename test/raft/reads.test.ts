@@ -321,11 +321,14 @@ test('a ReadIndex response advances the commit index only where the log is known
   assert.equal(commitOf(asked([2, 3], { forwardReads: true, vouchedReads: false }), 2), 0)
 })
 
-test('a leader drops forwarded reads before the first commit of its term', () => {
+test('a leader postpones forwarded reads until the first commit of its term (Raft §8)', () => {
   const node = new TestNode()
   node.elect(2)
-  node.step({ type: 'ReadIndex', from: 2, to: 1, term: 0, readId: 5, senderTerm: 0 })
+  node.step({ type: 'ReadIndex', from: 2, to: 1, term: 0, readId: 5, senderTerm: 1 })
   assert.deepEqual(node.drain(), [])
+  node.acknowledge(1, 2)
+  const { to, readId, index } = only(node.drain(), 'ReadIndexReply')
+  assert.deepEqual({ to, readId, index }, { to: 2, readId: 5, index: 1 })
 })
 
 test('ids of forwarded reads differ across restarts', () => {

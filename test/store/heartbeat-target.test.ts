@@ -37,9 +37,9 @@ function believing(dead?: string): {
     snapshots: { sending: 0, exporting: 0, receiving: 0 },
     settings: { config: { version: 0, settings: {} } },
     fence: { requestIfNeeded: () => {} },
-    formats: { report: undefined, onResponse: () => {} },
+    formats: { report: {}, onResponse: () => {} },
     time: new ClusterClock(clock),
-    readiness: { recordResponse: () => {} },
+    readiness: { recordResponse: () => {}, notify: () => {} },
     disk: { figures: undefined },
     map: {
       map: { version: 1, placement: undefined, stores: [{ id: 's1', incarnation: 'i' }] },

@@ -180,6 +180,7 @@ test('a replica without a log is created only if its id is above the fence', asy
     fence: { lossOf },
     onRemoved: () => {},
     wake: () => {},
+    onBootstrapped: () => {},
     isStopping: () => false,
   })
   const whyNot = (replica: number): string | undefined => table.findConflict({ group: 9, replica })?.reason

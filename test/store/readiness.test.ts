@@ -185,6 +185,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
   const transport = { state: 'open' as Transport['state'], request: (to: string) => asked.push(to), flush: () => {} }
   const replica = { ...FOLLOWS, ...first }
   const seen = {
+    group: 7,
     get leaderStore() {
       return replica.leaderStore
     },
@@ -212,6 +213,7 @@ function alone(given: Partial<ReadinessOptions> = {}, first: Partial<typeof FOLL
     initialMembers: ['s1', 's2', 's3'],
     mergedInto: () => undefined,
     refresh: () => {},
+    onCaughtUp: () => {},
     supportedMs: () => support.respondedMs,
     checkQuorum: true,
     ...given,

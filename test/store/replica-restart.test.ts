@@ -59,6 +59,7 @@ async function revive(stored: Stored): Promise<{ readonly replica: Replica | und
     createMachine,
     fence: { lossOf: () => undefined },
     onRemoved: () => {},
+    onBootstrapped: () => {},
     wake: () => {},
     isStopping: () => false,
   })

@@ -1,6 +1,6 @@
 /** Runs a whole cluster inside an application, on an in-memory transport. */
 import path from 'node:path'
-import { assert, DEFAULTS } from '../../base/index.ts'
+import { assert, DEFAULTS, FORMAT_READ } from '../../base/index.ts'
 import { type Client, checkOptions, RouterClient } from '../../client/index.ts'
 import { createRouter } from '../../router/index.ts'
 import { createMemoryHub, type MemoryHub, openMemoryTransport } from '../../transport/index.ts'
@@ -57,17 +57,15 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const replicas = within('replicas', options.replicas ?? DEFAULTS.bootstrap.replicas, STORES_MAX)
   const shards = within('shards', options.shards ?? DEFAULTS.bootstrap.shards, SHARDS_MAX)
   const root = options.dir === undefined ? undefined : path.resolve(options.dir)
-  // The other engines move replicas without workers.
-  if (count > 1 && engineOf(options.dir, options) === 'classic-level') await requireSnapshotWorkers('embedded')
   const ids = Array.from({ length: count }, (_, position) => `s${position + 1}`)
   const bootstrap = { stores: ids, replicas: Math.min(replicas, count), shards }
   const hub = options.hub ?? createMemoryHub({ clock: systemClock })
   const nodes = new Map<string, Node>()
-  const start = async (id: string): Promise<void> => {
+  const start = async (id: string, beforeConnect = async (): Promise<void> => {}): Promise<void> => {
     const dir = root === undefined ? undefined : path.join(root, id)
     const traces = await openTracer(id, options)
     try {
-      nodes.set(id, await openEmbedded(hub, id, dir, bootstrap, options, traces))
+      nodes.set(id, await openEmbedded(hub, id, dir, bootstrap, options, traces, { beforeConnect }))
     } catch (error) {
       await traces.close()
       throw error
@@ -80,8 +78,10 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   let traces: EmbeddedTracer | undefined
   try {
     traces = await openTracer('client', options)
-    await Promise.all(ids.map(start))
-    await untilReady([...nodes.values()])
+    const ready = startTogether(ids, start).then(() => untilClusterReady([...nodes.values()]))
+    // The other engines move replicas without workers.
+    const needsWorkers = count > 1 && engineOf(options.dir, options) === 'classic-level'
+    await settleAll([needsWorkers ? requireSnapshotWorkers('embedded') : Promise.resolve(), ready])
   } catch (error) {
     await closeAll()
     await traces?.close()
@@ -133,6 +133,46 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
       assert(ids.includes(id) && !nodes.has(id), `store ${id} must be stopped and one of ${ids.join(', ')}`)
       await start(id)
     },
+  })
+}
+
+/**
+ * Connects the stores only when all of them have opened their storage, so that none has to repeat a request to another.
+ * If one fails to open, the others do not start.
+ */
+async function startTogether(
+  ids: readonly string[],
+  start: (id: string, beforeConnect: () => Promise<void>) => Promise<void>,
+): Promise<void> {
+  let opened = 0
+  let connect = (): void => {}
+  let abort = (_error: unknown): void => {}
+  const allOpen = new Promise<void>((resolve, reject) => {
+    connect = resolve
+    abort = reject
+  })
+  const beforeConnect = (): Promise<void> => {
+    if (++opened === ids.length) connect()
+    return allOpen
+  }
+  const starts = ids.map((id) => start(id, beforeConnect))
+  for (const started of starts) started.catch(abort)
+  await settleAll([allOpen, ...starts])
+}
+
+/** Rejects with the first error in the list, but only when nothing is in progress that would escape the cleanup. */
+async function settleAll(tasks: readonly Promise<void>[]): Promise<void> {
+  for (const result of await Promise.allSettled(tasks)) if (result.status === 'rejected') throw result.reason
+}
+
+/** A new cluster also waits for its format and clock, so that TTLs and watches work even if a store is stopped at once. */
+function untilClusterReady(nodes: readonly Node[]): Promise<void> {
+  const isNew = nodes.every(({ store }) => store.isNew)
+  return untilReady(nodes, ({ store, notReady }) => {
+    const reasons = notReady()
+    if (isNew && store.formats.inUse < FORMAT_READ) reasons.push('the cluster is adopting its format')
+    if (isNew && store.time.report.bounds === undefined) reasons.push('the cluster time is not known yet')
+    return reasons
   })
 }
 

@@ -2,23 +2,38 @@
 import { FlotillaError } from '../../protocol/index.ts'
 import type { Node } from '../node.ts'
 import { systemClock } from '../system.ts'
+import { rejectMissingStores } from './missing-stores.ts'
 
 const READY_TIMEOUT_MS = 15_000
 
-export async function untilReady(nodes: readonly Node[]): Promise<void> {
+/**
+ * `nodes` are all nodes on their network. `notReady` returns the reasons to keep waiting for one of them. Rejects with
+ * STORE_MISMATCH if they need other stores, with a store's fatal error, or with NOT_READY after the time limit.
+ */
+export async function untilReady(
+  nodes: readonly Node[],
+  notReady = (node: Node): string[] => node.notReady(),
+): Promise<void> {
+  const stores = nodes.map(({ store }) => store)
   const deadlineMs = systemClock.nowMs() + READY_TIMEOUT_MS
-  for (;;) {
-    for (const { store } of nodes) if (store.failure !== undefined) throw store.failure
-    const reasons = nodes.flatMap((node) => node.notReady())
-    if (reasons.length === 0) return
-    if (systemClock.nowMs() > deadlineMs) {
-      throw new FlotillaError({
-        code: 'NOT_READY',
-        message: `not ready after ${READY_TIMEOUT_MS / 1000} s: ${reasons[0]}`,
-        outcome: 'none',
-        retryable: true,
+  let wake = (): void => {}
+  // A running store notifies at least once per second, which also enforces the deadline.
+  const subscriptions = stores.map(({ readiness }) => readiness.subscribe(() => wake()))
+  try {
+    for (;;) {
+      for (const { failure } of stores) if (failure !== undefined) throw failure
+      const [reason] = nodes.flatMap(notReady)
+      if (reason === undefined) return
+      rejectMissingStores(stores)
+      if (systemClock.nowMs() > deadlineMs) {
+        const message = `not ready after ${READY_TIMEOUT_MS / 1000} s: ${reason}`
+        throw new FlotillaError({ code: 'NOT_READY', message, outcome: 'none', retryable: true })
+      }
+      await new Promise<void>((resolve) => {
+        wake = resolve
       })
     }
-    await new Promise((resolve) => setTimeout(resolve, 10))
+  } finally {
+    for (const unsubscribe of subscriptions) unsubscribe()
   }
 }

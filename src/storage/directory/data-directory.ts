@@ -181,10 +181,11 @@ function readIdentity(root: string): Identity | undefined {
 function checkIdentity(root: string, { storeId, clusterId }: DirectoryOwner, identity: Identity | undefined): void {
   if (identity === undefined) return
   if (identity.storeId !== storeId) {
-    throw new LogStoreError(
-      'STORE_MISMATCH',
-      `${root} belongs to store ${identity.storeId}, not ${storeId}: give each store its own directory, or set store.id back`,
-    )
+    const fix =
+      clusterId === undefined
+        ? `it is a member of a cluster, so start it with startStore or \`flotilla start\` and store.id ${identity.storeId}. If createCluster created it, pass the parent directory to createCluster`
+        : 'give each store its own directory, or set store.id back'
+    throw new LogStoreError('STORE_MISMATCH', `${root} belongs to store ${identity.storeId}, not ${storeId}: ${fix}`)
   }
   const { cluster } = identity
   if (clusterId === undefined || cluster === undefined || cluster === clusterId) return

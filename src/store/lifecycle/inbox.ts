@@ -1,5 +1,5 @@
 import { PLACEMENT_SHARD, shardsById } from '../../../shard-map/index.ts'
-import type { Logger, RpcRecorder } from '../../base/index.ts'
+import type { Clock, Logger, RpcRecorder } from '../../base/index.ts'
 import {
   decodeRaftMessage,
   decodeSnapshotItem,
@@ -15,6 +15,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { SnapshotReceiver } from '../snapshots/snapshot-receiver.ts'
 import type { SnapshotSender } from '../snapshots/snapshot-sender.ts'
 import type { TracedWrites } from '../turn/traced-writes.ts'
+import { EarlyMessages } from './early-messages.ts'
 import type { ReplicaCreation } from './replica-creation.ts'
 
 /**
@@ -23,6 +24,7 @@ import type { ReplicaCreation } from './replica-creation.ts'
  */
 export interface InboxOptions {
   readonly map: MapCache
+  readonly clock: Clock
   readonly logger: Logger
   readonly replicas: ReadonlyMap<number, Replica>
   readonly creation: ReplicaCreation
@@ -36,9 +38,11 @@ export interface InboxOptions {
 
 export class Inbox {
   readonly #options: InboxOptions
+  readonly #early: EarlyMessages
 
   constructor(options: InboxOptions) {
     this.#options = options
+    this.#early = new EarlyMessages(options.clock)
   }
 
   /** Drops messages from a different incarnation of a known store, which may have forgotten its votes and entries. */
@@ -51,11 +55,27 @@ export class Inbox {
     }
     liveness.recordTraffic(from)
     if (lane === 'raft') {
-      for (const item of items) this.#onRaftItem(from, item)
+      for (const item of items) this.#onRaftItem(from, incarnation, item)
       this.#options.rpc?.assignTimestamps()
     } else if (lane === 'bulk') {
       for (const item of items) this.#onSnapshotItem(from, item)
     }
+  }
+
+  /** Replaces `take` while the store may not take part in any group. It keeps only the messages of first elections. */
+  keepEarly(from: PeerAddress, lane: Lane, items: readonly Uint8Array[], incarnation: string): void {
+    if (lane !== 'raft') return
+    for (const item of items) {
+      const decoded = isTraceNote(item) ? undefined : decodeRaftMessage(item)
+      if (decoded?.ok) this.#early.keep(decoded.value.group, { from, incarnation, message: decoded.value.message })
+    }
+  }
+
+  /** Delivers the message that arrived before this bootstrap replica was created, if there is one. */
+  deliverEarly(replica: Replica): void {
+    const early = this.#early.take(replica.group)
+    if (early === undefined || this.#hasWrongIncarnation(early.from, early.incarnation)) return
+    this.#deliver(early.from, replica, early.message)
   }
 
   #hasWrongIncarnation(from: PeerAddress, incarnation: string): boolean {
@@ -67,8 +87,8 @@ export class Inbox {
     return true
   }
 
-  #onRaftItem(from: PeerAddress, item: Uint8Array): void {
-    const { logger, replicas, receive, traces } = this.#options
+  #onRaftItem(from: PeerAddress, incarnation: string, item: Uint8Array): void {
+    const { logger, replicas, traces } = this.#options
     if (isTraceNote(item)) {
       const note = decodeTraceNote(item)
       const traced = note === undefined ? undefined : replicas.get(note.group)
@@ -82,10 +102,15 @@ export class Inbox {
     }
     const { group, message } = decoded.value
     const replica = replicas.get(group) ?? this.#createReplica(from, group, message)
-    if (replica === undefined || replica.id !== message.to) return
+    if (replica === undefined) this.#early.keep(group, { from, incarnation, message })
+    else this.#deliver(from, replica, message)
+  }
+
+  #deliver(from: PeerAddress, replica: Replica, message: Message): void {
+    if (replica.id !== message.to) return
     // Replies must also reach members that this lagging or uninitialised replica does not know yet.
     if (replica.storeOf(message.from) === undefined) replica.learnStore(message.from, from)
-    receive(replica, message)
+    this.#options.receive(replica, message)
   }
 
   /** Creates a replica for an unknown group, which may have added this store. The sender must be in the map. */

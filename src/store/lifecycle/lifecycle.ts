@@ -23,6 +23,8 @@ export interface LifecycleOptions {
   readonly fence: Pick<IdFence, 'lossOf'>
   /** Fails the pending work and releases the resources of a replica that has left the store. */
   readonly onRemoved: (replica: Replica, reason: string) => void
+  /** Called for each replica that was created at cluster bootstrap. */
+  readonly onBootstrapped: (replica: Replica) => void
   /** Reports a changed shard descriptor to the placement driver. */
   readonly changed: (replica: Replica) => void
   /** The cluster settings in effect on this store. */
@@ -39,14 +41,14 @@ export class Lifecycle {
   readonly #garbage: GarbageCollection
   readonly #table: ReplicaTable
 
-  constructor(store: StoreContext, { table, fence, onRemoved, changed, settings }: LifecycleOptions) {
+  constructor(store: StoreContext, { table, fence, onRemoved, onBootstrapped, changed, settings }: LifecycleOptions) {
     const common = { ...store.options, storeId: store.id, table, fence, onRemoved, retention: store.loop.retention }
     const wake = (replica: Replica): void => store.loop.wake(replica)
     this.#table = table
     this.quarantine = new Quarantine(common)
     this.destruction = new ReplicaDestruction({ ...common, writeSoon: (written) => store.loop.writeSoon(written) })
     const isStopping = (): boolean => store.state !== 'running' && store.state !== 'starting'
-    this.creation = new ReplicaCreation({ ...common, wake, isStopping, liveness: store.loop.liveness })
+    this.creation = new ReplicaCreation({ ...common, wake, onBootstrapped, isStopping, liveness: store.loop.liveness })
     const { creation, destruction } = this
     this.recovery = new StoreRecovery(store, { table, creation, settings })
     this.rebuild = new ReplicaRebuild(store, creation)

@@ -40,6 +40,8 @@ export interface CreationOptions {
   readonly wake: (replica: Replica) => void
   /** Fails the pending work of a replica object that is being replaced. */
   readonly onRemoved: (replica: Replica, reason: string) => void
+  /** Called for each replica that was created at cluster bootstrap. */
+  readonly onBootstrapped: (replica: Replica) => void
   readonly isStopping: () => boolean
   readonly liveness: Pick<StoreLiveness, 'mayHaveFortified' | 'membershipChanged'>
   readonly retention: Pick<ChangeRetention, 'resume'>
@@ -119,8 +121,9 @@ export class ReplicaCreation {
       return
     }
     const replica = this.#add(group, record)
-    // A sole member cannot have fortified another leader, so it can campaign immediately.
-    if (isSoleMember(record) && groupLog.lastIndex() === appliedIndex) {
+    // A sole member cannot have fortified another leader, so it can campaign immediately. Another member could have been
+    // added only through this log, and an unapplied entry may have done so.
+    if (isSoleMember(record) && replica.hasFinalMembership()) {
       replica.raft.narrowFortification(0)
       replica.raft.campaign()
     }
@@ -130,7 +133,8 @@ export class ReplicaCreation {
   async bootstrapPlacement(shard: Shard): Promise<void> {
     const own = shard.replicas.find((replica) => replica.store === this.#options.storeId)
     if (own === undefined || this.#options.table.damaged.has(shard.id)) return
-    await this.#initialise([initialRecord(shard, own.id)])
+    for (const replica of (await this.#initialise([initialRecord(shard, own.id)])).values())
+      this.#beginFirstElection(replica, false)
   }
 
   /** Creates the bootstrap replicas that the map assigns to this store. Later members use `createOnMessage`. */
@@ -140,7 +144,6 @@ export class ReplicaCreation {
 
   async #bootstrapFromMap(map: ShardMap): Promise<void> {
     const { storeId, table, fence, events } = this.#options
-    const bootstrapped: Shard[] = []
     const records: StateRecord[] = []
     if (this.#options.isStopping()) return
     for (const shard of map.placement === undefined ? map.shards : [map.placement, ...map.shards]) {
@@ -152,18 +155,23 @@ export class ReplicaCreation {
       if (present?.isInitialised === true || present?.installing === true) continue
       // The map may be stale: the replica was already destroyed, or its keys have another owner.
       if (table.findConflict({ group: shard.id, replica: own.id, keys: dataRange(shard) }) !== undefined) continue
-      bootstrapped.push(shard)
       records.push({ ...initialRecord(shard, own.id), comparedMs: 0 })
     }
     if (records.length === 0) return
     events.emit({ type: 'replicas_creating', data: { mapVersion: map.version } })
     const replicas = await this.#initialise(records)
-    if (bootstrapped.length > UNPACED_SHARDS_MAX) return
-    // The first listed replica campaigns, which spreads leaders and avoids waiting for an election timeout.
-    for (const shard of bootstrapped) {
-      const replica = replicas.get(shard.id)
-      if (replica !== undefined && shard.replicas[0]?.store === storeId) this.campaignUntilLed(replica)
-    }
+    for (const replica of replicas.values()) this.#beginFirstElection(replica, records.length > UNPACED_SHARDS_MAX)
+  }
+
+  /**
+   * The first listed replica campaigns, which spreads leaders and avoids waiting for an election timeout. This skips no
+   * promise: after a restart, the Raft core neither campaigns nor votes until `StoreLiveness` releases it.
+   */
+  #beginFirstElection(replica: Replica, isPaced: boolean): void {
+    const { replicas } = replica.shard
+    this.#options.onBootstrapped(replica)
+    // An election without peers sends no messages, and cannot time out.
+    if (replicas[0]?.id === replica.id && (!isPaced || replicas.length === 1)) this.campaignUntilLed(replica)
   }
 
   /**

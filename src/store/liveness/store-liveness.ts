@@ -90,6 +90,8 @@ export class StoreLiveness {
   #requestIntervalMs = REQUEST_INTERVAL_MS
   #havePeersChanged = false
   #respondedMs = Number.NEGATIVE_INFINITY
+  /** The leader that waits for its first lease; see `acquireLease`. */
+  #acquiring: { readonly replica: Replica; readonly onAcquired: () => void } | undefined
 
   constructor(options: LivenessOptions) {
     this.#options = options
@@ -101,6 +103,11 @@ export class StoreLiveness {
   /** Records a restart. The previous process may have promised support to any store. */
   restarted(): void {
     this.#restartedUntilMs = this.#options.clock.nowMs() + INHERITED_PROMISE_MS
+  }
+
+  /** Records a start without data. A previous process whose data is lost may have fortified this group's leader. */
+  restartedEmpty(group: number): void {
+    this.#inheritedUntilMs.set(group, this.#options.clock.nowMs() + INHERITED_PROMISE_MS)
   }
 
   /**
@@ -130,6 +137,7 @@ export class StoreLiveness {
   /** Notifies followers that this replica no longer leads in `term` or any earlier term. */
   leadershipLost(replica: Replica, term: number): void {
     replica.supporters.clear()
+    if (this.#acquiring?.replica === replica) this.#acquiring = undefined
     for (const { store } of replica.shard.replicas)
       if (store !== this.#options.storeId) this.#notify(store, { group: replica.group, replica: replica.id, term })
   }
@@ -300,12 +308,14 @@ export class StoreLiveness {
       if (item.response !== undefined) this.#onResponse(from, item.response)
       if (item.request === undefined) return
       const nowMs = this.#options.clock.nowMs()
+      const isNewEpoch = this.#table.grantedTo(from) === undefined
       const response = this.#table.grant(from, item.request)
       if (response === undefined) return
       this.#responses.set(from, response)
-      // Piggyback the response on our own request if that is due soon.
-      if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS && !this.#options.isLogStalled()) this.#sendRequests(nowMs)
-      else if (this.#isDistant(from) && !this.#options.isLogStalled())
+      if (this.#options.isLogStalled()) return
+      // Piggyback the response on our own request if that is due soon, unless the peer is left without a lease meanwhile.
+      if (nowMs - this.#requestedMs >= RESPONSE_DELAY_MS) this.#sendRequests(nowMs)
+      else if (isNewEpoch || this.#isDistant(from))
         this.#send(from, { kind: 'exchange', request: undefined, response, notices: [] })
     }
   }
@@ -318,6 +328,7 @@ export class StoreLiveness {
     if (supportEpoch === undefined) this.#wakeLeadersWithMemberOn(from)
     else if (supportEpoch !== response.supportEpoch) this.#dropSupportersOn(from)
     this.#notices.onResponse(from, response.id)
+    if (supportEpoch !== response.supportEpoch) this.#continueAcquiring()
   }
 
   #onNotice(from: StoreId, { group, replica: other, term }: DefortificationNotice): void {
@@ -358,12 +369,52 @@ export class StoreLiveness {
       if (supporter !== undefined && supporter.term === term && supporter.index === commitIndex) continue
       isFortified = false
       if (!isHeartbeatDue || this.#table.epochOf(store) === undefined) continue
-      const entry = { group: replica.group, leader: replica.id, member: id, term, index: raft.committedAt(id) }
-      const groups = this.#fortifyRequests.get(store)
-      if (groups === undefined) this.#fortifyRequests.set(store, [entry])
-      else groups.push(entry)
+      this.#queueFortifyRequest(replica, id, store)
     }
     return isFortified && raft.canQuiesce(unreachable)
+  }
+
+  #queueFortifyRequest({ group, id, raft }: Replica, member: ReplicaId, store: StoreId): void {
+    const entry = { group, leader: id, member, term: raft.term, index: raft.committedAt(member) }
+    const groups = this.#fortifyRequests.get(store)
+    if (groups === undefined) this.#fortifyRequests.set(store, [entry])
+    else groups.push(entry)
+  }
+
+  /**
+   * Requests support and fortification for a new leader now instead of at the next ticks, and calls `onAcquired` when a
+   * quorum supports it. The messages and their rules are the same. Only one leader can wait at a time.
+   */
+  acquireLease(replica: Replica, onAcquired: () => void): void {
+    const { storeId, clock, isLogStalled } = this.#options
+    this.#acquiring = { replica, onAcquired }
+    const lacksSupport = replica.shard.replicas.some(
+      ({ store }) => store !== storeId && this.#table.epochOf(store) === undefined,
+    )
+    if (lacksSupport && !isLogStalled()) {
+      this.#findPeers(clock.nowMs())
+      this.#sendRequests(clock.nowMs())
+    }
+    this.#continueAcquiring()
+  }
+
+  #continueAcquiring(): void {
+    if (this.#acquiring === undefined || this.#finishAcquiring()) return
+    const { replica } = this.#acquiring
+    // The Raft core may have changed role before the loop has observed it.
+    if (!replica.raft.isLeader) return
+    for (const { id, store } of replica.shard.replicas)
+      if (!replica.supporters.has(id) && this.#table.epochOf(store) !== undefined)
+        this.#queueFortifyRequest(replica, id, store)
+    this.flush()
+  }
+
+  #finishAcquiring(): boolean {
+    const acquiring = this.#acquiring
+    if (acquiring === undefined || !this.isSupported(acquiring.replica)) return false
+    this.#acquiring = undefined
+    acquiring.onAcquired()
+    return true
   }
 
   /** An unreachable store does not prevent quiescence. Its return, or a message from its replicas, wakes the groups. */
@@ -419,6 +470,7 @@ export class StoreLiveness {
       replica.supporters.set(member, { supportEpoch, term, index })
       replica.raft.setFortifiedBy(member, true)
     }
+    this.#finishAcquiring()
   }
 
   // Lease reads

@@ -16,6 +16,7 @@ import type { ChangeBuffer } from '../changes/change-buffer.ts'
 import { ApplyQueue } from './apply-queue.ts'
 import type { Call } from './call.ts'
 import { campaignRank } from './campaign-rank.ts'
+import { corruptionIn } from './corruption.ts'
 import { FollowerReads } from './follower-reads.ts'
 import { Freshness } from './freshness.ts'
 import { LoadMeter } from './load-meter.ts'
@@ -113,6 +114,8 @@ export class Replica {
   /** Leader and role as last seen by the loop. */
   leader: ReplicaId = NO_REPLICA
   role: Role = 'follower'
+  /** The term of the last applied entry, as last seen by the loop. */
+  seenAppliedTerm = 0
   /** The local time since which no leader has been known; undefined while one is known. */
   leaderlessSinceMs: number | undefined
   /** The local time at which the log last had all that its leader had committed. Only for recovery plans, not reads. */
@@ -285,6 +288,17 @@ export class Replica {
   get isMember(): boolean {
     const { voters, votersOutgoing, learners } = this.#membership
     return voters.includes(this.id) || votersOutgoing.includes(this.id) || learners.includes(this.id)
+  }
+
+  /** Whether the log holds no membership change beyond `membership`. It reads all unapplied entries. */
+  hasFinalMembership(): boolean {
+    try {
+      return !this.raft.hasPendingMembershipChange()
+    } catch (error) {
+      if (corruptionIn(error) === undefined) throw error
+      // The loop quarantines the replica when it reads these entries.
+      return false
+    }
   }
 
   /** Set while the shard is frozen as the source of a merge. */

@@ -32,6 +32,8 @@ export interface RequestContext extends StoreContext {
   readonly isSized: boolean
   /** Milliseconds since the placement driver last acknowledged a heartbeat. */
   readonly unansweredMs: number
+  /** Sends this store's next heartbeat as soon as possible. */
+  expediteHeartbeat(): void
   /** Returns the shard that absorbed `shard`, if this store has a tombstone for the merge. */
   mergedInto(shard: number): number | undefined
 }
@@ -51,6 +53,8 @@ export interface PlacementHandler {
   stop(): void
   /** Called when the local replica of group 1 changes its role or leader. */
   leadershipChanged(replica: Replica): void
+  /** Called when the local replica of group 1 has applied its first entry of a term. */
+  termApplied(replica: Replica): void
   /** Handles `store-heartbeat`, `placement-status`, `allocate-ids`, `operate` and confirmed `map` requests. */
   handle(call: Call): void
 }

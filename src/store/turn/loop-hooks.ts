@@ -28,6 +28,10 @@ export interface LoopHooks {
   responded(call: Call): void
   /** A replica's leader or role changed. */
   leadershipChanged(replica: Replica): void
+  /** A replica has applied its first entry of a term, and thus all entries of earlier terms. */
+  termApplied(replica: Replica): void
+  /** A replica's staleness bound has improved. */
+  refreshed(replica: Replica): void
   /** `before` is the descriptor before the membership entry; it is absent after a snapshot installation. */
   membershipChanged(replica: Replica, before?: Shard): void
   /**

@@ -16,6 +16,7 @@ import { ContentionManager } from '../contention/contention-manager.ts'
 import { StoreLiveness } from '../liveness/store-liveness.ts'
 import type { Call, LogWrite } from '../replica/call.ts'
 import { corruptionIn, rethrow } from '../replica/corruption.ts'
+import { INITIAL_INDEX } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import { adoptSnapshot, beginInstall } from '../snapshots/install-snapshot.ts'
 import { OfferedSnapshots } from '../snapshots/offered-snapshots.ts'
@@ -450,7 +451,15 @@ export class Loop {
 
   /** Resumes everything that waits for the applied index, which a completed fetch also advances between turns. */
   #serveWaiters(replica: Replica): void {
-    if (replica.freshness.settle(replica.appliedIndex)) this.stale.settled(replica)
+    // The initial state has the same term as the first leader, but is not one of its entries.
+    if (replica.seenAppliedTerm !== replica.appliedTerm && replica.appliedIndex > INITIAL_INDEX) {
+      replica.seenAppliedTerm = replica.appliedTerm
+      this.#hooks.termApplied(replica)
+    }
+    if (replica.freshness.settle(replica.appliedIndex)) {
+      this.stale.settled(replica)
+      this.#hooks.refreshed(replica)
+    }
     if (replica.polls !== undefined) this.polls.wakeWaiters(replica, replica.polls)
     this.contention.wakeWaiters(replica)
     replica.barrier?.afterTurn(replica.group)

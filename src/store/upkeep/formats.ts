@@ -16,8 +16,6 @@ import type { SettingsCache } from './settings-cache.ts'
  * upgrade when a rolling upgrade completes much later.
  */
 const WANTED_MS = 30_000
-/** Limits a founder's eager heartbeats, because an absent or older store can block the first upgrade indefinitely. */
-const EAGER_HEARTBEATS_MAX = 50
 const PREPARING = 'its stores are preparing for it'
 
 interface Host {
@@ -33,7 +31,6 @@ export class Formats implements FormatsInUse {
   readonly #wanted = new Map<number, number>()
   #inUse = FORMAT_FIRST
   #blockedReason: string | undefined
-  #eagerHeartbeatsLeft = 0
   #isMarking = false
   #isTooOld = false
 
@@ -67,13 +64,7 @@ export class Formats implements FormatsInUse {
     const { formatRead = FORMAT_READ } = this.#host.options
     if (formatRead <= this.#inUse) return
     this.#wanted.set(formatRead, Number.POSITIVE_INFINITY)
-    this.#eagerHeartbeatsLeft = EAGER_HEARTBEATS_MAX
     this.#expediteHeartbeat()
-  }
-
-  /** True while a new cluster adopts its first format, which takes several heartbeats from each store. */
-  get needsEagerHeartbeat(): boolean {
-    return this.#eagerHeartbeatsLeft > 0 && this.#wanted.size > 0
   }
 
   /** The format status for the next heartbeat. */
@@ -93,7 +84,6 @@ export class Formats implements FormatsInUse {
 
   /** Handles the driver's response to the last report. `response` is undefined if the driver runs an older release. */
   onResponse(response: FormatsResponse | undefined, driver: StoreId): void {
-    if (this.#eagerHeartbeatsLeft > 0) this.#eagerHeartbeatsLeft--
     const isOld = `store ${driver}, which leads the placement driver, runs an older release; upgrade that store`
     this.#blockedReason = response === undefined ? isOld : response.blockedReason
     if (response !== undefined && response.mark > this.#host.options.formatMark.format) this.#mark(response.mark)

@@ -19,7 +19,7 @@ import { warnOfUnappliedLabels } from './unapplied-labels.ts'
  * one. An idle store sends a few dozen bytes.
  */
 const INTERVAL_MS = 1_000
-/** Used after a failure, and while the store is unregistered, has unreported changes or awaits its first format. */
+/** Used after a failure, and while the store is unregistered or has unreported changes. */
 const EAGER_INTERVAL_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
@@ -30,7 +30,7 @@ interface Host extends StoreContext {
   readonly formats: Formats
   readonly time: ClusterClock
   readonly fence: Pick<IdFence, 'requestIfNeeded'>
-  readonly readiness: Pick<Readiness, 'recordResponse'>
+  readonly readiness: Pick<Readiness, 'recordResponse' | 'notify'>
 }
 
 interface Held {
@@ -43,9 +43,9 @@ export class HeartbeatSender {
   readonly #changed = new Set<number>()
   /** The shards that the driver believes this store leads, with their last reported statistics. */
   readonly #reported = new Map<number, ShardStats>()
+  /** Undefined unless the next heartbeat waits for a delay. */
   #timer: Timer | undefined
   #stopped = false
-  #isInFlight = false
   #isExpedited = false
   #hasCheckedLabels = false
   #sequence = 0
@@ -54,7 +54,7 @@ export class HeartbeatSender {
   #full = true
   /** Cached totals, recomputed only after replica activity or in a full scan. */
   #held: Held = { replicas: 0, bytes: 0 }
-  /** The leader of group 1 according to the last error response. */
+  /** The leader of group 1 according to the last response. */
   #target: string | undefined
   /** The leader named by the local replica of group 1, if it rejected or ignored a heartbeat. */
   #disproved: string | undefined
@@ -96,24 +96,29 @@ export class HeartbeatSender {
   /** Sends the next heartbeat as soon as possible. */
   expedite(): void {
     this.#isExpedited = true
-    if (this.#isInFlight || this.#timer === undefined) return
+    if (this.#timer === undefined) return
     this.#timer.cancel()
     this.#arm(0)
   }
 
-  /** Records a store that has acted as placement driver. The hint may be stale, so it is used only once. */
-  recordDriverHint(store: StoreId): void {
+  /** A placement driver pushes its settings when it has news. Its store is a hint that may be stale, and is used once. */
+  onDriverPush(store: StoreId): void {
     this.#announced = store
+    this.expedite()
   }
 
   #arm(delayMs: number): void {
     if (this.#stopped) return
-    this.#timer = this.#store.options.clock.after(delayMs, () => this.#send())
+    const { clock } = this.#store.options
+    this.#timer = undefined
+    if (delayMs === 0) clock.soon(() => this.#send())
+    else this.#timer = clock.after(delayMs, () => this.#send())
   }
 
   #send(): void {
+    if (this.#stopped) return
     const { transport, clock } = this.#store.options
-    this.#isInFlight = true
+    this.#timer = undefined
     this.#isExpedited = false
     const heartbeat = this.#compose()
     const request: Request = { kind: 'store-heartbeat', heartbeat }
@@ -123,12 +128,12 @@ export class HeartbeatSender {
     const target = this.#chooseTarget()
     const done = (reply: Reply | undefined): void => {
       if (this.#stopped) return
-      this.#isInFlight = false
       if (reply !== undefined && target !== this.#store.id) this.#store.readiness.recordResponse()
       if (reply?.kind === 'store-heartbeat') {
         this.#lastResponseMs = clock.nowMs()
         this.#wasAcknowledged = true
         this.#announced = undefined
+        if (this.#presumedDriver === undefined) this.#target = target
         if (target === this.#disproved) this.#disproved = undefined
         if (target !== undefined) {
           this.#store.map.learnLeader(PLACEMENT_SHARD, target)
@@ -146,6 +151,9 @@ export class HeartbeatSender {
         if (map !== undefined) this.#store.learnMap(map, leaders)
         else this.#store.map.learnLeaders(leaders)
         this.#checkLabels()
+        // A store requests a format only once it has a map.
+        if (heartbeat.formats?.wanted === undefined && this.#store.formats.report.wanted !== undefined) this.expedite()
+        this.#store.readiness.notify()
       } else {
         for (const group of sentChanges) this.#changed.add(group)
         const error = reply?.kind === 'error' ? reply.error : undefined
@@ -156,12 +164,7 @@ export class HeartbeatSender {
         this.#target = isNewHint ? error?.leader : undefined
       }
       const isKnown = isRegistered(this.#store.map.map, this.#store.options.info)
-      const eager =
-        reply?.kind !== 'store-heartbeat' ||
-        this.#full ||
-        this.#changed.size > 0 ||
-        !isKnown ||
-        this.#store.formats.needsEagerHeartbeat
+      const eager = reply?.kind !== 'store-heartbeat' || this.#full || this.#changed.size > 0 || !isKnown
       this.#arm(this.#isExpedited ? 0 : eager ? EAGER_INTERVAL_MS : alignedDelayMs(clock, INTERVAL_MS))
     }
     if (target === this.#store.id) {

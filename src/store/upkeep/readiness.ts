@@ -10,6 +10,7 @@ import { alignedDelayMs, type Clock, type Timer } from '../../base/index.ts'
 import { encodeRequest } from '../../protocol/index.ts'
 import { UNKNOWN_GROUP } from '../../storage/index.ts'
 import type { Transport } from '../../transport/index.ts'
+import { INITIAL_INDEX } from '../replica/initial-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { DiskStall } from './stall-detector.ts'
 
@@ -38,6 +39,8 @@ export interface ReadinessOptions {
   readonly supportedMs: () => number
   /** Whether a leader steps down when it loses contact with a quorum. */
   readonly checkQuorum: boolean
+  /** Called once, when all replicas have caught up after the start. */
+  readonly onCaughtUp: () => void
 }
 
 export interface ReadinessCause {
@@ -57,7 +60,7 @@ export interface ReadinessCause {
 }
 
 const CHECK_MS = 1_000
-/** The check interval during catch-up after a start, when an operator or a rolling restart is waiting. */
+/** The check interval during catch-up after a start. It repeats lost requests; progress itself is reported by events. */
 const EAGER_CHECK_MS = 50
 /** Added to that interval per pending replica, to bound the cost of checking. */
 const CHECK_MS_PER_REPLICA = 0.1
@@ -88,7 +91,9 @@ export class Readiness {
   #nextProbed = 0
   /** Every replica whose shard had a leader has caught up once since the start. */
   #isCaughtUp = false
-  #recentlyAwaited = 0
+  /** The shards that the last check found not caught up, less those that have caught up since. */
+  #pending = new Set<number>()
+  readonly #listeners = new Set<() => void>()
   /** The shard map has listed this store at some time since the start. */
   #isRegistered = false
   readonly #caughtUp = new Set<number>()
@@ -107,6 +112,30 @@ export class Readiness {
 
   stop(): void {
     this.#timer?.cancel()
+  }
+
+  /** Calls `listener` after each check and whenever the store may have become ready. Returns a function to unsubscribe. */
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  notify(): void {
+    for (const listener of this.#listeners) listener()
+  }
+
+  mapChanged(): void {
+    this.#catchUp(this.#options.clock.nowMs())
+    this.notify()
+  }
+
+  /** Called when a replica has a new leader, has applied an entry of a new term, or has a new staleness bound. */
+  replicaAdvanced(replica: Replica): void {
+    if (this.#isCaughtUp || !this.#pending.has(replica.group)) return
+    this.#advance(replica)
+    if (this.#pending.size > 0) return
+    this.#catchUp(this.#options.clock.nowMs())
+    this.notify()
   }
 
   /** Records any response from another store, including an error. */
@@ -167,36 +196,47 @@ export class Readiness {
     if (transport.state === 'open') this.#disconnectedSinceMs = undefined
     else this.#disconnectedSinceMs ??= nowMs
     if (this.#silentMs(nowMs) >= PROBE_AFTER_MS && nowMs >= this.#probedMs + CHECK_MS) this.#probePeers(nowMs)
-    if (!this.#isCaughtUp) this.#catchUp(nowMs)
-    const eagerMs = Math.min(CHECK_MS, EAGER_CHECK_MS + this.#recentlyAwaited * CHECK_MS_PER_REPLICA)
+    this.#catchUp(nowMs)
+    const eagerMs = Math.min(CHECK_MS, EAGER_CHECK_MS + this.#pending.size * CHECK_MS_PER_REPLICA)
     this.#timer = clock.after(this.#isCaughtUp ? alignedDelayMs(clock, CHECK_MS) : eagerMs, () => this.#check())
+    this.notify()
   }
 
   #catchUp(nowMs: number): void {
-    const { map, replicas, refresh } = this.#options
+    if (this.#isCaughtUp) return
+    const { map, replicas, onCaughtUp } = this.#options
     if (!isBootstrapped(map()) || this.#isolationReason(nowMs) !== undefined) {
       this.#waitingSinceMs = nowMs
       return
     }
-    const awaited = this.#awaited()
-    this.#recentlyAwaited = awaited.length
+    const awaited = this.awaited()
+    this.#pending = new Set(awaited.map(({ id }) => id))
     for (const { id } of awaited) {
       const replica = replicas.get(id)
-      if (replica === undefined) continue
-      if (Number.isFinite(replica.freshness.asOfMs)) this.#caughtUp.add(id)
-      else refresh(replica)
+      if (replica !== undefined) this.#advance(replica)
     }
     const isInGracePeriod = nowMs - this.#waitingSinceMs < LEADERLESS_MS_MAX
     // A missing replica is created when its leader, if any, contacts this store.
     this.#isCaughtUp = awaited.every(
       ({ id }) => this.#caughtUp.has(id) || (!isInGracePeriod && replicas.get(id)?.leaderStore === undefined),
     )
+    if (this.#isCaughtUp) onCaughtUp()
+  }
+
+  #advance(replica: Replica): void {
+    if (Number.isFinite(replica.freshness.asOfMs)) {
+      this.#caughtUp.add(replica.group)
+      this.#pending.delete(replica.group)
+      return
+    }
+    // Until its first entry is acknowledged, a new group's leader might ask a member that does not exist yet.
+    if (!replica.isLeader || replica.appliedIndex !== INITIAL_INDEX) this.#options.refresh(replica)
   }
 
   /**
    * Shards whose local replica has not caught up since the start. Learners are not needed for a quorum and are ignored.
    */
-  #awaited(): readonly Shard[] {
+  awaited(): readonly Shard[] {
     const { storeId, map, damaged, mergedInto } = this.#options
     const { placement, shards } = map()
     return (placement === undefined ? shards : [placement, ...shards]).filter(
@@ -210,7 +250,7 @@ export class Readiness {
   }
 
   #pendingReplicas(): ReadinessCause[] {
-    const awaited = this.#awaited()
+    const awaited = this.awaited()
     const causes = awaited.slice(0, NAMED_MAX).map(({ id: shard }): ReadinessCause => {
       const replica = this.#options.replicas.get(shard)
       const name = nameOf(shard)

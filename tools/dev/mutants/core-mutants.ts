@@ -187,6 +187,14 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     breaks: 'a deposed leader serves no stale read (Thesis §6.4)',
   },
   {
+    id: 'serve a forwarded read before the first commit of the term',
+    area: 'reads',
+    file: 'src/raft/read-index.ts',
+    before: '  if (!hasCommittedInTerm(core)) {\n    core.reads.postpone(message)\n    return\n  }\n',
+    after: '',
+    breaks: 'the read index covers all commits of earlier terms (Raft §8)',
+  },
+  {
     id: 'read before the first commit of the term',
     area: 'reads',
     file: 'src/raft/read-index.ts',
