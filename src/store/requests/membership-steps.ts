@@ -149,13 +149,16 @@ function enterJoint(step: MembershipStep & { kind: 'enter-joint' }, context: Ste
   return propose({ transition: 'joint-explicit', operations, context: EMPTY_BYTES })
 }
 
-/** Chooses the most up-to-date voter of the new configuration. */
-function transferToSuccessor({ shard, progress }: StepContext): StepVerdict {
+/** Chooses the most up-to-date voter of the new configuration. One that does not respond is the last resort. */
+function transferToSuccessor({ shard, progress, isUnreachable }: StepContext): StepVerdict {
+  const rankOf = ({ id, store }: Member): number => {
+    const seen = progress.get(id)
+    return seen?.heardLately === true && !isUnreachable(store) ? seen.matchIndex : -1
+  }
   let best: Member | undefined
   for (const member of shard.replicas) {
     if (member.role !== 'voter' && member.role !== 'incoming') continue
-    const match = progress.get(member.id)?.matchIndex ?? 0
-    if (best === undefined || match > (progress.get(best.id)?.matchIndex ?? 0)) best = member
+    if (best === undefined || rankOf(member) > rankOf(best)) best = member
   }
   return best === undefined
     ? refuse(invalidChange(shard.id, `shard ${shard.id} has no other voter to take over leadership`))
