@@ -12,8 +12,9 @@ export function isBytes(value: unknown): value is Uint8Array {
 
 /** For libraries and applications that test bytes with `instanceof`. It does not copy. */
 export function inThisRealm<Backing extends ArrayBufferLike>(bytes: Uint8Array<Backing>): Uint8Array<Backing> {
-  const { buffer, byteOffset, length } = bytes
-  return bytes instanceof Uint8Array ? bytes : new Uint8Array(buffer, byteOffset, length)
+  if (bytes instanceof Uint8Array) return bytes
+  const { buffer, byteOffset, length }: Uint8Array<Backing> = bytes
+  return new Uint8Array(buffer, byteOffset, length)
 }
 
 export function isError(value: unknown): value is Error {

@@ -124,7 +124,7 @@ class StorePage implements Page {
       ['Address', store.address === '' ? 'None (embedded)' : h('code', visible(store.address))],
       ['Labels', labelList(store.labels)],
       ['Version', visible(store.version)],
-      store.answers
+      store.answers || store.state === 'gone' || store.state === 'registered'
         ? ['Uptime', known(store.uptimeSeconds, span)]
         : ['Unreachable for', known(store.lastKnown?.ageSeconds ?? null, span)],
       ['Leaders', known(store.leaders, String)],

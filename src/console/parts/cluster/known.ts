@@ -46,8 +46,10 @@ function old(value: string, reason: string): Child {
 }
 
 /** Formats a store's uptime, or how long it has been unreachable. */
-export function upOrSilent({ answers, uptimeSeconds, lastKnown }: Store): string {
+export function upOrSilent({ state, answers, uptimeSeconds, lastKnown }: Store): string {
   if (answers) return `up ${known(uptimeSeconds, span)}`
+  if (state === 'gone') return 'decommissioned'
+  if (state === 'registered') return 'not joined yet'
   return lastKnown === null || lastKnown === undefined ? 'unreachable' : `unreachable for ${span(lastKnown.ageSeconds)}`
 }
 
