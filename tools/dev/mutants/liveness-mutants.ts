@@ -120,7 +120,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     area: 'leases',
     file: 'src/store/store.ts',
     before: 'if (!this.#isNew) this.loop.liveness.restarted()',
-    after: '',
+    after: 'if (!this.#isNew) {}',
     breaks: 'a promise survives a restart',
   },
   {
