@@ -1,4 +1,5 @@
 /** Warns before `bench run` writes to a cluster that holds other data, and asks for confirmation on a terminal. */
+import { shellWord } from '../../src/base/index.ts'
 import { hasOtherData } from '../cleanup/index.ts'
 import { KeySpace, keyRanges } from '../load/index.ts'
 import { isOperatingError, OperatingError } from '../operating-error.ts'
@@ -21,11 +22,16 @@ export async function confirmWrites(options: RunOptions, safety: SafetyOptions, 
     keyLayout === 'spread' && `  --key-layout prefix keeps them all under ${keyPrefix}/.`,
     safety.clean
       ? '  They are deleted when the run ends.'
-      : `  Add --clean to delete them after the run, or use "${context.command} clean" later.`,
+      : `  Add --clean to delete them after the run, or run this later: ${cleanCommandLine(options, context.command)}`,
   ]
   for (const line of lines) if (line !== false) context.printError(line)
   if (safety.yes || !context.terminal.isInteractive) return
   if (!(await context.terminal.confirm('Write to this cluster?'))) throw new OperatingError('nothing was written')
+}
+
+function cleanCommandLine({ target, endpoints, keyPrefix }: RunOptions, command: string): string {
+  const words = ['clean', '-t', target, '-e', endpoints.join(','), `--key-prefix=${keyPrefix}`].map(shellWord)
+  return [command, ...words].join(' ')
 }
 
 /** A failed check must not stop the run: a token that is restricted to prefixes can write, but cannot list all keys. */

@@ -79,6 +79,7 @@ export { extended, joinWords, unboxed } from './shapes.ts'
 export { onAbort, withoutListenerLimit } from './shared-signal.ts'
 export { Shares } from './shares.ts'
 export { needsShellExpansion, urlSchemeOf } from './shell-path.ts'
+export { shellWord } from './shell-word.ts'
 export { weightOf, weightProblem } from './store-weight.ts'
 export { CLOCK_RATE_RATIO_MAX, SuspendAwareClock } from './suspend-aware-clock.ts'
 export {

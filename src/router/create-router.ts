@@ -1,6 +1,7 @@
 /** Wires together the components of a router. */
 import { type Clock, FLOW, MemoryBudget, MemoryPool, type Random, silentTracer, type Tracer } from '../base/index.ts'
 import type { Transport } from '../transport/index.ts'
+import { Backoffs } from './backoffs.ts'
 import { Channel, type LocalStore } from './channel.ts'
 import { ClusterView } from './cluster-view.ts'
 import { DataRouter } from './data-router.ts'
@@ -55,6 +56,7 @@ export function composeRouter(options: RouterOptions): { router: DataRouter; con
     view,
     channel,
     refresher,
+    backoffs: new Backoffs(options.clock),
     probes: new StoreProbes(options.clock, options.transport, channel),
     stats,
     time,

@@ -388,6 +388,7 @@ export class DataRouter implements StoreRouter {
 
   close(): Promise<void> {
     this.#watches.close()
+    this.#context.backoffs.close()
     return this.#close()
   }
 

@@ -428,13 +428,13 @@ export class RoutedCall {
   }
 
   #retryAfterBackoff(): void {
-    const { clock } = this.#context
+    const { clock, backoffs } = this.#context
     const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(this.#attempts, 5))
     if (clock.nowMs() + delayMs >= this.#deadlineMs) {
       this.#timeOut()
       return
     }
-    clock.after(delayMs, () => this.#attempt())
+    backoffs.wait(delayMs, (isClosed) => (isClosed ? this.#failClosed('none') : this.#attempt()))
   }
 
   #timeOut(): void {

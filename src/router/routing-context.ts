@@ -1,6 +1,7 @@
 /** The state shared by all calls of one router. */
 import type { Clock, MemoryPool, Random, Tracer } from '../base/index.ts'
 import type { LockConflict } from '../machine/index.ts'
+import type { Backoffs } from './backoffs.ts'
 import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { ClusterTimeEstimate } from './idempotent-retry.ts'
@@ -14,6 +15,7 @@ export interface RoutingContext {
   readonly view: ClusterView
   readonly channel: Channel
   readonly refresher: MapRefresher
+  readonly backoffs: Backoffs
   readonly probes: StoreProbes
   readonly stats: RouterStats
   readonly tracer: Tracer

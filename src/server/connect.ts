@@ -3,6 +3,7 @@ import { type ClientTls, NodeWire } from '../client/http/node/index.ts'
 import { type Client, checkOptions, invalidArgument, openHttpClient, toGatewayUrls } from '../client/index.ts'
 import { withoutCredentials } from './config/address.ts'
 import type { ConnectOptions, ConnectTls } from './connect-options.ts'
+import { copyOptions } from './runtime/copy-options.ts'
 import { readTextFile } from './runtime/read-text-file.ts'
 
 /** The options that apply only to NATS. */
@@ -53,8 +54,9 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
     throw invalidArgument(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
+  const copied = copyOptions({ ...options })
   const { connectOverNats } = await importLazily(() => import('./connect-nats.ts'))
-  return await connectOverNats(url, options)
+  return await connectOverNats(url, copied)
 }
 
 async function connectOverHttp(text: string, options: ConnectOptions): Promise<Client> {

@@ -3,7 +3,7 @@
  * so every client returns the same documents. This gateway has no port, and is loaded on first use.
  */
 
-import { onAbort, silentLogger } from '../base/index.ts'
+import { errorMessage, onAbort, silentLogger } from '../base/index.ts'
 import { importLazily } from '../bundling/index.ts'
 import { problemError, type SendAdmin } from '../client/index.ts'
 import type { Gateway, GatewayOptions } from '../gateway/index.ts'
@@ -26,7 +26,12 @@ export class LocalAdmin {
   }
 
   readonly send: SendAdmin = async ({ method, path, body, isWrite, limits: { timeoutMs, signal } }) => {
-    this.#gateway ??= this.#open()
+    this.#gateway ??= this.#open().catch((error: unknown) => {
+      // The package's files may be missing only while it is being installed again.
+      this.#gateway = undefined
+      const message = `the admin API cannot be loaded: ${errorMessage(error)}. Restart the application after upgrading flotilla`
+      throw new FlotillaError(errorValue('UNAVAILABLE', message, { outcome: 'none' }), { cause: error })
+    })
     const headers = timeoutMs === undefined ? {} : { 'flotilla-timeout-ms': String(Math.ceil(timeoutMs)) }
     // A Request would add a lasting listener to the caller's signal, and raise that signal's listener limit.
     const controller = new AbortController()
@@ -43,7 +48,9 @@ export class LocalAdmin {
   }
 
   async close(): Promise<void> {
-    await (await this.#gateway)?.close()
+    // The call that began the load has received its failure.
+    const gateway = await this.#gateway?.catch(() => undefined)
+    await gateway?.close()
   }
 
   async #open(): Promise<Gateway> {

@@ -59,6 +59,8 @@ export async function startNode(
   const config = withDirectoryEngine(given, sources)
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
   const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
+  // Any free port is chosen only after the store has registered, so an application then advertises none.
+  const isAdvertised = listens && (host === undefined || (config.gateway.advertise ?? config.gateway.listen).port !== 0)
   const kind = host === undefined ? 'dedicated' : 'embedded'
   if (config.storage.engine !== 'memory') await requireSnapshotWorkers(kind)
   const memoryBytes = config.store.memoryBytes ?? defaultMemoryBytes(kind)
@@ -76,7 +78,7 @@ export async function startNode(
     const opened = await openNode({
       ...(host?.standalone ?? { ...nodeSettings(config, sources), ...brokerOptions(config, services.logger) }),
       ...serviceOptions(config, services),
-      address: listens ? advertisedAddress(config.gateway) : '',
+      address: isAdvertised ? advertisedAddress(config.gateway) : '',
       memoryBytes,
       machines: host?.machines ?? new Map(),
       modules,

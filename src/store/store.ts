@@ -281,7 +281,7 @@ export class Store implements RequestContext {
     this.#placement = placement
     this.#isNew = this.#isEmpty()
     if (!this.#isNew) this.loop.liveness.restarted()
-    // An emptied store can join again only if it was never registered, and until then it had no other group.
+    // An initial member can fortify the placement leader before it is registered, and can then be emptied unnoticed.
     else if (!found) this.loop.liveness.restartedEmpty(PLACEMENT_SHARD)
     this.#lifecycle.recover(rollback)
     const data = { replicas: this.replicas.size, damaged: this.damaged.size }

@@ -56,6 +56,11 @@ test('a script is warned only about other data, and every workload can be cleane
   assert.deepEqual([readOnly.exitCode, readOnly.stderr], [0, ''])
   assert.match(readOnly.stdout, /no value was read/)
 
+  const warned = await run(['bench', 'run', '-e', broker, '-t', 'flotilla-native', '--key-prefix', 'trial', ...SHORT])
+  const [, suggested = ''] = /run this later: .*(bench clean .*)/.exec(warned.stderr) ?? assert.fail(warned.stderr)
+  assert.match((await run(suggested.split(' '))).stdout, /^deleted +[1-9]\d* keys/)
+  assert.equal(await client.count(), 1)
+
   const file = join(directory, 'run.json')
   for (const words of [
     ['-e', base, '-w', 'txn-2-shards'],

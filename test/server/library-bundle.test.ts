@@ -1,7 +1,7 @@
 /** The built library, as an application imports it: what it loads, and what its entry points share. Requires the build. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, test } from 'node:test'
@@ -113,7 +113,7 @@ test('entry points, lazily loaded parts and require share their classes', async 
       client.FlotillaError === FlotillaError,
       await isOurs(() => db.put('k', 'v', { ifRevision: 7 })),
       await isOurs(() => db.admin.split(999)),
-      await isOurs(() => new Semaphore(db, 's', { permits: -1 })),
+      await isOurs(() => new Semaphore(db, 's', { permits: 1, unknown: true })),
     ]
     await db.close()
     return found`
@@ -145,6 +145,49 @@ test('with source maps, stack traces name source files and lines', async () => {
   assert.doesNotMatch(stack, /dist\/library/)
   const [, file = '', line] = /openStore \(.*(src\/[\w/-]+\.ts):(\d+)/.exec(stack) ?? assert.fail(stack)
   assert.match(readFileSync(path.join(ROOT, file), 'utf8').split('\n')[Number(line) - 1] ?? '', /within\('shards'/)
+})
+
+test('options are read when the call is made, before the store is loaded', async () => {
+  const body = `const { openStore, startStore } = await import('flotilla')
+    const options = {
+      cluster: { bootstrap: { stores: ['a'], shards: 1 } },
+      store: { id: 'a' },
+      storage: { engine: 'memory' },
+      transport: { servers: ['nats://127.0.0.1:${await freePort()}'], embedded: true },
+    }
+    const gateway = { allowAnonymous: false }
+    const opening = [startStore(options), openStore('copied', { engine: 'memory', gateway })]
+    options.store.id = options.cluster.bootstrap.stores[0] = 'b'
+    gateway.allowAnonymous = true
+    const [member, db] = await Promise.all(opening)
+    const { status } = await db.fetch(new Request('http://localhost/kv/k'))
+    await Promise.all([member.close(), db.close()])
+    return [member.id, status]`
+  assert.deepEqual(await evaluate(body), ['a', 403])
+})
+
+test('a gateway that cannot be loaded fails only its call, and is loaded again by the next', async () => {
+  const installed = path.join(cwd, 'installed')
+  for (const name of ['package.json', 'dist/library', 'dist/src/bundling'])
+    cpSync(path.join(ROOT, name), path.join(installed, name), { recursive: true })
+  symlinkSync(path.join(ROOT, 'node_modules'), path.join(installed, 'node_modules'))
+  const body = `const { createCluster } = await import('./installed/dist/library/index.js')
+    const { renameSync } = await import('node:fs')
+    const [closed, kept] = await Promise.all([1, 2].map(() => createCluster({ stores: 1, shards: 1 })))
+    renameSync('installed/dist', 'installed/moved')
+    const codes = await Promise.all([closed, kept].map((db) => db.admin.stores().catch((error) => error.code)))
+    await closed.close()
+    renameSync('installed/moved', 'installed/dist')
+    return [...codes, (await kept.admin.stores().finally(() => kept.close())).length]`
+  assert.deepEqual(await evaluate(body), ['UNAVAILABLE', 'UNAVAILABLE', 1])
+})
+
+test('a call that close interrupts settles before the process exits', async () => {
+  const body = `const db = await (await import('flotilla')).openStore('interrupted')
+    const put = db.put('k', 'v').then(() => 'applied', (error) => error.code + ' ' + error.outcome)
+    await db.close()
+    return await put`
+  assert.match(await evaluate(body), /^(applied|CLOSED none)$/)
 })
 
 test('a relative directory is resolved when the call is made, before the store is loaded', async () => {

@@ -106,6 +106,15 @@ test('rebalance run --wait exits with 1 after a failure, and with 6 after its du
     assert.equal((await runScript(t, 'rebalance run --wait 1s', [START, last], 1_000)).exitCode, exitCode)
 })
 
+test('rebalance run --wait ends when moves fail, although the schedulers would retry them', async (t) => {
+  const retrying = [{ ...REBALANCING[0], limit: { code: 'retry', message: 'the disk of s4 is full' } }]
+  const moving = [{ ...retrying[0], running: 1 }]
+  for (const state of ['failed', 'finished']) {
+    const script = [START, activity(state, moving), activity(state, retrying)]
+    assert.equal((await runScript(t, 'rebalance run --wait', script)).exitCode, 1)
+  }
+})
+
 test('an empty plan claims that no changes are needed only if the status agrees', async (t) => {
   const plan = async (movements: readonly object[]) =>
     (await runScript(t, 'rebalance plan -o table', [['rebalance', { operators: [] }], activity('finished', movements)]))

@@ -1,4 +1,6 @@
 /** Building blocks shared by all commands. */
+
+export { shellWord } from '../../src/base/index.ts'
 export { CliError, EXIT, type ExitCode, UsageError } from './cli-error.ts'
 export { confirm, confirmOnTerminal } from './confirm.ts'
 export { type Context, isColoured, type Signal, write } from './context.ts'
@@ -34,6 +36,5 @@ export {
   type Result,
   Session,
 } from './session.ts'
-export { shellWord } from './shell-word.ts'
 export { readClientFile, readClientTls } from './tls-files.ts'
 export { wrapFor } from './wrap.ts'

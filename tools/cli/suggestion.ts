@@ -1,6 +1,7 @@
 /** Keeps a suggested command on the cluster that the failed command used. */
+
+import { shellWord } from '../../src/base/index.ts'
 import type { Context } from './context.ts'
-import { shellWord } from './shell-word.ts'
 
 type TargetFlags = Partial<Record<'endpoint' | 'ca' | 'cert' | 'key', string>>
 

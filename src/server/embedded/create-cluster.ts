@@ -4,7 +4,7 @@ import { DEFAULTS } from '../../base/index.ts'
 import { importLazily } from '../../bundling/index.ts'
 import { checkOptions } from '../../client/index.ts'
 import type { Cluster, CreateClusterOptions } from './cluster-types.ts'
-import { SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
+import { copyStoreOptions, SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
 
 const STORES_MAX = 9
 const CLUSTER_OPTIONS = {
@@ -30,7 +30,7 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const replicas = within('replicas', options.replicas ?? DEFAULTS.bootstrap.replicas, STORES_MAX)
   const shards = within('shards', options.shards ?? DEFAULTS.bootstrap.shards, SHARDS_MAX)
   const dir = options.dir === undefined ? {} : { dir: path.resolve(options.dir) }
-  const settings = { ...options, ...dir, stores, replicas, shards }
+  const settings = { ...copyStoreOptions(options), ...dir, stores, replicas, shards }
   const { startCluster } = await importLazily(() => import('./in-process-cluster.ts'))
   return await startCluster(settings)
 }

@@ -7,6 +7,7 @@ import { createMemoryHub, openMemoryTransport } from '../../transport/index.ts'
 import type { EmbeddedTracer } from '../diagnostics/embedded-tracing.ts'
 import { LocalAdmin } from '../local-admin.ts'
 import type { Node } from '../node.ts'
+import { runAll } from '../runtime/closers.ts'
 import { requireSnapshotWorkers, requireWorkerSupport } from '../runtime/snapshot-workers.ts'
 import { newClientWorld, systemClock, systemRandom, uniqueName } from '../system.ts'
 import type { Cluster, ClusterSettings } from './cluster-types.ts'
@@ -66,12 +67,7 @@ export async function startCluster(options: ClusterSettings): Promise<Cluster> {
     tracer,
   })
   const admin = new LocalAdmin(router)
-  const close = async (): Promise<void> => {
-    await admin.close()
-    await router.close()
-    await closeAll()
-    await closeTraces()
-  }
+  const close = (): Promise<void> => runAll([() => admin.close(), () => router.close(), closeAll, closeTraces])
   const client = new RouterClient(
     router,
     close,

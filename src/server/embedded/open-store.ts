@@ -2,7 +2,8 @@
 import path from 'node:path'
 import { importLazily } from '../../bundling/index.ts'
 import { type Client, checkOptions } from '../../client/index.ts'
-import { SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
+import { copyOptions } from '../runtime/copy-options.ts'
+import { copyStoreOptions, SHARDS_MAX, STORE_OPTIONS, within } from './options.ts'
 import type { OpenStoreOptions, StoreWithGateway } from './standalone-types.ts'
 
 /**
@@ -31,7 +32,13 @@ export function openStore(dir: string, options?: OpenStoreOptions): Promise<Clie
 export async function openStore(dir: string, options: OpenStoreOptions = {}): Promise<Client> {
   checkOptions('openStore', { dir }, { dir: 'string' })
   checkOptions('openStore', options, { ...STORE_OPTIONS, gateway: 'object' })
-  const settings = { ...options, dir: path.resolve(dir), shards: within('shards', options.shards ?? 1, SHARDS_MAX) }
+  const shards = within('shards', options.shards ?? 1, SHARDS_MAX)
+  const settings = {
+    ...copyStoreOptions(options),
+    gateway: copyOptions(options.gateway),
+    dir: path.resolve(dir),
+    shards,
+  }
   if (settings.gateway === undefined) {
     const { openStandalone } = await importLazily(() => import('./standalone-store.ts'))
     return await openStandalone(settings)

@@ -4,6 +4,7 @@ import type { AnyMachine } from '../../client/index.ts'
 import type { EventBus } from '../../observe/index.ts'
 import { FlotillaError } from '../../protocol/index.ts'
 import type { TracingOptions } from '../diagnostics/embedded-tracing.ts'
+import { copyOptions } from '../runtime/copy-options.ts'
 
 export interface InProcessOptions {
   /** The initial shard count. Defaults to 1 for `openStore` and 8 for `createCluster`. */
@@ -41,4 +42,10 @@ export function within(name: string, value: number, max: number): number {
   if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value
   const message = `${name} must be a whole number from 1 to ${max}, not ${value}`
   throw new FlotillaError({ code: 'INVALID_ARGUMENT', message, outcome: 'none', retryable: false })
+}
+
+/** See `copyOptions`. The logger, the bus and the machines keep their identity. */
+export function copyStoreOptions<Options extends InProcessOptions>(options: Options): Options {
+  const { machines, tracing } = options
+  return { ...options, machines: Array.isArray(machines) ? [...machines] : machines, tracing: copyOptions(tracing) }
 }

@@ -8,12 +8,19 @@ import { type RunningStore, startNode } from '../start-node.ts'
 import { newClientWorld, systemClock } from '../system.ts'
 import { adminOf, hostedGatewayOf } from './hosted-services.ts'
 import { LocalShards } from './local-shards.ts'
+import type { StoreSettings } from './settings.ts'
 import type { EmbeddedStore, StartStoreOptions } from './types.ts'
 import { untilReady } from './until-ready.ts'
 
+/** The options that are not sections of the configuration. */
+type HostOptions = { readonly [Name in Exclude<keyof StartStoreOptions, keyof StoreSettings>]: StartStoreOptions[Name] }
+
 /** Relative paths are resolved against `workingDirectory`. */
-export async function startMember(options: StartStoreOptions, workingDirectory: string): Promise<EmbeddedStore> {
-  const { logger, events, machines = [], signal, ...settings } = options
+export async function startMember(
+  settings: StoreSettings,
+  { logger, events, machines = [], signal }: HostOptions,
+  workingDirectory: string,
+): Promise<EmbeddedStore> {
   const paths = machines.filter((machine) => typeof machine === 'string')
   const host = { logger, events, machines: toMachineTable(machines.filter((machine) => typeof machine !== 'string')) }
   const loaded = loadSettings(paths.length === 0 ? settings : { ...settings, machines: paths }, 'startStore')

@@ -1,6 +1,7 @@
 /** The entry point for a cluster member inside an application. The store's code is loaded on first use. */
 import { importLazily } from '../../bundling/index.ts'
 import { checkOptions, invalidArgument } from '../../client/index.ts'
+import { copyOptions } from '../runtime/copy-options.ts'
 import type { EmbeddedStore, StartStoreOptions } from './types.ts'
 
 /**
@@ -21,13 +22,14 @@ import type { EmbeddedStore, StartStoreOptions } from './types.ts'
 export async function startStore(options: StartStoreOptions): Promise<EmbeddedStore> {
   if (typeof options !== 'object' || options === null)
     throw invalidArgument('the options of startStore must be an object')
-  const { machines = [] } = options
+  const { logger, events, machines = [], signal, ...settings } = options
   checkHostOptions(options)
   if (!Array.isArray(machines))
     throw invalidArgument('machines must be an array of module paths or results of defineMachine')
-  const directory = workingDirectory()
+  const host = { logger, events, machines: [...machines], signal }
+  const [copied, directory] = [copyOptions(settings), workingDirectory()]
   const { startMember } = await importLazily(() => import('./member-store.ts'))
-  return await startMember(options, directory)
+  return await startMember(copied, host, directory)
 }
 
 function checkHostOptions({ logger, events, signal }: StartStoreOptions): void {

@@ -39,7 +39,7 @@ export function addRebalance(parent: Command, registry: Registry): void {
     .description('plan and start operators now')
     .addHelpText(
       'after',
-      `${examples('flotilla rebalance run', 'flotilla rebalance run --wait=10m')}\n\n--wait returns once these operators have ended, and flotilla status shows no rebalance that can proceed.`,
+      `${examples('flotilla rebalance run', 'flotilla rebalance run --wait=10m')}\n\n--wait returns once these operators have ended, and flotilla status shows no rebalance that can proceed.\nIt exits with 1 if a move has failed and no other is running.`,
     )
     .action(action)
 }
@@ -91,13 +91,20 @@ async function awaitRebalance(
     const movement = movements.find(({ kind }) => kind === 'rebalance')
     // A paused scheduler starts no further moves.
     const isMoving = movement !== undefined && (movement.running > 0 || movement.obstacle === null)
-    const isDone = !isMoving && [...latest.values()].every(({ state }) => state !== 'running')
+    // The schedulers retry failed moves indefinitely.
+    const failure = isMoving && movement.running === 0 && movement.limit?.code === 'retry' ? movement.limit : undefined
+    const isDone =
+      (!isMoving || failure !== undefined) && [...latest.values()].every(({ state }) => state !== 'running')
     const leftMs = untilMs - context.clock.nowMs()
     if (isDone || leftMs <= 0) {
       // A failure takes precedence over a timeout.
       for (const limitMs of [undefined, waitMs])
         for (const operator of latest.values()) throwIfUnsuccessful(operator, limitMs, 'flotilla operator ls')
       if (!isMoving) return [...latest.values()]
+      if (failure !== undefined) {
+        const message = `a move has failed, and the schedulers will retry it: ${failure.message}`
+        throw new CliError(EXIT.failed, 'ABORTED', message, ['flotilla operator ls', 'flotilla status'])
+      }
       const message = `the rebalance is still running after ${waitMs} ms: ${progressText(movement)}`
       throw new CliError(EXIT.unknownOutcome, 'TIMEOUT', message, ['flotilla status'])
     }

@@ -35,6 +35,14 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     breaks: 'an initial member can fortify the placement leader before it is registered',
   },
   {
+    id: 'deliver an early message of a replaced store',
+    area: 'liveness',
+    file: 'src/store/lifecycle/inbox.ts',
+    before: ' || this.#hasWrongIncarnation(early.from, early.incarnation)',
+    after: '',
+    breaks: 'a store that has lost its data takes no part in elections',
+  },
+  {
     id: 'vote in spite of a promise',
     area: 'leases',
     file: 'src/raft/step.ts',

@@ -1,0 +1,16 @@
+/** Deeper than any option, and ends the copy of a cycle. */
+const DEPTH_MAX = 8
+
+/**
+ * Copies plain objects and arrays. An entry point that loads its code on first use reads its options later, by which
+ * time the caller may have changed them for another call. Other values are left to validation.
+ */
+export function copyOptions<Options>(options: Options, depth = 0): Options {
+  if (typeof options !== 'object' || options === null || depth === DEPTH_MAX) return options
+  if (Array.isArray(options)) return options.map((item) => copyOptions(item, depth + 1)) as Options
+  // The objects of another realm have another `Object.prototype`.
+  const prototype: unknown = Object.getPrototypeOf(options)
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return options
+  const entries = Object.entries(options).map(([name, value]) => [name, copyOptions(value, depth + 1)])
+  return Object.fromEntries(entries) as Options
+}
