@@ -29,7 +29,7 @@ export async function confirmWrites(options: RunOptions, safety: SafetyOptions, 
   if (!(await context.terminal.confirm('Write to this cluster?'))) throw new OperatingError('nothing was written')
 }
 
-function cleanCommandLine({ target, endpoints, keyPrefix }: RunOptions, command: string): string {
+export function cleanCommandLine({ target, endpoints, keyPrefix }: RunOptions, command: string): string {
   const words = ['clean', '-t', target, '-e', endpoints.join(','), `--key-prefix=${keyPrefix}`].map(shellWord)
   return [command, ...words].join(' ')
 }

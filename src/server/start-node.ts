@@ -1,4 +1,4 @@
-import type { Logger } from '../base/index.ts'
+import { errorMessage, type Logger } from '../base/index.ts'
 import { invalidArgument } from '../client/index.ts'
 import { describeSnapshots, type Gateway, isTokenSetting, startGateway } from '../gateway/index.ts'
 import { createMetrics, takeCpuProfile, takeHeapProfile } from '../observe/index.ts'
@@ -58,7 +58,7 @@ export async function startNode(
 ): Promise<RunningStore> {
   const config = withDirectoryEngine(given, sources)
   const listens = host === undefined || sources.get('gateway.listen') !== 'default'
-  const gatewayOptions = { ...gatewaySettings(config), ...(listens ? {} : { listen: undefined }) }
+  const gatewayOptions = { ...loadGatewaySettings(config, host), ...(listens ? {} : { listen: undefined }) }
   // Any free port is chosen only after the store has registered, so an application then advertises none.
   const isAdvertised = listens && (host === undefined || (config.gateway.advertise ?? config.gateway.listen).port !== 0)
   const kind = host === undefined ? 'dedicated' : 'embedded'
@@ -132,6 +132,15 @@ export async function startNode(
       () => processEvents.close(),
     ]).catch(() => {})
     throw error
+  }
+}
+
+/** To an application, an unusable certificate file is an invalid option. */
+function loadGatewaySettings(config: Config, host: Host | undefined): ReturnType<typeof gatewaySettings> {
+  try {
+    return gatewaySettings(config)
+  } catch (error) {
+    throw host === undefined ? error : invalidArgument(errorMessage(error))
   }
 }
 

@@ -6,7 +6,9 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectNats } from 'nats'
 import { etcdKeyStore, hasOtherData, openJetStreamKeyStore } from '../../bench/cleanup/index.ts'
 import { findProgram } from '../../bench/systems/host.ts'
@@ -93,6 +95,17 @@ test('a token that is restricted to a prefix can run and clean there', async (t)
   assert.equal(cleaned.exitCode, 0, cleaned.stderr)
   assert.match(cleaned.stderr, /skipped 1296 key ranges/)
   assert.equal(await client.count(), 0)
+})
+
+test('an interrupted run with --clean names the command that deletes its keys', async (t) => {
+  const { base, client } = await startCluster(t)
+  const child = spawn(process.execPath, [...FLOTILLA, 'bench', 'run', '-e', base, ...SHORT, '-d', '10m', '--clean'])
+  t.after(() => child.kill())
+  const stderr = text(child.stderr)
+  while (child.exitCode === null && (await client.count()) === 0) await sleep(50)
+  child.kill('SIGINT')
+  const [, suggested = ''] = /keys remain.*(bench clean .*)/.exec(await stderr) ?? assert.fail(await stderr)
+  assert.match((await run(suggested.split(' '))).stdout, /^deleted +[1-9]\d* keys?/)
 })
 
 const SCRIPT = process.platform === 'linux' ? findProgram('script', 'SCRIPT_BIN') : undefined

@@ -40,8 +40,15 @@ function beforeSplit(first: Reply | 'no-answer') {
   return { ...made, sent }
 }
 
+/** A router does not fetch its map again immediately after a fetch. */
+async function loadOldMap({ router, clock }: Pick<ReturnType<typeof makeRouter>, 'router' | 'clock'>): Promise<void> {
+  await answer(clock, router.admin.map({}))
+  clock.advance(1_000)
+}
+
 test('refused because its shard was split, it is committed over both halves', async () => {
   const { router, clock, sent } = beforeSplit(written({ kind: 'stale-epoch' }))
+  await loadOldMap({ router, clock })
   const { results } = await answer(clock, router.commit(TRANSACTION, {}))
   assert.deepEqual(sent, ['transaction', 'prepare', 'decide', 'finish'])
   assert.deepEqual(results, [
@@ -91,6 +98,7 @@ test('a participant that has split is prepared again in pieces, and results keep
     },
     () => (isSplit ? { ...quarters, shards, version: 2 } : mapOf(2)),
   )
+  await loadOldMap({ router, clock })
   const { results } = await answer(clock, router.commit({ ...TRANSACTION, operations: keys.map(put) }, {}))
   assert.deepEqual(
     results,

@@ -2,7 +2,9 @@
 // Runs in a process of its own: virtual time would affect the timers of other embedded stores.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createCluster, createEvents } from '../../src/server/index.ts'
+// Virtual time cannot wait for the files that `createCluster` loads on first use.
+import { startCluster } from '../../src/server/embedded/in-process-cluster.ts'
+import { createEvents } from '../../src/server/index.ts'
 import { withVirtualTime } from '../store/virtual-time.ts'
 import { TEST_SEED } from '../support/seed.ts'
 
@@ -21,7 +23,7 @@ async function splitsUnderLoad(options: { splits?: boolean }): Promise<boolean> 
       source: 'test',
       outputs: [{ output: { name: 'seen', write }, types: ['split_applied'] }],
     })
-    const db = await createCluster({ stores: 1, shards: 1, events, ...options })
+    const db = await startCluster({ stores: 1, replicas: 1, shards: 1, events, ...options })
     try {
       for (let round = 0; round < ROUNDS && !hasSplit; round++) {
         await Promise.all([...KEYS.map((key) => db.get(key)), new Promise((resolve) => setTimeout(resolve, ROUND_MS))])

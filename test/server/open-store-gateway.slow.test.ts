@@ -85,6 +85,7 @@ test('invalid settings are rejected before the directory is created', async () =
   for (const gateway of [
     { listen: '0.0.0.0:8080' },
     { port: 8080 },
+    { tls: { certFile: path.join(root, 'missing.pem'), keyFile: path.join(root, 'missing.key') } },
     { listen: 8080 },
     { cors: { origins: ['*'] } },
     true,

@@ -259,7 +259,7 @@ function dataFigure(shards: readonly Shard[]): VirtualNode {
   return figure(
     'Data',
     known(isKnown ? data.sum : null, bytes),
-    isKnown ? `about ${count(keys.sum)} keys${rest}` : 'unknown',
+    isKnown ? `about ${count(keys.sum)} ${keys.sum === 1 ? 'key' : 'keys'}${rest}` : 'unknown',
   )
 }
 

@@ -39,15 +39,24 @@ const STYLES = ['base.css', 'controls.css', 'parts.css', 'dialogs.css', 'views.c
 export async function consoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
   const files = new Map<string, ConsoleFile>()
   for (const folder of folders()) {
-    for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
-      const contentType = CONTENT_TYPES[path.extname(entry.name)]
-      if (!entry.isFile() || contentType === undefined) continue
-      const file = path.join(entry.parentPath, entry.name)
-      files.set(path.relative(folder, file).replaceAll(path.sep, '/'), fileOf(contentType, await readFile(file)))
+    for (const name of await filesBelow(folder)) {
+      const contentType = CONTENT_TYPES[path.extname(name)]
+      if (contentType !== undefined) files.set(name, fileOf(contentType, await readFile(path.join(folder, name))))
     }
   }
   files.set('', fileOf('text/html; charset=utf-8', Buffer.from(page([...files.keys()]))))
   return files
+}
+
+/** Returns relative paths with forward slashes. The recursive mode of `readdir` fails in the archives of Yarn. */
+async function filesBelow(folder: string): Promise<string[]> {
+  const names: string[] = []
+  for (const entry of await readdir(folder, { withFileTypes: true })) {
+    if (entry.isFile()) names.push(entry.name)
+    else if (entry.isDirectory())
+      names.push(...(await filesBelow(path.join(folder, entry.name))).map((name) => `${entry.name}/${name}`))
+  }
+  return names
 }
 
 function fileOf(contentType: string, bytes: Uint8Array): ConsoleFile {
