@@ -8,7 +8,7 @@ import { ROOT } from '../support/places.ts'
 
 const PLANTED = 'any revision satisfies a condition'
 /** The trace of this seed's counterexample contains an acknowledged write. */
-const SEED = '3'
+const SEED = '1'
 /** A longer run also breaks transactions, whose checker reports first. */
 const WORDS = ['--seed', SEED, '--ticks', '60', '--faults', 'none']
 
