@@ -29,9 +29,9 @@ export async function confirmWrites(options: RunOptions, safety: SafetyOptions, 
   if (!(await context.terminal.confirm('Write to this cluster?'))) throw new OperatingError('nothing was written')
 }
 
-export function cleanCommandLine({ target, endpoints, keyPrefix }: RunOptions, command: string): string {
+export function cleanCommandLine({ target, endpoints, keyPrefix, token }: RunOptions, command: string): string {
   const words = ['clean', '-t', target, '-e', endpoints.join(','), `--key-prefix=${keyPrefix}`].map(shellWord)
-  return [command, ...words].join(' ')
+  return [command, ...words, ...(token === undefined ? [] : ['# with the same --token or FLOTILLA_TOKEN'])].join(' ')
 }
 
 /** A failed check must not stop the run: a token that is restricted to prefixes can write, but cannot list all keys. */

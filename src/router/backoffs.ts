@@ -27,6 +27,11 @@ export class Backoffs {
     })
   }
 
+  /** Resolves with true after the delay, or with false as soon as the router is closed. */
+  pause(delayMs: number): Promise<boolean> {
+    return new Promise((resolve) => this.wait(delayMs, (isClosed) => resolve(!isClosed)))
+  }
+
   close(): void {
     this.#isClosed = true
     for (const resume of this.#waiting) {

@@ -266,7 +266,7 @@ export class ClusterAdmin implements AdminRouter {
     for (;;) {
       const pending = await this.#decommissionLost(request.lost, members)
       if (pending.length === 0 || clock.nowMs() >= untilMs) return { ...view, pending }
-      await new Promise<void>((resolve) => clock.after(DECOMMISSION_POLL_MS, resolve))
+      if (!(await this.#context.backoffs.pause(DECOMMISSION_POLL_MS))) return { ...view, pending }
     }
   }
 

@@ -38,7 +38,8 @@ export function createRouter(options: RouterOptions): StoreRouter {
 export function composeRouter(options: RouterOptions): { router: DataRouter; context: RoutingContext } {
   const view = new ClusterView()
   const channel = new Channel(options.transport, options.local, options.anyStore)
-  const refresher = new MapRefresher(options.clock, view, channel, options.discover)
+  const backoffs = new Backoffs(options.clock)
+  const refresher = new MapRefresher(options.clock, view, channel, backoffs, options.discover)
   channel.onLeaderMissed = () => {
     refresher.revalidate()
     options.onLeaderMissed?.()
@@ -56,7 +57,7 @@ export function composeRouter(options: RouterOptions): { router: DataRouter; con
     view,
     channel,
     refresher,
-    backoffs: new Backoffs(options.clock),
+    backoffs,
     probes: new StoreProbes(options.clock, options.transport, channel),
     stats,
     time,

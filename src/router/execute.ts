@@ -44,8 +44,10 @@ export class Execution {
 
   /** Resolves with the result as JSON text. */
   async run(): Promise<string> {
-    const { clock, refresher } = this.#context
-    const pause = () => new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
+    const { clock, refresher, backoffs, channel } = this.#context
+    const pause = async (): Promise<void> => {
+      if (!(await backoffs.pause(RETRY_MS))) throw new FlotillaError(this.#retry?.lost ?? channel.closedError)
+    }
     for (let isMapFresh = false; ; ) {
       const outcome = await this.#search()
       if (outcome.kind === 'result') return outcome.json

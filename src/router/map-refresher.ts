@@ -1,6 +1,7 @@
 import type { StoreId } from '../../shard-map/index.ts'
 import { type Clock, LIMITS } from '../base/index.ts'
 import { FlotillaError } from '../protocol/index.ts'
+import type { Backoffs } from './backoffs.ts'
 import type { Channel } from './channel.ts'
 import type { ClusterView } from './cluster-view.ts'
 
@@ -28,6 +29,7 @@ export class MapRefresher {
   readonly #clock: Clock
   readonly #view: ClusterView
   readonly #channel: Channel
+  readonly #backoffs: Backoffs
   readonly #discover: Discover | undefined
   readonly #waiting = new Set<() => void>()
   #isFetching = false
@@ -39,10 +41,11 @@ export class MapRefresher {
   /** A store that has responded to discovery, and receives the next fetch. */
   #discovered: StoreId | undefined
 
-  constructor(clock: Clock, view: ClusterView, channel: Channel, discover: Discover | undefined) {
+  constructor(clock: Clock, view: ClusterView, channel: Channel, backoffs: Backoffs, discover: Discover | undefined) {
     this.#clock = clock
     this.#view = view
     this.#channel = channel
+    this.#backoffs = backoffs
     this.#discover = discover
   }
 
@@ -125,17 +128,17 @@ export class MapRefresher {
     if (!this.#view.isEmpty) return Promise.resolve()
     return new Promise((resolve, reject) => {
       const deadlineMs = this.#clock.nowMs() + timeoutMs
-      const check = (): void => {
+      const check = (isClosed = false): void => {
         if (!this.#view.isEmpty) {
           resolve()
           return
         }
         const leftMs = deadlineMs - this.#clock.nowMs()
-        if (this.#channel.isRetired) reject(new FlotillaError(this.#channel.closedError))
+        if (isClosed || this.#channel.isRetired) reject(new FlotillaError(this.#channel.closedError))
         else if (leftMs <= 0) reject(noMap(this.#channel.localId))
         else {
           this.refresh(leftMs, () => {
-            if (this.#view.isEmpty) this.#clock.after(Math.min(RETRY_MS, leftMs), check)
+            if (this.#view.isEmpty) this.#backoffs.wait(Math.min(RETRY_MS, leftMs), check)
             else resolve()
           })
         }

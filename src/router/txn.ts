@@ -29,7 +29,7 @@ const ATTEMPTS_MAX = 10
 const PAUSE_MS_MAX = 100
 
 export async function runTxn(
-  context: Pick<RoutingContext, 'clock'>,
+  context: Pick<RoutingContext, 'clock' | 'backoffs'>,
   router: Reader,
   request: TxnRequest,
   options: WriteCallOptions,
@@ -51,7 +51,7 @@ export async function runTxn(
       const pauseMs = Math.min(2 ** attempt, PAUSE_MS_MAX)
       const isLate = context.clock.nowMs() + pauseMs >= deadlineMs
       if (!isConflict(error) || attempt >= ATTEMPTS_MAX || isLate) throw error
-      await new Promise<void>((resolve) => void context.clock.after(pauseMs, resolve))
+      if (!(await context.backoffs.pause(pauseMs))) throw error
     }
   }
 }

@@ -54,7 +54,7 @@ export async function connect(url: string, options: ConnectOptions = {}): Promis
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
     throw invalidArgument(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
-  const copied = copyOptions({ ...options })
+  const copied = copyOptions(options)
   const { connectOverNats } = await importLazily(() => import('./connect-nats.ts'))
   return await connectOverNats(url, copied)
 }

@@ -21,6 +21,7 @@ import {
   type ShardDescription,
   type StoreDescription,
 } from '../../src/protocol/index.ts'
+import { Backoffs } from '../../src/router/backoffs.ts'
 import type {
   BatchItemResponse,
   CallOptions,
@@ -220,7 +221,7 @@ export class FakeRouter implements Router {
 
   txn(request: TxnRequest, options: CallOptions): Promise<TxnResponse> {
     this.calls.push('txn')
-    return runTxn({ clock: systemClock }, this, request, options)
+    return runTxn({ clock: systemClock, backoffs: new Backoffs(systemClock) }, this, request, options)
   }
 
   scan(request: ScanRequest, options: CallOptions): Promise<ScanResponse> {

@@ -190,6 +190,30 @@ test('a call that close interrupts settles before the process exits', async () =
   assert.match(await evaluate(body), /^(applied|CLOSED none)$/)
 })
 
+test('calls that wait for their first shard map fail when the client closes', async () => {
+  const body = `const db = await (await import('flotilla')).createCluster({ stores: 1 })
+    const calls = [db.getMany(['a', 'z']), db.batch([{ op: 'put', key: 'a', value: '' }], { atomic: true }), db.snapshot()]
+    const codes = Promise.all(calls.map((call) => call.catch((error) => error.code)))
+    await db.close()
+    return await codes`
+  assert.deepEqual(await evaluate(body), ['CLOSED', 'CLOSED', 'CLOSED'])
+})
+
+test('inherited options apply', async () => {
+  const body = `const { connect, openStore, startStore } = await import('flotilla')
+    const url = 'nats://127.0.0.1:${await freePort()}'
+    const store = await startStore({
+      cluster: { bootstrap: { stores: ['s1'], shards: 1 } },
+      storage: { engine: 'memory' },
+      transport: { servers: [url], embedded: true },
+    })
+    const code = await connect(url, Object.create({ tls: {} })).then((db) => db.close(), (error) => error.code)
+    await store.close()
+    await (await openStore('inherited', Object.create({ engine: 'memory' }))).close()
+    return [code ?? 'connected without TLS', (await import('node:fs')).existsSync('inherited')]`
+  assert.deepEqual(await evaluate(body), ['UNAVAILABLE', false])
+})
+
 test('a relative directory is resolved when the call is made, before the store is loaded', async () => {
   const body = `const { openStore, startStore } = await import('flotilla')
     const fs = await import('node:fs')

@@ -60,8 +60,8 @@ test('a partition that never heals', async () => {
 
 test('a store that does not come back', async () => {
   const message = await failureOf({
-    whenHealed(_world, store) {
-      store.crash('power')
+    whenHealed(world, store) {
+      world.crash(store, 'power')
       store.start = () => {}
     },
   })

@@ -111,6 +111,6 @@ async function admit(context: RoutingContext, key: Key, bytes: number, deadlineM
     const reply = await send(context, leader, { kind: 'admit-ingest', bytes, shard: shard.id }, timeoutMs)
     if (typeof reply === 'string' || reply.kind !== 'error' || reply.error.code !== 'OVERLOADED') return
     if (clock.nowMs() + ADMISSION_MS >= deadlineMs) throw new FlotillaError(reply.error)
-    await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))
+    if (!(await context.backoffs.pause(RETRY_MS))) throw new FlotillaError(reply.error)
   }
 }

@@ -231,9 +231,7 @@ export class PinnedSnapshot implements Snapshot {
         if (reply === false || !error.retryable || clock.nowMs() + PAUSE_MS >= deadlineMs)
           throw new FlotillaError(error)
         attemptMs *= 2
-        await new Promise<void>((resolve) => {
-          clock.after(PAUSE_MS, resolve)
-        })
+        if (!(await this.#context.backoffs.pause(PAUSE_MS))) throw new FlotillaError(this.#context.channel.closedError)
       }
     } finally {
       backpressure.close()

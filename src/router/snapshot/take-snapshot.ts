@@ -121,9 +121,7 @@ async function withRetries(
     if (usedBarrier) tries++
     const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round)
     if (tries >= TRIES_MAX || clock.nowMs() + pauseMs >= deadlineMs) throw notTaken(failure, error)
-    await new Promise<void>((resolve) => {
-      clock.after(pauseMs, resolve)
-    })
+    if (!(await context.backoffs.pause(pauseMs))) throw new FlotillaError(context.channel.closedError)
   }
 }
 

@@ -113,7 +113,7 @@ async function withRevisions(
 
 /** Backs off before the next attempt. Returns false if no attempt or time is left. */
 async function pauseAfter(
-  { clock, random }: RoutingContext,
+  { clock, random, backoffs }: RoutingContext,
   { deadlineMs, options }: CrossShardCommit,
   attempts: number,
 ): Promise<boolean> {
@@ -121,8 +121,7 @@ async function pauseAfter(
   const pauseMs = 1 + random.below(bound)
   if (attempts >= ATTEMPTS_MAX || options.signal?.aborted === true || clock.nowMs() + pauseMs >= deadlineMs)
     return false
-  await new Promise<void>((resolve) => clock.after(pauseMs, resolve))
-  return true
+  return await backoffs.pause(pauseMs)
 }
 
 /** Describes the cross-shard limit that the transaction exceeds, if any. */

@@ -53,10 +53,10 @@ export class HotKeyTicket {
 
   /** After a commit, waits until the next transaction in the queue has had time to claim the key. */
   giveHeadStart(deadlineMs: number): Promise<void> {
-    const { clock } = this.#context
+    const { clock, backoffs } = this.#context
     const nowMs = clock.nowMs()
     const waitMs = Math.min((nowMs - this.#respondedMs) * HEAD_START_SHARE, HEAD_START_MS_MAX, deadlineMs - nowMs)
-    return new Promise((resolve) => clock.after(Math.max(0, waitMs), resolve))
+    return new Promise((resolve) => backoffs.wait(Math.max(0, waitMs), () => resolve()))
   }
 
   /** Waits for a turn. Returns a conflict if the key changed meanwhile, or undefined if the transaction may proceed. */

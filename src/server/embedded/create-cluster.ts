@@ -30,7 +30,8 @@ export async function createCluster(options: CreateClusterOptions = {}): Promise
   const replicas = within('replicas', options.replicas ?? DEFAULTS.bootstrap.replicas, STORES_MAX)
   const shards = within('shards', options.shards ?? DEFAULTS.bootstrap.shards, SHARDS_MAX)
   const dir = options.dir === undefined ? {} : { dir: path.resolve(options.dir) }
-  const settings = { ...copyStoreOptions(options), ...dir, stores, replicas, shards }
+  const hub = options.hub === undefined ? {} : { hub: options.hub }
+  const settings = { ...copyStoreOptions(options), ...dir, ...hub, stores, replicas, shards }
   const { startCluster } = await importLazily(() => import('./in-process-cluster.ts'))
   return await startCluster(settings)
 }

@@ -44,8 +44,10 @@ export function within(name: string, value: number, max: number): number {
   throw new FlotillaError({ code: 'INVALID_ARGUMENT', message, outcome: 'none', retryable: false })
 }
 
-/** See `copyOptions`. The logger, the bus and the machines keep their identity. */
-export function copyStoreOptions<Options extends InProcessOptions>(options: Options): Options {
-  const { machines, tracing } = options
-  return { ...options, machines: Array.isArray(machines) ? [...machines] : machines, tracing: copyOptions(tracing) }
+/** See `copyOptions`. It also reads inherited options. The logger, the bus and the machines keep their identity. */
+export function copyStoreOptions(options: InProcessOptions): InProcessOptions {
+  const { splits, engine, logger, events, machines, tracing } = options
+  const copied = { machines: Array.isArray(machines) ? [...machines] : machines, tracing: copyOptions(tracing) }
+  const entries = Object.entries({ splits, engine, logger, events, ...copied })
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
 }
