@@ -38,7 +38,15 @@ test('messages from a different incarnation are dropped', () => {
 })
 
 test('an early vote request is delivered once, unless the map has since named another incarnation', () => {
-  const request: Message = { type: 'PreVote', from: 2, to: 1, term: 1, lastLogIndex: INITIAL_INDEX, lastLogTerm: 0 }
+  const request: Message = {
+    type: 'PreVote',
+    from: 2,
+    to: 1,
+    term: 1,
+    lastLogIndex: INITIAL_INDEX,
+    lastLogTerm: 0,
+    leadershipTransfer: false,
+  }
   const delivered = (registered: string): number => {
     let count = 0
     const map = { stores: [] as object[], shards: [] }
