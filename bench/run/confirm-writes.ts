@@ -22,16 +22,18 @@ export async function confirmWrites(options: RunOptions, safety: SafetyOptions, 
     keyLayout === 'spread' && `  --key-layout prefix keeps them all under ${keyPrefix}/.`,
     safety.clean
       ? '  They are deleted when the run ends.'
-      : `  Add --clean to delete them after the run, or run this later: ${cleanCommandLine(options, context.command)}`,
+      : `  Add --clean to delete them after the run, or ${cleanInstruction(options, context.command)}`,
   ]
   for (const line of lines) if (line !== false) context.printError(line)
   if (safety.yes || !context.terminal.isInteractive) return
   if (!(await context.terminal.confirm('Write to this cluster?'))) throw new OperatingError('nothing was written')
 }
 
-export function cleanCommandLine({ target, endpoints, keyPrefix, token }: RunOptions, command: string): string {
+/** Returns a sentence that ends with the command. It never prints the token. */
+export function cleanInstruction({ target, endpoints, keyPrefix, token }: RunOptions, command: string): string {
   const words = ['clean', '-t', target, '-e', endpoints.join(','), `--key-prefix=${keyPrefix}`].map(shellWord)
-  return [command, ...words, ...(token === undefined ? [] : ['# with the same --token or FLOTILLA_TOKEN'])].join(' ')
+  const withToken = token === undefined ? '' : ', with the same --token or FLOTILLA_TOKEN'
+  return `run this later${withToken}: ${command} ${words.join(' ')}`
 }
 
 /** A failed check must not stop the run: a token that is restricted to prefixes can write, but cannot list all keys. */

@@ -21,7 +21,7 @@ import {
 } from '../load/index.ts'
 import { FlotillaClientTarget, JetStreamTarget } from '../targets/index.ts'
 import { cleanCommand } from './clean-command.ts'
-import { cleanCommandLine, confirmWrites } from './confirm-writes.ts'
+import { cleanInstruction, confirmWrites } from './confirm-writes.ts'
 import { createDataSet, type DataSet, measure, measureTransactions, preload } from './measure.ts'
 import {
   describeMeasurement,
@@ -57,7 +57,7 @@ export async function runCommand(options: RunOptions, safety: SafetyOptions, con
   }
   // A signal ends the process at once, while writes are still in flight.
   const suggestCleaning = (): void =>
-    context.printError(`the benchmark's keys remain; delete them with: ${cleanCommandLine(options, context.command)}`)
+    context.printError(`the benchmark's keys remain; to delete them, ${cleanInstruction(options, context.command)}`)
   if (safety.clean) process.once('exit', suggestCleaning)
   try {
     return await measureAndReport(target, data, options, context)

@@ -15,6 +15,15 @@ const NATS_OPTIONS = {
   creds: 'string',
   clusterKey: 'string',
 } as const
+const CONNECT_OPTIONS = {
+  ...NATS_OPTIONS,
+  token: 'string',
+  tls: 'object',
+  headers: 'object',
+  exactlyOnce: 'boolean',
+  maxConnections: 'number',
+} as const
+const CONNECT_NAMES = Object.keys(CONNECT_OPTIONS) as (keyof typeof CONNECT_OPTIONS)[]
 const NATS_NAMES = Object.keys(NATS_OPTIONS) as (keyof typeof NATS_OPTIONS)[]
 const TLS_FILES = ['ca', 'cert', 'key'] as const
 const TLS_OPTIONS = {
@@ -40,21 +49,15 @@ const TLS_OPTIONS = {
  * await db.close()
  */
 export async function connect(url: string, options: ConnectOptions = {}): Promise<Client> {
-  checkOptions('connect', options, {
-    ...NATS_OPTIONS,
-    token: 'string',
-    tls: 'object',
-    headers: 'object',
-    exactlyOnce: 'boolean',
-    maxConnections: 'number',
-  })
+  checkOptions('connect', options, CONNECT_OPTIONS)
   checkOptions('tls', options.tls ?? {}, TLS_OPTIONS)
   if (/^https?:\/\//.test(url)) return await connectOverHttp(url, options)
   if (!/^(nats|tls):\/\//i.test(url)) {
     const shown = JSON.stringify(withoutCredentials(String(url)).slice(0, 80))
     throw invalidArgument(`the address must begin with nats://, tls://, http:// or https://, but is ${shown}`)
   }
-  const copied = copyOptions(options)
+  // Reading by name includes inherited options.
+  const copied: ConnectOptions = Object.fromEntries(CONNECT_NAMES.map((name) => [name, copyOptions(options[name])]))
   const { connectOverNats } = await importLazily(() => import('./connect-nats.ts'))
   return await connectOverNats(url, copied)
 }

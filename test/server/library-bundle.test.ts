@@ -207,7 +207,7 @@ test('inherited options apply', async () => {
       storage: { engine: 'memory' },
       transport: { servers: [url], embedded: true },
     })
-    const code = await connect(url, Object.create({ tls: {} })).then((db) => db.close(), (error) => error.code)
+    const code = await connect(url, Object.create({ __proto__: null, tls: {} })).then((db) => db.close(), (error) => error.code)
     await store.close()
     await (await openStore('inherited', Object.create({ engine: 'memory' }))).close()
     return [code ?? 'connected without TLS', (await import('node:fs')).existsSync('inherited')]`

@@ -9,8 +9,8 @@ export function copyOptions<Options>(options: Options, depth = 0): Options {
   if (typeof options !== 'object' || options === null || depth === DEPTH_MAX) return options
   if (Array.isArray(options)) return options.map((item) => copyOptions(item, depth + 1)) as Options
   // The objects of another realm have another `Object.prototype`.
-  const prototype: unknown = Object.getPrototypeOf(options)
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return options
+  const prototype: object | null = Object.getPrototypeOf(options)
+  if (prototype !== null && !Object.hasOwn(prototype, 'isPrototypeOf')) return options
   const entries = Object.entries(options).map(([name, value]) => [name, copyOptions(value, depth + 1)])
   return Object.fromEntries(entries) as Options
 }
