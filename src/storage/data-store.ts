@@ -2,6 +2,11 @@ import type { DiskStats, KeyRange } from '../base/index.ts'
 import type { ChunkEncoding, EncodedChunk } from '../chunks/index.ts'
 import type { GroupId } from './log-store.ts'
 
+/** The part of an `AbortSignal` that sampling uses. The published types must compile without that global. */
+export interface Interruption {
+  throwIfAborted(): void
+}
+
 /**
  * The port for the applied data of all groups: opaque user records, and one opaque state record per group.
  *
@@ -258,7 +263,7 @@ export interface DataStore {
    * and sampled until that count is complete. The caller changes `version` with every write; `isSettled` means that the
    * result is final for that version. `signal` interrupts the sampling, and the call then rejects with its reason.
    */
-  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize>
+  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: Interruption): Promise<RangeSize>
   /**
    * Corrects the sampled number of keys in `part` of a range with the last count of `scanSize`. The result is exact if
    * that count is of this version. It usually reads a few MiB at each end of the part.

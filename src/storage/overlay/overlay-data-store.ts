@@ -11,6 +11,7 @@ import {
   type DataStore,
   DataStoreError,
   type GroupState,
+  type Interruption,
   type KeyRange,
   type LazyPut,
   type LazyRow,
@@ -397,7 +398,7 @@ export class OverlayDataStore implements DataStore {
     return this.#kv.approximateBytes(engineRange(range))
   }
 
-  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize> {
+  scanSize(range: KeyRange, version: number, itemsMax: number, signal?: Interruption): Promise<RangeSize> {
     return this.#sizer.measure(range, version, itemsMax, signal)
   }
 

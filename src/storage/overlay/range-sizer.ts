@@ -1,5 +1,5 @@
 /** Combines the incremental count, the key sample and the engine's estimate into the best known size of a range. */
-import type { KeyRange, RangeSize } from '../data-store.ts'
+import type { Interruption, KeyRange, RangeSize } from '../data-store.ts'
 import type { RangeCompactor } from '../engines/range-compactor.ts'
 import { combinedKeys, type SizeScanner } from '../engines/size-scanner.ts'
 import type { KvStore } from '../kv-store.ts'
@@ -24,7 +24,7 @@ export class RangeSizer {
     this.#parts = parts
   }
 
-  async measure(range: KeyRange, version: number, itemsMax: number, signal?: AbortSignal): Promise<RangeSize> {
+  async measure(range: KeyRange, version: number, itemsMax: number, signal?: Interruption): Promise<RangeSize> {
     const { kv, overlay, scanner, keyCounts, compactor, track } = this.#parts
     if (range.end !== undefined && range.end <= range.start) return { bytes: 0, keys: 0, isSettled: true }
     const pending = estimateOverlay(overlay, range)

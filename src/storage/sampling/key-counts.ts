@@ -3,7 +3,7 @@
  * whole store. An unchanged range is never sampled again.
  */
 import type { Clock } from '../../base/index.ts'
-import type { DataKey, KeyRange } from '../data-store.ts'
+import type { DataKey, Interruption, KeyRange } from '../data-store.ts'
 import { SAMPLE_COST_BYTES_MAX, type SampledData, sampleRange } from './sample-range.ts'
 
 /** The size scan soon counts a range that is smaller on disk. */
@@ -62,7 +62,7 @@ export class KeyCounts {
     range: KeyRange,
     version: number | undefined,
     scan: number,
-    signal?: AbortSignal,
+    signal?: Interruption,
   ): Promise<KeyCount | undefined> {
     const diskBytes = await this.#data.diskBytes(range)
     let sample = this.#samples.get(range.start)
@@ -95,7 +95,7 @@ export class KeyCounts {
     version: number | undefined,
     diskBytes: number,
     scan: number,
-    signal: AbortSignal | undefined,
+    signal: Interruption | undefined,
   ): Promise<Sample> {
     const takenMs = this.#clock.nowMs()
     const { start, end } = range

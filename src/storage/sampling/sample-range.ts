@@ -5,7 +5,7 @@
  * extrapolated from its size on disk. The stratum with the largest possible error is then divided again. Dividing the
  * key space, not the bytes, finds where a prefix changes, and finds many small records that take little space.
  */
-import type { DataKey, DataStore, KeyRange, ScanPage } from '../data-store.ts'
+import type { DataKey, DataStore, Interruption, KeyRange, ScanPage } from '../data-store.ts'
 import { keyBetween } from './key-between.ts'
 
 /** Sizes on disk are accurate to a block of 32 KiB in each table, so a window must span several blocks. */
@@ -62,7 +62,7 @@ export function sampleRange(
   data: SampledData,
   range: KeyRange,
   sizeOf: (item: Item) => number,
-  signal?: AbortSignal,
+  signal?: Interruption,
 ): Promise<RangeSample> {
   return new Sampler(data, sizeOf, signal).sample(range)
 }
@@ -70,11 +70,11 @@ export function sampleRange(
 class Sampler {
   readonly #data: SampledData
   readonly #sizeOf: (item: Item) => number
-  readonly #signal: AbortSignal | undefined
+  readonly #signal: Interruption | undefined
   readonly #gaps = new Set<Gap>()
   readonly #read = { keys: 0, bytes: 0 }
 
-  constructor(data: SampledData, sizeOf: (item: Item) => number, signal: AbortSignal | undefined) {
+  constructor(data: SampledData, sizeOf: (item: Item) => number, signal: Interruption | undefined) {
     this.#data = data
     this.#sizeOf = sizeOf
     this.#signal = signal
