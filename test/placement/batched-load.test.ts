@@ -1,6 +1,7 @@
 /** The load of batches, scans and large values, as the placement driver sees it, in virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { HEAT_STEP_MS } from '../../src/placement/heat/heat-history.ts'
 import { PLACEMENT_DEFAULTS } from '../../src/placement/settings.ts'
 import type { Load } from '../../src/protocol/index.ts'
 import { delay } from '../../tools/dev/cluster/poll.ts'
@@ -61,6 +62,8 @@ test('batches split their shard unless their keys ascend, which the heat map sti
   const defaults = { ...PLACEMENT_DEFAULTS, splitOpsPerSecond: 70 }
   return TestCluster.with({ placement: { schedulers: ['split'], defaults } }, async (cluster) => {
     await cluster.split(2, 'b')
+    // Each step of the heat map keeps one sample, and steps follow the wall clock. The load must span two of them.
+    await delay(1.5 * HEAT_STEP_MS - (Date.now() % HEAT_STEP_MS))
     await eachSecond(14, (second) => [
       cluster.client.batch(putsOf('a')),
       cluster.client.batch(putsOf(`b${10 + second}/`)),
