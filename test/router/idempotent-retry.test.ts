@@ -174,3 +174,21 @@ test('a completed atomic batch is not reported as failed if its reads fail on re
   const { error } = await failure(clock, router.batch(operations, { atomic: true, idempotencyKey: 'k' }))
   assert.deepEqual([error.code, error.outcome, error.retryable], ['OVERLOADED', 'applied', false])
 })
+
+test('closing the router during a backoff reports the unknown outcome of an earlier attempt', async () => {
+  const { clock, router, put, asked } = saying(refused('DRAINING', 'unknown'))
+  let askedAtClose = 0
+  const closeInBackoff = (): void => {
+    if (asked.length < 2) clock.after(1, closeInBackoff)
+    else
+      clock.after(5, () => {
+        askedAtClose = asked.length
+        void router.close()
+      })
+  }
+  closeInBackoff()
+  const { error, atMs } = await failure(clock, put())
+  assert.equal(error.outcome, 'unknown')
+  assert.deepEqual([askedAtClose, asked.length], [2, 2])
+  assert(atMs < 1_000, `the call ended after ${atMs} ms, not when the router closed`)
+})

@@ -84,10 +84,8 @@ export class Recovery {
     return view
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#context.clock.after(PAUSE_MS, resolve)
-    })
+  async #pause(): Promise<void> {
+    if (!(await this.#context.backoffs.pause(PAUSE_MS))) throw new FlotillaError(this.#context.channel.closedError)
   }
 
   async #fence({ inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {

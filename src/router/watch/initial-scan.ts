@@ -177,9 +177,7 @@ export class InitialScan {
 
   async #pause(error: ErrorValue): Promise<void> {
     this.#hooks.failed(error)
-    await new Promise<void>((resolve) => {
-      this.#context.clock.after(RETRY_MS, resolve)
-    })
+    if (!(await this.#context.backoffs.pause(RETRY_MS))) this.stop()
   }
 
   /** Backpressure: waits until the previous page has been consumed. */

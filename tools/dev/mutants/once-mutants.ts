@@ -63,4 +63,12 @@ export const ONCE_MUTANTS: readonly Mutant[] = [
     after: 'const reason = lost === undefined ? error : error',
     breaks: 'that nothing happened is said only where nothing can happen any more',
   },
+  {
+    id: 'report no effect when the router closes during a backoff',
+    area: 'router',
+    file: 'src/router/routed-call.ts',
+    before: "error.outcome === 'none' && error.code !== 'STALE_EPOCH' ?",
+    after: "error.outcome === 'none' && error.code !== 'STALE_EPOCH' && error.code !== 'CLOSED' ?",
+    breaks: 'an earlier attempt with an unknown outcome may still be applied',
+  },
 ]
