@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
+import path from 'node:path'
 import { test } from 'node:test'
 import { build } from 'esbuild'
 import { defineMachine, startStore } from '../../src/index.ts'
@@ -45,8 +47,15 @@ async function bundle(contents: string) {
     minify: true,
     write: false,
     metafile: true,
+    logLevel: 'error',
   })
-  return { text: outputFiles[0]?.text ?? '', inputs: Object.keys(metafile.inputs) }
+  return { text: outputFiles[0]?.text ?? '', inputs: Object.keys(metafile.inputs).flatMap(sourcesOf) }
+}
+
+/** A file of the library is itself a bundle, whose source map lists its modules. */
+function sourcesOf(input: string): string[] {
+  if (!input.startsWith('dist/library/')) return [input]
+  return (JSON.parse(readFileSync(path.join(ROOT, `${input}.map`), 'utf8')) as { sources: string[] }).sources
 }
 
 test('the client is under 120 KB, and neither it nor the recipes import server code', async (t) => {
@@ -54,7 +63,7 @@ test('the client is under 120 KB, and neither it nor the recipes import server c
   t.diagnostic(`${Buffer.byteLength(text)} bytes`)
   assert(text.length > 10_000 && Buffer.byteLength(text) < 120_000, `${text.length} bytes`)
   const allowed =
-    /<stdin>|eventsource-parser|@msgpack|dist\/src\/(base|client|http|recipes|protocol\/(calls|coordination|[\w-]*error))/
+    /<stdin>|eventsource-parser|@msgpack|\/src\/(base|client|http|recipes|protocol\/(calls|coordination|[\w-]*error))/
   assert.deepEqual(
     (await bundle(PROGRAM)).inputs.filter((input) => !allowed.test(input)),
     [],
