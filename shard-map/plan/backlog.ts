@@ -4,7 +4,6 @@
  */
 import type { StoreId } from '../types.ts'
 import { balancingLimit, isWithinLimits, sourceLimit } from './eligibility.ts'
-import { replicaIdeals } from './ideals.ts'
 import { type IndexedShard, type IndexedStore, isLost } from './index-entries.ts'
 import { bytesOf, consistencyObstacle, copyObstacle, quorumObstacle, transferObstacle } from './obstacles.ts'
 import type { SchedulerName } from './operators/operator.ts'
@@ -120,9 +119,8 @@ function balanceBacklog(planning: Planning): Backlog {
     if (excess > 0) fractions.set(store, excess / store.planned.bytes)
   }
   for (const amount of ['replicas', 'bytes'] as const) {
-    const ideals = replicaIdeals(amount === 'bytes' ? planning.byteShares : planning.shares, amount)
     for (const store of balance.sources(amount)) {
-      const excess = store.planned[amount] - (ideals.get(store) ?? 0)
+      const excess = balance.deviation(store, amount)
       if (excess > 0) fractions.set(store, Math.max(fractions.get(store) ?? 0, excess / store.planned[amount]))
     }
   }

@@ -36,12 +36,13 @@ function sumOf(stores: readonly IndexedStore[], amountOf: (store: IndexedStore) 
   return stores.reduce((sum, store) => sum + amountOf(store), 0)
 }
 
-/** Distributes the stores' current total of a dimension according to their replica shares. */
+/** Distributes a dimension's total on these stores and the `emptying` ones according to the replica shares. */
 export function replicaIdeals(
   shares: ReadonlyMap<IndexedStore, number>,
   dimension: Dimension,
+  emptying: readonly IndexedStore[] = [],
 ): Map<IndexedStore, number> {
-  return spread(shares, dimension)
+  return spread(new Map([...shares, ...emptying.map((store) => [store, 0] as const)]), dimension)
 }
 
 /** Distributes leaders or requests by weight alone. Stores with slow disks get no share. */

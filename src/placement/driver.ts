@@ -84,7 +84,7 @@ export class Driver {
   #store: RequestContext | undefined
   #roundAtMs = 0
   #warmAtMs = 0
-  /** Triggers an early round after a batch of leadership transfers, an urgent copy or the move of an empty shard. */
+  /** Triggers an early round after a move or a batch of leadership transfers. */
   #earlyRound: Timer | undefined
   #starting = false
   /** Decommissioning stores that had no operator in the previous round. */
@@ -156,7 +156,7 @@ export class Driver {
         const map = machine()?.map
         if (map !== undefined) this.#movements.onFinished(operator, map)
         if (operator.state === 'failed') this.#startCooldown(operator)
-        else if (isUrgentCopy(operator) || isEmptyMove(operator)) this.#scheduleEarlyRound()
+        else if (isBatchedMove(operator)) this.#scheduleEarlyRound()
         else if (isBatchedTransfer(operator)) this.#scheduleEarlyRound()
       },
     })
@@ -453,15 +453,14 @@ function isScheduled({ operators }: PlacementMachine, shard: ShardId): boolean {
   )
 }
 
-/** A finished repair or decommission move frees a slot for which the next one is waiting. */
-function isUrgentCopy({ plan, state }: OperatorRecord): boolean {
+/**
+ * A finished move frees a slot for which the next one is waiting. `disk-trend.ts` covers the lag of the disk
+ * measurements, whereas a move by load must wait for new ones.
+ */
+function isBatchedMove({ plan, state }: OperatorRecord): boolean {
   if (state !== 'finished' || isStoreOperator(plan)) return false
+  if (plan.scheduler === 'balance-replicas') return plan.kind === 'move'
   return plan.bytesToSend > 0 && ['repair', 'drain'].includes(plan.scheduler)
-}
-
-/** An empty shard moves in milliseconds, and changes no disk usage that the next round should wait for. */
-function isEmptyMove({ plan, state }: OperatorRecord): boolean {
-  return state === 'finished' && plan.kind === 'move' && plan.scheduler === 'balance-replicas' && plan.bytesToSend === 0
 }
 
 /** Leader counts are accurate as soon as a transfer ends. Load-based transfers must wait for new measurements. */

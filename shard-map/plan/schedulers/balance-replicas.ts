@@ -8,6 +8,7 @@
 
 import { chooseTarget } from '../choose-target.ts'
 import { canTakeReplica, sourceLimit } from '../eligibility.ts'
+import { emptyingStores } from '../emptying.ts'
 import { Heat } from '../heat.ts'
 import { replicaIdeals } from '../ideals.ts'
 import { type IndexedShard, type IndexedStore, isInCooldown, isMovable, mayMoveTo } from '../index-entries.ts'
@@ -104,7 +105,8 @@ export class ReplicaBalance {
     this.#planning = planning
     this.#heat = new Heat(planning.index)
     const { settings } = planning
-    this.#goals = { replicas: goalsOf(planning, 'replicas'), bytes: goalsOf(planning, 'bytes') }
+    const emptying = emptyingStores(planning)
+    this.#goals = { replicas: goalsOf(planning, 'replicas', emptying), bytes: goalsOf(planning, 'bytes', emptying) }
     // Include stores of weight 0: their ideal is zero, so all their replicas are moved away.
     const stores = [...planning.index.stores()].filter(isUp)
     this.#orders = {
@@ -144,9 +146,9 @@ export class ReplicaBalance {
   #sourceFilter(amount: Amount): (from: IndexedStore) => boolean {
     const emptiest = this.#orders[amount].ascending[0]
     const isAnyShort =
-      emptiest !== undefined && this.#deviation(emptiest, amount) < -this.#goal(emptiest, amount).tolerance
+      emptiest !== undefined && this.deviation(emptiest, amount) < -this.#goal(emptiest, amount).tolerance
     return (from) => {
-      const deviation = this.#deviation(from, amount)
+      const deviation = this.deviation(from, amount)
       const { tolerance } = this.#goal(from, amount)
       return deviation > tolerance || (isAnyShort && deviation > -tolerance)
     }
@@ -157,7 +159,7 @@ export class ReplicaBalance {
   }
 
   /** The planned amount minus the ideal. */
-  #deviation(store: IndexedStore, amount: Amount): number {
+  deviation(store: IndexedStore, amount: Amount): number {
     return store.planned[amount] - this.#goal(store, amount).ideal
   }
 
@@ -178,7 +180,9 @@ export class ReplicaBalance {
     const { settings } = this.#planning
     const limit = sourceLimit(from, settings)
     if (limit !== undefined) return limit
-    const shards = this.#movable(from, strategy === 'first' || !this.#mayMoveAgain(from, amount))
+    // Every replica must leave a store of weight 0, so none is spared for having moved recently.
+    const mustEmpty = from.statistics.weight === 0
+    const shards = this.#movable(from, !mustEmpty && (strategy === 'first' || !this.#mayMoveAgain(from, amount)))
     let tried = 0
     const { operatorsPerStore } = settings.limits
     const fullness = this.fullness(from, amount)
@@ -192,12 +196,12 @@ export class ReplicaBalance {
       if (entry !== undefined) return this.#move(entry, from, to, amount)
       if (++tried >= TARGETS_MAX) break
     }
-    if (from.statistics.weight === 0 && strategy === 'trade') {
-      // As in a decommission, the watermarks only rank the targets. The replica cannot move back.
-      for (const movable of shards.slice(0, TARGETS_MAX)) {
-        const target = chooseTarget(this.#planning, movable.entry, movable.staying)
-        if (target.ok && this.#isEligibleTarget(movable, from, target.store))
-          return this.#move(movable.entry, from, target.store, amount)
+    if (mustEmpty && strategy === 'trade') {
+      // The replica cannot move back. As in a decommission, it therefore waits for no watermark, load or cooldown.
+      for (const { entry, staying, sharingMax } of shards.slice(0, TARGETS_MAX)) {
+        const target = chooseTarget(this.#planning, entry, staying)
+        if (target.ok && sharingWith(target.store, staying) <= sharingMax)
+          return this.#move(entry, from, target.store, amount)
       }
     }
     const reason =
@@ -213,10 +217,10 @@ export class ReplicaBalance {
    * requires some store to deviate by twice the tolerance.
    */
   #mayMoveAgain(from: IndexedStore, amount: Amount): boolean {
-    if (this.#deviation(from, amount) > 2 * this.#goal(from, amount).tolerance) return true
+    if (this.deviation(from, amount) > 2 * this.#goal(from, amount).tolerance) return true
     if (from.followed.size > CANDIDATES_MAX || from.led.size > CANDIDATES_MAX) return false
     const emptiest = this.#orders[amount].ascending[0] ?? from
-    return amount === 'replicas' || this.#deviation(emptiest, amount) < -2 * this.#goal(emptiest, amount).tolerance
+    return amount === 'replicas' || this.deviation(emptiest, amount) < -2 * this.#goal(emptiest, amount).tolerance
   }
 
   /** Samples candidate shards. Followers come first, because moving them needs no leadership transfer. */
@@ -315,11 +319,15 @@ export class ReplicaBalance {
 }
 
 /** Includes stores that are excluded from balancing, because `explain` can be called for any store. */
-function goalsOf(planning: Planning, amount: Amount): ReadonlyMap<IndexedStore, BalanceGoal> {
+function goalsOf(
+  planning: Planning,
+  amount: Amount,
+  emptying: readonly IndexedStore[],
+): ReadonlyMap<IndexedStore, BalanceGoal> {
   const { index, disks } = planning
   const { balance } = planning.settings
   const shares = amount === 'replicas' ? planning.shares : planning.byteShares
-  const ideals = replicaIdeals(shares, amount)
+  const ideals = replicaIdeals(shares, amount, emptying)
   const goals = new Map<IndexedStore, BalanceGoal>()
   for (const store of index.stores()) {
     const ideal = ideals.get(store) ?? 0

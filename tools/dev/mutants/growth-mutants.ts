@@ -1,4 +1,4 @@
-/** Mutants of the moves into copysets. See `mutant.ts`. */
+/** Mutants of replica balancing and of the moves into copysets. See `mutant.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const GROWTH_MUTANTS: readonly Mutant[] = [
@@ -25,5 +25,21 @@ export const GROWTH_MUTANTS: readonly Mutant[] = [
     before: 'isWorking(entry, store))',
     after: 'isWorking(entry, store) || true)',
     breaks: 'several voters are replaced at once only if all voters work',
+  },
+  {
+    id: 'omit a store of weight 0 from the ideals',
+    area: 'growth',
+    file: 'shard-map/plan/schedulers/balance-replicas.ts',
+    before: 'replicaIdeals(shares, amount, emptying)',
+    after: 'replicaIdeals(shares, amount)',
+    breaks: 'emptying a store copies each replica once',
+  },
+  {
+    id: 'count replicas that cannot leave a store of weight 0',
+    area: 'growth',
+    file: 'shard-map/plan/emptying.ts',
+    before: 'canLeave(planning, entry, store))',
+    after: 'canLeave(planning, entry, store) || true)',
+    breaks: 'a store that cannot be emptied does not stop balancing',
   },
 ]

@@ -92,7 +92,7 @@ export const AREA_TESTS: Readonly<Record<Area, readonly string[]>> = {
     'test/store/compaction.test.ts',
   ],
   'cluster identity': ['test/server/membership'],
-  growth: ['test/shard-map/plan-growth.test.ts'],
+  growth: ['test/shard-map/plan-growth.test.ts', 'test/shard-map/plan-emptying.test.ts'],
   load: [
     'test/shard-map/plan-load.test.ts',
     'test/placement/batched-load.test.ts',
