@@ -214,6 +214,13 @@ test('inherited options apply', async () => {
   assert.deepEqual(await evaluate(body), ['UNAVAILABLE', false])
 })
 
+test('options that are not enumerable apply', async () => {
+  const body = `const { connect } = await import('flotilla')
+    const tls = Object.defineProperty({}, 'caFile', { get: () => 'missing.pem' })
+    return await connect('tls://127.0.0.1:${await freePort()}', { tls }).catch((error) => error.message)`
+  assert.match(String(await evaluate(body)), /missing\.pem/)
+})
+
 test('a relative directory is resolved when the call is made, before the store is loaded', async () => {
   const body = `const { openStore, startStore } = await import('flotilla')
     const fs = await import('node:fs')

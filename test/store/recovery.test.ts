@@ -232,3 +232,17 @@ test('recovery resumes frozen merge sources and keeps recent split children', as
     for (const key of KEYS) await cluster.client.put(key, 'again', { timeout: WAIT_MS })
   })
 })
+
+test('a recovery that is interrupted by closing its router has an unknown outcome', async () => {
+  await TestCluster.with({}, async (cluster) => {
+    await fill(cluster)
+    for (const store of ['s2', 's3']) await cluster.stop(store)
+    const survivor = cluster.store('s1')
+    const epochs = (): string => JSON.stringify([...survivor.replicas.values()].map(({ shard }) => shard.epoch))
+    const before = epochs()
+    const interrupted = assert.rejects(recover(cluster, ['s2', 's3']), { code: 'CLOSED', outcome: 'unknown' })
+    while (epochs() === before) await sleep(1)
+    await cluster.router.close()
+    await interrupted
+  })
+})

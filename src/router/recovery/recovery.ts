@@ -44,12 +44,13 @@ export class Recovery {
     this.#allocate = allocate
   }
 
-  async inspect(lost: readonly StoreId[]): Promise<RecoveryView> {
+  /** `outcome` is `unknown` once a recovery has changed anything. */
+  async inspect(lost: readonly StoreId[], outcome: 'none' | 'unknown' = 'none'): Promise<RecoveryView> {
     const { channel, view, clock } = this.#context
     const untilMs = clock.nowMs() + DISCOVERY_MS
     const waitForStore = async (store: StoreId): Promise<boolean> => {
       if (lost.includes(store) || clock.nowMs() >= untilMs) return false
-      await this.#pause()
+      await this.#pause(outcome)
       return true
     }
     // A local store knows all members. Without one, try several, because some may be lost.
@@ -74,8 +75,8 @@ export class Recovery {
     checkPreconditions(view, request.lost)
     if (view.shards.some(({ state }) => state !== 'served')) await this.#fence(view, request.lost)
     while (clock.nowMs() < untilMs && (await this.#nextPhase(view, request))) {
-      await this.#pause()
-      view = await this.inspect(request.lost)
+      await this.#pause('unknown')
+      view = await this.inspect(request.lost, 'unknown')
       checkPreconditions(view, request.lost)
     }
     // Unless a recovery has happened, the placement driver still has the merge operator and completes it itself.
@@ -84,8 +85,10 @@ export class Recovery {
     return view
   }
 
-  async #pause(): Promise<void> {
-    if (!(await this.#context.backoffs.pause(PAUSE_MS))) throw new FlotillaError(this.#context.channel.closedError)
+  /** `outcome` is reported if the router closes meanwhile. */
+  async #pause(outcome: 'none' | 'unknown'): Promise<void> {
+    const { backoffs, channel } = this.#context
+    if (!(await backoffs.pause(PAUSE_MS))) throw new FlotillaError({ ...channel.closedError, outcome })
   }
 
   async #fence({ inventory }: RecoveryView, lost: readonly StoreId[]): Promise<void> {

@@ -11,6 +11,11 @@ export function copyOptions<Options>(options: Options, depth = 0): Options {
   // The objects of another realm have another `Object.prototype`.
   const prototype: object | null = Object.getPrototypeOf(options)
   if (prototype !== null && !Object.hasOwn(prototype, 'isPrototypeOf')) return options
-  const entries = Object.entries(options).map(([name, value]) => [name, copyOptions(value, depth + 1)])
-  return Object.fromEntries(entries) as Options
+  const copy = {}
+  for (const name of Object.getOwnPropertyNames(options)) {
+    const value = copyOptions(options[name as keyof Options], depth + 1)
+    const { enumerable } = Object.getOwnPropertyDescriptor(options, name) ?? {}
+    Object.defineProperty(copy, name, { value, enumerable, writable: true, configurable: true })
+  }
+  return copy as Options
 }
