@@ -5,10 +5,11 @@ import { addBulk, bulkCommand } from './bulk/index.ts'
 import { type CompareOptions, compareCommand, WORKLOAD_WORDS } from './compare/index.ts'
 import { addEmbedded } from './embedded/index.ts'
 import { addLarge } from './large/index.ts'
+import type { ValueKind } from './load/index.ts'
 import { isOperatingError } from './operating-error.ts'
 import { type OverloadOptions, overloadCommand } from './overload/index.ts'
 import { addPrimitives } from './primitives/index.ts'
-import { addClean, addRun, decimal, durationMs, type RunContext, UsageError, whole } from './run/index.ts'
+import { addClean, addRun, decimal, durationMs, type RunContext, UsageError, valuesOption, whole } from './run/index.ts'
 import {
   GOAL_PARTS,
   measureScale,
@@ -124,6 +125,7 @@ function describeError(error: Error): string {
 interface ServersFlags {
   readonly keys: string
   readonly valueBytes: string
+  readonly values: ValueKind
   readonly dir: string
   readonly json?: string
   readonly enforce?: boolean
@@ -133,6 +135,7 @@ function addServersOptions(command: Command): Command {
   return command
     .option('-k, --keys <n>', 'number of keys, all written before anything is measured', '10000')
     .option('-s, --value-bytes <n>', 'size of a value', '256')
+    .addOption(valuesOption())
     .option('--dir <path>', 'directory for temporary data; must be on a disk', tmpdir())
     .option('--json <file>', 'also write everything as JSON')
     .option('--enforce', 'exit with code 1 if a target is missed')
@@ -142,6 +145,7 @@ function parseServersFlags(flags: ServersFlags) {
   return {
     keyCount: whole('--keys', flags.keys, 1, COMPARED_KEYS_MAX),
     valueBytes: whole('--value-bytes', flags.valueBytes, COMPARED_VALUE_BYTES_MIN, COMPARED_VALUE_BYTES_MAX),
+    values: flags.values,
     directory: flags.dir,
     jsonFile: flags.json,
     enforce: flags.enforce === true,

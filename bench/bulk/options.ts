@@ -2,7 +2,8 @@
 import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
-import { UsageError, whole } from '../run/index.ts'
+import type { ValueKind } from '../load/index.ts'
+import { UsageError, valuesOption, whole } from '../run/index.ts'
 
 /** In the order in which they run. The data is always loaded. */
 const PARTS = [
@@ -27,6 +28,7 @@ const FORMATS = ['ndjson', 'binary'] as const
 export interface BulkOptions {
   readonly keys: number
   readonly engine: string
+  readonly values: ValueKind
   readonly systems: readonly (typeof SYSTEMS)[number][]
   readonly parts: readonly (typeof PARTS)[number][]
   readonly formats: readonly (typeof FORMATS)[number][]
@@ -38,7 +40,8 @@ export function addBulk(program: Command, action: (options: BulkOptions) => Prom
   program
     .command('bulk')
     .description('start local clusters and measure loading, backup, restore, replica moves and range deletion')
-    .option('--keys <n>', 'number of keys, each with 256 bytes of random text', '1000000')
+    .option('--keys <n>', 'number of keys, each with 256 bytes of text', '1000000')
+    .addOption(valuesOption())
     .addOption(
       new Option('--engine <name>', "Flotilla's engine").choices(['classic-level', 'rocksdb']).default('classic-level'),
     )
@@ -47,7 +50,7 @@ export function addBulk(program: Command, action: (options: BulkOptions) => Prom
     .option('--formats <list>', "Flotilla's backup formats", FORMATS.join(','))
     .option('--rate <n>', 'foreground requests per second in the p99 parts, half of them puts', '500')
     .option('--dir <path>', 'parent of the temporary data directory; needs about 3 kB per key', tmpdir())
-    .action((flags: Record<keyof BulkOptions, string>) =>
+    .action((flags: Record<keyof BulkOptions, string> & Pick<BulkOptions, 'values'>) =>
       action({
         ...flags,
         dir: resolve(flags.dir),

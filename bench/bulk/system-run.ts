@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { BulkCluster, MoveReason } from './cluster.ts'
 import type { BulkOptions } from './options.ts'
 import { diskMb, type Usage, usageOf } from './resources.ts'
-import { Workload } from './workload.ts'
+import { BULK_SHAPE, Workload } from './workload.ts'
 
 const GETS_MAX = 100_000
 const VERIFIED_KEYS = 1_000
@@ -36,7 +36,7 @@ export class SystemRun {
     this.#options = options
     this.#directory = directory
     this.#report = report
-    this.#workload = new Workload(cluster, options.keys)
+    this.#workload = new Workload(cluster, options.keys, { ...BULK_SHAPE, values: options.values })
   }
 
   async run(): Promise<void> {

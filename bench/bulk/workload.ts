@@ -2,7 +2,7 @@
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { present } from '../../src/base/index.ts'
-import { LatencyRecorder } from '../load/index.ts'
+import { documentText, LatencyRecorder, type ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { type BulkCluster, type Entry, UnresponsiveError } from './cluster.ts'
 
@@ -18,6 +18,7 @@ const TTL_SECONDS = 7 * 24 * 3_600
 export interface WorkloadShape {
   readonly prefix: string
   readonly valueBytes: number
+  readonly values: ValueKind
   /** Every key whose number is a multiple of this has a TTL. By default, none has. */
   readonly ttlEvery?: number
   /** Loads the keys in random order, which takes four bytes of memory for each. */
@@ -25,13 +26,13 @@ export interface WorkloadShape {
   readonly attemptsMax: number
 }
 
-const BULK_SHAPE: WorkloadShape = { prefix: 'bulk/', valueBytes: 256, attemptsMax: 100 }
+export const BULK_SHAPE = { prefix: 'bulk/', valueBytes: 256, attemptsMax: 100 }
 
 export class Workload {
   readonly #cluster: BulkCluster
   readonly #keys: number
   readonly #shape: WorkloadShape
-  readonly #pool = randomBytes(POOL_CHARS).toString('base64url')
+  readonly #pool: string
   /** The keys to which `p99During` has sent their second value, and whether a put of it was acknowledged. */
   readonly #updates = new Map<number, boolean>()
   /** Failed requests so far. */
@@ -40,7 +41,8 @@ export class Workload {
   /** Ends all retries, which would otherwise keep the process alive after the run has failed. */
   isAbandoned = false
 
-  constructor(cluster: BulkCluster, keys: number, shape = BULK_SHAPE) {
+  constructor(cluster: BulkCluster, keys: number, shape: WorkloadShape) {
+    this.#pool = poolOf(shape)
     this.#cluster = cluster
     this.#shape = shape
     this.#keys = keys
@@ -157,6 +159,11 @@ export class Workload {
       }
     }
   }
+}
+
+function poolOf({ values, valueBytes }: WorkloadShape): string {
+  const chars = POOL_CHARS + valueBytes
+  return values === 'json' ? documentText(chars).toString('latin1') : randomBytes(chars).toString('base64url')
 }
 
 /** Returns a random permutation of the numbers below `count`, by the inside-out Fisher-Yates shuffle. */

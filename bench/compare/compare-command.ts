@@ -1,7 +1,7 @@
 /** `bench compare`: detects the installed systems, runs the rounds and evaluates the ratios. */
 import { writeFileSync } from 'node:fs'
 import type { Clock } from '../../src/base/index.ts'
-import { hasEnoughKeys, invalidReason, KeySpace } from '../load/index.ts'
+import { hasEnoughKeys, invalidReason, KeySpace, type ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { violationsText } from '../run/index.ts'
 import {
@@ -25,6 +25,7 @@ export interface CompareOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   /** Defaults to all installed systems except `etcd-json`. */
   readonly systems: readonly string[] | undefined
   /** Defaults to all workloads except YCSB. */

@@ -7,7 +7,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { assert, type Clock } from '../../src/base/index.ts'
-import type { KeyDistribution, KeyLayout } from '../load/index.ts'
+import type { KeyDistribution, KeyLayout, ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import {
   createDataSet,
@@ -33,6 +33,7 @@ export interface ComparisonOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly timeoutMs: number
   /** Must exist. Each system gets a temporary subdirectory. */
   readonly directory: string
@@ -116,7 +117,7 @@ async function enter(system: System, options: ComparisonOptions): Promise<Conten
   const running = await system.start(directory)
   try {
     // All access methods use the same keys, so they share one ledger.
-    const data = createDataSet(options.keyCount, KEY_PREFIX, KEY_LAYOUT, options.valueBytes, 1)
+    const data = createDataSet(options.keyCount, KEY_PREFIX, KEY_LAYOUT, options.valueBytes, 1, options.values)
     await preloadKeys(running, data, options)
     if (options.runInMs > 0) await runIn(running, data, options)
     running.pause()

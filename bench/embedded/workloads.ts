@@ -1,8 +1,8 @@
 /** Loads a database and measures its rates. Every read is compared with the last acknowledged write of its key. */
 import { SeededRandom } from '../../src/base/index.ts'
+import { generateDocuments } from '../load/documents.ts'
 import { OperatingError } from '../operating-error.ts'
 import type { Database, Row } from './databases.ts'
-import { generateDocuments } from './documents.ts'
 
 /** In the order of measurement. Reads come first, so that they do not compete with the compactions after the puts. */
 export const WORKLOADS = {

@@ -1,6 +1,7 @@
 /** The records of one run, and the reads that compare the store with them. */
 import { randomInt } from 'node:crypto'
 import { Workload } from '../bulk/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import type { SingleStore } from './single-store.ts'
 
@@ -25,8 +26,8 @@ export class DataSet {
   #first = 0
   readonly #end: number
 
-  constructor(cluster: SingleStore, prefix: string, records: number) {
-    const shape = { prefix, valueBytes: VALUE_BYTES, ttlEvery: 3, isShuffled: true, attemptsMax: ATTEMPTS_MAX }
+  constructor(cluster: SingleStore, prefix: string, records: number, values: ValueKind = 'random') {
+    const shape = { prefix, values, valueBytes: VALUE_BYTES, ttlEvery: 3, isShuffled: true, attemptsMax: ATTEMPTS_MAX }
     this.workload = new Workload(cluster, records, shape)
     this.#cluster = cluster
     this.#prefix = prefix

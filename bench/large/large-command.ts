@@ -4,8 +4,9 @@ import { availableParallelism, tmpdir, totalmem } from 'node:os'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { diskSpaceOf } from '../../src/storage/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
-import { durationMs, whole } from '../run/index.ts'
+import { durationMs, valuesOption, whole } from '../run/index.ts'
 import { withServersAndData } from '../systems/index.ts'
 import { VALUE_BYTES } from './data-set.ts'
 import type { PhaseResult } from './phase-meter.ts'
@@ -24,6 +25,7 @@ const DISK_BYTES_FIXED = 3 * 2 ** 30
 interface Flags {
   readonly records: string
   readonly engine: string
+  readonly values: ValueKind
   readonly rate: string
   readonly idle: string
   readonly dir: string
@@ -37,6 +39,7 @@ export function addLarge(program: Command, print: Print): void {
     .command('large')
     .description('fill one local store with gigabytes of data, and compare the cost of each operation between sizes')
     .option('--records <list>', 'record counts to compare; each record has 1 KiB', '1000000,10000000')
+    .addOption(valuesOption())
     .addOption(
       new Option('--engine <name>', 'storage engine').choices(['classic-level', 'rocksdb']).default('classic-level'),
     )
@@ -53,6 +56,7 @@ async function largeCommand(flags: Flags, print: Print): Promise<void> {
   const options: RunOptions = {
     rate: whole('--rate', flags.rate, 1, RATE_MAX),
     idleMs: durationMs('--idle', flags.idle, 0),
+    values: flags.values,
   }
   const { engine } = flags
   const parent = resolve(flags.dir)

@@ -2,6 +2,7 @@
 import { rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { diskMb } from '../bulk/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { DataSet, SHORT_SCAN_RECORDS } from './data-set.ts'
 import { type Phase, PhaseMeter, type PhaseResult } from './phase-meter.ts'
 import type { SingleStore } from './single-store.ts'
@@ -16,15 +17,16 @@ export interface RunOptions {
   /** Foreground requests per second during the move. */
   readonly rate: number
   readonly idleMs: number
+  readonly values: ValueKind
 }
 
 export async function runPhases(
   cluster: SingleStore,
   records: number,
-  { rate, idleMs }: RunOptions,
+  { rate, idleMs, values }: RunOptions,
   report: (result: PhaseResult) => void,
 ): Promise<void> {
-  const data = new DataSet(cluster, 'large/', records)
+  const data = new DataSet(cluster, 'large/', records, values)
   const { workload } = data
   const meter = new PhaseMeter(cluster, data)
   const measure = async (name: string, count: number, run: Phase['run'], options?: Partial<Phase>): Promise<void> =>
@@ -42,7 +44,7 @@ export async function runPhases(
   await measure('short scans', scans * SHORT_SCAN_RECORDS, () => data.shortScans(scans))
   await measure('full scan', records, () => data.scanAll())
 
-  const recent = new DataSet(cluster, 'recent/', Math.min(RECENT_RECORDS_MAX, records))
+  const recent = new DataSet(cluster, 'recent/', Math.min(RECENT_RECORDS_MAX, records), values)
   await recent.workload.load()
   const afterwards = async (): Promise<void> => {
     await recent.scanAll()

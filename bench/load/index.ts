@@ -1,6 +1,7 @@
 /** The protocol-independent core of the load generator. */
 
 export { SeededRandom } from '../../src/base/index.ts'
+export { documentText } from './documents.ts'
 export { type LoadOptions, runLoad } from './driver.ts'
 export {
   createKeyChooser,
@@ -30,5 +31,5 @@ export type { BatchWriter, Entry, Lane, LaneObserver, Target } from './target.ts
 export { runTransactions, type TransactionLoadOptions } from './transaction-driver.ts'
 export { hasEnoughKeys, TransactionKeys, type TransactionShape } from './transaction-keys.ts'
 export type { FoundKey, TransactionLane, TransactionObserver, TransactionTarget } from './transaction-target.ts'
-export { isValueOfKey, type ReadValue, VALUE_BYTES_MIN, ValueCodec } from './value.ts'
+export { isValueOfKey, type ReadValue, VALUE_BYTES_MIN, VALUE_KINDS, ValueCodec, type ValueKind } from './value.ts'
 export { runYcsb, YCSB_MIXES, type YcsbMix } from './ycsb-driver.ts'

@@ -10,16 +10,21 @@
  * | 14     | 2    | zero                                               |
  * | 16     | 4    | total length                                       |
  * | 20     | 4    | CRC-32 of the filler followed by bytes 0 to 19     |
- * | 24     | ...  | pseudo-random filler, which varies with the write  |
+ * | 24     | ...  | random bytes or JSON text, varying with the write  |
  */
 import { crc32 } from 'node:zlib'
 import { assert, SeededRandom } from '../../src/base/index.ts'
+import { documentText } from './documents.ts'
+
+/** Random values do not compress. The others are cut from JSON documents. */
+export const VALUE_KINDS = ['random', 'json'] as const
+export type ValueKind = (typeof VALUE_KINDS)[number]
 
 export const VALUE_BYTES_MIN = 24
 const CHECKED_HEAD_BYTES = 20
 const FILLER_SEED = 1
-/** Fillers are slices of one random buffer. Identical fillers would favour an engine that compresses its blocks. */
-const FILLER_OFFSET_BITS = 16
+/** Fillers are slices of one buffer. Overlapping fillers would favour an engine that compresses its blocks. */
+const FILLER_OFFSET_BITS = 18
 
 /** A decoded value: written by this run, written by another run, or corrupt. */
 export type ReadValue =
@@ -32,11 +37,11 @@ export class ValueCodec {
   readonly #runId: number
   readonly #filler: Buffer
 
-  constructor(bytes: number, runId: number) {
+  constructor(bytes: number, runId: number, kind: ValueKind = 'random') {
     assert(bytes >= VALUE_BYTES_MIN, `a value of ${bytes} bytes cannot hold its ${VALUE_BYTES_MIN} checked bytes`)
     this.bytes = bytes
     this.#runId = runId >>> 0
-    this.#filler = makeFiller(bytes + 2 ** FILLER_OFFSET_BITS)
+    this.#filler = (kind === 'json' ? documentText : randomFiller)(bytes + 2 ** FILLER_OFFSET_BITS)
   }
 
   createBuffer(): Buffer {
@@ -81,7 +86,7 @@ function corruptionOf(bytes: Buffer): string | undefined {
   return checksum === bytes.readUInt32LE(CHECKED_HEAD_BYTES) ? undefined : 'checksum mismatch'
 }
 
-function makeFiller(bytes: number): Buffer {
+function randomFiller(bytes: number): Buffer {
   const random = new SeededRandom(FILLER_SEED)
   const filler = Buffer.allocUnsafe(bytes)
   for (let i = 0; i < bytes; i++) filler[i] = random.below(256)

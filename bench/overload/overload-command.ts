@@ -1,8 +1,10 @@
 /**
  * `bench overload`: starts a cluster, measures its peak, offers a multiple of it in an open loop, and then half of it.
  */
+
 import { writeFileSync } from 'node:fs'
 import type { Clock, Timer } from '../../src/base/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, type DataSet, type LoadShape, type Measurement, measure, violationsText } from '../run/index.ts'
 import { FlotillaSystem, type RunningSystem, residentBytes, withServersAndData } from '../systems/index.ts'
@@ -18,6 +20,7 @@ export interface OverloadOptions {
   readonly readRatio: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly directory: string
   readonly jsonFile: string | undefined
   /** Whether to exit with 1 if a bound is missed. */
@@ -57,7 +60,7 @@ async function overload(
   clock: Clock,
   print: (line: string) => void,
 ): Promise<number> {
-  const data = createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1)
+  const data = createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1, options.values)
   const phase = (name: string, shape: PhaseShape): Promise<Measurement> =>
     loadPhase(name, running, data, { ...shape, readRatio: options.readRatio }, clock, print)
   const peak = await phase('peak', {

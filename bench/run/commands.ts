@@ -1,6 +1,6 @@
 /** Declares the commands that work on an existing cluster: `run` and `clean`. */
 import { type Command, Option } from 'commander'
-import { KEY_LAYOUTS } from '../load/index.ts'
+import { KEY_LAYOUTS, VALUE_KINDS } from '../load/index.ts'
 import { cleanCommand } from './clean-command.ts'
 import { runCommand } from './run-command.ts'
 import type { RunContext } from './run-context.ts'
@@ -18,6 +18,13 @@ import {
 
 const KEY_PREFIX = 'bench'
 
+/** The option `--values`, for every command that loads a data set. */
+export function valuesOption(): Option {
+  return new Option('--values <kind>', 'random bytes, or text from JSON documents, which compresses')
+    .choices(VALUE_KINDS)
+    .default('random')
+}
+
 export function addRun(program: Command, context: RunContext, setExitCode: (exitCode: number) => void): void {
   addClusterOptions(program.command('run').description('benchmark a running cluster'))
     .option('-w, --workload <name>', `workload: ${WORKLOADS.join(', ')}, or transactions: ${TRANSACTIONS_FORM}`, 'put')
@@ -27,6 +34,7 @@ export function addRun(program: Command, context: RunContext, setExitCode: (exit
     .option('-d, --duration <time>', 'length of the measured window, as 500ms, 10s or 2m', '10s')
     .option('--warm-up <time>', 'load before the measured window', '2s')
     .option('-s, --value-bytes <n>', 'size of a value, at least 24', '256')
+    .addOption(valuesOption())
     .option('-k, --keys <n>', 'number of keys', '10000')
     .option('--distribution <name>', 'key distribution: uniform, zipfian, sequential, single', 'uniform')
     .option('--key-prefix <text>', 'text included in every key; concurrent runs need different values', KEY_PREFIX)

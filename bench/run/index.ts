@@ -1,7 +1,7 @@
 /** `bench run`, `bench clean`, and the measuring step that `compare` shares with `run`. */
 
 export { preloadInBatches } from './batch-preload.ts'
-export { addClean, addRun } from './commands.ts'
+export { addClean, addRun, valuesOption } from './commands.ts'
 export {
   createDataSet,
   type DataSet,

@@ -18,6 +18,7 @@ import {
   type TransactionShape,
   type TransactionTarget,
   ValueCodec,
+  type ValueKind,
   type YcsbMix,
 } from '../load/index.ts'
 import { ServerMeter } from '../systems/index.ts'
@@ -70,10 +71,11 @@ export function createDataSet(
   layout: KeyLayout,
   bytes: number,
   runId: number,
+  kind?: ValueKind,
 ): DataSet {
   return {
     keys: new KeySpace(keyCount, prefix, layout),
-    values: new ValueCodec(bytes, runId),
+    values: new ValueCodec(bytes, runId, kind),
     ledger: new Ledger(keyCount),
   }
 }

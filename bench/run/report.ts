@@ -11,7 +11,7 @@ export function describeRun(options: RunOptions): string[] {
     line('target', `${options.target} at ${options.endpoints.join(', ')}`),
     line(
       'load',
-      `${workloadText(options)}, ${options.valueBytes} B values, ${options.keyCount} keys, ${options.distribution}`,
+      `${workloadText(options)}, ${options.valueBytes} B ${options.values === 'json' ? 'JSON ' : ''}values, ${options.keyCount} keys, ${options.distribution}`,
     ),
     line('', `${options.lanes} in flight, ${loop}`),
     line('', `${seconds(options.durationMs)} after ${seconds(options.warmUpMs)} of warm-up, seed ${options.seed}`),

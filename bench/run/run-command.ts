@@ -45,7 +45,14 @@ const IGNORE_RESULTS: LaneObserver = { putDone() {}, getDone() {}, failed() {} }
 
 /** Returns exit code 1 if a read was wrong or nothing succeeded. Rejects if the target is unreachable. */
 export async function runCommand(options: RunOptions, safety: SafetyOptions, context: RunContext): Promise<number> {
-  const data = createDataSet(options.keyCount, options.keyPrefix, options.keyLayout, options.valueBytes, context.runId)
+  const data = createDataSet(
+    options.keyCount,
+    options.keyPrefix,
+    options.keyLayout,
+    options.valueBytes,
+    context.runId,
+    options.values,
+  )
   const { transaction, lanes } = options
   if (transaction !== undefined && !hasEnoughKeys(data.keys, transaction, lanes))
     throw new UsageError(`--keys ${options.keyCount} is too few for ${lanes} such transactions at a time`)

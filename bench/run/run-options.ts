@@ -10,6 +10,7 @@ import {
   type KeyLayout,
   type TransactionShape,
   VALUE_BYTES_MIN,
+  type ValueKind,
 } from '../load/index.ts'
 
 export const TARGETS = ['flotilla-http', 'flotilla-native', 'etcd-grpc', 'etcd-http', 'jetstream'] as const
@@ -48,6 +49,7 @@ export interface RunFlags extends ClusterFlags {
   readonly duration: string
   readonly warmUp: string
   readonly valueBytes: string
+  readonly values: ValueKind
   readonly keys: string
   readonly distribution: string
   readonly keyLayout: string
@@ -80,6 +82,7 @@ export interface RunOptions extends ClusterOptions {
   readonly durationMs: number
   readonly warmUpMs: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly keyCount: number
   readonly distribution: KeyDistribution
   readonly keyLayout: KeyLayout
@@ -135,6 +138,7 @@ export function parseRunFlags(flags: RunFlags): RunOptions {
     durationMs: durationMs('--duration', flags.duration, 1),
     warmUpMs: durationMs('--warm-up', flags.warmUp, 0),
     valueBytes: whole('--value-bytes', flags.valueBytes, VALUE_BYTES_MIN, LIMITS.valueBytesMax),
+    values: flags.values,
     keyCount: whole('--keys', flags.keys, 1, KEY_COUNT_MAX),
     distribution: oneOf('--distribution', flags.distribution, KEY_DISTRIBUTIONS),
     keyPrefix,

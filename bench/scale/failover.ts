@@ -1,5 +1,7 @@
 /** Measures failure detection: full load must cause no elections, and a killed store only a short write outage. */
+
 import type { Clock } from '../../src/base/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, measure } from '../run/index.ts'
 import type { FlotillaSystem, RunningFlotilla } from '../systems/index.ts'
@@ -12,6 +14,7 @@ export interface FailoverOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly directory: string
 }
 
@@ -48,7 +51,7 @@ export async function measureFailover(
 /** Pauses the schedulers, so that splits and transfers cause no elections. */
 async function electionsUnderLoad(
   running: RunningFlotilla,
-  { runInMs, keyCount, valueBytes }: FailoverOptions,
+  { runInMs, keyCount, valueBytes, values }: FailoverOptions,
   clock: Clock,
 ): Promise<Pick<FailoverFigures, 'loadedMs' | 'elections'>> {
   const { schedulers } = await ask<{ schedulers: { name: string }[] }>(running, '/admin/schedulers')
@@ -58,7 +61,7 @@ async function electionsUnderLoad(
   const before = await electionsSoFar(running)
   const target = running.target('http')
   if (target === undefined) throw new OperatingError('this system has no HTTP')
-  const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1)
+  const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1, values)
   const shape = { ...FULL_LOAD, durationMs: runInMs }
   const written = runInMs === 0 ? 0 : (await measure(target, data, shape, running, clock)).load.operations
   const elections = (await electionsSoFar(running)) - before

@@ -1,6 +1,8 @@
 /** Measures foreground latency and deletion delay when many keys expire together. */
+
 import { Agent, request } from 'node:http'
 import type { Clock } from '../../src/base/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, measure } from '../run/index.ts'
 import { type FlotillaSystem, fetchText, type RunningFlotilla } from '../systems/index.ts'
@@ -12,6 +14,7 @@ export interface EndingOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly directory: string
 }
 
@@ -48,10 +51,10 @@ export async function measureEndings(
 
 async function endings(
   running: RunningFlotilla,
-  { endingKeys, endingSpreadMs, runInMs, keyCount, valueBytes }: EndingOptions,
+  { endingKeys, endingSpreadMs, runInMs, keyCount, valueBytes, values }: EndingOptions,
   clock: Clock,
 ): Promise<EndingFigures> {
-  const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1)
+  const data = createDataSet(keyCount, 'bench', 'spread', valueBytes, 1, values)
   const load = async (durationMs: number, seed: number) => {
     const target = running.target('http')
     if (target === undefined) throw new OperatingError('this system has no HTTP')

@@ -1,8 +1,10 @@
 /** `bench scale`: starts the clusters, runs the selected measurements and evaluates the goals. */
+
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../../src/base/index.ts'
 import { type Judged, type RatioRule, ratios, ratioTable, runComparison, WORKLOADS } from '../compare/index.ts'
+import type { ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { type ChildProcesses, FlotillaSystem, type System, withServersAndData } from '../systems/index.ts'
 import { measureFailover } from './failover.ts'
@@ -48,6 +50,7 @@ export interface ScaleOptions extends Pick<ScaleOutOptions, 'storeCounts' | 'bro
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly directory: string
   readonly jsonFile: string | undefined
   /** Whether to exit with 1 if a goal is missed. */

@@ -6,7 +6,7 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Clock, present } from '../../src/base/index.ts'
 import { rotated } from '../compare/index.ts'
-import { invalidReason, type LoadResult } from '../load/index.ts'
+import { invalidReason, type LoadResult, type ValueKind } from '../load/index.ts'
 import { OperatingError } from '../operating-error.ts'
 import { createDataSet, type DataSet, type LoadShape, measure, preload } from '../run/index.ts'
 import { type ChildProcesses, FlotillaSystem, type RunningFlotilla } from '../systems/index.ts'
@@ -23,6 +23,7 @@ export interface ScaleOutOptions {
   readonly runInMs: number
   readonly keyCount: number
   readonly valueBytes: number
+  readonly values: ValueKind
   readonly directory: string
 }
 
@@ -96,7 +97,7 @@ function clusterSizes(storeCounts: readonly number[]): { stores: number; initial
 async function start(system: FlotillaSystem, options: ScaleOutOptions, clock: Clock): Promise<Cluster> {
   const running = await system.start(mkdtempSync(join(options.directory, 'cluster-')))
   const peers = await peersOnceBalanced(running)
-  const data = createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1)
+  const data = createDataSet(options.keyCount, 'bench', 'spread', options.valueBytes, 1, options.values)
   await preload(present(running.target('native'), 'the native target'), data, TIMEOUT_MS, clock)
   return { running, clock, data, peers, isGrown: running.launcher.ids.length < running.stores.length }
 }

@@ -186,7 +186,13 @@ test('additional goals affect the report and the exit code', {
 }, async () => {
   const jsonFile = join(directory, 'all-goals.json')
   const times = { rounds: 1, durationMs: 100, warmUpMs: 0, runInMs: 0 }
-  const chosen = { systems: ['etcd'], workloads: ['http-put-1'], keyCount: 10, valueBytes: 32 }
+  const chosen = {
+    systems: ['etcd'],
+    workloads: ['http-put-1'],
+    keyCount: 10,
+    valueBytes: 32,
+    values: 'random' as const,
+  }
   const options = { ...times, ...chosen, directory, jsonFile, enforce: true, command: 'compare' }
   const lines: string[] = []
   const rest = async () => ({ report: { parts: ['idle'] }, exitCode: 1 })

@@ -28,6 +28,7 @@ async function runFakes(
     warmUpMs: 1000,
     keyCount: KEYS,
     valueBytes: 64,
+    values: 'json',
     timeoutMs: 5000,
     directory,
     clock,

@@ -11,6 +11,7 @@ const DEFAULTS: RunFlags = {
   duration: '10s',
   warmUp: '2s',
   valueBytes: '256',
+  values: 'random',
   keys: '10000',
   distribution: 'uniform',
   keyPrefix: 'bench',

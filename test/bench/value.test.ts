@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { VALUE_BYTES_MIN, ValueCodec } from '../../bench/load/index.ts'
+import { compress } from 'snappyjs'
+import { BULK_SHAPE, Workload } from '../../bench/bulk/workload.ts'
+import { documentText, isValueOfKey, VALUE_BYTES_MIN, ValueCodec, type ValueKind } from '../../bench/load/index.ts'
 
 const shape = fc.record({
   bytes: fc.integer({ min: VALUE_BYTES_MIN, max: 600 }),
@@ -49,4 +51,38 @@ test('a value that is cut, extended or not ours at all is corrupt', () => {
 test('a value of another run is recognised, whatever its size', () => {
   const { value } = written(100, 1, 2, 6)
   assert.deepEqual(new ValueCodec(64, 5).read(value), { kind: 'foreign' })
+})
+
+/** Each generator returns the value with a number. */
+const GENERATORS: Readonly<Record<string, (kind: ValueKind) => (number: number) => Buffer>> = {
+  'checksummed values': (kind) => {
+    const codec = new ValueCodec(512, 5, kind)
+    return (number) => {
+      const value = codec.createBuffer()
+      codec.write(value, number, number + 1)
+      assert(isValueOfKey(value, number))
+      return value
+    }
+  },
+  'bulk values': (values) => {
+    const workload = new Workload(undefined as never, 0, { ...BULK_SHAPE, values })
+    return (number) => Buffer.from(workload.entry(number)[1])
+  },
+}
+
+for (const [name, generatorOf] of Object.entries(GENERATORS)) {
+  test(`${name} compress like documents if they are JSON, and otherwise too little for LevelDB`, () => {
+    const ratioOf = (kind: ValueKind): number => {
+      const valueFor = generatorOf(kind)
+      const block = Buffer.concat(Array.from({ length: 32 }, (_, i) => valueFor(1_000 + i)))
+      return compress(block).length / block.length
+    }
+    const [json, random] = [ratioOf('json'), ratioOf('random')]
+    assert(json > 0.3 && json < 0.65, `JSON shrinks to ${json}`)
+    assert(random > 7 / 8, `random values shrink to ${random}`)
+  })
+}
+
+test('the JSON text has no padding', () => {
+  for (const bytes of [1, 257, 100_000]) assert.match(documentText(bytes).toString(), /^[ -~]+$/)
 })

@@ -8,6 +8,8 @@ interface BenchCommand {
   readonly options: readonly (readonly [flags: string, description: string])[]
 }
 
+const VALUES_OPTION = ['--values <kind>', 'random or json'] as const
+
 const RUNNING_CLUSTER_OPTIONS: BenchCommand['options'] = [
   ['-t, --target <name>', 'system and protocol'],
   ['-e, --endpoints <list>', 'endpoints, separated by commas'],
@@ -18,6 +20,7 @@ const RUNNING_CLUSTER_OPTIONS: BenchCommand['options'] = [
 const LOCAL_CLUSTER_OPTIONS: BenchCommand['options'] = [
   ['-k, --keys <n>', 'number of keys'],
   ['-s, --value-bytes <n>', 'value size in bytes'],
+  VALUES_OPTION,
   ['--dir <path>', 'directory for temporary data'],
   ['--json <file>', 'also write the results as JSON'],
   ['--enforce', 'exit with code 1 if a target is missed'],
@@ -36,6 +39,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
       ['-d, --duration <time>', 'measurement time'],
       ['--warm-up <time>', 'warm-up time before measuring'],
       ['-s, --value-bytes <n>', 'value size in bytes'],
+      VALUES_OPTION,
       ['-k, --keys <n>', 'number of keys'],
       ['--distribution <name>', 'key distribution'],
       ['--key-prefix <text>', 'text included in every key'],
@@ -72,6 +76,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     description: 'start local clusters and measure loading, backup, restore, replica fill and range deletion',
     options: [
       ['--keys <n>', 'number of keys'],
+      VALUES_OPTION,
       ['--engine <name>', "Flotilla's engine"],
       ['--systems <list>', 'systems to measure'],
       ['--parts <list>', 'parts to measure'],
@@ -98,6 +103,7 @@ export const BENCH_COMMANDS: readonly BenchCommand[] = [
     description: 'fill one local store with gigabytes of data, and compare the cost of each operation between sizes',
     options: [
       ['--records <list>', 'record counts to compare'],
+      VALUES_OPTION,
       ['--engine <name>', 'storage engine'],
       ['--rate <n>', 'foreground requests per second during the move'],
       ['--idle <time>', 'idle time after the load, the restore and the delete'],

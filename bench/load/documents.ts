@@ -2,6 +2,7 @@
 import { SeededRandom } from '../../src/base/index.ts'
 
 const SEED = 1
+const DOCUMENT_BYTES_MIN = 256
 const PLANS = ['free', 'starter', 'team', 'business', 'enterprise']
 const REGIONS = ['eu-west', 'eu-north', 'us-east', 'us-west', 'ap-south']
 const EPOCH_MS = Date.UTC(2024, 0)
@@ -27,4 +28,9 @@ export function generateDocuments(count: number): Buffer[] {
     }
     return Buffer.from(JSON.stringify(account))
   })
+}
+
+/** Returns `bytes` of consecutive documents, in ASCII. */
+export function documentText(bytes: number): Buffer {
+  return Buffer.concat(generateDocuments(Math.ceil(bytes / DOCUMENT_BYTES_MIN)), bytes)
 }
